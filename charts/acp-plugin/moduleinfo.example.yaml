@@ -25,6 +25,7 @@ spec:
     #active_cluster_token: eyJhbGciOi
     monitor_check_interval: 1
     detail: false
+    workload_clusters: true
   # For values that the form does not have: any value of the chart (etcd-sync/values.yaml), below the chart's name in the
   # ModulePlugin. It overrides the form.
   #valuesOverride:

@@ -1,5 +1,5 @@
 # Values of the etcd-sync chart. Install it in the STANDBY cluster, the one that receives the data.
-# The first six are the parameters of the platform's plugin form.
+# The first seven are the parameters of the platform's plugin form.
 
 # Address of the primary cluster: its virtual IP, IPv4 or IPv6, or a host name, without a port.
 # Its etcd is expected at port 2379, its API server (queried for its version only) at 6443.
@@ -22,6 +22,10 @@ monitor_check_interval: 1
 
 # Log a line for every key that is written, deleted or buffered. Values are never logged.
 detail: false
+
+# On Alauda Container Platform: copy the Cluster API objects and Secrets of all workload clusters from cpaas-system.
+# The platform's form turns this on (docs/install-platform.md).
+workload_clusters: false
 
 # The token itself. The chart stores it in the Secret etcd-sync-active-cluster-token. A JWT may be in base64.
 # Ignored if active_cluster_token_secret_ref is set.

@@ -78,7 +78,7 @@ labels:
 
 {{/* The flags that must be the same as the synchronizer's. */}}
 {{- define "catalog.scopeFlags" -}}
-prefix plain-prefix all-keys rule rules-file profiles-file exclude-namespace include-namespace live-volumes defer passive-standby run-controller hold-controller include-key exclude-key cluster-local-add cluster-local-remove
+prefix plain-prefix all-keys rule rules-file profiles-file exclude-namespace include-namespace workload-clusters live-volumes defer passive-standby run-controller hold-controller include-key exclude-key cluster-local-add cluster-local-remove
 {{- end }}
 
 {{/* The flags that the chart derives from its values. */}}
@@ -93,6 +93,7 @@ prefix plain-prefix all-keys rule rules-file profiles-file exclude-namespace inc
       "primary-endpoints" (splitList "," (include "etcd-sync.primaryEndpoints" .)) -}}
 {{- if eq $values.primaryName $values.standbyName }}{{ fail "primaryName and standbyName must differ" }}{{ end -}}
 {{- with include "etcd-sync.standbyEndpoints" . }}{{ $_ := set $config "standby-endpoints" (splitList "," .) }}{{ end -}}
+{{- if $values.workload_clusters }}{{ $_ := set $config "workload-clusters" true }}{{ end -}}
 {{- with include "etcd-sync.proxyUrl" . }}{{ $_ := set $config "primary-proxy" . }}{{ end -}}
 {{- range include "catalog.secretFiles" . | fromYamlArray }}{{ $_ := set $config .flag (printf "/etc/etcd-sync/%s" .flag) }}{{ end -}}
 {{- range $side := list "primary" "standby" }}

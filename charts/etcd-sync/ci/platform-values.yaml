@@ -5,6 +5,7 @@ standby_cluster_etcd_endpoints: https://198.51.100.11:2379,https://198.51.100.12
 active_cluster_token_secret_ref: primary-token
 monitor_check_interval: 5
 detail: true
+workload_clusters: true
 global:
   registry: {address: "registry.example.com:5000"}
   imagePullSecrets: [regcred, {name: other}]

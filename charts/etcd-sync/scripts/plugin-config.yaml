@@ -13,6 +13,7 @@ config:
   active_cluster_token_secret_ref: ''
   monitor_check_interval: 1
   detail: false
+  workload_clusters: true
 deployDescriptors:
   - path: active_cluster_vip
     displayName: Active Global Cluster VIP
@@ -86,6 +87,18 @@ deployDescriptors:
       - 'urn:alm:descriptor:description:en:Log a line for every key that is written, deleted or buffered. Values are never logged.'
       - 'urn:alm:descriptor:description:zh:为每个被写入、删除或暂存的键输出一行日志。绝不输出键的值。'
       - 'urn:alm:descriptor:description:ru:Строка журнала для каждого записанного, удалённого или буферизованного ключа. Значения не попадают в журнал.'
+  - path: workload_clusters
+    displayName: Synchronize Workload Clusters
+    description: 'Copy the Cluster API objects and Secrets of all workload clusters, so that the standby can manage them after a failover.'
+    x-descriptors:
+      - 'urn:alm:descriptor:com.tectonic.ui:booleanSwitch'
+      - 'urn:alm:descriptor:com.tectonic.default:true'
+      - 'urn:alm:descriptor:label:en:Synchronize Workload Clusters'
+      - 'urn:alm:descriptor:label:zh:同步业务集群'
+      - 'urn:alm:descriptor:label:ru:Синхронизация рабочих кластеров'
+      - 'urn:alm:descriptor:description:en:Copy the Cluster API objects and Secrets of all workload clusters, so that the standby can manage them after a failover.'
+      - 'urn:alm:descriptor:description:zh:复制所有业务集群的 Cluster API 对象和 Secret，使备用集群在切换后能够管理这些集群。'
+      - 'urn:alm:descriptor:description:ru:Копировать объекты Cluster API и Secret всех рабочих кластеров, чтобы резервный кластер мог управлять ими после переключения.'
 editDescriptors:
   - path: active_cluster_vip
     displayName: Active Global Cluster VIP
@@ -157,6 +170,17 @@ editDescriptors:
       - 'urn:alm:descriptor:description:en:Log a line for every key that is written, deleted or buffered. Values are never logged.'
       - 'urn:alm:descriptor:description:zh:为每个被写入、删除或暂存的键输出一行日志。绝不输出键的值。'
       - 'urn:alm:descriptor:description:ru:Строка журнала для каждого записанного, удалённого или буферизованного ключа. Значения не попадают в журнал.'
+  - path: workload_clusters
+    displayName: Synchronize Workload Clusters
+    description: 'Copy the Cluster API objects and Secrets of all workload clusters, so that the standby can manage them after a failover.'
+    x-descriptors:
+      - 'urn:alm:descriptor:com.tectonic.ui:booleanSwitch'
+      - 'urn:alm:descriptor:label:en:Synchronize Workload Clusters'
+      - 'urn:alm:descriptor:label:zh:同步业务集群'
+      - 'urn:alm:descriptor:label:ru:Синхронизация рабочих кластеров'
+      - 'urn:alm:descriptor:description:en:Copy the Cluster API objects and Secrets of all workload clusters, so that the standby can manage them after a failover.'
+      - 'urn:alm:descriptor:description:zh:复制所有业务集群的 Cluster API 对象和 Secret，使备用集群在切换后能够管理这些集群。'
+      - 'urn:alm:descriptor:description:ru:Копировать объекты Cluster API и Secret всех рабочих кластеров, чтобы резервный кластер мог управлять ими после переключения.'
 valuesTemplates:
   acp/etcd-sync: |
     global:
@@ -169,6 +193,8 @@ valuesTemplates:
     active_cluster_token: << .MiConfig.active_cluster_token | default "" | quote >>
     monitor_check_interval: << .MiConfig.monitor_check_interval | default 1 >>
     detail: << .MiConfig.detail | default false >>
+    # An installation from before this field keeps its scope.
+    workload_clusters: << .MiConfig.workload_clusters | default false >>
     # If the platform encrypts at rest, both clusters have this file.
     encryption:
       hostFile: /etc/kubernetes/encryption-provider.conf

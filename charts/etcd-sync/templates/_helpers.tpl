@@ -167,6 +167,7 @@ true{{ end }}
       "rules-file" (printf "%s/rules" $files)
       "check-interval" (printf "%dm" (int .Values.monitor_check_interval))
       "primary-endpoints" (splitList "," (include "etcd-sync.primaryEndpoints" .)) -}}
+{{- if .Values.workload_clusters }}{{ $_ := set $config "workload-clusters" true }}{{ end -}}
 {{- if .Values.standby.secret }}
 {{- $_ := set $config "standby-cacert" (printf "%s/standby/ca.crt" $files) }}
 {{- $_ := set $config "standby-cert" (printf "%s/standby/tls.crt" $files) }}
@@ -294,7 +295,9 @@ pod that never starts. "isHook" adds the files that the bootstrap hook checks, a
           items: [{key: config.yaml, path: config.yaml}{{ if .isHook }}, {key: console.yaml, path: console.yaml}{{ end }}]
       {{- if eq $who "uninstall" }}
       # Helm takes this hook from the newest revision, which may be a refused upgrade. The deployed config.yaml replaces its own.
+      # The charts before 0.6.0 have it in the ConfigMap etcd-sync.
       - configMap: {name: etcd-sync, optional: true}
+      - configMap: {name: etcd-sync-config, optional: true}
       {{- end }}
       {{- /* Users create and edit this ConfigMap, so upgrades keep their rules. */}}
       - configMap:

@@ -1,7 +1,8 @@
+{{- /* The platform's controllers take a ConfigMap named etcd-sync for the mark of a standby. */ -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: etcd-sync
+  name: etcd-sync-config
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "etcd-sync.labels" (dict "root" . "app" "etcd-sync") | nindent 4 }}

@@ -56,5 +56,5 @@ spec:
           volumeMounts:
             {{- include "etcd-sync.mounts" . | nindent 12 }}
       volumes:
-        {{- include "etcd-sync.files" (dict "root" . "configMap" "etcd-sync" "who" "sync") | nindent 8 }}
+        {{- include "etcd-sync.files" (dict "root" . "configMap" "etcd-sync-config" "who" "sync") | nindent 8 }}
       {{- include "etcd-sync.placement" (dict "root" . "app" "etcd-sync" "controlPlane" (include "etcd-sync.needsNode" .)) | nindent 6 }}

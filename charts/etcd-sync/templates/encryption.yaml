@@ -78,7 +78,7 @@ spec:
             - {name: host-encryption, mountPath: /host/encryption, readOnly: true}
       volumes:
         - name: config
-          configMap: {name: etcd-sync, items: [{key: config.yaml, path: config.yaml}]}
+          configMap: {name: etcd-sync-config, items: [{key: config.yaml, path: config.yaml}]}
         # Mount the directory, because a mounted file would keep its old content when it is replaced.
         - name: host-encryption
           hostPath: {path: {{ dir .Values.encryption.hostFile | quote }}, type: Directory}

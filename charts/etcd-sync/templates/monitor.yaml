@@ -77,5 +77,5 @@ spec:
           volumeMounts:
             {{- include "etcd-sync.mounts" . | nindent 12 }}
       volumes:
-        {{- include "etcd-sync.files" (dict "root" . "configMap" "etcd-sync" "who" "monitor") | nindent 8 }}
+        {{- include "etcd-sync.files" (dict "root" . "configMap" "etcd-sync-config" "who" "monitor") | nindent 8 }}
       {{- include "etcd-sync.placement" (dict "root" . "app" "etcd-sync-monitor" "controlPlane" (include "etcd-sync.needsNode" .)) | nindent 6 }}

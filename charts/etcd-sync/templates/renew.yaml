@@ -55,5 +55,5 @@ spec:
           - action: FailJob
             onExitCodes: {containerName: bootstrap, operator: In, values: [1]}
       template:
-        {{- include "etcd-sync.bootstrapPod" (dict "root" . "app" "etcd-sync-renew" "configMap" "etcd-sync" "only" "--renew") | nindent 8 }}
+        {{- include "etcd-sync.bootstrapPod" (dict "root" . "app" "etcd-sync-renew" "configMap" "etcd-sync-config" "only" "--renew") | nindent 8 }}
 {{- end }}

@@ -62,10 +62,10 @@ spec:
           env:
             {{- include "etcd-sync.environment" . | nindent 12 }}
             - name: ETCD_SYNC_SILENT_FOR
-              valueFrom: {configMapKeyRef: {name: etcd-sync, key: silent-for, optional: true}}
+              valueFrom: {configMapKeyRef: {name: etcd-sync-config, key: silent-for, optional: true}}
             - {name: HELM_RELEASE, value: {{ quote .Release.Name }}}
             - name: HELM_REVISION
-              valueFrom: {configMapKeyRef: {name: etcd-sync, key: helm-revision, optional: true}}
+              valueFrom: {configMapKeyRef: {name: etcd-sync-config, key: helm-revision, optional: true}}
           resources:
             {{- include "etcd-sync.hookResources" .Values.uninstall | nindent 12 }}
           securityContext:

@@ -11,6 +11,7 @@ use etcd_sync_core::link::waiting::{belongs_to_deferred, waits};
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::object::{self, Header};
 use etcd_sync_core::scope::content::{self, Kinds};
+use etcd_sync_core::scope::platform::PlatformObjects;
 use etcd_sync_core::scope::{Decision, Reason, Scope};
 use etcd_sync_core::walk::{Chunk, Joined, join};
 use serde::Serialize;
@@ -86,6 +87,11 @@ impl Plan {
                 self.kinds.learn(&plain);
             }
         }
+    }
+
+    /// Sets the primary's platform objects, which decide what `--workload-clusters` copies.
+    pub fn set_platform(&mut self, platform: PlatformObjects) {
+        self.kinds.platform = platform;
     }
 
     /// Adds kinds that are paused, or that a sync would pause.
@@ -193,6 +199,9 @@ impl Plan {
         }
         let decision = match (scope.decide_kv(kv), decoded) {
             (Decision::InScope, Some(decoded)) => content::decide(scope, &self.kinds, &kv.key, &decoded.header),
+            (Decision::InScope, None) if scope.depends_on_membership(&kv.key) => {
+                Decision::Out(Reason::NoWorkloadCluster)
+            }
             (decision, _) => decision,
         };
         if let Decision::Out(reason) = decision {

@@ -250,6 +250,7 @@ pub const FILE_KEYS: &[&str] = &[
     "v",
     "without-primary",
     "worker-number",
+    "workload-clusters",
     "workload-kubeconfig",
     "workload-restart-labels",
     "writers-timeout",

@@ -15,6 +15,7 @@ mod drive;
 mod encrypted;
 mod events;
 pub mod flags;
+mod gate;
 mod health;
 mod holds;
 mod http;
@@ -249,6 +250,8 @@ fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdo
 impl Daemon {
     async fn campaign_forever(mut self) -> Result<()> {
         let mut backoff = Backoff::exponential(RETRY_FIRST, RETRY_MAX);
+        // The set stops the task when this function returns.
+        let _gate_task = JoinSet::from_iter([self.keep_gate()]);
         // This task runs until the replica first becomes the leader.
         let mut candidate_tasks = JoinSet::new();
         candidate_tasks.spawn(idle::log_when_leader_streams(

@@ -19,6 +19,7 @@ use etcd_sync_inspect::overwrites;
 use etcd_sync_inspect::start::gather;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::skew::SkewReader;
+use etcd_sync_pair::link::workload_clusters;
 use etcd_sync_session::{Ended, Overwrites, Refusal, Session, Start, decide_start};
 use etcd_sync_undo_log::LogKeys;
 use futures_util::future::try_join;
@@ -153,6 +154,11 @@ impl Daemon {
             start.mode = StandbyMode::Acting;
         }
         let mode = start.mode;
+        let read_platform = workload_clusters::read_if_copied(&primary, &self.scope, &self.encryption);
+        start.platform = tokio::select! {
+            () = stop.requested() => return Err(Outcome::Stopped),
+            objects = Box::pin(read_platform) => objects.map_err(Outcome::Failed)?,
+        };
         if self.is_reversed {
             direction::check_reversed(&start)?;
         }
@@ -203,6 +209,9 @@ impl Daemon {
             self.create_undo_log(fence).await.map_err(Outcome::Failed)?;
         }
         let begins_with_copy = session.checkpoint().phase != Phase::Streaming;
+        if begins_with_copy {
+            self.set_gate(fence).await.map_err(Outcome::Failed)?;
+        }
         let upcoming = Upcoming { mode, recorded: recorded.map(|checkpoint| checkpoint.mode), begins_with_copy };
         tokio::select! {
             () = stop.requested() => Err(Outcome::Stopped),

@@ -13,6 +13,7 @@ use etcd_sync_core::scope::content::{CRDS, Kinds, NAMESPACES};
 use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::{Record, edited_keys, local_keys, waiting_values};
+use etcd_sync_pair::link::workload_clusters;
 use etcd_sync_planner::accept::{Loss, LossClassifier, Replaced, Terminating};
 
 pub struct LossScan<'a> {
@@ -42,7 +43,8 @@ impl<'a> LossScan<'a> {
             terminating: None,
         };
         let mut scan = LossScan { pair, encryption, classifier };
-        let mut kinds = Kinds::default();
+        let platform = Box::pin(workload_clusters::read_if_copied(&pair.primary, scope, encryption)).await;
+        let mut kinds = Kinds::with_platform(platform.context("the clusters cannot be compared")?);
         let mut terminating = Terminating::default();
         scan.pages(&scope.ranges_below(CRDS), |chunk| {
             let plaintexts = chunk.follow.iter().filter_map(|kv| encryption.keyring.decrypt(&kv.key, &kv.value).ok());

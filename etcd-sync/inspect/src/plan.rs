@@ -20,6 +20,7 @@ use etcd_sync_pair::link::live_kinds::live_kinds;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::{Record, local_keys};
 use etcd_sync_pair::link::skew::SkewReader;
+use etcd_sync_pair::link::workload_clusters;
 use futures_util::future::try_join_all;
 use tokio::sync::Mutex;
 
@@ -60,6 +61,8 @@ impl<'a> Planning<'a> {
             names::of_primary(config, pair)
         )?;
         planning.plan.set_primary_names(names);
+        let platform = Box::pin(workload_clusters::read_if_copied(&pair.primary, &config.scope, encryption));
+        planning.plan.set_platform(platform.await?);
         planning.scope = Arc::new(planning.scope.keeping_live(&live));
         let skew =
             SkewReader { pair: pair.clone(), scope: Arc::clone(&planning.scope), encryption: encryption.clone() };

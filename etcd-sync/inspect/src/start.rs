@@ -18,6 +18,7 @@ use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys, cluster_id_text};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::content::{self, Kinds};
+use etcd_sync_core::scope::platform::PlatformObjects;
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_pair::SampleTarget;
 use etcd_sync_pair::link::live_kinds::live_kinds;
@@ -44,7 +45,8 @@ const SWAPPED_MARGIN: u64 = 100;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Reads the facts for a new session of the leader that holds `fence`. `backlog_min` comes from the session's
-/// configuration. Before a first sync, the caller adds the result of [`super::overwrites::count`].
+/// configuration. The caller adds the platform's objects and, before a first sync, the result of
+/// [`super::overwrites::count`].
 pub async fn gather(
     Sides { primary, standby }: Sides<&Etcd>,
     scope: &Scope,
@@ -135,6 +137,7 @@ pub async fn gather(
         carried,
         force_copy: force_copy || has_volumes || has_removable,
         live_kinds,
+        platform: PlatformObjects::default(),
         is_narrowed: checkpoint.as_ref().is_some_and(|checkpoint| scope.narrows(&checkpoint.scope)),
         is_upgrade: checkpoint.is_some_and(|checkpoint| scope.is_upgrade_of(&checkpoint.scope)),
         now,

@@ -23,7 +23,6 @@ pub mod accept;
 pub mod activate;
 pub mod before_uninstall;
 pub mod bootstrap;
-pub mod cluster_api;
 pub mod config;
 pub mod controllers;
 pub mod credentials;
@@ -35,6 +34,7 @@ pub mod drill;
 mod fields;
 #[cfg(test)]
 mod fixture;
+pub mod gate;
 pub mod holds;
 pub mod hook_record;
 pub mod installers;

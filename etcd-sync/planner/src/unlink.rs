@@ -43,6 +43,8 @@ pub struct Plan {
     pub waiting: u64,
     /// The names of the holds, which are released.
     pub holds: Vec<String>,
+    /// The cluster has the platform's gate, which is removed.
+    pub has_gate: bool,
     /// Now, in Unix milliseconds.
     pub now_ms: u64,
 }
@@ -97,6 +99,13 @@ impl Plan {
                 listed(&self.holds)
             ));
         }
+        if self.has_gate {
+            lines.push(
+                "This also removes the gate kube-public/etcd-sync. If this cluster runs Alauda Container Platform, its \
+                 controllers then start to act on the workload clusters."
+                    .to_owned(),
+            );
+        }
         if self.role == Role::Primary && self.checkpoint.is_some() {
             lines.push(
                 "This cluster was promoted: without this record the old primary cannot rejoin on this link.".to_owned(),
@@ -119,6 +128,7 @@ impl Plan {
             "savedValues": self.saved,
             "waitingValues": self.waiting,
             "holds": self.holds,
+            "gate": self.has_gate,
             "endsRole": self.ends_role(),
             "others": self.others,
             "removed": removed,
@@ -159,6 +169,7 @@ mod tests {
             saved: 0,
             waiting: 0,
             holds: Vec::new(),
+            has_gate: false,
             now_ms: 2_000,
         }
     }

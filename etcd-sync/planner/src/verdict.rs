@@ -217,6 +217,7 @@ impl Keys {
             object: None,
             undecryptable: false,
             too_large: one.too_large,
+            is_expected: false,
         };
         CappedList { first: self.first.iter().map(finding).collect(), count: self.count }
     }
@@ -293,7 +294,7 @@ mod tests {
     use crate::fixture::checkpoint;
 
     fn finding(key: &str, difference: Difference) -> Finding {
-        Finding { key: key.into(), difference, object: None, undecryptable: false, too_large: None }
+        Finding { key: key.into(), difference, object: None, undecryptable: false, too_large: None, is_expected: false }
     }
 
     fn verdict(missed: &[&str]) -> CheckRecord {

@@ -11,6 +11,7 @@ use etcd_sync_core::link::waiting::{belongs_to_deferred, waits};
 use etcd_sync_core::object::encryption::Undecryptable;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::object::{self, Header, Owner};
+use etcd_sync_core::scope::platform::Membership;
 use etcd_sync_core::scope::readable::check_entry;
 use etcd_sync_core::scope::{Decision, Reason, Scope, content};
 use etcd_sync_core::walk::{Chunk, ReadTicket, Walk};
@@ -61,7 +62,7 @@ pub(super) fn is_key_in_scope(decision: Decision<'_>) -> bool {
     matches!(decision, Decision::InScope | Decision::Out(Reason::LeaseBound))
 }
 
-/// Classifies the primary's changes and values. As side effects it learns CRDs, pauses kinds and counts skipped values.
+/// Classifies the primary's changes and values. As side effects it learns CRDs and workload clusters, pauses kinds and counts skipped values.
 pub(super) struct Classifier<'a> {
     pub(super) ctx: &'a Context,
     pub(super) standby: &'a mut StandbyState,
@@ -72,6 +73,7 @@ pub(super) struct Classifier<'a> {
 impl Classifier<'_> {
     /// Classifies an event, given the scope's decision for its key and lease.
     pub(super) fn classify_change(&mut self, event: Event, decision: Decision<'_>) -> Result<Change, Ended> {
+        self.track_workload_clusters(&event);
         let kv = match (event, decision) {
             (Event::Put(kv), _) => kv,
             (Event::Delete { key, .. }, Decision::InScope) if self.is_withheld(&key) => {
@@ -101,6 +103,12 @@ impl Classifier<'_> {
         })
     }
 
+    /// Records a change that can decide which objects belong to workload clusters, even if its own key is out of scope.
+    pub(super) fn track_workload_clusters(&mut self, event: &Event) {
+        let moved = self.schema.kinds.platform.apply(&self.ctx.scope, &self.ctx.config.keyring, event);
+        self.copy_joined(moved);
+    }
+
     /// Classifies a value by key, lease and content.
     pub(super) fn classify_value(&mut self, kv: &KeyValue) -> Result<ValueAction, Ended> {
         match self.ctx.scope.decide_kv(kv) {
@@ -114,6 +122,8 @@ impl Classifier<'_> {
         let scope = &self.ctx.scope;
         let Some((_, relative)) = scope.split(&kv.key) else { return Ok(ValueAction::Write(None)) };
         let Some(name) = ObjectKey::parse(relative) else { return Ok(ValueAction::Write(None)) };
+        let moved = self.schema.kinds.platform.apply_value(scope, &self.ctx.config.keyring, kv);
+        self.copy_joined(moved);
         if self.is_withheld(&kv.key) {
             self.skip_paused(&kv.key);
             return Ok(ValueAction::Paused);
@@ -121,8 +131,7 @@ impl Classifier<'_> {
         let plaintext = match self.ctx.config.keyring.decrypt(&kv.key, &kv.value) {
             Ok(plain) => plain,
             Err(why) if self.ctx.config.accept_undecryptable => {
-                self.note_undecodable(kv, why.to_string());
-                return Ok(self.write_or_wait(kv, None));
+                return Ok(self.classify_undecodable(kv, why.to_string()));
             }
             Err(why) => return self.withhold(kv, &name, &why),
         };
@@ -131,10 +140,7 @@ impl Classifier<'_> {
         }
         let header = match object::header(&plaintext) {
             Ok(header) => header,
-            Err(why) => {
-                self.note_undecodable(kv, why.to_string());
-                return Ok(self.write_or_wait(kv, None));
-            }
+            Err(why) => return Ok(self.classify_undecodable(kv, why.to_string())),
         };
         match content::decide(scope, &self.schema.kinds, &kv.key, &header) {
             Decision::InScope if self.is_paused(&kv.key, &name, &header)? => Ok(ValueAction::Paused),
@@ -207,9 +213,24 @@ impl Classifier<'_> {
         if waits { ValueAction::Waits } else { ValueAction::Write(header.map(Box::new)) }
     }
 
-    fn note_undecodable(&mut self, kv: &KeyValue, reason: String) {
+    fn classify_undecodable(&mut self, kv: &KeyValue, reason: String) -> ValueAction {
+        // The value could belong to the platform's cluster `global`.
+        if self.ctx.scope.depends_on_membership(&kv.key) {
+            return self.filter(Reason::NoWorkloadCluster);
+        }
         self.out.stats.undecodable += 1;
         self.out.note(Note::Undecodable { key: kv.key.clone(), reason });
+        self.write_or_wait(kv, None)
+    }
+
+    /// Queues the objects that another object's change has assigned to a workload cluster, because no event will deliver
+    /// them. The copies of those that have left their cluster stay.
+    fn copy_joined(&mut self, moved: Vec<Bytes>) {
+        let platform = &self.schema.kinds.platform;
+        let has_joined = |key: &Bytes| {
+            self.ctx.scope.depends_on_membership(key) && platform.membership_of_key(key) == Membership::Workload
+        };
+        self.standby.dependents_to_recheck.extend(moved.into_iter().filter(has_joined));
     }
 
     fn filter(&mut self, reason: Reason<'_>) -> ValueAction {

@@ -77,7 +77,9 @@ impl Session {
             StartMode::Copy { begin, trust, .. } => (begin.clone(), *trust),
         };
         let witness_recognized = start.witness_recognized == Some(true);
-        let audit = start.carried.audit;
+        let is_new_leader = start.carried.audit;
+        // An object may have joined a workload cluster between the checkpoint and the read of `start.platform`.
+        let audit = is_new_leader || scope.copies_workload_clusters();
         let lost = std::mem::take(&mut start.carried.lost);
         let counted = std::mem::take(&mut start.carried.brake);
         let copied_revision = start.copied_revision;
@@ -88,7 +90,7 @@ impl Session {
         // Edits of keys out of scope are not tracked, so their entries would be outdated if the keys returned.
         shared.standby.edited.retain(|key| scope.in_scope(key));
         for (key, damage) in damaged.into_iter().filter(|(key, _)| scope.in_scope(key)) {
-            shared.standby.repairs.load(&key, damage, audit, shared.ctx.now.ms);
+            shared.standby.repairs.load(&key, damage, is_new_leader, shared.ctx.now.ms);
         }
         let mut deferred = None;
         let stage = match mode {

@@ -20,6 +20,7 @@ use crate::start::Start;
 pub struct OverwriteCounter<'a> {
     scope: &'a Scope,
     keyring: &'a Keyring,
+    kinds: Kinds,
     base: Revision,
     own: OwnRevisions,
     approval: Option<Approval>,
@@ -46,6 +47,7 @@ impl<'a> OverwriteCounter<'a> {
         Some(OverwriteCounter {
             scope,
             keyring,
+            kinds: Kinds::with_platform(start.platform.clone()),
             base: recorded.as_ref().map_or(start.standby_revision, |recorded| recorded.base),
             own: recorded.as_ref().map(|recorded| start.own_revisions(recorded)).unwrap_or_default(),
             approval: start.history.valid_approval(&cluster_id_text(start.primary_cluster), start.now.unix_ms).cloned(),
@@ -74,7 +76,7 @@ impl<'a> OverwriteCounter<'a> {
         if let Some(evidence) = &mut self.evidence {
             evidence.add_key(primary.is_some());
         }
-        if content::is_filtered(self.scope, &Kinds::default(), self.keyring, primary.unwrap_or(standby)) {
+        if content::is_filtered(self.scope, &self.kinds, self.keyring, primary.unwrap_or(standby)) {
             self.result.keys = self.result.keys.saturating_sub(1);
             return;
         }

@@ -45,6 +45,7 @@ impl Shared {
     ) -> Self {
         let history = HistoryState::new(&start, &checkpoint, trust);
         let standby = StandbyState::new(&scope, &mut start, checkpoint);
+        start.carried.kinds.platform = std::mem::take(&mut start.platform);
         Shared {
             losses: LossTally::new(start.history.saved, std::mem::take(&mut start.overwrites)),
             history,

@@ -21,6 +21,7 @@ use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::Kinds;
+use etcd_sync_core::scope::platform::PlatformObjects;
 use etcd_sync_core::walk::PageBudget;
 
 use self::continuity::{VerifiedHistory, verify_history};
@@ -156,6 +157,8 @@ pub struct Start {
     pub is_narrowed: bool,
     /// Resources that stay live although their profile makes them wait, because the standby has live copies.
     pub live_kinds: Vec<String>,
+    /// The primary's platform objects, with `--workload-clusters`. They must be read after `primary_revision`.
+    pub platform: PlatformObjects,
     /// The mode that the session writes. Before a passive session copies, the caller must have set the holds.
     pub mode: StandbyMode,
     pub now: Now,

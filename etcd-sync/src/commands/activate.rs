@@ -4,8 +4,10 @@ use anyhow::{Context, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_pair::link::gate::Gates;
 use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::waiting_keys;
 use etcd_sync_pair::link::role::role;
 use etcd_sync_planner::procedure::liveness::{Liveness, Server};
 use tracing::warn;
@@ -24,7 +26,9 @@ pub async fn run(config: Config) -> Result<Ending> {
     let encryption = config.encryption()?;
     // A rejoin needs the old primary's etcd, and refuses until the holds are released. So that etcd may run then.
     let has_holds = !holds::names(Holds { etcd: &etcd, keys: &keys, encryption: &encryption }).await?.is_empty();
-    if !has_holds || promoting_link(&Pair::new(&config)?).await? != Some(PromotingLink::This) {
+    let has_gate = Gates::new(&etcd, &keys, &encryption, &config.scope).exist().await?;
+    let is_only_gate_left = has_gate && waiting_keys(&etcd, &keys).await?.is_empty();
+    if !(has_holds || is_only_gate_left) || promoting_link(&Pair::new(&config)?).await? != Some(PromotingLink::This) {
         refuse_if_primary_serves(&config).await?;
     }
     let done = Activation { etcd: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption }.run().await?;
@@ -84,7 +88,7 @@ async fn role_of_primary(config: &Config) -> Result<Option<Role>> {
 
 impl Report for Activated {
     fn text(&self) -> String {
-        format!("{self}\n")
+        format!("{self}\n{}", self.gate_text())
     }
 
     fn json(&self) -> serde_json::Value {

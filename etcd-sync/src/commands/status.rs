@@ -11,6 +11,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{BadRecord, cluster_id_text};
 use etcd_sync_inspect::links::{Link, demoted_source, others};
 use etcd_sync_inspect::situation::Observer;
+use etcd_sync_pair::link::gate::Gates;
 use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::{Record, damaged_keys, waiting_keys};
@@ -43,6 +44,8 @@ pub async fn run(config: Config) -> Result<Ending> {
     let waiting = waiting_keys(&pair.standby, &pair.keys).await.context("the waiting objects cannot be read")?;
     let encryption = &config.encryption_or_none();
     let holds = holds::names(Holds { etcd: &pair.standby, keys: &pair.keys, encryption }).await?;
+    let gates = Gates::new(&pair.standby, &pair.keys, encryption, &config.scope);
+    let has_gate = gates.exist().await.context("the gate cannot be read")?;
     let rewind = undo_log::reach(&pair.standby, &pair.keys, &record).await.context("the undo log cannot be read")?;
     let mut observer = Observer::for_command(&config)?.with_standby_record(record.clone());
     let is_standby = Role::of_key(record.role.as_ref()) == Role::Standby;
@@ -74,6 +77,7 @@ pub async fn run(config: Config) -> Result<Ending> {
         damage: damage.into_iter().map(|(key, damage)| (printable(&key), damage)).collect(),
         waiting: waiting.len() as u64,
         holds,
+        has_gate,
         rewind,
         candidates: record.candidates.into_iter().map(candidate).collect(),
         condition: record.condition,

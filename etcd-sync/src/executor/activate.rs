@@ -22,6 +22,7 @@ use etcd_sync_pair::link::record::applied_scope;
 use etcd_sync_planner::activate::{
     ActivationDecision, Blocker, activation_txn, decide, is_bound_elsewhere, required_claim,
 };
+use etcd_sync_planner::gate;
 use etcd_sync_planner::procedure::Details;
 use etcd_sync_planner::removable::is_in_place;
 use etcd_sync_planner::write_back::families::{GENERATION_DELAY, Item, order};
@@ -29,7 +30,7 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::holds;
+use super::holds::{self, Released};
 
 /// Values read at once.
 const PAGE: i64 = 250;
@@ -44,7 +45,7 @@ const NAMED_MAX: usize = 5;
 pub struct Activated {
     activated: u64,
     dropped: u64,
-    released: u64,
+    released: Released,
     kept: BTreeMap<Blocker, (u64, Vec<String>)>,
 }
 
@@ -56,7 +57,7 @@ impl Activated {
 
     /// Whether there were no waiting objects and no holds.
     pub fn is_empty(&self) -> bool {
-        self.is_complete() && self.activated + self.dropped + self.released == 0
+        self.is_complete() && self.activated + self.dropped + self.released.holds == 0
     }
 
     pub fn details(&self, other_links: Vec<String>) -> Details {
@@ -65,7 +66,7 @@ impl Activated {
             activated: self.activated,
             discarded: self.dropped,
             waiting,
-            released: self.released,
+            released: self.released.holds,
             other_links,
         }
     }
@@ -74,7 +75,18 @@ impl Activated {
         let waiting = self.kept.iter();
         let waiting = waiting
             .map(|(blocker, (count, keys))| json!({ "reason": blocker.to_string(), "count": count, "keys": keys }));
-        json!({ "activated": self.activated, "discarded": self.dropped, "waiting": waiting.collect::<Vec<_>>(), "releasedHolds": self.released })
+        json!({
+            "activated": self.activated,
+            "discarded": self.dropped,
+            "waiting": waiting.collect::<Vec<_>>(),
+            "releasedHolds": self.released.holds,
+            "removedGate": self.released.had_gate,
+        })
+    }
+
+    /// The line about the gate. Empty if there was none.
+    pub fn gate_text(&self) -> &'static str {
+        if self.released.had_gate { gate::REMOVED } else { "" }
     }
 
     fn count(&mut self, kv: &KeyValue, decision: ActivationDecision) {
@@ -98,8 +110,8 @@ impl fmt::Display for Activated {
         if self.dropped > 0 {
             write!(f, "; {} discarded (already present in this cluster)", count(self.dropped, "object"))?;
         }
-        if self.released > 0 {
-            write!(f, "; {} released", count(self.released, "hold"))?;
+        if self.released.holds > 0 {
+            write!(f, "; {} released", count(self.released.holds, "hold"))?;
         }
         for (blocker, (number, keys)) in &self.kept {
             let more = if *number > keys.len() as u64 { ", …" } else { "" };

@@ -14,6 +14,7 @@ pub mod objects;
 mod options;
 mod pair;
 mod plane;
+pub mod platform;
 pub mod pod;
 mod samples;
 mod volumes;

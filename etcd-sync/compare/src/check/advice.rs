@@ -65,6 +65,7 @@ impl Advice {
             (Difference::Mismatched(Drift::Status), _) => {
                 ("no action is needed: the standby's controllers see different nodes and pods", None)
             }
+            _ if finding.is_expected => ("no action is needed: the standby removes it by itself", None),
             (Difference::Deleting, _) => {
                 ("no action is needed: the primary deletes it when its finalizers are removed", None)
             }

@@ -87,6 +87,7 @@ impl Finding {
     pub fn reason(&self) -> &'static str {
         match self.undecryptable {
             _ if self.too_large.is_some() => too_large::REASON,
+            _ if self.is_expected => "expected: each cluster creates and removes such objects for itself",
             true => "its value cannot be decrypted here, so it may be out of scope",
             false => self.difference.reason(),
         }

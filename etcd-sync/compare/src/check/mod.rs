@@ -78,6 +78,8 @@ pub struct Finding {
     pub undecryptable: bool,
     /// Size of the primary's value in bytes, if it exceeds the standby's request limit.
     pub too_large: Option<u64>,
+    /// The standby has created the object, and its resource's profile expects that.
+    pub is_expected: bool,
 }
 
 /// Details read from the values of a suspected difference.
@@ -247,7 +249,9 @@ impl Comparison {
         list.add(|index| {
             let object = object.filter(|_| index < DESCRIBED_MAX).map(Box::new);
             let key = printable(&suspect.key).into();
-            Finding { key, difference: suspect.difference, object, undecryptable, too_large }
+            let is_expected =
+                suspect.difference == Difference::Surplus(SurplusReason::Local) && scope.expects_surplus(&suspect.key);
+            Finding { key, difference: suspect.difference, object, undecryptable, too_large, is_expected }
         });
     }
 

@@ -196,7 +196,9 @@ impl Report {
                 let too_large = list.first.iter().filter_map(|one| one.too_large);
                 let largest = too_large.clone().max();
                 let refused = too_large.count() as u64;
-                let advice = Advice::for_section(section, self.replication()).filter(|_| list.count > refused);
+                let expected = list.first.iter().filter(|one| one.is_expected).count() as u64;
+                let advice = Advice::for_section(section, self.replication());
+                let advice = advice.filter(|_| list.count > refused + expected);
                 if section == Section::Missed && list.count > 0 && !self.at.paused_kinds.is_empty() {
                     text.push_str(
                     "  # Keys of a paused kind are copied when the cause above is fixed. A restart does not help.\n",

@@ -199,6 +199,7 @@ fn suggested_commands_are_shell_safe() {
         object: None,
         undecryptable: false,
         too_large: None,
+        is_expected: false,
     };
     let surplus = Difference::Surplus(SurplusReason::Local);
     let key = "/registry/a/ns/o'clock; rm -rf $HOME";
@@ -283,6 +284,7 @@ fn advice_depends_on_the_replication_state() {
         object: None,
         undecryptable: false,
         too_large: None,
+        is_expected: false,
     };
     let hint = |replication| missed.describe(&scope(), replication).advice.hint;
     assert!(hint(Replication::Running).contains("repairs it within seconds"));

@@ -68,6 +68,13 @@ pub struct ScopeArgs {
     #[arg(long, global = true, value_name = "NAMESPACE,...", value_delimiter = ',', value_parser = non_empty_text)]
     pub include_namespace: Vec<String>,
 
+    /// Copy the workload clusters of Alauda Container Platform.
+    ///
+    /// Copies their Cluster API objects in `cpaas-system`, and the Secrets that these own, label or refer to. Objects of
+    /// the cluster `global` are never copied (docs/install-platform.md).
+    #[arg(long, global = true, switch = false)]
+    pub workload_clusters: bool,
+
     /// Keep volumes and unbound claims live on the standby.
     ///
     /// By default they wait outside `/registry` until the promotion. With this flag, the standby's volume controller
@@ -126,6 +133,7 @@ impl From<ScopeArgs> for ScopeConfig {
             excluded_namespaces: excluded,
             included_namespaces: included,
             rules: args.rule,
+            workload_clusters: args.workload_clusters,
             live_volumes: args.live_volumes,
             deferred: args.defer,
             passive_standby: args.passive_standby,

@@ -50,6 +50,8 @@ pub struct StateKeys {
     pub primary_addresses: Bytes,
     /// The result of the chart's last uninstall hook.
     pub uninstall_hook: Bytes,
+    /// Keeps running synchronizers from restoring the [gate](super::gate) that the uninstall hook has removed. It expires.
+    pub gate_removed: Bytes,
     pub history: Bytes,
     /// The pending approval request, if any.
     pub approval_request: Bytes,
@@ -109,6 +111,7 @@ impl StateKeys {
             primary_contact: name("primary-contact"),
             primary_addresses: name("primary-addresses"),
             uninstall_hook: name("uninstall-hook"),
+            gate_removed: name("gate-removed"),
             history: name("history"),
             approval_request: name("question"),
             approval: name("acceptance"),

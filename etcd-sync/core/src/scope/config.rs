@@ -37,6 +37,8 @@ pub struct ScopeConfig {
     pub included_namespaces: Vec<String>,
     /// Rules ([`crate::scope::rules`]): the first that matches decides.
     pub rules: Vec<String>,
+    /// Copy the objects of the platform's workload clusters ([`crate::scope::platform`]).
+    pub workload_clusters: bool,
     /// Volumes and claims are live on the standby: none waits for the promotion ([`crate::link::waiting`]).
     pub live_volumes: bool,
     /// Resources whose objects wait for the promotion, as kubectl names them: `cronjobs.batch`.
@@ -78,6 +80,7 @@ impl Default for ScopeConfig {
             excluded_namespaces: Vec::new(),
             included_namespaces: Vec::new(),
             rules: Vec::new(),
+            workload_clusters: false,
             live_volumes: false,
             deferred: Vec::new(),
             passive_standby: None,

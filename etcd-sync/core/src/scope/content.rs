@@ -12,6 +12,7 @@ use crate::object::object_key::ObjectKey;
 use crate::object::plural::{Spelling, plural};
 use crate::object::{self, Header, Owner};
 use crate::scope::directory::{directory, is_cluster_scoped, keys_omit_group};
+use crate::scope::platform::{GLOBAL, Membership, PLATFORM_CLUSTER_LABEL, PlatformObjects};
 use crate::scope::profiles::Profiles;
 use crate::scope::{Decision, Reason, Scope};
 
@@ -37,6 +38,10 @@ const INSTALLATION: [(&str, &[&str], &str); 2] = [
 ];
 const OWN_NAME: &str = "etcd-sync";
 
+/// Label of the ClusterServiceVersions that OLM copies into other namespaces. It deletes a copy whose original is missing.
+/// Source: `CopiedLabelKey` in github.com/operator-framework/api.
+const COPIED_FROM: &str = "olm.copiedFrom";
+
 /// Label of the objects that a fleet hub creates for its own primary or standby peer.
 const FLEET_CLUSTER_LOCAL: &str = "fleet.etcd-sync.io/cluster-local";
 
@@ -59,10 +64,13 @@ const CONTROLLER_MANAGERS: [&str; 3] = ["kube-controller-manager", "k3s", "kubel
 const OWNING_RESOURCES: [&str; 7] =
     ["cronjobs", "daemonsets", "deployments", "jobs", "replicasets", "replicationcontrollers", "statefulsets"];
 
-/// The kinds defined by the CRDs seen so far.
+/// The facts about other objects that a decision needs: the kinds that the CRDs seen so far define, and the clusters of
+/// the platform's objects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Kinds {
     by_kind: HashMap<(String, String), Resource>,
+    /// Empty without `--workload-clusters`. Where it was not read, only labels assign an object to a workload cluster.
+    pub platform: PlatformObjects,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,6 +98,10 @@ struct CrdNames {
 }
 
 impl Kinds {
+    pub fn with_platform(platform: PlatformObjects) -> Self {
+        Kinds { by_kind: HashMap::new(), platform }
+    }
+
     /// Records the kind that a CRD's stored JSON defines. Other values are ignored.
     pub fn learn(&mut self, plain: &[u8]) {
         let Ok(Crd { spec }) = serde_json::from_slice::<Crd>(plain) else { return };
@@ -126,6 +138,12 @@ impl Kinds {
 pub fn decide<'a>(scope: &'a Scope, kinds: &Kinds, key: &[u8], header: &Header) -> Decision<'a> {
     if let Some(rule) = scope.excluded_by_content(key, header) {
         return Decision::Out(Reason::Rule(rule.text()));
+    }
+    if let Some(reason) = platform_reason(scope, &kinds.platform, key, header) {
+        return Decision::Out(reason);
+    }
+    if header.kind == "ClusterServiceVersion" && header.label(COPIED_FROM).is_some() && !scope.includes_by_name(key) {
+        return Decision::Out(Reason::CopiedOperator);
     }
     let automanaged = header.kind == "APIService" && header.label(AUTOMANAGED).is_some();
     let bootstrapping = header.api_version.starts_with("rbac.authorization.k8s.io/")
@@ -178,6 +196,23 @@ pub fn decide<'a>(scope: &'a Scope, kinds: &Kinds, key: &[u8], header: &Header) 
 /// other cluster, so a copy would point the standby at itself.
 pub fn is_installer(header: &Header) -> bool {
     header.installs.iter().any(|name| name == OWN_NAME)
+}
+
+/// The reason to filter a plugin or a Cluster API object of Alauda Container Platform.
+fn platform_reason(scope: &Scope, objects: &PlatformObjects, key: &[u8], header: &Header) -> Option<Reason<'static>> {
+    if is_global_plugin(header) && !scope.includes_by_name(key) {
+        return Some(Reason::GlobalCluster);
+    }
+    match scope.depends_on_membership(key).then(|| objects.membership(key, header))? {
+        Membership::Workload => None,
+        Membership::Global | Membership::Shared => Some(Reason::GlobalCluster),
+        Membership::Unknown => Some(Reason::NoWorkloadCluster),
+    }
+}
+
+/// Whether an object installs a plugin of the platform into the cluster `global`. It can name that cluster's nodes.
+pub fn is_global_plugin(header: &Header) -> bool {
+    header.kind == "ModuleInfo" && header.label(PLATFORM_CLUSTER_LABEL) == Some(GLOBAL)
 }
 
 /// The reason to filter an Endpoints object, EndpointSlice or lock that describes the processes of one cluster. The key
@@ -249,11 +284,15 @@ pub fn header(keyring: &Keyring, kv: &KeyValue) -> Option<Header> {
     decode(keyring, kv).header
 }
 
-/// Whether a value is filtered by its content. A value that cannot be decrypted or decoded stays in scope.
+/// Whether a value is filtered by its content. A value that cannot be decrypted or decoded stays in scope, unless it
+/// could belong to the platform's cluster `global`.
 pub fn is_filtered(scope: &Scope, kinds: &Kinds, keyring: &Keyring, kv: &KeyValue) -> bool {
     let is_object = scope.split(&kv.key).is_some_and(|(_, relative)| ObjectKey::parse(relative).is_some());
     let header = is_object.then(|| header(keyring, kv)).flatten();
-    header.is_some_and(|header| decide(scope, kinds, &kv.key, &header) != Decision::InScope)
+    match header {
+        Some(header) => decide(scope, kinds, &kv.key, &header) != Decision::InScope,
+        None => scope.depends_on_membership(&kv.key),
+    }
 }
 
 /// The owner references, plus the ServiceAccount of a token Secret, because the Secret is deleted without it.

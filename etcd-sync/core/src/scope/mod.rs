@@ -9,6 +9,7 @@ mod error;
 mod fingerprint;
 mod including;
 mod lease_pattern;
+pub mod platform;
 pub mod policy;
 mod prefixes;
 pub mod profile;
@@ -39,6 +40,9 @@ use crate::scope::rules::{RULES_MAX, Rule, SYSTEM_NAMESPACES};
 /// The beginnings of the names of the objects in the synchronizer's installation.
 const OWN_NAMES: [&str; 3] = ["etcd-sync", "remote-etcd-", "sh.helm.release.v1.etcd-sync"];
 
+/// The [gate](crate::link::gate) in the platform's namespace, which stays local even if that namespace is included.
+const PLATFORM_GATE: &[u8] = b"configmaps/cpaas-system/etcd-sync";
+
 /// A validated, immutable scope, optimized to classify hundreds of thousands of keys per second.
 #[derive(Clone, Debug)]
 pub struct Scope {
@@ -52,6 +56,7 @@ pub struct Scope {
     policy: Policy,
     profiles: Profiles,
     live_volumes: bool,
+    workload_clusters: bool,
     /// Directories relative to a Kubernetes prefix.
     deferred: Vec<String>,
     passive_setting: Option<bool>,
@@ -100,6 +105,9 @@ impl Scope {
             if config.live_volumes {
                 fingerprint.list(std::iter::once("live volumes"));
             }
+            if config.workload_clusters {
+                fingerprint.list(std::iter::once("workload clusters"));
+            }
             if !deferred.is_empty() {
                 fingerprint.list(std::iter::once("deferred").chain(deferred.iter().map(String::as_str)));
             }
@@ -124,6 +132,8 @@ impl Scope {
 
         let ranges = prefixes.iter().flat_map(Prefix::ranges).collect();
         let is_default = |name: &String| EXCLUDED_NAMESPACES.contains(&name.as_str());
+        let includes_more =
+            !config.rules.is_empty() || config.workload_clusters || !config.included_namespaces.iter().all(is_default);
         Ok(Scope {
             prefixes,
             ranges,
@@ -134,16 +144,13 @@ impl Scope {
             profiles: Profiles::new(&config.profiles, config.live_volumes),
             wider_fingerprints,
             live_volumes: config.live_volumes,
+            workload_clusters: config.workload_clusters,
             deferred,
             passive_setting: config.passive_standby,
             is_passive: false,
             controllers: ControllerSettings::new(config)?,
             fingerprint,
-            earlier_fingerprints: if config.rules.is_empty() && config.included_namespaces.iter().all(is_default) {
-                config.earlier_fingerprints.clone()
-            } else {
-                Vec::new()
-            },
+            earlier_fingerprints: if includes_more { Vec::new() } else { config.earlier_fingerprints.clone() },
             added_directories: config.added_directories.clone(),
             absent_rules_file: config.absent_rules_file.clone(),
         })
@@ -164,10 +171,13 @@ impl Scope {
         let relative = &key[prefix.text.len()..];
         if let Some(name) = namespace_of(relative).and_then(|name| find(&self.excluded_namespaces, name)) {
             match rule {
+                None if self.workload_clusters && platform::may_belong_to_workload(relative) => {}
                 None => return Decision::Out(Reason::ExcludedNamespace(name)),
                 Some(_) if is_own_installation(relative) => return Decision::Out(Reason::OwnInstallation),
                 Some(_) => {}
             }
+        } else if relative == PLATFORM_GATE {
+            return Decision::Out(Reason::OwnInstallation);
         }
         match self.policy.find(relative, |names| {
             rule.is_some_and(|rule| rule.is_explicit_at(names)) || self.includes_namespace(relative, names)

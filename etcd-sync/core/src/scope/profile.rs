@@ -39,6 +39,9 @@ pub struct Profile {
     pub label: Option<String>,
     /// All objects of the resources are routinely deleted within a minute, so the brake does not stop that.
     pub turnover: bool,
+    /// Each cluster creates and removes such objects for itself. The brake never counts them, and a comparison explains
+    /// the standby's own.
+    pub expected_surplus: bool,
     /// The objects are credentials or bindings. Deleting one revokes access, so restoring it needs its own confirmation.
     pub grants_access: bool,
     /// With `class: wait`: the objects represent no real resource, so a live copy is moved to the waiting objects
@@ -97,7 +100,7 @@ pub enum EntryError {
     BadController(String),
     #[error("use `kinds` together with `own-fields` or `own-protobuf-fields`")]
     UnpairedKinds,
-    #[error("use `resources` together with `class`, `turnover` or `grants-access`")]
+    #[error("use `resources` together with `class`, `turnover`, `expected-surplus` or `grants-access`")]
     UnpairedResources,
     #[error("`keys` needs `class: local`: name `resources` instead")]
     KeysNotLocal,
@@ -170,7 +173,7 @@ impl Profile {
             (self.stays_live.is_some() && self.class != Some(Class::ActsOutside), EntryError::LiveWithoutActing),
             (has_fields == self.kinds.is_empty(), EntryError::UnpairedKinds),
             (
-                names_keys != (self.class.is_some() || self.turnover || self.grants_access),
+                names_keys != (self.class.is_some() || self.turnover || self.expected_surplus || self.grants_access),
                 EntryError::UnpairedResources,
             ),
             (!self.keys.is_empty() && self.class != Some(Class::Local), EntryError::KeysNotLocal),
@@ -195,7 +198,7 @@ mod tests {
     fn validation_error_names_the_entry_and_the_fix() {
         for (entry, expected) in [
             ("{resources: [Widget], class: local}", "as kubectl does"),
-            ("{resources: [widgets.example.com]}", "`class`, `turnover` or `grants-access`"),
+            ("{resources: [widgets.example.com]}", "`expected-surplus` or `grants-access`"),
             ("{class: local}", "matches nothing"),
             ("{keys: ['**'], class: local}", "every key"),
             ("{keys: [a/b], class: wait}", "needs `class: local`"),

@@ -15,10 +15,15 @@ const ADDED_PATTERNS: [&[&str]; 3] = [
     UNHASHED_PATTERNS,
 ];
 
-/// Local patterns that the fingerprint omits. Few clusters have these alpha resources, and a new fingerprint would
+/// Local patterns that the fingerprint omits. Few clusters have these resources, and a new fingerprint would
 /// affect every link: the commands of earlier releases refuse it, and a rollback resyncs and loses the undo log.
-pub(super) const UNHASHED_PATTERNS: &[&str] =
-    &["compositepodgroups/**", "evictionrequests/**", "evictions/**", "podschedulingcontexts/**"];
+pub(super) const UNHASHED_PATTERNS: &[&str] = &[
+    "cluster.alauda.io/moduleinfoes/global-*",
+    "compositepodgroups/**",
+    "evictionrequests/**",
+    "evictions/**",
+    "podschedulingcontexts/**",
+];
 
 /// Profiles indexed by resource directory, which is relative to the Kubernetes prefix and has no trailing slash.
 #[derive(Clone, Debug, Default)]
@@ -30,6 +35,7 @@ pub struct Profiles {
     /// Patterns of the Leases that are not held.
     controllers: Vec<String>,
     turnover: Vec<Selector>,
+    expected_surplus: Vec<Selector>,
     granting_access: Vec<Selector>,
     /// The names of the resources that wait, by directory.
     waiting: BTreeMap<Vec<u8>, String>,
@@ -87,6 +93,7 @@ impl Profiles {
                     table.acting.push((selector.clone(), table.classes.len()));
                 }
                 table.turnover.extend(profile.turnover.then(|| selector.clone()));
+                table.expected_surplus.extend(profile.expected_surplus.then(|| selector.clone()));
                 table.granting_access.extend(profile.grants_access.then(|| selector.clone()));
                 table.classes.extend(class.map(|class| (selector, class)));
             }
@@ -112,7 +119,11 @@ impl Profiles {
 
     /// Whether all objects of a resource are routinely deleted.
     pub fn has_turnover(&self, directory: &[u8]) -> bool {
-        self.turnover.iter().any(|selector| selector.matches(directory))
+        self.turnover.iter().chain(&self.expected_surplus).any(|selector| selector.matches(directory))
+    }
+
+    pub(super) fn expects_surplus(&self, directory: &[u8]) -> bool {
+        self.expected_surplus.iter().any(|selector| selector.matches(directory))
     }
 
     /// Whether the objects of a resource are credentials or bindings.

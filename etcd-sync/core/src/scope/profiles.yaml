@@ -240,6 +240,10 @@
   label: platform
   why: The version of the platform on this cluster; the standby is upgraded at another time.
   source: https://github.com/alauda/acp-docs
+- keys: [cluster.alauda.io/moduleinfoes/global-*]
+  class: local
+  why: The plugins of this cluster, which name its own nodes.
+  source: https://github.com/alauda/acp-docs
 - keys: [product.alauda.io/productbases/**]
   class: local
   label: platform
@@ -451,6 +455,19 @@
   stays-live: The standby's own platform needs these objects to run.
   why: Both management clusters would install and change the same workload clusters and machines.
   source: https://github.com/alauda/acp-docs
+- resources: [machineinventories.elemental.cattle.io, machineregistrations.elemental.cattle.io]
+  class: acts-outside
+  why: Both management clusters would send plans to the same hosts, and register new ones.
+  source: https://github.com/alauda/immutable-infra-docs/blob/fd4d43f/docs/en/global/disaster_recovery.mdx
+- resources: [disabletokens.auth.alauda.io, inspections.ait.alauda.io, inspectiondetails.ait.alauda.io]
+  class: passive
+  expected-surplus: true
+  why: The platform records logouts and inspections on each cluster, and removes the old records.
+  source: https://github.com/alauda/knowledge
+- resources: [alaudafeaturegates.alauda.io, clusteralaudafeaturegates.alauda.io]
+  class: passive
+  why: They switch features of the platform on and off, and name no node or address of one cluster.
+  source: https://github.com/alauda/acp-docs/tree/f5a958d5/docs/shared/crds
 
 # Autoscalers: an idle standby would scale the primary's workloads down
 - resources: [horizontalpodautoscalers.autoscaling]
@@ -866,6 +883,10 @@
 - resources: [catalogsources.operators.coreos.com, operatorgroups.operators.coreos.com]
   class: passive
   why: They offer a catalog and select namespaces inside the cluster, and install no operator by themselves.
+  source: https://github.com/operator-framework/operator-lifecycle-manager/blob/086134119d57/doc/design/architecture.md
+- resources: [subscriptions.operators.coreos.com, installplans.operators.coreos.com, clusterserviceversions.operators.coreos.com]
+  class: passive
+  why: They install an operator inside the cluster, which its copied resources need, and whose Lease is held like any other.
   source: https://github.com/operator-framework/operator-lifecycle-manager/blob/086134119d57/doc/design/architecture.md
 
 # Rancher

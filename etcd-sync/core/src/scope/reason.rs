@@ -38,6 +38,12 @@ pub enum Reason<'a> {
     PodAddresses,
     /// The object belongs to this cluster's installation of the synchronizer.
     OwnInstallation,
+    /// The object belongs to the platform's cluster `global`, which each site manages for itself.
+    GlobalCluster,
+    /// `--workload-clusters` finds no cluster for an object in the platform's namespace.
+    NoWorkloadCluster,
+    /// A copy of a ClusterServiceVersion, which each cluster's Operator Lifecycle Manager makes and removes.
+    CopiedOperator,
     /// All owners are out of scope, so the standby's garbage collector would delete the object.
     OwnerOutOfScope,
     /// Like `OwnerOutOfScope`, but an add-on's profile makes an owner local. The sweep never deletes a copy that
@@ -66,6 +72,9 @@ impl Reason<'_> {
             Reason::ManagedEndpoints => "managed_endpoints",
             Reason::PodAddresses => "pod_addresses",
             Reason::OwnInstallation => "own_installation",
+            Reason::GlobalCluster => "global_cluster",
+            Reason::NoWorkloadCluster => "no_workload_cluster",
+            Reason::CopiedOperator => "copied_operator",
             Reason::OwnerOutOfScope | Reason::OwnerIsLocal => "owner_out_of_scope",
             Reason::ReferenceOutOfScope => "reference_out_of_scope",
             Reason::ClaimOutOfScope => "claim_out_of_scope",
@@ -91,6 +100,11 @@ impl fmt::Display for Reason<'_> {
                 f.write_str("endpoints with the addresses of pods, which exist in one cluster only")
             }
             Reason::OwnInstallation => f.write_str("part of the etcd-sync installation on this cluster"),
+            Reason::GlobalCluster => f.write_str("belongs to the platform's cluster global; each site has its own"),
+            Reason::NoWorkloadCluster => {
+                f.write_str("in cpaas-system, and not known to belong to a workload cluster (--workload-clusters)")
+            }
+            Reason::CopiedOperator => f.write_str("a copy of a ClusterServiceVersion, which each cluster's OLM makes"),
             Reason::OwnerOutOfScope | Reason::OwnerIsLocal => {
                 f.write_str("all its owners are out of scope; the standby's garbage collector would delete it")
             }

@@ -58,6 +58,12 @@ impl Scope {
         directory.is_some_and(|directory| self.profiles.is_removable(directory))
     }
 
+    /// Whether each cluster creates and removes objects of the key's resource for itself.
+    pub fn expects_surplus(&self, key: &[u8]) -> bool {
+        let directory = self.split(key).and_then(|(_, relative)| resource_of(relative));
+        directory.is_some_and(|directory| self.profiles.expects_surplus(directory))
+    }
+
     /// Path of the configured rules file, if it does not exist.
     pub fn absent_rules_file(&self) -> Option<&str> {
         self.absent_rules_file.as_deref()

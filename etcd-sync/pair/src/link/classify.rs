@@ -24,6 +24,7 @@ use futures_util::stream::{BoxStream, TryStreamExt};
 
 use super::namespaces::Namespaces;
 use super::revision_pair::RevisionPair;
+use super::workload_clusters;
 use crate::link::pace::{ReadCost, ReadThrottle};
 use crate::link::pair::Pair;
 use crate::link::record::{confirmed_local_keys, damaged_keys, finished_keys, too_large_keys};
@@ -251,9 +252,10 @@ impl<'a> KeyClassifier<'a> {
         KeyComparison::Differs(found, ValueDetails { object, undecryptable, too_large })
     }
 
-    /// Reads the kinds from the primary's CRDs, so that owners are resolved as in the synchronizer.
+    /// Reads the primary's CRDs and workload clusters, so that values are filtered as in the synchronizer.
     pub(super) async fn kinds(&self) -> Result<Kinds, Error> {
-        let mut kinds = Kinds::default();
+        let platform = Box::pin(workload_clusters::read_if_copied(&self.pair.primary, self.scope, self.encryption));
+        let mut kinds = Kinds::with_platform(platform.await?);
         let keyring = &self.encryption.keyring;
         for range in self.scope.ranges_below(CRDS) {
             let request = ReadRange { range, limit: CRDS_PAGE, keys_only: false, revision: 0 };

@@ -66,6 +66,8 @@ pub struct Follower {
     to_recheck: BTreeSet<Bytes>,
     /// CRDs that the primary has written or deleted since the last revision pair, by name.
     changed_crds: BTreeMap<String, Option<KeyValue>>,
+    /// The primary's last change of each platform object since the last revision pair, with `--workload-clusters`.
+    changed_platform: BTreeMap<Bytes, Event>,
     /// Whether the set of custom kinds has changed at any time since the full comparison.
     kinds_changed: bool,
 }
@@ -110,6 +112,7 @@ impl Follower {
             updates: Default::default(),
             to_recheck: Default::default(),
             changed_crds: Default::default(),
+            changed_platform: Default::default(),
             kinds_changed: false,
         })
     }
@@ -205,6 +208,7 @@ impl Follower {
             "too many keys differ, wait or are filtered",
         )?;
         self.update_kinds(encryption).await;
+        self.update_workload_clusters(encryption).await;
         self.recheck_keys(encryption).await
     }
 
@@ -253,6 +257,9 @@ impl Follower {
         let is_new = now.is_some_and(|kv| kv.create_revision == kv.mod_revision);
         if side == Side::Primary {
             self.changed_crds.extend(crd_name(&self.scope, key).map(|name| (name.to_owned(), now.cloned())));
+            if self.scope.affects_membership(key) {
+                self.changed_platform.insert(key.clone(), event.clone());
+            }
             return Ok(());
         }
         inconclusive_if(!is_new && previous.is_none(), COMPACTED)?;
@@ -352,6 +359,17 @@ impl Follower {
             }
         }
         self.kinds_changed |= *kinds != before;
+    }
+
+    /// Rechecks the keys that have joined or left a workload cluster without a change of their own.
+    async fn update_workload_clusters(&mut self, encryption: &Encryption) {
+        for event in std::mem::take(&mut self.changed_platform).into_values() {
+            if let Event::Put(stored) = &event {
+                encryption.unwrap_keys(std::slice::from_ref(stored)).await;
+            }
+            let moved = self.base.metadata.kinds.platform.apply(&self.scope, &encryption.keyring, &event);
+            self.to_recheck.extend(moved.into_iter().filter(|key| self.scope.in_scope(key)));
+        }
     }
 
     async fn recheck_keys(&mut self, encryption: &Encryption) -> Result<(), FollowError> {

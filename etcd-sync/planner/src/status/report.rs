@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 
 use super::{ahead, end_of_replication, primary_now};
 use crate::accept::name;
+use crate::gate;
 use crate::holds::left_after_promotion;
 use crate::read_back;
 use crate::revisions::Revisions;
@@ -61,6 +62,8 @@ pub struct Status {
     pub waiting: u64,
     /// The names of the holds that are in place.
     pub holds: Vec<String>,
+    /// The cluster has the platform's gate.
+    pub has_gate: bool,
     /// How far back the undo log reaches.
     pub rewind: Reach,
     /// The stored progress of a running copy.
@@ -161,6 +164,7 @@ impl Status {
             "damage": self.damage,
             "waiting": self.waiting,
             "holds": self.holds.len(),
+            "gate": self.has_gate,
             "rewind": self.rewind,
             "checkpoint": self.checkpoint,
             "copied": self.copied,
@@ -235,6 +239,10 @@ impl Status {
                 Role::Standby => ("Holds", format!("{controllers}, released at the promotion")),
                 _ => (holds_label.as_str(), left_after_promotion(&self.holds)),
             });
+        }
+        let gate_label = palette.paint(Tone::Bad, "GATE LEFT");
+        if self.has_gate && self.role == Role::Primary {
+            rows.push((gate_label.as_str(), gate::left_after_promotion()));
         }
         if self.saved > 0 {
             let saved = self.saved;

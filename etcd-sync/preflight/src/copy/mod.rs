@@ -9,6 +9,7 @@ mod etcd_versions;
 mod installers;
 mod links;
 mod networks;
+mod plugins;
 mod prefix;
 mod probe;
 mod quota;
@@ -44,6 +45,7 @@ async fn run_checks(context: &CopyContext<'_>) -> Vec<Finding> {
         check(links::gather(context), links::decide),
         check(rules::gather(context), rules::decide),
         check(cluster_api::gather(context), cluster_api::decide),
+        check(plugins::gather(context), plugins::decide),
         check(installers::gather(context), installers::decide),
         check(api_versions::gather(context), api_versions::decide),
         check(networks::gather(context), networks::decide),

@@ -112,6 +112,7 @@ impl Copying {
                 self.families.remove(event.key());
                 self.write_for(shared, event, decision)?
             } else {
+                shared.classifier().track_workload_clusters(&event);
                 None
             };
             shared.feed.batcher.push(revision, write);

@@ -35,7 +35,7 @@ pub(super) struct KeyReads {
     read_at: Sides<Revision>,
     /// Header of the primary's value, if it can be decoded.
     pub(super) header: Option<Box<Header>>,
-    /// The primary's value, if it must wait although its kind is normally live.
+    /// The primary's value, if it must wait and the standby may lack it.
     pub(super) waits: Option<KeyValue>,
 }
 
@@ -94,9 +94,12 @@ impl Round {
 
     /// Classifies the primary's value, and adds its owners to the round.
     fn on_primary_value(&mut self, classifier: &mut Classifier<'_>, key: Bytes, kv: KeyValue) -> Result<(), Ended> {
+        let scope = &classifier.ctx.scope;
+        // The stream stores all values of a waiting kind, except those that join a workload cluster after their last change.
+        let may_lack_waiting_value = kind_of(scope, &key).is_none() || scope.depends_on_membership(&key);
         let header = match classifier.classify_value(&kv)? {
             ValueAction::Write(header) => header,
-            ValueAction::Waits if kind_of(&classifier.ctx.scope, &key).is_none() => {
+            ValueAction::Waits if may_lack_waiting_value => {
                 self.keys.entry(key).and_modify(|found| found.waits = Some(kv));
                 return Ok(());
             }

@@ -36,7 +36,7 @@ impl Session {
                 Ok(())
             }
             (Stage::Streaming(streaming), ReadFor::Audit(ticket)) => {
-                streaming.on_audit_page(&shared.ctx, &shared.standby, ticket, result)
+                streaming.on_audit_page(&shared.ctx, &shared.standby, &shared.schema.kinds.platform, ticket, result)
             }
             (Stage::Streaming(streaming), ReadFor::DeletedKey(side, key)) => {
                 streaming.deletion_repair.on_read(&mut shared.classifier(), side, key, result)

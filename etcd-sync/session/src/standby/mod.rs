@@ -49,7 +49,8 @@ pub(super) struct StandbyState {
     pub(super) waiting: Waiting,
     /// Keys that wait only because their owners wait, or because the standby has finished them.
     pub(super) waiting_dependents: BTreeSet<Bytes>,
-    /// Waiting dependents to check again, because their owners may be live now.
+    /// Keys to check again: waiting dependents whose owners may be live now, and objects that have joined a workload
+    /// cluster.
     pub(super) dependents_to_recheck: BTreeSet<Bytes>,
     pub(super) origins: Origins,
 }

@@ -5,6 +5,7 @@ use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::Page;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::scope::Decision;
+use etcd_sync_core::scope::platform::{Membership, PlatformObjects};
 use etcd_sync_core::walk::{Joined, ReadTicket, Walk, WalkOptions, join};
 
 use super::Streaming;
@@ -60,6 +61,7 @@ impl Streaming {
         &mut self,
         ctx: &Context,
         state: &StandbyState,
+        platform: &PlatformObjects,
         ticket: ReadTicket,
         result: Result<Page, ReadFailure>,
     ) -> Result<(), Ended> {
@@ -69,7 +71,10 @@ impl Streaming {
         };
         // The audit reads the newest revision, which is never compacted.
         let Ok(Some(mut chunk)) = take_unfiltered_page(&mut audit.walk, ticket, result) else { return Ok(()) };
-        chunk.lead.retain(|kv| ctx.scope.decide_kv(kv) == Decision::InScope);
+        let is_copied = |key: &[u8]| {
+            !ctx.scope.depends_on_membership(key) || platform.membership_of_key(key) == Membership::Workload
+        };
+        chunk.lead.retain(|kv| ctx.scope.decide_kv(kv) == Decision::InScope && is_copied(&kv.key));
         chunk.follow.iter().for_each(|kv| self.brake.record_resource(&ctx.scope, &kv.key));
         for joined in join(chunk) {
             match joined {

@@ -202,6 +202,7 @@ impl Daemon {
             is_upgrade: false,
             is_narrowed: false,
             live_kinds: vec![],
+            platform: Default::default(),
             mode: StandbyMode::Acting,
             skew: Default::default(),
             fence: Fence { keys: self.keys.clone(), leader_key, epoch },

@@ -1,6 +1,6 @@
 //! `etcd-sync before-uninstall`: the chart's pre-delete hook. It activates the waiting objects and releases the holds,
 //! or blocks the uninstallation, so that they are not left behind. It never blocks the removal of an installation that
-//! has never worked.
+//! has never worked. Whenever it lets the uninstallation go through, it removes the platform's gate.
 
 pub mod flags;
 mod record;
@@ -19,10 +19,12 @@ use etcd_sync_core::link::state::{Checkpoint, StateKeys};
 use etcd_sync_inspect::damage::{History, Scanner};
 use etcd_sync_inspect::links;
 use etcd_sync_inspect::verdict::remove_arrived;
+use etcd_sync_pair::link::gate::Gates;
 use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::before_uninstall::{Refusal, Task, WaitingState};
+use etcd_sync_planner::gate;
 use etcd_sync_planner::hook_record::HookResult;
 use etcd_sync_planner::preflight::switch::Comparison;
 use etcd_sync_planner::procedure::account::Account;
@@ -33,6 +35,7 @@ use tracing::warn;
 use self::flags::BeforeUninstallArgs;
 use super::activate::{PromotingLink, promoting_link, refuse_if_primary_serves};
 use crate::executor::activate::Activation;
+use crate::executor::holds::retry_gate;
 use crate::executor::procedure::account::{add_repairs, link_state};
 use crate::executor::procedure::facts::FinalPosition;
 use crate::executor::procedure::liveness::PrimaryProbe;
@@ -72,6 +75,7 @@ async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_f
     if let Task::Nothing(reason) = task {
         print(&format!("The synchronizer can be uninstalled: {reason}.\n"));
         print(&waiting.holds_left_text());
+        remove_gate(config).await;
         return Ok(HookResult::Allowed);
     }
     // Load the encryption configuration before anything changes, because the activation needs it.
@@ -86,6 +90,7 @@ async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_f
                  Now live here: {}. They scale by this cluster's load until a synchronizer starts again.\n",
                 count(copied, "autoscaler")
             ));
+            remove_gate(config).await;
             return Ok(HookResult::AutoscalersCopied);
         }
         print(&format!("{}.\n", promote(config, &pair, &waiting, silent_for).await?));
@@ -95,11 +100,31 @@ async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_f
     let Pair { standby, keys, .. } = &pair;
     let done = Activation { etcd: standby, keys, scope: &config.scope, encryption: &encryption }.run().await?;
     expire_if_promoted(config, standby).await;
-    match done.is_complete() {
-        true => print(&format!("{done}. The synchronizer can be uninstalled.\n")),
-        false => return refuse(Refusal::NotActivated { done: done.to_string() }),
+    print(done.gate_text());
+    if !done.is_complete() {
+        return refuse(Refusal::NotActivated { done: done.to_string() });
     }
+    print(&format!("{done}. The synchronizer can be uninstalled.\n"));
     Ok(HookResult::Activated)
+}
+
+/// Removes the gate of a cluster that keeps its role, because uninstalling is the platform's own failover.
+async fn remove_gate(config: &Config) {
+    let remove = async {
+        let standby = config.standby.etcd()?;
+        let keys = StateKeys::new(&config.link);
+        let encryption = config.encryption_or_none();
+        let gates = Gates::new(&standby, &keys, &encryption, &config.scope);
+        anyhow::Ok(retry_gate(|| Box::pin(gates.remove_for_uninstallation())).await?)
+    };
+    match remove.await {
+        Ok(true) => print(gate::REMOVED),
+        Ok(false) => {}
+        Err(error) => {
+            warn!(error = format!("{error:#}"), "cannot remove the gate");
+            print(&gate::not_removed());
+        }
+    }
 }
 
 /// Reports that the check failed, and allows the uninstallation. Most likely, this installation has never worked.
@@ -109,6 +134,7 @@ pub fn allow_unchecked(reason: &str) -> Outcome {
          If this cluster was synchronized, its objects keep waiting and its controllers stay held. If it must take \
          over, promote it with `etcd-sync failover`.\n"
     ));
+    print(&gate::not_removed());
     Outcome::Success
 }
 

@@ -29,8 +29,11 @@ use crate::output::{self, Ending, Outcome, refuse};
 /// The name of the console's Deployment and ConfigMap.
 const CONSOLE: &str = "etcd-sync-console";
 
-/// The name of the synchronizer's Deployment and ConfigMap, which also exist with `console.enabled=false`.
+/// The name of the synchronizer's Deployment, which also exists with `console.enabled=false`.
 const SYNCHRONIZER: &str = "etcd-sync";
+
+/// The name of the synchronizer's ConfigMap, and its name in the charts before 0.6.0.
+const SYNCHRONIZER_CONFIG: [&str; 2] = ["etcd-sync-config", "etcd-sync"];
 
 /// Copies the installation's configuration to this host. Exits with code 1 if the installation is absent or incomplete.
 pub async fn run(config: Config, options: InstalledArgs) -> Result<Ending> {
@@ -77,7 +80,7 @@ impl Pod {
         let mut sources = sources(&template);
         let mut contents = BTreeMap::new();
         for source in &mut sources {
-            if source.object == Object::ConfigMap(SYNCHRONIZER.into()) {
+            if SYNCHRONIZER_CONFIG.into_iter().any(|name| source.object == Object::ConfigMap(name.into())) {
                 source.object = Object::ConfigMap(CONSOLE.into());
             }
             if !contents.contains_key(&source.object)

@@ -117,10 +117,9 @@ impl<'a> DiscardSteps<'a> {
         let Prepared { saved, to_wait, .. } = self.prepared.as_ref().context("the values were not saved yet")?;
         self.role = self.shared.migrated_role(&self.state.rejoin_state).await?;
         // Hold the controllers before their objects disappear.
-        if self.state.rejoin_state.is_passive {
-            let Rejoin { config, pair, encryption, .. } = self.shared;
-            hold_former_primary(config, pair, encryption, role_unchanged(&pair.keys, self.role.as_ref())).await?;
-        }
+        let Rejoin { config, pair, encryption, .. } = self.shared;
+        let guard = role_unchanged(&pair.keys, self.role.as_ref());
+        hold_former_primary(config, pair, encryption, guard, self.state.rejoin_state.is_passive).await?;
         // Record the local keys first, because moving them makes them look like a synchronizer's writes.
         self.shared.prepare_ledger(self.role.as_ref(), &saved.kept_local_keys).await?;
         Ok(match move_to_waiting(&self.shared.pair, self.role.as_ref(), to_wait).await? {

@@ -7,6 +7,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::content::{self, CRDS, Kinds};
 use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::workload_clusters;
 use etcd_sync_planner::plan::explain::Explanation;
 
 use crate::output::{Ending, Outcome, Report};
@@ -38,9 +39,9 @@ impl Report for Vec<Explanation> {
     }
 }
 
-/// Reads the kinds that the primary's CRDs define, to resolve owner references.
+/// Reads the kinds that the primary's CRDs define, to resolve owner references, and its workload clusters.
 async fn kinds(config: &Config, primary: &Etcd, encryption: &Encryption) -> Result<Kinds, common_etcd::Error> {
-    let mut kinds = Kinds::default();
+    let mut kinds = Kinds::with_platform(workload_clusters::read_if_copied(primary, &config.scope, encryption).await?);
     for range in config.scope.ranges_below(CRDS) {
         let mut pages = primary.pages(ReadRange { range, limit: CRDS_PAGE, keys_only: false, revision: 0 });
         while let Some(page) = pages.next().await? {

@@ -18,6 +18,7 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, CRDS, Kinds};
 use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
 use etcd_sync_pair::link::record::{local_keys, waiting_values};
+use etcd_sync_pair::link::workload_clusters;
 use etcd_sync_planner::rejoin::{self, Divergence, KeyClass, Origin, Plan, Refusal, ReplicatedKeys, may_be_superseded};
 use etcd_sync_planner::saved::{FORMAT, FileHeader, SavedBy};
 use futures_util::TryStreamExt;
@@ -178,8 +179,10 @@ impl Rejoin<'_> {
     }
 
     async fn load_classifier(&self, state: &RejoinState, divergence: Divergence) -> Result<Classifier> {
-        let mut old_kinds = Kinds::default();
-        let mut new_kinds = Kinds::default();
+        let read_platform =
+            |etcd| Box::pin(workload_clusters::read_if_copied(etcd, &self.config.scope, &self.encryption));
+        let mut old_kinds = Kinds::with_platform(read_platform(&self.pair.standby).await?);
+        let mut new_kinds = Kinds::with_platform(read_platform(&self.pair.primary).await?);
         self.pages(&self.config.scope.ranges_below(CRDS), async |chunk| {
             let load_crd_kinds = |kvs: &[KeyValue], kinds: &mut Kinds| {
                 let open = kvs.iter().filter_map(|kv| self.encryption.keyring.decrypt(&kv.key, &kv.value).ok());

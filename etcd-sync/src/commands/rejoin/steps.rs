@@ -121,10 +121,8 @@ impl<'a> RejoinSteps<'a> {
         };
         let mut synchronizer = None;
         let hold_and_copy = async {
-            if self.state.is_passive {
-                let Rejoin { config, pair, encryption, .. } = rejoin;
-                hold_former_primary(config, pair, encryption, is_standby(&pair.keys)).await?;
-            }
+            let Rejoin { config, pair, encryption, .. } = rejoin;
+            hold_former_primary(config, pair, encryption, is_standby(&pair.keys), self.state.is_passive).await?;
             rejoin.converge(synchronizer.insert(Synchronizer::start(rejoin, stop)?)).await
         };
         let copy = unless_interrupted(stop, Box::pin(hold_and_copy));

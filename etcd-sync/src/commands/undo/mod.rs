@@ -138,9 +138,8 @@ async fn undo(
     run_lock.release().await;
     let (old_role, saved, run) = undone?;
     let mut tasks = Vec::new();
-    if checkpoint.mode.is_passive()
-        && let Err(error) = hold_former_primary(&config, &pair, &encryption, is_standby(keys)).await
-    {
+    let is_passive = checkpoint.mode.is_passive();
+    if let Err(error) = hold_former_primary(&config, &pair, &encryption, is_standby(keys), is_passive).await {
         tasks.push(ManualTask::urgent(format!(
             "Start the synchronizer, and wait for \"Start Sync update\" in its log. Until then, this cluster still acts: \
              {error:#}."

@@ -9,9 +9,11 @@ use etcd_sync_compat::roles::link_role_key;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
+use etcd_sync_core::link::gate::REMOVE_COMMAND;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_inspect::links::links;
+use etcd_sync_pair::link::gate::Gates;
 use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::record::{Record, waiting_keys};
 use etcd_sync_pair::link::role::migrate;
@@ -54,9 +56,15 @@ pub async fn run(config: Config, options: UnlinkArgs) -> Result<Ending> {
         return refuse(Refusal::OpenRun { link, run: printable(&run.value) });
     }
     let holds = Holds { etcd: &standby, keys: &keys, encryption: &config.encryption_or_none() };
+    let own = known.iter().find(|found| found.name == link);
+    // Links cannot overlap, so a gate below this link's prefixes belongs to no other link.
+    let mut prefixes = own.and_then(|found| found.prefix_list()).unwrap_or_default();
+    prefixes.retain(|prefix| prefix.ends_with('/'));
+    let gates = Gates { etcd: &standby, keys: &keys, encryption: holds.encryption, prefixes };
     let plan = Plan {
+        has_gate: gates.exist().await.context("the gate cannot be read")?,
         holds: holds::names(holds).await?,
-        prefixes: known.iter().find(|found| found.name == link).and_then(|found| found.prefixes()),
+        prefixes: own.and_then(|found| found.prefixes()),
         checkpoint: record.checkpoint().ok().flatten(),
         role: Role::of_key(record.role.as_ref()),
         others: known.iter().filter(|found| found.name != link).map(|found| found.name.clone()).collect(),
@@ -80,6 +88,9 @@ pub async fn run(config: Config, options: UnlinkArgs) -> Result<Ending> {
     if !is_removed.context("cannot tell whether the record was removed; run the command again")? {
         return refuse(Refusal::Changed { link: plan.link });
     }
+    let removal = holds::retry_gate(|| Box::pin(gates.remove(&[]))).await;
+    removal
+        .with_context(|| format!("the gate was not removed; run `{REMOVE_COMMAND}`, and then this command again"))?;
     // The records name the holds, so release them first.
     holds.release(&[]).await.context("the holds were not released; run the command again")?;
     clear(&standby, range, &marker).await.context("part of the record was not removed; run the command again")?;

@@ -9,7 +9,6 @@ pub mod journal;
 pub mod liveness;
 pub mod lock;
 pub mod partition;
-mod platform;
 pub mod preflight;
 mod report;
 pub mod steps;
@@ -23,6 +22,7 @@ use common_runtime::clock::now_ms;
 use etcd_sync_config::Config;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::platform;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::nslookup::PodRef;
 use etcd_sync_planner::procedure::{Command, SkipReason};
@@ -81,7 +81,7 @@ impl<'a> Context<'a> {
         };
         let installed = match procedure.before_elasticsearch_command {
             Some(_) => Ok(true),
-            None => platform::is_installed(&pair.standby, &config.scope).await,
+            None => platform::is_installed(&pair.standby, &Vec::from_iter(config.scope.kubernetes_prefixes())).await,
         };
         // A drill continues after an error, and a missing permission must not block a failover.
         let platform_error = installed.as_ref().err().filter(|error| error.is_transient()).map(ToString::to_string);

@@ -44,7 +44,7 @@ fn node_config_matches_the_pods_for_every_values_file() -> Result<()> {
             referenced_paths.iter().all(|path| file_paths.contains(path)),
             "{values:?}: {referenced_paths:?} are not all of {file_paths:?}"
         );
-        for (key, value) in config("etcd-sync")? {
+        for (key, value) in config("etcd-sync-config")? {
             let same = made.get(&key) == Some(&value);
             ensure!(same || value.iter().any(|value| value.starts_with("/etc/etcd-sync/")), "{values:?}: {key}");
         }

@@ -155,7 +155,11 @@ async fn switch_by_hand(
     }
     let now_standby = primary;
     install(sites, helm, now_standby).await?;
-    // The output of /check is the only place where the operator learns which command to run.
+    run_named_rejoin(now_standby).await
+}
+
+/// Runs the command that /check names. That is the only place where the operator learns which command to run.
+pub async fn run_named_rejoin(now_standby: &LiveCluster) -> Result<()> {
     let line = std::sync::Mutex::new(String::new());
     await_until("it names the command", WAIT_TIMEOUT, || async {
         let text = output_text(&now_standby.shell(CHECK).await?);

@@ -348,7 +348,7 @@ fn image_reference_follows_the_image_values() -> Result<()> {
 
 /// Returns the configuration of the synchronizer and the monitor, and checks that the hooks have the same.
 fn config(objects: &[Value]) -> Result<Value> {
-    let map = object(objects, "ConfigMap", "etcd-sync")?;
+    let map = object(objects, "ConfigMap", "etcd-sync-config")?;
     let text = map["data"]["config.yaml"].as_str().context("no config.yaml")?;
     for job in ["etcd-sync-bootstrap", "etcd-sync-before-uninstall"] {
         if let Ok(hook) = object(objects, "ConfigMap", job) {

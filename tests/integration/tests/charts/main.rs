@@ -17,6 +17,7 @@ mod jobs;
 mod live;
 mod others;
 mod pair_values;
+mod platform;
 mod plugin;
 mod pod_values;
 mod pods;

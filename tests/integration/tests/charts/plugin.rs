@@ -13,13 +13,14 @@ use crate::schemas::Schemas;
 use crate::{CHART, NAMESPACE, documents, file, object};
 
 /// Display name and value key.
-const PARAMETERS: [(&str, &str); 6] = [
+const PARAMETERS: [(&str, &str); 7] = [
     ("Active Global Cluster VIP", "active_cluster_vip"),
     ("Active Global Cluster ETCD Endpoints", "active_cluster_etcd_endpoints"),
     ("Standby Cluster ETCD Endpoints", "standby_cluster_etcd_endpoints"),
     ("Active Global Cluster Token Secret", "active_cluster_token_secret_ref"),
     ("Data Check Interval", "monitor_check_interval"),
     ("Print detail logs", "detail"),
+    ("Synchronize Workload Clusters", "workload_clusters"),
 ];
 const DISPLAY_NAME: &str = "Alauda Container Platform etcd Synchronizer";
 /// The plugin's manifests. The first is a symlink to [`PLUGIN`], and the second is generated from [`PLUGIN`] and
@@ -156,7 +157,7 @@ fn strip_header_comment(text: &str) -> &str {
 }
 
 #[test]
-fn install_form_describes_all_six_parameters_in_three_languages() -> Result<()> {
+fn install_form_describes_all_parameters_in_three_languages() -> Result<()> {
     let spec = &manifest(FILES[1])?["spec"];
     let chart = &documents(&std::fs::read_to_string(file(CHART).join("values.yaml"))?)?[0];
     let config = spec["config"].as_object().context("no config")?;
@@ -183,8 +184,13 @@ fn install_form_describes_all_six_parameters_in_three_languages() -> Result<()> 
                 let ascii = label.is_ascii() && text.is_ascii();
                 ensure!(ascii == (language == "en"), "{key}: is that {language}? {label} {text}");
             }
-            // The form, the plugin and the chart agree.
-            ensure!(config[key] == chart[key], "{key}: the chart's default is another one");
+            // The form, the plugin and the chart agree, except that only the form copies workload clusters.
+            let expected = if key == "workload_clusters" {
+                (json!(true), json!(false))
+            } else {
+                (chart[key].clone(), chart[key].clone())
+            };
+            assert_eq!((config[key].clone(), chart[key].clone()), expected, "{key}");
             if let Some(default) = value("com.tectonic.default") {
                 let known = config[key].to_string();
                 ensure!(default == known, "{key}: the form's default is another one");
@@ -209,6 +215,7 @@ fn form_values_reach_the_chart() -> Result<()> {
         "active-cluster-token-file",
         "check-interval: 5m",
         "detail: true",
+        "workload-clusters: true",
         "encryption-config",
     ] {
         ensure!(map.contains(expected), "{expected} is missing:\n{map}");
@@ -219,6 +226,7 @@ fn form_values_reach_the_chart() -> Result<()> {
     // A minimal ModuleInfo, as written by hand.
     let map = config_file_text(&rendered(&json!({"config": {"active_cluster_vip": "192.0.2.10"}}))?)?;
     ensure!(map.contains("https://192.0.2.10:2379") && map.contains("check-interval: 1m"), "{map}");
+    ensure!(!map.contains("workload-clusters"), "an existing installation changes its scope:\n{map}");
     Ok(())
 }
 
@@ -272,7 +280,7 @@ fn rendered(filled: &Value) -> Result<Vec<Value>> {
 
 /// Returns the configuration file of the synchronizer and the monitor.
 fn config_file_text(objects: &[Value]) -> Result<String> {
-    let map = object(objects, "ConfigMap", "etcd-sync")?;
+    let map = object(objects, "ConfigMap", "etcd-sync-config")?;
     Ok(map["data"]["config.yaml"].as_str().context("no config.yaml")?.to_owned())
 }
 

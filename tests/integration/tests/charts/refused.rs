@@ -16,6 +16,7 @@ const PARAMETERS: &[&str] = &[
     "active_cluster_token_secret_ref",
     "monitor_check_interval",
     "detail",
+    "workload_clusters",
 ];
 
 /// Invalid values, each with a text that the error must contain.
@@ -42,6 +43,7 @@ const WRONG: &[(&str, &str)] = &[
     ("--set-json=monitor_check_interval=1.5", "monitor_check_interval"),
     ("--set-string=detail=yes", "detail"),
     ("--set=detail=1", "detail"),
+    ("--set-string=workload_clusters=yes", "workload_clusters"),
     // Misspelled keys, then other invalid values.
     ("--set=activ_cluster_vip=192.0.2.10", "activ_cluster_vip"),
     ("--set=primary.caSecrets=a", "caSecrets"),

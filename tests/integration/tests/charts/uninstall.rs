@@ -78,7 +78,7 @@ async fn uninstall_with_waiting_volume(sites: &Sites, helm: &Helm) -> Result<()>
 /// Runs the Helm command in the hook's `log`. The release must then be deployed, with unchanged settings.
 async fn follow_rollback_advice(sites: &Sites, helm: &Helm, log: &str) -> Result<()> {
     let plane = &sites.pair.standby;
-    let settings = format!("/api/v1/namespaces/{NAMESPACE}/configmaps/etcd-sync");
+    let settings = format!("/api/v1/namespaces/{NAMESPACE}/configmaps/etcd-sync-config");
     let before = plane.api().need(&settings).await?;
     let advice = log.lines().find_map(|line| line.strip_prefix("  helm ")).with_context(|| log.to_owned())?;
     succeeded(helm.command_for_cluster(plane, &Vec::from_iter(advice.split(' ')))?.output()?)?;

@@ -23,6 +23,7 @@ mod new_standby;
 mod own;
 mod owners;
 mod passive;
+mod platform;
 mod proof;
 mod proxy;
 mod prune;

@@ -2,12 +2,12 @@
 
 use std::collections::HashMap;
 
-use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
 
 use super::{DURATION_SECONDS, HOLDER, HoldRecord, LABEL, Selection, Slot, Slots, namespace_and_name};
 use crate::etcd::kv::{KeyValue, Revision};
 use crate::etcd::request::{Compare, Op};
+use crate::link::own_object::{encrypt, new_uid};
 use crate::link::state::StateKeys;
 use crate::object::encryption::Keyring;
 use crate::object::lease::Lease;
@@ -159,20 +159,8 @@ fn put_hold(key: &Bytes, slot: &Slot, renewal: Renewal<'_>) -> Result<Op, Unencr
         duration_seconds: Some(DURATION_SECONDS),
         renewed: Some(now_ms / 1_000),
     };
-    let plain = hold.encode();
-    let value = match sample {
-        Some(sample) => keyring.encrypt_like((&sample.key, &sample.value), key, &plain),
-        None => Some(Bytes::from(plain))
-            .filter(|plain| keyring.check_entry("leases", "coordination.k8s.io", key, plain).is_ok()),
-    };
+    let value = encrypt(keyring, ("leases", "coordination.k8s.io"), sample, key, hold.encode().into());
     Ok(Op::Put { key: key.clone(), value: value.ok_or(Unencryptable)?, lease: 0 })
-}
-
-/// A UID in the form of a UUID, from a hash of the key and the time.
-fn new_uid(key: &[u8], now_ms: u64) -> String {
-    let hash = digest(&SHA256, &[key, &now_ms.to_be_bytes()].concat());
-    let hex: String = hash.as_ref()[..16].iter().map(|byte| format!("{byte:02x}")).collect();
-    [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
 }
 
 fn unchanged(key: &Bytes, revision: Revision) -> Compare {

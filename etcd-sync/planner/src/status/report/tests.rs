@@ -28,6 +28,7 @@ fn streaming() -> Status {
         damage: BTreeMap::new(),
         waiting: 0,
         holds: Vec::new(),
+        has_gate: false,
         rewind: Reach::default(),
         copied: Some(json!({ "done": 3, "total": 8 })),
         primary: Ok(Head { cluster: "c1".into(), revision: 160 }),

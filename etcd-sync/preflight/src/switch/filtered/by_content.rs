@@ -126,6 +126,8 @@ fn is_cluster_local(without_rules: &Scope, key: &[u8], header: &Header) -> bool 
                 | Reason::ManagedEndpoints
                 | Reason::PodAddresses
                 | Reason::OwnInstallation
+                | Reason::GlobalCluster
+                | Reason::CopiedOperator
         )
     )
 }

@@ -149,6 +149,9 @@ impl Brake {
     /// Counts a deletion or a deletion mark.
     fn count_deletion(&mut self, policy: &LossPolicy<'_>, key: &Bytes, revision: Revision, is_mark: bool) {
         let scope = &policy.ctx.scope;
+        if scope.expects_surplus(key) {
+            return;
+        }
         let directory = directory_of(scope, key);
         if let Some(directory) = directory
             && self.survivors.get(directory) == Some(key)

@@ -174,9 +174,11 @@ fn pod<'a>(objects: &'a [Value], name: &str) -> Result<&'a Value> {
 
 /// The flags of a Deployment. A mounted file is replaced with `NAME/KEY` of its Secret or ConfigMap.
 fn deployment_flags(objects: &[Value], name: &str) -> Result<BTreeMap<String, Value>> {
-    let text = object(objects, "ConfigMap", name)?["data"]["config.yaml"].as_str().context("no config.yaml")?;
+    let sources = &pod(objects, name)?["volumes"][0]["projected"]["sources"];
+    let map = object(objects, "ConfigMap", sources[0]["configMap"]["name"].as_str().context("no ConfigMap")?)?;
+    let text = map["data"]["config.yaml"].as_str().context("no config.yaml")?;
     let mut flags: BTreeMap<String, Value> = serde_saphyr::from_str(text)?;
-    for source in pod(objects, name)?["volumes"][0]["projected"]["sources"].as_array().context("no sources")? {
+    for source in sources.as_array().context("no sources")? {
         let source = source.get("secret").unwrap_or(&source["configMap"]);
         for item in source["items"].as_array().context("no items")? {
             let [name, key, path] =

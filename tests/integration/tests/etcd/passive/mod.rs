@@ -2,7 +2,7 @@
 
 mod holds;
 mod modes;
-mod switches;
+pub mod switches;
 
 use anyhow::{Context, Result};
 use etcd_sync_core::link::holds::HOLDER;
@@ -47,7 +47,7 @@ async fn start_pair() -> Result<Link> {
 }
 
 /// Starts a synchronizer, and waits until it streams.
-async fn stream(link: &Link, flags: &[&str]) -> Result<Daemon> {
+pub async fn stream(link: &Link, flags: &[&str]) -> Result<Daemon> {
     let daemon = link.daemon(flags)?;
     daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
     link.await_caught_up(WAIT_TIMEOUT).await.with_context(|| daemon.tail())?;

@@ -11,10 +11,10 @@ use etcd_sync_harness::link::Link;
 
 use super::{LEASE, is_acting, is_held, is_passive, leader, start_pair, status, stream};
 
-const FORCED: [&str; 3] = ["--yes", "--accept-unchecked", "--despite-live-primary=lose its writes"];
+pub const FORCED: [&str; 3] = ["--yes", "--accept-unchecked", "--despite-live-primary=lose its writes"];
 
 /// Runs a command that keeps a journal. `save_flag` names the file for its saved values.
-async fn run(link: &Link, command: &str, save_flag: Option<&str>, flags: &[&str]) -> Result<Output> {
+pub async fn run(link: &Link, command: &str, save_flag: Option<&str>, flags: &[&str]) -> Result<Output> {
     let folder = tempfile::tempdir()?;
     let mut more = vec![format!("--journal-folder={}", folder.path().display())];
     more.extend(save_flag.map(|flag| format!("{flag}={}", folder.path().join("saved").display())));

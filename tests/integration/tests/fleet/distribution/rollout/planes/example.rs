@@ -112,7 +112,7 @@ impl Rollout<'_> {
         self.await_synchronizers(self.standbys, "1.0.0").await?;
         for standby in self.standbys {
             let api = standby.plane.api();
-            let config = api.need(&format!("{NAMESPACE}/configmaps/etcd-sync")).await?["data"].to_string();
+            let config = api.need(&format!("{NAMESPACE}/configmaps/etcd-sync-config")).await?["data"].to_string();
             ensure!(config.contains(&format!("https://{}:2379", standby.primary_address)), "{config}");
         }
         Ok(())

@@ -3,7 +3,6 @@
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::etcd::request::{Page, ReadRange};
-use etcd_sync_core::scope::Scope;
 use futures_util::TryStreamExt;
 
 /// Directories that have keys only where the platform is installed, apart from the keys of the etcd-sync chart.
@@ -19,8 +18,10 @@ const DIRECTORIES: [&str; 5] = [
 const PAGE: i64 = 20;
 
 /// Detects the platform from keys in etcd, so that no API server is needed.
-pub async fn is_installed(etcd: &Etcd, scope: &Scope) -> Result<bool, Error> {
-    let ranges: Vec<KeyRange> = DIRECTORIES.into_iter().flat_map(|directory| scope.ranges_below(directory)).collect();
+pub async fn is_installed(etcd: &Etcd, prefixes: &[&str]) -> Result<bool, Error> {
+    let below =
+        |prefix: &&str| DIRECTORIES.map(|directory| KeyRange::prefix(format!("{prefix}{directory}").as_bytes()));
+    let ranges: Vec<KeyRange> = prefixes.iter().flat_map(below).collect();
     let request = |range: &KeyRange| ReadRange { range: range.clone(), limit: PAGE, keys_only: true, revision: 0 };
     let pages: Vec<Page> = etcd.read_many(ranges.iter().map(request).collect()).try_collect().await?;
     let has_other = |(range, page): (&KeyRange, Page)| {

@@ -4,18 +4,12 @@ use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, await_ready};
-use serde_json::{Value, json};
+use serde_json::json;
+
+use super::{CLUSTERS, INVENTORIES, MACHINES, POOLS, key};
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples");
-const CLUSTERS: &str = "cluster.x-k8s.io/clusters";
-const MACHINES: &str = "cluster.x-k8s.io/machines";
-const POOLS: &str = "infrastructure.cluster.x-k8s.io/machineinventorypools";
-const INVENTORIES: &str = "elemental.cattle.io/machineinventories";
 const REFUSAL: &str = "objects of the cluster global would be copied";
-
-fn key(directory: &str, name: &str) -> String {
-    format!("/registry/{directory}/cpaas-system/{name}")
-}
 
 async fn start_pair() -> Result<Link> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
@@ -49,16 +43,10 @@ async fn start_pair() -> Result<Link> {
 #[tokio::test]
 async fn example_copies_a_workload_cluster_and_defers_its_objects() -> Result<()> {
     let link = start_pair().await?;
-    let before = link.run("preflight", &[]).await?;
-    ensure!(before.contains_text("workload-1 is not copied") && before.contains_text("bare-metal.rules"), "{before:?}");
-
-    let values: Value =
-        serde_saphyr::from_str(&std::fs::read_to_string(format!("{EXAMPLES}/bare-metal-values.yaml"))?)?;
-    let deferred: Vec<String> = serde_json::from_value(values["config"]["defer"].clone())?;
     let rules = format!("--rules-file={EXAMPLES}/bare-metal.rules");
-    let defer = format!("--defer={}", deferred.join(","));
+    let flags = [rules.as_str(), "--workload-clusters"];
     link.standby.put(&key(CLUSTERS, "global"), "own").await?;
-    let daemon = link.daemon(&[&rules, &defer])?;
+    let daemon = link.daemon(&flags)?;
     daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
     for (key, is_live, waits) in [
         (key(CLUSTERS, "workload-1"), false, true),
@@ -73,7 +61,7 @@ async fn example_copies_a_workload_cluster_and_defers_its_objects() -> Result<()
         assert_eq!(link.standby.get(&link.keys.waiting_entry(key.as_bytes())).await?.is_some(), waits, "{key}");
     }
     assert_eq!(link.standby.get(&key(CLUSTERS, "global")).await?.context("it stays")?.value, "own");
-    let after = link.run("preflight", &[&rules, &defer]).await?;
+    let after = link.run("preflight", &flags).await?;
     ensure!(!after.contains_text("workload-1 is not copied") && !after.contains_text(REFUSAL), "{after:?}");
     Ok(())
 }

@@ -1,0 +1,118 @@
+//! The gate: a ConfigMap whose existence tells the controllers of Alauda Container Platform that their cluster is a
+//! standby. They then leave the workload clusters alone. Its content does not matter.
+//!
+//! Source: pkg/standby/standby.go in github.com/alauda/cluster-api and github.com/alauda/cluster-api-provider-vsphere.
+
+use bytes::Bytes;
+use common_text::moment;
+use serde_json::json;
+
+use super::own_object::{encrypt, new_uid};
+use crate::etcd::kv::KeyValue;
+use crate::object::encryption::Keyring;
+use crate::scope::content::{self, NAMESPACES};
+use crate::scope::platform;
+
+/// The name of the ConfigMap.
+const NAME: &str = "etcd-sync";
+/// The label of a gate that etcd-sync has created.
+const LABEL: &str = "etcd-sync.io/gate";
+/// The command that removes the gate without etcd-sync.
+pub const REMOVE_COMMAND: &str = "kubectl delete configmap etcd-sync --namespace kube-public --ignore-not-found && \
+                                  kubectl delete configmaps --all-namespaces -l etcd-sync.io/gate";
+
+/// A namespace that has a gate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Place {
+    /// `kube-public`, on every standby.
+    Public,
+    /// The platform's namespace, where the platform is installed. One build of its vSphere provider looks there.
+    Platform,
+}
+
+/// The gate in one namespace, below one Kubernetes prefix.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Gate<'a> {
+    pub prefix: &'a str,
+    pub place: Place,
+}
+
+impl<'a> Gate<'a> {
+    /// All possible gates below these prefixes.
+    pub fn all(prefixes: &'a [String]) -> Vec<Gate<'a>> {
+        let below = |prefix: &'a String| [Place::Public, Place::Platform].map(|place| Gate { prefix, place });
+        prefixes.iter().flat_map(below).collect()
+    }
+
+    pub fn namespace(&self) -> &'static str {
+        match self.place {
+            Place::Public => "kube-public",
+            Place::Platform => platform::NAMESPACE,
+        }
+    }
+
+    pub fn key(&self) -> Bytes {
+        format!("{}configmaps/{}/{NAME}", self.prefix, self.namespace()).into()
+    }
+
+    pub fn namespace_key(&self) -> Bytes {
+        format!("{}{NAMESPACES}{}", self.prefix, self.namespace()).into()
+    }
+
+    /// Whether the value under [`Gate::key`] may be removed. The charts before 0.6.0 keep their configuration under the
+    /// name of the platform's gate, and their pods need it.
+    pub fn is_removable(&self, keyring: &Keyring, stored: &KeyValue) -> bool {
+        let is_of_chart = || {
+            content::header(keyring, stored).is_some_and(|found| found.label("app.kubernetes.io/name") == Some(NAME))
+        };
+        self.place == Place::Public || !is_of_chart()
+    }
+
+    /// The stored value, encrypted like `sample`, a ConfigMap that the API server has written. Returns `None` if the key
+    /// for that is unknown, because one unreadable ConfigMap would keep the API server from listing the others.
+    pub fn value(&self, keyring: &Keyring, sample: Option<&KeyValue>, now_ms: u64) -> Option<Bytes> {
+        let key = self.key();
+        let mut metadata = json!({
+            "name": NAME,
+            "namespace": self.namespace(),
+            "uid": new_uid(&key, now_ms),
+            "creationTimestamp": moment(now_ms),
+            "labels": {LABEL: "true"},
+        });
+        if self.place == Place::Platform {
+            // These marks let Helm take the ConfigMap over for an earlier chart, which needs its name.
+            metadata["labels"]["app.kubernetes.io/managed-by"] = json!("Helm");
+            metadata["annotations"] =
+                json!({"meta.helm.sh/release-name": NAME, "meta.helm.sh/release-namespace": self.namespace()});
+        }
+        let plain = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}).to_string();
+        encrypt(keyring, ("configmaps", ""), sample, &key, plain.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn stored(key: Bytes, value: Bytes) -> KeyValue {
+        KeyValue { key, value, create_revision: 1, mod_revision: 1, lease: 0 }
+    }
+
+    #[test]
+    fn configuration_of_an_earlier_chart_is_never_removed() {
+        let keyring = Keyring::none();
+        let of_chart = r#"{"kind": "ConfigMap", "metadata": {"labels": {"app.kubernetes.io/name": "etcd-sync"}}}"#;
+        for gate in Gate::all(&["/registry/".to_owned()]) {
+            let under_gate = |value| stored(gate.key(), value);
+            assert!(gate.is_removable(&keyring, &under_gate(gate.value(&keyring, None, 1).unwrap())));
+            assert_eq!(gate.is_removable(&keyring, &under_gate(of_chart.into())), gate.place == Place::Public);
+        }
+    }
+
+    #[test]
+    fn no_gate_is_written_beside_values_with_an_unknown_key() {
+        let sample = stored("/registry/configmaps/kube-system/a".into(), "k8s:enc:aescbc:v1:key1:secret".into());
+        let gate = Gate { prefix: "/registry/", place: Place::Public };
+        assert_eq!(gate.value(&Keyring::none(), Some(&sample), 1), None);
+    }
+}

@@ -1,0 +1,161 @@
+//! Sets and removes the [gate](etcd_sync_core::link::gate) of a cluster.
+
+use bytes::Bytes;
+use common_etcd::{Error, Etcd};
+use common_kms::Encryption;
+use common_runtime::clock::now_ms;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
+use etcd_sync_core::etcd::request::{Compare, Op, ReadRange, Txn};
+use etcd_sync_core::link::fence::is_standby;
+use etcd_sync_core::link::gate::{Gate, Place};
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::scope::Scope;
+use futures_util::TryStreamExt;
+
+use super::platform;
+
+/// The number of ConfigMaps in each namespace that are searched for the newest.
+const SAMPLES_MAX: i64 = 50;
+/// How long running synchronizers leave the gate absent after the uninstall hook. Helm deletes their pods in that time.
+const UNINSTALL_SECONDS: i64 = 300;
+
+#[derive(Debug, thiserror::Error)]
+pub enum GateError {
+    #[error(transparent)]
+    Etcd(#[from] Error),
+    #[error(
+        "the standby's ConfigMaps are encrypted with an unknown key. Set --encryption-config to the API servers' \
+         current file"
+    )]
+    Unencryptable,
+    /// The guard has failed.
+    #[error("the role of this cluster or the leader of the link has changed")]
+    Fenced,
+}
+
+/// The gates of one link in one cluster.
+pub struct Gates<'a> {
+    pub etcd: &'a Etcd,
+    pub keys: &'a StateKeys,
+    pub encryption: &'a Encryption,
+    pub prefixes: Vec<String>,
+}
+
+impl<'a> Gates<'a> {
+    pub fn new(etcd: &'a Etcd, keys: &'a StateKeys, encryption: &'a Encryption, scope: &Scope) -> Self {
+        Gates { etcd, keys, encryption, prefixes: scope.kubernetes_prefixes().map(str::to_owned).collect() }
+    }
+
+    /// Whether the cluster has a gate, whoever has created it.
+    pub async fn exist(&self) -> Result<bool, Error> {
+        Ok(!self.removable().await?.is_empty())
+    }
+
+    /// Creates the missing gates while `guard` is true, also after an uninstall hook. Returns whether any was missing.
+    pub async fn set(&self, guard: &[Compare]) -> Result<bool, GateError> {
+        self.create_missing(guard, Some(Op::Delete { key: self.keys.gate_removed.clone() })).await
+    }
+
+    /// Like [`Gates::set`] on a standby, but fails with [`GateError::Fenced`] during an uninstallation.
+    pub async fn restore(&self) -> Result<bool, GateError> {
+        self.create_missing(&[is_standby(self.keys), is_absent(self.keys.gate_removed.clone())], None).await
+    }
+
+    /// Deletes the gates while `guard` is true. Returns whether there were any.
+    pub async fn remove(&self, guard: &[Compare]) -> Result<bool, GateError> {
+        let deletions = self.deletions().await?;
+        self.commit(guard, deletions).await
+    }
+
+    /// Deletes the gates, so that the running synchronizers do not restore them. Returns whether there were any.
+    pub async fn remove_for_uninstallation(&self) -> Result<bool, GateError> {
+        let mut ops = self.deletions().await?;
+        if !ops.is_empty() {
+            let lease = self.etcd.expiring_lease(UNINSTALL_SECONDS).await?;
+            ops.push(Op::Put { key: self.keys.gate_removed.clone(), value: Bytes::new(), lease });
+        }
+        self.commit(&[], ops).await
+    }
+
+    async fn create_missing(&self, guard: &[Compare], also: Option<Op>) -> Result<bool, GateError> {
+        let mut puts = Vec::new();
+        for gate in self.missing().await? {
+            let sample = self.sample(gate).await?;
+            let value = gate.value(&self.encryption.keyring, sample.as_ref(), now_ms());
+            puts.push((gate.key(), value.ok_or(GateError::Unencryptable)?));
+        }
+        if puts.is_empty() {
+            return Ok(false);
+        }
+        let compares: Vec<Compare> =
+            guard.iter().cloned().chain(puts.iter().map(|(key, _)| is_absent(key.clone()))).collect();
+        let ops = puts.into_iter().map(|(key, value)| Op::Put { key, value, lease: 0 }).chain(also);
+        match self.commit(&compares, ops.collect()).await {
+            // Another process was faster.
+            Err(GateError::Fenced) if self.missing().await?.is_empty() => Ok(false),
+            result => result,
+        }
+    }
+
+    /// The gates that the cluster needs and lacks. A prefix without the Namespace has no API server that serves a gate.
+    async fn missing(&self) -> Result<Vec<Gate<'_>>, Error> {
+        let gates = Gate::all(&self.prefixes);
+        let found = self.get_all(gates.iter().flat_map(|gate| [gate.key(), gate.namespace_key()]).collect()).await?;
+        let mut missing = Vec::new();
+        for (gate, found) in gates.into_iter().zip(found.chunks(2)) {
+            if matches!(found, [None, Some(_)])
+                && (gate.place == Place::Public || platform::is_installed(self.etcd, &[gate.prefix]).await?)
+            {
+                missing.push(gate);
+            }
+        }
+        Ok(missing)
+    }
+
+    async fn removable(&self) -> Result<Vec<Bytes>, Error> {
+        let gates = Gate::all(&self.prefixes);
+        let found = self.get_all(gates.iter().map(Gate::key).collect()).await?;
+        let mut keys = Vec::new();
+        for (gate, stored) in gates.iter().zip(found) {
+            self.encryption.unwrap_keys(stored.as_slice()).await;
+            keys.extend(stored.filter(|stored| gate.is_removable(&self.encryption.keyring, stored)).map(|kv| kv.key));
+        }
+        Ok(keys)
+    }
+
+    async fn deletions(&self) -> Result<Vec<Op>, Error> {
+        Ok(self.removable().await?.into_iter().map(|key| Op::Delete { key }).collect())
+    }
+
+    /// The ConfigMap that the API server wrote last in its own namespaces.
+    async fn sample(&self, gate: Gate<'_>) -> Result<Option<KeyValue>, Error> {
+        let mut found = Vec::new();
+        for namespace in ["kube-public", "kube-system"] {
+            let range = KeyRange::prefix(format!("{}configmaps/{namespace}/", gate.prefix).as_bytes());
+            let request = ReadRange { range, limit: SAMPLES_MAX, keys_only: true, revision: 0 };
+            found.extend(self.etcd.read(request).await?.kvs);
+        }
+        let Some(newest) = found.into_iter().max_by_key(|kv| kv.mod_revision) else { return Ok(None) };
+        let (sample, _) = self.etcd.get(&newest.key).await?;
+        self.encryption.unwrap_keys(sample.as_slice()).await;
+        Ok(sample)
+    }
+
+    async fn get_all(&self, keys: Vec<Bytes>) -> Result<Vec<Option<KeyValue>>, Error> {
+        self.etcd.get_many(keys, 0).try_collect().await
+    }
+
+    /// Returns whether there was anything to write.
+    async fn commit(&self, compares: &[Compare], success: Vec<Op>) -> Result<bool, GateError> {
+        if success.is_empty() {
+            return Ok(false);
+        }
+        let txn = Txn { compares: compares.to_vec(), success, failure: Vec::new() };
+        let reply = self.etcd.txn(txn).await.map_err(|failure| failure.error().clone())?;
+        if reply.succeeded { Ok(true) } else { Err(GateError::Fenced) }
+    }
+}
+
+fn is_absent(key: Bytes) -> Compare {
+    Compare::CreateRevision { key, revision: 0 }
+}
