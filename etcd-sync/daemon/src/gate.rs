@@ -9,15 +9,17 @@ use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::etcd::request::Compare;
-use etcd_sync_core::link::fence::{Fence, is_primary, is_standby};
+use etcd_sync_core::link::fence::{is_primary, is_standby};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::gate::{GateError, Gates};
+use etcd_sync_session::Ended;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
 use crate::Daemon;
+use crate::drive::Outcome;
 
 /// Time between two checks of the gate.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -47,15 +49,20 @@ impl Daemon {
 
     /// Sets the gate before a copy writes its first object. An unknown key does not stop the copy, because the operator
     /// has then allowed values that cannot be decrypted.
-    pub(super) async fn set_gate(&self, fence: &Fence) -> Result<(), Error> {
+    pub(super) async fn require_gate(&self) -> Result<(), Outcome> {
         let gates = Gates::new(&self.standby, &self.keys, &self.encryption, &self.scope);
-        match Box::pin(gates.set(&[is_standby(&fence.keys)])).await {
-            Err(GateError::Etcd(error)) => return Err(error),
-            Err(error @ GateError::Unencryptable) => warn!(%error, "{NOT_SET}"),
-            // If the role has changed, the session's first write fails too.
-            Ok(_) | Err(GateError::Fenced) => {}
+        match Box::pin(gates.restore()).await {
+            Ok(_) => Ok(()),
+            Err(GateError::Etcd(error)) => Err(Outcome::Failed(error)),
+            Err(GateError::Fenced) => {
+                let reason = "the gate cannot be set, because of an uninstallation or a promotion";
+                Err(Outcome::Ended(Ended::Restart { force_copy: false, reason }))
+            }
+            Err(error @ GateError::Unencryptable) => {
+                warn!(%error, "{NOT_SET}");
+                Ok(())
+            }
         }
-        Ok(())
     }
 }
 
@@ -92,6 +99,7 @@ impl GateTask {
     async fn check(&self, is_first_check: bool) -> Result<(), GateError> {
         let gates = Gates::new(&self.standby, &self.keys, &self.encryption, &self.scope);
         let (role, _) = self.standby.get(&self.keys.role).await?;
+        let changed_at = role.as_ref().map_or(0, |role| role.mod_revision);
         match Role::of_key(role.as_ref()) {
             Role::Standby => {
                 let was_missing =
@@ -100,8 +108,9 @@ impl GateTask {
                     info!("set the gate kube-public/etcd-sync, which the standby lacked");
                 }
             }
-            // A promotion by hand or by an earlier release leaves the gate.
-            Role::Primary if gates.exist().await? && self.is_activated().await? => {
+            // A promotion by hand or by an earlier release leaves the gate. A newer one is intended: an operator sets
+            // it on a former primary until the rejoin.
+            Role::Primary if gates.exist_from_before(changed_at).await? && self.is_activated().await? => {
                 let no_open_run = Compare::CreateRevision { key: self.keys.open_run.clone(), revision: 0 };
                 if gates.remove(&[is_primary(&self.keys), no_open_run]).await? {
                     info!("removed the gate kube-public/etcd-sync, because this cluster is the primary");

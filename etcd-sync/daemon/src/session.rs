@@ -154,10 +154,11 @@ impl Daemon {
             start.mode = StandbyMode::Acting;
         }
         let mode = start.mode;
-        let read_platform = workload_clusters::read_if_copied(&primary, &self.scope, &self.encryption);
+        let pair = self.pair();
+        let read_platform = workload_clusters::read_pair(&pair, &self.scope, &self.encryption);
         start.platform = tokio::select! {
             () = stop.requested() => return Err(Outcome::Stopped),
-            objects = Box::pin(read_platform) => objects.map_err(Outcome::Failed)?,
+            objects = read_platform => objects.map_err(Outcome::Failed)?,
         };
         if self.is_reversed {
             direction::check_reversed(&start)?;
@@ -210,7 +211,7 @@ impl Daemon {
         }
         let begins_with_copy = session.checkpoint().phase != Phase::Streaming;
         if begins_with_copy {
-            self.set_gate(fence).await.map_err(Outcome::Failed)?;
+            self.require_gate().await?;
         }
         let upcoming = Upcoming { mode, recorded: recorded.map(|checkpoint| checkpoint.mode), begins_with_copy };
         tokio::select! {

@@ -43,7 +43,7 @@ impl<'a> LossScan<'a> {
             terminating: None,
         };
         let mut scan = LossScan { pair, encryption, classifier };
-        let platform = Box::pin(workload_clusters::read_if_copied(&pair.primary, scope, encryption)).await;
+        let platform = workload_clusters::read_pair(pair, scope, encryption).await;
         let mut kinds = Kinds::with_platform(platform.context("the clusters cannot be compared")?);
         let mut terminating = Terminating::default();
         scan.pages(&scope.ranges_below(CRDS), |chunk| {

@@ -61,8 +61,7 @@ impl<'a> Planning<'a> {
             names::of_primary(config, pair)
         )?;
         planning.plan.set_primary_names(names);
-        let platform = Box::pin(workload_clusters::read_if_copied(&pair.primary, &config.scope, encryption));
-        planning.plan.set_platform(platform.await?);
+        planning.plan.set_platform(workload_clusters::read_pair(pair, &config.scope, encryption).await?);
         planning.scope = Arc::new(planning.scope.keeping_live(&live));
         let skew =
             SkewReader { pair: pair.clone(), scope: Arc::clone(&planning.scope), encryption: encryption.clone() };

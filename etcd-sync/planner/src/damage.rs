@@ -229,7 +229,7 @@ impl Damaged {
         if now.is_none() && foreign::header(keyring, &before.key, &before.value).is_some_and(|header| header.deleting) {
             return None;
         }
-        let is_synchronized = !content::is_filtered(scope, &Kinds::default(), keyring, &before);
+        let is_synchronized = !content::is_filtered(scope, &Kinds::for_copies(), keyring, &before);
         let finished = || Finished::of(scope, keyring, &before.key, &before.value);
         let finished = if now.is_none() { finished() } else { None };
         let edit = now.filter(|_| touch != DamageKind::Marked).map(|kv| kv.value.clone());

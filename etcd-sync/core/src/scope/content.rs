@@ -102,6 +102,11 @@ impl Kinds {
         Kinds { by_kind: HashMap::new(), platform }
     }
 
+    /// For decisions about values that a synchronizer has copied, without the primary.
+    pub fn for_copies() -> Self {
+        Kinds::with_platform(PlatformObjects::for_copies())
+    }
+
     /// Records the kind that a CRD's stored JSON defines. Other values are ignored.
     pub fn learn(&mut self, plain: &[u8]) {
         let Ok(Crd { spec }) = serde_json::from_slice::<Crd>(plain) else { return };

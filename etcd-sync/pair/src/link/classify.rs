@@ -254,8 +254,8 @@ impl<'a> KeyClassifier<'a> {
 
     /// Reads the primary's CRDs and workload clusters, so that values are filtered as in the synchronizer.
     pub(super) async fn kinds(&self) -> Result<Kinds, Error> {
-        let platform = Box::pin(workload_clusters::read_if_copied(&self.pair.primary, self.scope, self.encryption));
-        let mut kinds = Kinds::with_platform(platform.await?);
+        let mut kinds =
+            Kinds::with_platform(workload_clusters::read_pair(self.pair, self.scope, self.encryption).await?);
         let keyring = &self.encryption.keyring;
         for range in self.scope.ranges_below(CRDS) {
             let request = ReadRange { range, limit: CRDS_PAGE, keys_only: false, revision: 0 };

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op, ReadRange, Txn};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::gate::{Gate, Place};
@@ -35,10 +35,10 @@ pub enum GateError {
 
 /// The gates of one link in one cluster.
 pub struct Gates<'a> {
-    pub etcd: &'a Etcd,
-    pub keys: &'a StateKeys,
-    pub encryption: &'a Encryption,
-    pub prefixes: Vec<String>,
+    etcd: &'a Etcd,
+    keys: &'a StateKeys,
+    encryption: &'a Encryption,
+    prefixes: Vec<String>,
 }
 
 impl<'a> Gates<'a> {
@@ -46,9 +46,26 @@ impl<'a> Gates<'a> {
         Gates { etcd, keys, encryption, prefixes: scope.kubernetes_prefixes().map(str::to_owned).collect() }
     }
 
+    /// The gates of a link that has recorded these prefixes. Links cannot overlap, so they belong to no other link.
+    pub fn of_recorded(
+        etcd: &'a Etcd,
+        keys: &'a StateKeys,
+        encryption: &'a Encryption,
+        mut prefixes: Vec<String>,
+    ) -> Self {
+        // The record also has the plain prefixes. A Kubernetes prefix always ends with a slash.
+        prefixes.retain(|prefix| prefix.ends_with('/'));
+        Gates { etcd, keys, encryption, prefixes }
+    }
+
     /// Whether the cluster has a gate, whoever has created it.
     pub async fn exist(&self) -> Result<bool, Error> {
-        Ok(!self.removable().await?.is_empty())
+        self.exist_from_before(Revision::MAX).await
+    }
+
+    /// Whether the cluster has a gate that was created before `revision`.
+    pub async fn exist_from_before(&self, revision: Revision) -> Result<bool, Error> {
+        Ok(self.removable().await?.iter().any(|gate| gate.create_revision < revision))
     }
 
     /// Creates the missing gates while `guard` is true, also after an uninstall hook. Returns whether any was missing.
@@ -112,19 +129,19 @@ impl<'a> Gates<'a> {
         Ok(missing)
     }
 
-    async fn removable(&self) -> Result<Vec<Bytes>, Error> {
+    async fn removable(&self) -> Result<Vec<KeyValue>, Error> {
         let gates = Gate::all(&self.prefixes);
         let found = self.get_all(gates.iter().map(Gate::key).collect()).await?;
-        let mut keys = Vec::new();
+        let mut removable = Vec::new();
         for (gate, stored) in gates.iter().zip(found) {
             self.encryption.unwrap_keys(stored.as_slice()).await;
-            keys.extend(stored.filter(|stored| gate.is_removable(&self.encryption.keyring, stored)).map(|kv| kv.key));
+            removable.extend(stored.filter(|stored| gate.is_removable(&self.encryption.keyring, stored)));
         }
-        Ok(keys)
+        Ok(removable)
     }
 
     async fn deletions(&self) -> Result<Vec<Op>, Error> {
-        Ok(self.removable().await?.into_iter().map(|key| Op::Delete { key }).collect())
+        Ok(self.removable().await?.into_iter().map(|gate| Op::Delete { key: gate.key }).collect())
     }
 
     /// The ConfigMap that the API server wrote last in its own namespaces.

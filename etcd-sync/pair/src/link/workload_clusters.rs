@@ -7,11 +7,20 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::platform::{PlatformObject, PlatformObjects};
 
+use super::pair::Pair;
+
 /// The objects in one request.
 const PAGE: i64 = 200;
 
-/// Reads all objects if `--workload-clusters` is set. Otherwise, sends no request.
-pub async fn read_if_copied(etcd: &Etcd, scope: &Scope, encryption: &Encryption) -> Result<PlatformObjects, Error> {
+/// Reads the primary's objects, and the keys that the standby keeps for itself. Sends no request without
+/// `--workload-clusters`.
+pub async fn read_pair(pair: &Pair, scope: &Scope, encryption: &Encryption) -> Result<PlatformObjects, Error> {
+    let primary = Box::pin(read_cluster(&pair.primary, scope, encryption)).await?;
+    Ok(primary.beside(&Box::pin(read_cluster(&pair.standby, scope, encryption)).await?))
+}
+
+/// Reads one cluster's objects. Sends no request without `--workload-clusters`.
+pub async fn read_cluster(etcd: &Etcd, scope: &Scope, encryption: &Encryption) -> Result<PlatformObjects, Error> {
     if !scope.copies_workload_clusters() {
         return Ok(PlatformObjects::default());
     }

@@ -9,8 +9,8 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::platform::{CLUSTERS, Membership, NAMESPACE, PlatformObject, PlatformObjects};
 use etcd_sync_core::scope::rules::Rule;
-use etcd_sync_core::scope::{Decision, Scope};
-use etcd_sync_pair::link::workload_clusters::read_ranges;
+use etcd_sync_core::scope::{Decision, Reason, Scope};
+use etcd_sync_pair::link::workload_clusters::{read_cluster, read_ranges};
 use etcd_sync_planner::preflight::{Check, Finding, WarningId};
 
 use super::context::CopyContext;
@@ -31,8 +31,8 @@ pub struct Input {
     uncopied_clusters: Vec<String>,
     /// The keys that `--workload-clusters` skips, because their cluster is unknown. Most Secrets have none, and are omitted.
     without_cluster: Vec<Bytes>,
-    /// The keys that workload clusters share with `global`, and that the standby lacks.
-    missing_shared: Vec<Bytes>,
+    /// The keys that workload clusters need and the standby lacks, because `global` shares them or their owners are local.
+    needed_on_standby: Vec<Bytes>,
 }
 
 pub async fn gather(context: &CopyContext<'_>) -> Input {
@@ -65,8 +65,10 @@ pub fn decide(input: &Input) -> Vec<Finding> {
         let fix = "label it with cluster.x-k8s.io/cluster-name, or include or exclude it with a rule";
         findings.push(Finding::warn(Check::Rules, WarningId::UnknownCluster.about(&[&key]), evidence, fix));
     }
-    for key in input.missing_shared.iter().map(|key| printable(key)) {
-        let evidence = format!("a workload cluster needs {key}, which is not copied because global uses it too");
+    for key in input.needed_on_standby.iter().map(|key| printable(key)) {
+        let evidence = format!(
+            "a workload cluster needs {key}, which is not copied because global uses it too or its owner is local"
+        );
         let fix = "create it on the standby";
         findings.push(Finding::warn(Check::Rules, WarningId::SharedObject.about(&[&key]), evidence, fix));
     }
@@ -86,9 +88,10 @@ async fn read(Clients { primary, standby, scope, encryption, .. }: Clients<'_>) 
     if may_copy && !objects.is_empty() {
         objects.extend(read_ranges(primary, scope, encryption, scope.platform_secret_ranges()).await?);
     }
-    let mut input = classify(scope, &Kinds::with_platform(PlatformObjects::new(objects)));
-    let mut exists = standby.exist(input.missing_shared.clone()).await?.into_iter();
-    input.missing_shared.retain(|_| exists.next() != Some(true));
+    let objects = PlatformObjects::new(objects).beside(&read_cluster(standby, scope, encryption).await?);
+    let mut input = classify(scope, &Kinds::with_platform(objects));
+    let mut exists = standby.exist(input.needed_on_standby.clone()).await?.into_iter();
+    input.needed_on_standby.retain(|_| exists.next() != Some(true));
     Ok(input)
 }
 
@@ -117,11 +120,22 @@ fn classify(scope: &Scope, kinds: &Kinds) -> Input {
             input.copied_global.extend((is_of_global && has_copied_owner(object)).then_some(key));
         } else if membership == Membership::Workload && object.is_cluster {
             input.uncopied_clusters.push(printable(object.name.as_bytes()));
-        } else if membership == Membership::Shared && input.is_enabled {
-            input.missing_shared.push(key);
+        } else if input.is_enabled && (membership == Membership::Shared || has_local_owner(scope, kinds, object)) {
+            input.needed_on_standby.push(key);
         } else if membership == Membership::Unknown && !object.is_secret && scope.depends_on_membership(&key) {
             input.without_cluster.push(key);
         }
     }
     input
+}
+
+/// Whether an object of a workload cluster is filtered only because of its owners, such as a Certificate's Secret. The
+/// dependents of SeedImages are meant to stay.
+fn has_local_owner(scope: &Scope, kinds: &Kinds, object: &PlatformObject) -> bool {
+    let Some(header) = object.header.as_ref().filter(|_| scope.depends_on_membership(&object.key)) else {
+        return false;
+    };
+    let decision = content::decide(scope, kinds, &object.key, header);
+    matches!(decision, Decision::Out(Reason::OwnerOutOfScope | Reason::OwnerIsLocal))
+        && header.owners.iter().all(|owner| owner.kind != "SeedImage")
 }

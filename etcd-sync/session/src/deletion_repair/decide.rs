@@ -60,6 +60,12 @@ impl DeletionRepair {
     fn missing(&mut self, repair: &mut RepairHandler<'_>, keys: BTreeMap<Bytes, KeyReads>) -> Missing {
         let mut missing = Missing::default();
         for (key, KeyReads { values, header, waits, .. }) in keys {
+            let is_ahead = waits.as_ref().is_some_and(|kv| kv.mod_revision > repair.standby.checkpoint.applied());
+            if is_ahead && repair.ctx.scope.depends_on_membership(&key) {
+                // The stream may have filtered this value before it joined its cluster, so the key stays queued.
+                missing.waiting.insert(key);
+                continue;
+            }
             let waits = waits.filter(|kv| may_wait_now(repair.ctx, repair.standby, kv, values.standby.as_ref()));
             if let Some(KeyValue { value, .. }) = waits {
                 let expected = values.standby.map_or(0, |replacement| replacement.mod_revision);

@@ -3,6 +3,7 @@
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::history::Witness;
 use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_core::scope::platform::Membership;
 
 use super::Streaming;
 use super::name_conflicts::BatchReadiness;
@@ -89,7 +90,14 @@ impl Streaming {
             return readiness == BatchReadiness::Clearing;
         }
         let compares = self.name_conflicts.on_sent(&batch);
-        batch.writes.iter().for_each(|write| self.deletion_repair.on_written(write.key()));
+        for write in &batch.writes {
+            self.deletion_repair.on_written(write.key());
+            // The object may have joined a workload cluster since its change was classified.
+            let is_deletion = matches!(write, Write::Delete { .. } | Write::DeleteWaiting { .. });
+            if is_deletion && shared.schema.kinds.platform.membership_of_key(write.key()) == Membership::Workload {
+                self.deletion_repair.recheck(write.key(), shared.ctx.now.ms);
+            }
+        }
         let received = if shared.feed.batcher.is_empty() { shared.out.stats.received_revision } else { Revision::MAX };
         let ahead = shared.pipeline.last_sent().map_or(&shared.standby.checkpoint, |last| &last.checkpoint);
         let last_event = shared.history.identity.witness_at(batch.revision, received);

@@ -41,7 +41,7 @@ impl Report for Vec<Explanation> {
 
 /// Reads the kinds that the primary's CRDs define, to resolve owner references, and its workload clusters.
 async fn kinds(config: &Config, primary: &Etcd, encryption: &Encryption) -> Result<Kinds, common_etcd::Error> {
-    let mut kinds = Kinds::with_platform(workload_clusters::read_if_copied(primary, &config.scope, encryption).await?);
+    let mut kinds = Kinds::with_platform(workload_clusters::read_cluster(primary, &config.scope, encryption).await?);
     for range in config.scope.ranges_below(CRDS) {
         let mut pages = primary.pages(ReadRange { range, limit: CRDS_PAGE, keys_only: false, revision: 0 });
         while let Some(page) = pages.next().await? {

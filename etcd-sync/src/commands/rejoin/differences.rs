@@ -179,10 +179,10 @@ impl Rejoin<'_> {
     }
 
     async fn load_classifier(&self, state: &RejoinState, divergence: Divergence) -> Result<Classifier> {
-        let read_platform =
-            |etcd| Box::pin(workload_clusters::read_if_copied(etcd, &self.config.scope, &self.encryption));
-        let mut old_kinds = Kinds::with_platform(read_platform(&self.pair.standby).await?);
-        let mut new_kinds = Kinds::with_platform(read_platform(&self.pair.primary).await?);
+        let before_rejoin = self.pair.reversed();
+        let read_platform = |pair| workload_clusters::read_pair(pair, &self.config.scope, &self.encryption);
+        let mut old_kinds = Kinds::with_platform(read_platform(&before_rejoin).await?);
+        let mut new_kinds = Kinds::with_platform(read_platform(&self.pair).await?);
         self.pages(&self.config.scope.ranges_below(CRDS), async |chunk| {
             let load_crd_kinds = |kvs: &[KeyValue], kinds: &mut Kinds| {
                 let open = kvs.iter().filter_map(|kv| self.encryption.keyring.decrypt(&kv.key, &kv.value).ok());

@@ -57,10 +57,8 @@ pub async fn run(config: Config, options: UnlinkArgs) -> Result<Ending> {
     }
     let holds = Holds { etcd: &standby, keys: &keys, encryption: &config.encryption_or_none() };
     let own = known.iter().find(|found| found.name == link);
-    // Links cannot overlap, so a gate below this link's prefixes belongs to no other link.
-    let mut prefixes = own.and_then(|found| found.prefix_list()).unwrap_or_default();
-    prefixes.retain(|prefix| prefix.ends_with('/'));
-    let gates = Gates { etcd: &standby, keys: &keys, encryption: holds.encryption, prefixes };
+    let prefixes = own.and_then(|found| found.prefix_list()).unwrap_or_default();
+    let gates = Gates::of_recorded(&standby, &keys, holds.encryption, prefixes);
     let plan = Plan {
         has_gate: gates.exist().await.context("the gate cannot be read")?,
         holds: holds::names(holds).await?,

@@ -7,7 +7,7 @@ use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::objects::namespace;
 use etcd_sync_harness::kube::platform::{GATES, Provider, await_gates, install, verify_own_global};
-use etcd_sync_harness::sites::Sites;
+use etcd_sync_harness::sites::{ETCD_PORT, Sites};
 use serde_json::{Value, json};
 
 use crate::by_hand::run_named_rejoin;
@@ -48,6 +48,8 @@ async fn fail_over_by_uninstalling(sites: &mut Sites) -> Result<()> {
     a.plane.kill_apiserver()?;
     sites.pair.link.primary.kill_all()?;
     b.uninstall(&helm).await?;
+    sites.primary.vip.close(ETCD_PORT).await;
+    sites.standby.vip.close(ETCD_PORT).await;
     await_gates(b.plane.api(), false).await?;
     provider.verify("b", &[]).await.context("the uninstallation")?;
     provider.verify_intact(b.plane.api()).await?;

@@ -118,6 +118,7 @@ fn error_for_an_invalid_value_names_its_key() -> Result<()> {
 
 /// Values with a default that may be set to null.
 const NULLABLE: &[&str] = &[
+    "workload_clusters",
     "primary.tunnel",
     "primary.proxy",
     "bootstrap.resources",

@@ -33,12 +33,29 @@ pub enum Membership {
 pub struct PlatformObjects {
     objects: BTreeMap<Bytes, PlatformObject>,
     memberships: HashMap<Bytes, Membership>,
+    /// The keys that the standby's own cluster `global` uses.
+    reserved: HashSet<Bytes>,
+    /// See [`PlatformObjects::for_copies`].
+    presumes_workload: bool,
 }
 
 impl PlatformObjects {
     pub fn new(objects: impl IntoIterator<Item = PlatformObject>) -> Self {
         let objects = objects.into_iter().map(|object| (object.key.clone(), object)).collect();
-        PlatformObjects { memberships: assign(&objects), objects }
+        PlatformObjects { memberships: assign(&objects), objects, ..PlatformObjects::default() }
+    }
+
+    /// For values that a synchronizer is known to have copied. They belong to a workload cluster unless their labels
+    /// name `global`.
+    pub fn for_copies() -> Self {
+        PlatformObjects { presumes_workload: true, ..PlatformObjects::default() }
+    }
+
+    /// Treats a key as shared if the standby's cluster `global` uses it, even if the primary's does not.
+    pub fn beside(self, standby: &PlatformObjects) -> Self {
+        let own =
+            standby.iter().filter(|(_, membership)| matches!(membership, Membership::Global | Membership::Shared));
+        PlatformObjects { reserved: own.map(|(object, _)| object.key.clone()).collect(), ..self }
     }
 
     /// The objects in key order.
@@ -48,7 +65,7 @@ impl PlatformObjects {
 
     /// The membership of the primary's object under a key.
     pub fn membership_of_key(&self, key: &[u8]) -> Membership {
-        self.memberships.get(key).copied().unwrap_or(Membership::Unknown)
+        self.unless_reserved(key, self.memberships.get(key).copied().unwrap_or(Membership::Unknown))
     }
 
     /// The membership of a value. Only the labels count for an object other than the one that the primary has.
@@ -57,8 +74,13 @@ impl PlatformObjects {
         match declared_in(header) {
             Some(Membership::Global) => Membership::Global,
             _ if known.is_some_and(|known| known.uid == header.uid) => self.membership_of_key(key),
-            declared => declared.unwrap_or(Membership::Unknown),
+            None if !self.presumes_workload => Membership::Unknown,
+            _ => self.unless_reserved(key, Membership::Workload),
         }
+    }
+
+    fn unless_reserved(&self, key: &[u8], membership: Membership) -> Membership {
+        if membership == Membership::Workload && self.reserved.contains(key) { Membership::Shared } else { membership }
     }
 
     /// Records a change, unless a newer value is known. Returns the other keys that have joined or left a workload cluster.

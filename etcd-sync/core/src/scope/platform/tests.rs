@@ -122,6 +122,25 @@ fn rules_come_first_and_an_unreadable_value_is_not_copied() {
 }
 
 #[test]
+fn secret_that_the_standbys_global_uses_is_not_replaced() {
+    let scope = scope_with(&[]);
+    let secret = stored(SECRET, "account", json!({}), 1);
+    let used_by = |cluster| {
+        let cluster = stored(CLUSTER, cluster, json!({"spec": {"secretName": "account"}}), 1);
+        PlatformObjects::new([read(&scope, &cluster), read(&scope, &secret)])
+    };
+    assert!(is_copied(&scope, &used_by("shop").beside(&used_by("shop")), &secret));
+    assert!(!is_copied(&scope, &used_by("shop").beside(&used_by("global")), &secret));
+}
+
+#[test]
+fn known_copy_needs_no_label() {
+    let scope = scope_with(&[]);
+    assert!(is_copied(&scope, &PlatformObjects::for_copies(), &stored(SECRET, "account", json!({}), 1)));
+    assert!(!is_copied(&scope, &PlatformObjects::for_copies(), &stored(SECRET, "account", labelled("global"), 1)));
+}
+
+#[test]
 fn the_setting_changes_the_fingerprint() {
     assert_ne!(scope_with(&[]).fingerprint(), Scope::new(&ScopeConfig::default()).unwrap().fingerprint());
 }

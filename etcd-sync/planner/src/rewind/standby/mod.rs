@@ -201,7 +201,7 @@ impl Change {
         let is_terminating =
             object::header(scope, keyring, &self.key, &wanted.value).is_some_and(|header| header.deleting);
         let is_finalized = is_terminating && found.is_none();
-        let is_filtered = |kv: &KeyValue| content::is_filtered(scope, &Kinds::default(), keyring, kv);
+        let is_filtered = |kv: &KeyValue| content::is_filtered(scope, &Kinds::for_copies(), keyring, kv);
         classify_damage(scope, keyring, &self.key, &wanted.value, found.map(|kv| &kv.value)).is_some()
             && !(is_finalized || is_filtered(&wanted) || found.is_some_and(is_filtered))
     }

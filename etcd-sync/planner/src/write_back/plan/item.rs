@@ -167,7 +167,7 @@ impl Item {
         let key = &candidate.key;
         let earlier = object::key_value(key, &candidate.earlier.clone().unwrap_or_default());
         let is_from_snapshot = matches!(candidate.origin, Origin::Snapshot { .. });
-        if !is_from_snapshot && content::is_filtered(scope, &Kinds::default(), keyring, &earlier) {
+        if !is_from_snapshot && content::is_filtered(scope, &Kinds::for_copies(), keyring, &earlier) {
             return None;
         }
         let header = object::header(scope, keyring, key, &earlier.value);

@@ -4,6 +4,7 @@ use anyhow::{Context as _, Result};
 use common_kms::Encryption;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_inspect::links::others;
+use etcd_sync_pair::link::gate::Gates;
 use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::waiting_keys;
@@ -33,13 +34,15 @@ pub async fn activate(context: &Context<'_>) -> Result<Outcome> {
     })
 }
 
-/// The cluster's other links that have waiting objects or holds. A promotion applies to all links.
+/// The cluster's other links that have waiting objects, holds or a gate. A promotion applies to all links.
 async fn other_links_to_activate(pair: &Pair, encryption: &Encryption) -> Result<Vec<String>> {
     let mut left = Vec::new();
     for link in others(&pair.standby, &pair.keys).await? {
         let keys = &StateKeys::new(&link.name);
         let holds = Holds { etcd: &pair.standby, keys, encryption };
-        if !waiting_keys(&pair.standby, keys).await?.is_empty() || !holds.list().await?.is_empty() {
+        let gates = Gates::of_recorded(&pair.standby, keys, encryption, link.prefix_list().unwrap_or_default());
+        let is_held = !holds.list().await?.is_empty() || gates.exist().await?;
+        if is_held || !waiting_keys(&pair.standby, keys).await?.is_empty() {
             left.push(link.name);
         }
     }

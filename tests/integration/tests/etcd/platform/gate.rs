@@ -1,5 +1,7 @@
 //! Every standby has the gate, and no primary has it.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::link::gate::REMOVE_COMMAND;
 use etcd_sync_harness::compare::await_true;
@@ -13,6 +15,8 @@ use super::{FORCED, key, put, run, start_pair, stream};
 const GATE: &str = "/registry/configmaps/kube-public/etcd-sync";
 const SECOND_GATE: &str = "/registry/configmaps/cpaas-system/etcd-sync";
 const JOB: &str = "/registry/jobs/shop/backup";
+/// The synchronizer checks the gate every second.
+const SOME_CHECKS: Duration = Duration::from_secs(3);
 
 /// Whether a cluster has the gate, and the second gate.
 async fn gates(cluster: &Cluster) -> Result<[bool; 2]> {
@@ -123,8 +127,12 @@ async fn gate_that_a_promotion_has_left_is_reported_and_removed() -> Result<()> 
     let activate = link.run("activate", &[]).await?;
     ensure!(activate.code == Some(0) && gates(&link.standby).await? == [false; 2], "{activate:?}");
 
+    // A synchronizer removes only a gate that is older than the promotion.
     link.standby.put(GATE, &gate).await?;
     let _daemon = link.daemon(&[])?;
+    tokio::time::sleep(SOME_CHECKS).await;
+    assert_eq!(gates(&link.standby).await?, [true, false]);
+    link.standby.put(&link.keys.role, "primary").await?;
     await_gates(&link.standby, [false; 2]).await
 }
 
@@ -140,8 +148,7 @@ async fn hook_removes_the_gate_only_if_it_allows_the_uninstallation() -> Result<
     link.await_caught_up(WAIT_TIMEOUT).await?;
     let hook = link.run("before-uninstall", &[]).await?;
     ensure!(hook.code == Some(0) && hook.contains_text("gate kube-public/etcd-sync is removed"), "{hook:?}");
-    // The synchronizer checks the gate every second.
-    tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+    tokio::time::sleep(SOME_CHECKS).await;
     daemon.terminate(WAIT_TIMEOUT).await?;
     assert_eq!(gates(&link.standby).await?, [false; 2]);
 

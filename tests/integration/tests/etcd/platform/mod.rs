@@ -24,14 +24,18 @@ fn key(directory: &str, name: &str) -> String {
     format!("/registry/{directory}/cpaas-system/{name}")
 }
 
-/// Stores an object with these fields. Its UID differs between the clusters.
-async fn put(cluster: &Cluster, key: &str, mut object: Value) -> Result<()> {
+async fn put(cluster: &Cluster, key: &str, object: Value) -> Result<()> {
+    cluster.put(key, value(cluster, key, object)).await.map(drop)
+}
+
+/// The stored form of an object with these fields. Its UID differs between the clusters.
+fn value(cluster: &Cluster, key: &str, mut object: Value) -> String {
     let kind = if key.starts_with("/registry/secrets/") { "Secret" } else { "Object" };
     object["apiVersion"] = json!("v1");
     object["kind"] = json!(object["kind"].as_str().unwrap_or(kind));
     object["metadata"]["name"] = json!(key.rsplit('/').next());
     object["metadata"]["uid"] = json!(format!("{}{key}", cluster.endpoint(0)));
-    cluster.put(key, object.to_string()).await.map(drop)
+    object.to_string()
 }
 
 fn labelled(cluster: &str) -> Value {

@@ -2,13 +2,16 @@
 
 use anyhow::{Result, ensure};
 use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
 use serde_json::json;
 
-use super::{CLUSTERS, FORCED, INVENTORIES, MACHINES, POOLS, SECRETS, key, labelled, put, run, start_pair, stream};
+use super::{
+    CLUSTERS, FORCED, INVENTORIES, MACHINES, POOLS, SECRETS, key, labelled, put, run, start_pair, stream, value,
+};
 
 const SETTING: &str = "--workload-clusters";
 
@@ -33,7 +36,8 @@ async fn install_global(cluster: &Cluster, site: &str) -> Result<Vec<KeyValue>> 
     Ok(stored)
 }
 
-/// Creates a workload cluster, and its Cluster last. Returns the keys.
+/// Creates a workload cluster, and its Cluster last. One transaction does that, so that the objects join their cluster
+/// before the synchronizer has written any. Returns the keys.
 async fn create_cluster(cluster: &Cluster, name: &str) -> Result<Vec<String>> {
     let host = format!("host-of-{name}");
     let plan = format!("plan-of-{name}");
@@ -47,9 +51,12 @@ async fn create_cluster(cluster: &Cluster, name: &str) -> Result<Vec<String>> {
         (key(MACHINES, &format!("worker-of-{name}")), labelled(name)),
         (key(CLUSTERS, name), json!({})),
     ];
-    for (key, object) in &objects {
-        put(cluster, key, object.clone()).await?;
-    }
+    let puts = objects.clone().map(|(key, object)| Op::Put {
+        value: value(cluster, &key, object).into(),
+        key: key.into(),
+        lease: 0,
+    });
+    cluster.client().txn(Txn { success: puts.into(), ..Txn::default() }).await?;
     Ok(objects.map(|(key, _)| key).into())
 }
 
@@ -178,11 +185,16 @@ async fn preflight_names_what_the_setting_does_not_copy_until_its_advice_is_foll
     create_cluster(&link.primary, "shop").await?;
     let spare = key(INVENTORIES, "spare");
     put(&link.primary, &spare, json!({})).await?;
+    let mut issued = labelled("shop");
+    issued["metadata"]["ownerReferences"] =
+        json!([{"apiVersion": "apps/v1", "kind": "Deployment", "name": "sentry", "uid": "local"}]);
+    put(&link.primary, &key(SECRETS, "issued"), issued).await?;
     let _daemon = stream(&link, &[SETTING]).await?;
     let unknown = format!("{spare} is not copied, because its cluster cannot be determined");
     let shared = format!("a workload cluster needs {}", key(SECRETS, "account"));
     let before = link.run("preflight", &[SETTING]).await?;
     ensure!(before.contains_text(&unknown) && before.contains_text(&shared), "{before:?}");
+    ensure!(before.contains_text(&format!("a workload cluster needs {}", key(SECRETS, "issued"))), "{before:?}");
     ensure!(!before.contains_text("dex.tls") && !before.contains_text("shop is not copied"), "{before:?}");
     let explained = link.run("plan", &[SETTING, "--explain", &spare]).await?;
     ensure!(explained.contains_text("not known to belong to a workload cluster"), "{explained:?}");

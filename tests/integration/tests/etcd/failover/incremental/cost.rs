@@ -18,7 +18,11 @@ const KEYS: usize = 2_000;
 
 #[tokio::test]
 async fn a_resumed_run_reads_no_unchanged_key_after_its_preflight() -> Result<()> {
-    let (link, _daemon) = start_caught_up_link().await?;
+    let (link, daemon) = start_caught_up_link().await?;
+    daemon.terminate(WAIT_TIMEOUT).await?;
+    // The undo log would add the long keys to the standby's traffic, at a time that its own timer chooses.
+    let daemon = link.daemon(&["--rewind-window=0"])?;
+    daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
     put_many(&link.primary, &format!("/registry/configmaps/apps/{}", "n".repeat(NAME_BYTES)), KEYS).await?;
     link.await_caught_up(WAIT_TIMEOUT).await?;
     drop(Switchover::start(&link, &[]).await?);
