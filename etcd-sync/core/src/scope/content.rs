@@ -1,20 +1,18 @@
 //! Decisions that need an object's content: whether it is filtered although its key is in scope, and the keys of its
 //! owners.
 
-use std::collections::HashMap;
-
 use bytes::Bytes;
-use serde::Deserialize;
 
 use crate::etcd::kv::KeyValue;
 use crate::object::encryption::Keyring;
 use crate::object::object_key::ObjectKey;
-use crate::object::plural::{Spelling, plural};
 use crate::object::{self, Header, Owner};
-use crate::scope::directory::{directory, is_cluster_scoped, keys_omit_group};
+use crate::scope::directory::{is_cluster_scoped, keys_omit_group};
 use crate::scope::platform::{GLOBAL, Membership, PLATFORM_CLUSTER_LABEL, PlatformObjects};
 use crate::scope::profiles::Profiles;
 use crate::scope::{Decision, Reason, Scope};
+
+pub use super::kinds::Kinds;
 
 /// Directory of CRDs, relative to the Kubernetes prefix.
 pub const CRDS: &str = "apiextensions.k8s.io/customresourcedefinitions/";
@@ -63,81 +61,6 @@ const CONTROLLER_MANAGERS: [&str; 3] = ["kube-controller-manager", "k3s", "kubel
 /// Built-in resources whose controllers create dependents.
 const OWNING_RESOURCES: [&str; 7] =
     ["cronjobs", "daemonsets", "deployments", "jobs", "replicasets", "replicationcontrollers", "statefulsets"];
-
-/// The facts about other objects that a decision needs: the kinds that the CRDs seen so far define, and the clusters of
-/// the platform's objects.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Kinds {
-    by_kind: HashMap<(String, String), Resource>,
-    /// Empty without `--workload-clusters`. Where it was not read, only labels assign an object to a workload cluster.
-    pub platform: PlatformObjects,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Resource {
-    plural: String,
-    namespaced: bool,
-}
-
-#[derive(Deserialize)]
-struct Crd {
-    spec: CrdSpec,
-}
-
-#[derive(Deserialize)]
-struct CrdSpec {
-    group: String,
-    scope: String,
-    names: CrdNames,
-}
-
-#[derive(Deserialize)]
-struct CrdNames {
-    kind: String,
-    plural: String,
-}
-
-impl Kinds {
-    pub fn with_platform(platform: PlatformObjects) -> Self {
-        Kinds { by_kind: HashMap::new(), platform }
-    }
-
-    /// For decisions about values that a synchronizer has copied, without the primary.
-    pub fn for_copies() -> Self {
-        Kinds::with_platform(PlatformObjects::for_copies())
-    }
-
-    /// Records the kind that a CRD's stored JSON defines. Other values are ignored.
-    pub fn learn(&mut self, plain: &[u8]) {
-        let Ok(Crd { spec }) = serde_json::from_slice::<Crd>(plain) else { return };
-        let resource = Resource { plural: spec.names.plural, namespaced: spec.scope == "Namespaced" };
-        self.by_kind.insert((spec.group, spec.names.kind), resource);
-    }
-
-    /// Removes the kind that the CRD with this name defines, such as `widgets.example.com`.
-    pub fn forget(&mut self, crd_name: &str) {
-        let name = crd_name.split_once('.');
-        self.by_kind.retain(|(group, _), resource| name != Some((resource.plural.as_str(), group.as_str())));
-    }
-
-    /// The possible keys of an owner, which is either in its dependent's namespace or cluster-scoped. Empty if
-    /// `dependent` is not an object key.
-    pub fn keys_of(&self, scope: &Scope, owner: &Owner, dependent: &[u8]) -> Vec<Bytes> {
-        let Some((prefix, relative)) = scope.split(dependent) else { return Vec::new() };
-        let Some(object) = ObjectKey::parse(relative) else { return Vec::new() };
-        let group = owner.api_version.split_once('/').map_or("", |(group, _)| group);
-        let known = self.by_kind.get(&(group.to_owned(), owner.kind.clone()));
-        let directory = match known {
-            Some(resource) => format!("{group}/{}", resource.plural),
-            None => directory(group, &plural(&owner.kind, Spelling::ApiMachinery)),
-        };
-        let inside = object.namespace.filter(|_| known.is_none_or(|resource| resource.namespaced));
-        let outside = known.is_none_or(|resource| !resource.namespaced);
-        let inside = inside.map(|namespace| format!("{prefix}{directory}/{namespace}/{}", owner.name));
-        let outside = outside.then(|| format!("{prefix}{directory}/{}", owner.name));
-        inside.into_iter().chain(outside).map(Bytes::from).collect()
-    }
-}
 
 /// Decides by content whether an object whose key is in scope is synchronized.
 pub fn decide<'a>(scope: &'a Scope, kinds: &Kinds, key: &[u8], header: &Header) -> Decision<'a> {

@@ -8,6 +8,7 @@ pub mod directory;
 mod error;
 mod fingerprint;
 mod including;
+mod kinds;
 mod lease_pattern;
 pub mod platform;
 pub mod policy;
