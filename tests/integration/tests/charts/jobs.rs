@@ -75,7 +75,7 @@ async fn install<'a>(sites: &'a Sites, helm: &Helm, bind: &Bind) -> Result<Relea
     Release::apply(&sites.pair, &sites.standby.node, helm, objects).await
 }
 
-/// The objects of other plugins are synchronized, but those of etcd-sync are not.
+/// The plugins of workload clusters are synchronized, but the objects of etcd-sync are not.
 async fn plugin_objects_stay_local(pair: &KubePair) -> Result<()> {
     for (plural, _) in MODULES {
         let schema = file(&format!("tests/integration/testdata/acp-crds/{plural}.yaml"));
@@ -100,6 +100,7 @@ async fn plugin_objects_stay_local(pair: &KubePair) -> Result<()> {
         let mut other = ours.clone();
         other["metadata"]["name"] = json!("other");
         other["metadata"]["labels"]["cpaas.io/module-name"] = json!("logging");
+        other["metadata"]["labels"]["cpaas.io/cluster-name"] = json!("business");
         // The objects can have the same name in both clusters.
         own.push((plural, create_object(&pair.standby, plural, &ours).await?));
         create_object(&pair.primary, plural, &ours).await?;
