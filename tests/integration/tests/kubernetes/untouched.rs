@@ -18,6 +18,8 @@ use crate::workloads;
 const OBSERVATION_PERIOD: Duration = Duration::from_secs(15);
 /// A namespace that only the standby has.
 const LOCAL: &str = "local-team";
+/// The only key out of scope that the synchronizer writes here.
+const GATE: &str = "/registry/configmaps/kube-public/etcd-sync";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_standbys_own_objects_are_untouched() -> Result<()> {
@@ -53,7 +55,8 @@ async fn the_standbys_own_objects_are_untouched() -> Result<()> {
         let scope = default_scope()?;
         for event in pair.synchronized(start_revision).await? {
             let key = event.key();
-            ensure!(scope.in_scope(key) && !before.contains_key(key), "the daemon wrote {}", printable(key));
+            let is_allowed = scope.in_scope(key) || key == GATE;
+            ensure!(is_allowed && !before.contains_key(key), "the daemon wrote {}", printable(key));
         }
         ensure!(
             lease_holders(&pair).await? == leases,
@@ -125,7 +128,8 @@ async fn standby_local_keys(pair: &KubePair) -> Result<Keys> {
 /// Checks that every change to a local key is in the standby's audit log. The synchronizer writes directly to etcd, so
 /// its changes would not be.
 async fn ensure_local_keys_untouched(pair: &KubePair, before: &Keys) -> Result<()> {
-    let after = standby_local_keys(pair).await?;
+    let mut after = standby_local_keys(pair).await?;
+    after.remove(GATE.as_bytes()).context("the standby has no gate")?;
     // The audit event is written shortly after the change reaches etcd.
     await_until("every change is in the audit log", WAIT_TIMEOUT, || async {
         check_against_audit_log(pair, before, &after)
