@@ -295,7 +295,7 @@ pod that never starts. "isHook" adds the files that the bootstrap hook checks, a
           items: [{key: config.yaml, path: config.yaml}{{ if .isHook }}, {key: console.yaml, path: console.yaml}{{ end }}]
       {{- if eq $who "uninstall" }}
       # Helm takes this hook from the newest revision, which may be a refused upgrade. The deployed config.yaml replaces its own.
-      # The charts before 0.6.0 have it in the ConfigMap etcd-sync.
+      # The charts up to 0.5.0 have it in the ConfigMap etcd-sync.
       - configMap: {name: etcd-sync, optional: true}
       - configMap: {name: etcd-sync-config, optional: true}
       {{- end }}
