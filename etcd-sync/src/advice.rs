@@ -1,7 +1,7 @@
 //! Finds the advised next step after a refusal or an error.
 
 use etcd_sync_inspect::situation::Observer;
-use etcd_sync_planner::situation::{Obstacle, Report, advise};
+use etcd_sync_state::situation::{Obstacle, Report, advise};
 
 /// Observes the pair after `command` has refused. Returns advice if the state of the pair is the reason.
 pub async fn for_refusal(mut observer: Observer, command: &str, obstacle: Obstacle) -> Option<Report> {

@@ -10,8 +10,8 @@ use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_pair::link::record::Record;
-use etcd_sync_planner::situation::{self, WithSituation};
-use etcd_sync_planner::verdict::CheckRecord;
+use etcd_sync_state::situation::{self, WithSituation};
+use etcd_sync_state::verdict::CheckRecord;
 use serde::Serialize;
 use tokio::sync::broadcast;
 

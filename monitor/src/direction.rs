@@ -3,7 +3,7 @@
 use anyhow::Result;
 use common_runtime::Shutdown;
 use etcd_sync_inspect::roles;
-use etcd_sync_planner::direction::Stage;
+use etcd_sync_state::direction::Stage;
 
 use crate::flags::MonitorConfig;
 

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use etcd_sync_compare::check::{CappedList, Finding, Replication, Report};
 use etcd_sync_core::etcd::kv::Revision;
-use etcd_sync_planner::verdict::CheckRecord as StoredResult;
+use etcd_sync_state::verdict::CheckRecord as StoredResult;
 
 use crate::view::{CheckResult, Consistency};
 

@@ -11,15 +11,14 @@ use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact, cluster_id_text};
 use etcd_sync_inspect::situation::Observer;
-use etcd_sync_pair::link::headroom;
 use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::lag::Lag;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::reversed::is_replicating_in_reverse;
 use etcd_sync_pair::link::role::{former_primary, role};
-use etcd_sync_pair::link::undo_log;
-use etcd_sync_planner::procedure::Loss;
+use etcd_sync_pair::link::{headroom, undo_log};
+use etcd_sync_state::journal::Loss;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::board::StatusBoard;

@@ -9,7 +9,7 @@ use etcd_sync_compare::check::Report;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
-use etcd_sync_planner::verdict::CheckRecord;
+use etcd_sync_state::verdict::CheckRecord;
 use tracing::warn;
 
 /// Stores comparison results in the standby. Clones share their state, so that a failure is logged once.

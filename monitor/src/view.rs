@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use etcd_sync_compare::check::{Basis, Report, ResourceCount, SourceRole};
 use etcd_sync_compat::output::StandbyFields;
-use etcd_sync_planner::situation;
+use etcd_sync_state::situation;
 use etcd_sync_undo_log::Reach;
 use serde::Serialize;
 

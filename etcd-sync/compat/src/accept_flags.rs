@@ -8,9 +8,8 @@ use std::fmt;
 use bytes::Bytes;
 use clap::Args;
 use common_runtime::flags::{Switch, number};
-use etcd_sync_core::link::approval::ApprovalRequest;
+use etcd_sync_core::link::approval::{ApprovalRequest, is_same_request};
 use etcd_sync_core::link::state::{StateKeys, cluster_id_text};
-use etcd_sync_planner::accept::is_same_request;
 use etcd_sync_session::Refusal;
 
 /// Hidden flags that `etcd-sync accept` has replaced.

@@ -1,7 +1,7 @@
 //! Deprecated metrics and JSON fields of release 14450b8. Each has the same value as its replacement.
 
 use etcd_sync_compare::check::Report;
-use etcd_sync_planner::procedure::{Command, Run, Step};
+use etcd_sync_state::journal::{Command, Run, Step};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -34,9 +34,8 @@ pub fn rejoin_plan(mut plan: Value) -> Value {
     plan
 }
 
-/// The JSON of a run, with the durations of its steps also under their earlier names.
-pub fn run(run: &Run) -> Value {
-    let mut report = run.json();
+/// Adds the durations of the steps under their earlier names to the JSON of a run.
+pub fn run(run: &Run, mut report: Value) -> Value {
     let Some(took) = report["tookMilliseconds"].as_object_mut() else { return report };
     for (old_name, step) in RENAMED_STEPS {
         if let Some(milliseconds) = took.get(step.name()).cloned() {

@@ -4,7 +4,7 @@
 //! phrases need no translation.
 
 use bytes::Bytes;
-use etcd_sync_planner::procedure::{Action, PlannedStep, Run, SkipReason, Step};
+use etcd_sync_state::journal::{Action, PlannedStep, Run, SkipReason, Step};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

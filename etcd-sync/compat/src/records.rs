@@ -1,7 +1,7 @@
 //! Decodes stored records, whichever release wrote them.
 
 use etcd_sync_core::link::state::{BadRecord, Condition};
-use etcd_sync_planner::procedure::{Run, Step};
+use etcd_sync_state::journal::{Run, Step};
 use serde_json::Value;
 
 /// Steps that release 14450b8 stored under another name.

@@ -1,6 +1,6 @@
 //! Supports `--reviewed CHECK:TEXT` of release 082be663, where TEXT could be any part of a warning's message.
 
-use etcd_sync_planner::preflight::{Warning, WarningId};
+use etcd_sync_state::findings::{Warning, WarningId};
 
 /// Renders a warning as release 082be663 did. `None` if that release lacked the warning, or if its subject is its text.
 pub fn released_text(warning: &Warning) -> Option<String> {

@@ -5,14 +5,15 @@ use bytes::Bytes;
 use common_runtime::clock::now_ms;
 use etcd_sync_compat::approvals::encode_approval;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
-use etcd_sync_core::link::approval::{Approval, ApprovalRequest};
+use etcd_sync_core::link::approval::{Approval, ApprovalRequest, is_same_request};
 use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::history::RaftMark;
 use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
 use etcd_sync_inspect::losses::LossScan;
 use etcd_sync_inspect::saved::{SaveOutcome, save_in_etcd};
 use etcd_sync_pair::link::record::Record;
-use etcd_sync_planner::accept::{Loss, Plan, Replaced, approval_txn, is_same_request};
+use etcd_sync_recovery::approval::{Grant, approval_txn};
+use etcd_sync_recovery::losses::{Loss, Replaced};
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 
 use super::Daemon;
@@ -68,14 +69,14 @@ impl Daemon {
                 save_in_etcd(&self.pair(), &is_standby(&self.keys), &values.iter().collect::<Vec<_>>()).await?;
             ensure!(save_outcome == SaveOutcome::Done, "the affected values could not be saved on the standby");
         }
-        let plan = Plan::new("", request.clone(), now_ms());
-        let approval = plan.approval(mark, record.approval().ok().flatten().as_ref(), &options.by);
+        let earlier = record.approval().ok().flatten();
+        let grant = Grant { request, primary_raft: mark, earlier: earlier.as_ref(), by: &options.by, now_ms: now_ms() };
         // Do not approve whole groups of keys, because their size is unbounded.
         let approval = Approval {
             groups: Vec::new(),
             losses_max: options.losses_max,
             resync: options.only_if_restored,
-            ..approval
+            ..grant.approval([])
         };
         let mut txn = approval_txn(&self.keys, record.role.is_some(), request_revision, encode_approval(&approval));
         txn.compares.push(fence.is_leader());

@@ -7,8 +7,8 @@ use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::state::{Phase, STALLED_MS};
 use etcd_sync_pair::link::lag::Lag;
-use etcd_sync_planner::situation::Report;
 use etcd_sync_session::{Session, Stats};
+use etcd_sync_state::situation::Report;
 use etcd_sync_undo_log::Reach;
 use tokio::sync::Notify;
 

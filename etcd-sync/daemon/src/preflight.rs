@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use etcd_sync_core::link::pause_reason::PauseReason;
-use etcd_sync_planner::preflight::{Check, Level, refusal};
 use etcd_sync_preflight::{Clients, CopyReport, apply_reviews, before_copy};
+use etcd_sync_state::findings::{Check, Level, refusal};
 use tracing::{info, warn};
 
 use super::Daemon;

@@ -18,12 +18,11 @@ use etcd_sync_core::link::read_back::{ReadBack, Unreadable};
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_core::scope::directory::directory;
-use etcd_sync_kube_api::kinds::read_kind;
+use etcd_sync_core::scope::directory::{directory, resource_name};
+use etcd_sync_inspect::kinds::read_kind;
 use etcd_sync_pair::link::sample;
 use etcd_sync_pair::{SampleTarget, resource};
-use etcd_sync_planner::drill::resource_name;
-use etcd_sync_planner::read_back::REMEDY;
+use etcd_sync_state::findings::read_back::REMEDY;
 use tokio::time::sleep;
 use tracing::{debug, error, info};
 

@@ -22,7 +22,7 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_inspect::damage::{History, ScannedHistory};
 use etcd_sync_inspect::saved::SavedStore;
 use etcd_sync_pair::link::record::{Record, damaged_keys};
-use etcd_sync_planner::damage::{ChangeTracker, Damaged};
+use etcd_sync_state::damage::{ChangeTracker, Damaged};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{debug, info, warn};
 

@@ -1,7 +1,7 @@
 //! Startup warnings about unusable etcd members and versions with known bugs.
 
 use common_etcd::{Error, Etcd, version_warning};
-use etcd_sync_planner::preflight::WITHOUT_STATUS;
+use etcd_sync_state::findings::WITHOUT_STATUS;
 use tracing::warn;
 
 /// Logs what is wrong with the members of both sides.

@@ -5,7 +5,8 @@ use std::time::Duration;
 use common_kube::{ApiServer, client};
 use etcd_sync_config::ApiServers;
 use etcd_sync_core::link::paused::Served;
-use etcd_sync_kube_api::kinds;
+
+use crate::kinds;
 
 /// Time limit of a query, so that an unresponsive API server does not block replication.
 pub const TIMEOUT: Duration = Duration::from_secs(3);

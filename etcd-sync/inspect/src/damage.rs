@@ -18,7 +18,7 @@ use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_pair::link::record::{Record, damaged_keys, is_link_write};
-use etcd_sync_planner::damage::{ChangeTracker, Damaged, TrackerBaseline};
+use etcd_sync_state::damage::{ChangeTracker, Damaged, TrackerBaseline};
 use futures_util::FutureExt;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 use tokio::time::{Instant, timeout};

@@ -5,7 +5,7 @@ use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_planner::installers::{DIRECTORIES, Installer};
+use etcd_sync_recovery::installers::{DIRECTORIES, Installer};
 use futures_util::future::try_join_all;
 
 /// The objects in one request. An Application lists all its resources.

@@ -2,13 +2,14 @@
 //!
 //! Code belongs here if it combines several reads to answer one question, such as [how replication can start](start) or
 //! [which keys others have changed](damage). Single operations belong in [`etcd_sync_pair`], and the decision in
-//! `etcd-sync-planner` or `etcd-sync-session`. Only [`saved`] writes: it keeps values that a cluster is about to lose.
+//! a pure crate. Only [`saved`] writes: it keeps values that a cluster is about to lose.
 
 pub mod apiserver;
 pub mod changes;
 pub mod comparison;
 pub mod damage;
 pub mod installers;
+pub mod kinds;
 pub mod links;
 pub mod losses;
 pub mod names;
@@ -20,4 +21,3 @@ pub mod saved;
 pub mod situation;
 pub mod start;
 pub mod verdict;
-pub mod volumes;

@@ -12,7 +12,7 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::role::{former_primary, link_names, role};
-use etcd_sync_planner::bootstrap::is_receiving;
+use etcd_sync_state::situation::is_receiving;
 use futures_util::future::try_join_all;
 
 #[derive(Clone, Debug)]

@@ -14,7 +14,7 @@ use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::{Record, edited_keys, local_keys, waiting_values};
 use etcd_sync_pair::link::workload_clusters;
-use etcd_sync_planner::accept::{Loss, LossClassifier, Replaced, Terminating};
+use etcd_sync_recovery::losses::{Loss, LossClassifier, Replaced, Terminating};
 
 pub struct LossScan<'a> {
     pair: &'a Pair,

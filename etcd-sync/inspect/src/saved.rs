@@ -13,7 +13,7 @@ use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::saved_values;
 use etcd_sync_pair::link::reverted::{saved_data_keys, saved_entries};
 use etcd_sync_pair::link::saved::saved_by_runs;
-use etcd_sync_planner::reverted::SavedValue;
+use etcd_sync_recovery::reverted::SavedValue;
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 use futures_util::TryStreamExt;
 

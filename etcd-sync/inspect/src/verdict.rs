@@ -8,7 +8,7 @@ use common_etcd::Etcd;
 use etcd_sync_core::etcd::kv::{KeyValue, from_printable, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
-use etcd_sync_planner::preflight::switch::Comparison;
+use etcd_sync_state::findings::comparison::Comparison;
 use futures_util::TryStreamExt;
 
 /// Removes keys from the comparison's missing list if they have since been replicated or repaired.

@@ -1,5 +1,4 @@
-//! The commands' operations on Kubernetes API servers: restart pods, resolve names, list Machines and kinds, and manage
-//! Secrets.
+//! The commands' operations on Kubernetes API servers: restart pods, resolve names, list Machines, and manage Secrets.
 //!
 //! Code belongs here if it reads or changes particular resources through an API server. Clients, discovery and paging
 //! are in [`common_kube`], and reads from etcd are in `etcd-sync-pair`. Decisions, such as which pods to restart,
@@ -7,7 +6,6 @@
 
 pub mod cert_manager;
 pub mod installed;
-pub mod kinds;
 pub mod lookup;
 pub mod machines;
 pub mod once;

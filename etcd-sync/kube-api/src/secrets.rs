@@ -1,4 +1,4 @@
-//! Manages the Secrets of the chart's pods, and a probe Secret that shows how values are encrypted.
+//! Manages the Secrets of the chart's pods.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,7 +8,7 @@ use common_kube::{Cluster, Error};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
-use kube::api::{DeleteParams, ObjectMeta, PostParams};
+use kube::api::{ObjectMeta, PostParams};
 use zeroize::Zeroizing;
 
 /// The ownership label. A Secret without it is never overwritten.
@@ -16,28 +16,6 @@ const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "etcd-sync-boo
 
 /// Cluster API's label for the objects of a cluster.
 const CLUSTER_NAME: &str = "cluster.x-k8s.io/cluster-name";
-
-/// The Secret that shows what new values are encrypted with.
-pub const PROBE: &str = "etcd-sync-encryption-probe";
-
-/// Creates an empty Secret, awaits `inspect`, and deletes the Secret.
-pub async fn with_probe<T>(cluster: &Cluster, namespace: &str, inspect: impl Future<Output = T>) -> Result<T, Error> {
-    let api: Api<Secret> = Api::namespaced(cluster.client(), namespace);
-    let error_context = format!("create and delete the Secret {namespace}/{PROBE}");
-    let delete = async || match api.delete(PROBE, &DeleteParams::default()).await {
-        Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
-        deleted => deleted.map(drop),
-    };
-    // Remove a leftover from an interrupted run.
-    cluster.request(&error_context, delete()).await?;
-    let metadata = ObjectMeta { name: Some(PROBE.to_owned()), ..ObjectMeta::default() };
-    cluster
-        .request(&error_context, api.create(&PostParams::default(), &Secret { metadata, ..Secret::default() }))
-        .await?;
-    let inspection = inspect.await;
-    cluster.request(&error_context, delete()).await?;
-    Ok(inspection)
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteOutcome {

@@ -2,9 +2,7 @@
 
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
-
-/// The maximum age of a contact that counts as current. A leader records one every few seconds.
-const CONTACT_AGE_MAX_MS: u64 = 30_000;
+use etcd_sync_state::situation::is_receiving;
 
 /// The instruction for overriding a refusal.
 pub const OVERRIDE_HINT: &str =
@@ -94,11 +92,6 @@ impl Link {
     }
 }
 
-/// Whether a synchronizer is running and has had recent contact with the primary.
-pub fn is_receiving(contact: Option<&PrimaryContact>, runs: bool, now_ms: u64) -> bool {
-    contact.is_some_and(|contact| runs && now_ms.abs_diff(contact.at_ms) < CONTACT_AGE_MAX_MS)
-}
-
 /// A preflight result that lets the installation proceed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PreflightDecision {
@@ -136,7 +129,7 @@ mod tests {
         assert!(
             running.ensure_same_primary("c1", NOW_MS).is_ok() && running.ensure_same_primary("c2", NOW_MS).is_err()
         );
-        let silent = link(Role::Standby, Phase::Streaming, Some(NOW_MS - CONTACT_AGE_MAX_MS));
+        let silent = link(Role::Standby, Phase::Streaming, Some(NOW_MS - 30_000));
         assert!(silent.ensure_same_primary("c2", NOW_MS).is_ok());
         let stopped = Link { has_synchronizer: false, ..running.clone() };
         assert!(stopped.ensure_same_primary("c2", NOW_MS).is_ok() && !stopped.copies_from("c1", NOW_MS));

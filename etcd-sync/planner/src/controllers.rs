@@ -7,10 +7,10 @@ use common_text::{count, wrap};
 use etcd_sync_core::link::holds::{HOLDS_MAX, name};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::controllers::Controller;
+use etcd_sync_state::findings::{Check, Finding, WarningId};
 use serde::Serialize;
 
 use crate::holds::listed;
-use crate::preflight::{Check, Finding, WarningId};
 
 /// The primary's Leases as `NAMESPACE/LEASE`, by their treatment on the standby.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]

@@ -7,16 +7,15 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
-use etcd_sync_core::link::fence::{is_primary, is_standby};
+use etcd_sync_core::link::fence::{NotStandby, ensure_standby, is_primary, is_standby};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::{Decision, Scope, content};
+use etcd_sync_state::saved::fingerprint;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::prune::{NotStandby, ensure_standby};
-use crate::saved::fingerprint;
 use crate::write_back::plan;
 
 /// The reason why nothing is restored.

@@ -6,11 +6,11 @@ use etcd_sync_core::link::foreign::{DamageKind, classify_damage, manager};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_state::situation::Obstacle;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::discard;
-use crate::situation::Obstacle;
 
 /// The field managers of Kubernetes' own controllers.
 const CONTROLLERS: [&str; 6] = [

@@ -2,9 +2,8 @@
 
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::encryption::Keyring;
-
-use crate::fields::{Fields, Path};
-use crate::preflight::{Check, Finding, WarningId};
+use etcd_sync_recovery::fields::{Fields, Path};
+use etcd_sync_state::findings::{Check, Finding, WarningId};
 
 /// The directories of the webhook configurations, relative to the Kubernetes prefix.
 pub const DIRECTORIES: [&str; 2] = ["mutatingwebhookconfigurations/", "validatingwebhookconfigurations/"];

@@ -1,21 +1,11 @@
-//! The inputs that callers give to the preflight.
-
-use std::net::IpAddr;
-use std::path::PathBuf;
-use std::time::Duration;
+//! The inputs that callers give to the checks before a copy.
 
 use common_etcd::Etcd;
 use common_kms::Encryption;
-use etcd_sync_config::ApiServers;
-use etcd_sync_config::Config;
+use etcd_sync_config::{ApiServers, Config};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_planner::dns::{Survey, Target};
-use futures_util::future::LocalBoxFuture;
-
-/// The timeout for the reads of one check in a failover, and its minimum otherwise.
-pub const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The clients and settings that the checks before a copy need.
 #[derive(Clone, Copy)]
@@ -45,77 +35,4 @@ impl<'a> Clients<'a> {
             is_first_sync,
         }
     }
-}
-
-/// The inputs of the preflight before a switch.
-pub struct SwitchOptions<'a> {
-    pub config: &'a Config,
-    /// An existing client of the standby, which is already connected to a working member.
-    pub standby: Option<&'a Etcd>,
-    pub encryption: &'a Encryption,
-    pub readiness: &'a ReadinessConfig,
-    /// `None` if `--domain` is not set.
-    pub dns: Option<&'a dyn NameServers>,
-    /// A failover is waiting for the result.
-    pub is_emergency: bool,
-}
-
-impl SwitchOptions<'_> {
-    /// The timeout for the reads of one check.
-    pub(crate) fn check_timeout(&self) -> Duration {
-        if self.is_emergency { CHECK_TIMEOUT } else { self.readiness.timeout.max(CHECK_TIMEOUT) }
-    }
-}
-
-/// The settings of the checks before a switch.
-#[derive(Clone, Debug)]
-pub struct ReadinessConfig {
-    pub limits: Limits,
-    pub monitor: Option<Monitor>,
-    /// The domain's addresses before the switch. If empty, the IP address of the primary's API server is used.
-    pub dns_from: Vec<IpAddr>,
-    pub allow_unproved_encryption: bool,
-    /// How long the comparison may take.
-    pub timeout: Duration,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Monitor {
-    /// The monitor's base URL, without a trailing slash.
-    pub url: String,
-    pub token_file: Option<PathBuf>,
-}
-
-/// The reason for running the preflight, which decides the severity of some findings.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Purpose {
-    /// `etcd-sync preflight`, with no switch following.
-    #[default]
-    Standalone,
-    /// A planned switch: both clusters must answer.
-    Switchover,
-    /// The primary may be down, so checks that need it only warn.
-    Failover,
-    Drill,
-}
-
-/// Thresholds for warnings and failures.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
-    /// The time that the standby may take to catch up.
-    pub lag: Duration,
-    /// The largest lag that causes no warning.
-    pub lag_revisions: u64,
-    /// The minimum history headroom.
-    pub headroom: Duration,
-    /// A certificate that expires within this time causes a warning.
-    pub expiry: Duration,
-}
-
-/// Resolves the platform's domain.
-pub trait NameServers: Sync {
-    fn target(&self) -> &Target;
-
-    /// Queries the name servers and rehearses the update, with the code of the switch. It changes no record.
-    fn survey(&self, purpose: Purpose) -> LocalBoxFuture<'_, Survey>;
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use common_etcd::Error;
 use common_text::causes;
 use etcd_sync_core::link::side::Side;
-use etcd_sync_planner::preflight::{Check, Finding, Level, WarningId};
+use etcd_sync_state::findings::{Check, Finding, Level, WarningId};
 use futures_util::TryFutureExt;
 
 /// A check whose reads failed or timed out.

@@ -1,7 +1,7 @@
 //! Applies `--reviewed` to the findings.
 
 use etcd_sync_compat::reviewed::released_text;
-use etcd_sync_planner::preflight::{Check, Finding, Level, Warning, WarningId};
+use etcd_sync_state::findings::{Check, Finding, Level, Warning, WarningId};
 
 /// Turns the warnings that an entry `CHECK[:ID][:SUBJECT]` selects into passes. Failures cannot be reviewed. An entry
 /// that names no check causes a warning.

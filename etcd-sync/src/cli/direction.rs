@@ -11,8 +11,8 @@ use etcd_sync_core::link::side::Direction;
 use etcd_sync_inspect::roles::{self, Observation};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::saved::count_saved;
-use etcd_sync_planner::direction::{Purpose, Roles, Stage};
 use etcd_sync_planner::undo;
+use etcd_sync_state::direction::{Purpose, Roles, Stage};
 use tokio::time::timeout;
 
 use super::invocation::{CommandConfig, Invocation};

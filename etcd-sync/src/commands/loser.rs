@@ -8,8 +8,8 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_inspect::roles::directed;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::reclaim;
-use etcd_sync_planner::direction::Purpose;
 use etcd_sync_planner::rejoin::Refusal;
+use etcd_sync_state::direction::Purpose;
 
 use super::discard::flags::DiscardConfig;
 use super::discard::state::Observed;

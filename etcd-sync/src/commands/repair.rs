@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use etcd_sync_config::Config;
+use etcd_sync_core::link::fence::ensure_standby;
 use etcd_sync_core::link::reverted::RevertedEdits;
 use etcd_sync_daemon::repair_keys;
 use etcd_sync_inspect::damage::{DamageScan, History, damaged};
@@ -11,9 +12,8 @@ use etcd_sync_inspect::saved::SavedStore;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::reverted::reverted_edits;
 use etcd_sync_pair::link::role::keys_for_writes;
-use etcd_sync_planner::damage::{Damaged, json, text};
-use etcd_sync_planner::prune::ensure_standby;
-use etcd_sync_planner::reverted;
+use etcd_sync_planner::status::reverted;
+use etcd_sync_state::damage::{Damaged, json, text};
 use serde_json::{Value, json};
 
 use crate::flags::confirm::ConfirmArgs;

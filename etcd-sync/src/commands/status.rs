@@ -18,11 +18,12 @@ use etcd_sync_pair::link::record::{Record, damaged_keys, waiting_keys};
 use etcd_sync_pair::link::reverted::reverted_edits;
 use etcd_sync_pair::link::saved::count_saved;
 use etcd_sync_pair::link::undo_log;
-use etcd_sync_planner::hook_record::HookRecord;
-use etcd_sync_planner::situation::Report as Advice;
 use etcd_sync_planner::status::{Candidate, Head, HeadError, Status};
-use etcd_sync_planner::verdict::CheckRecord;
-use etcd_sync_planner::volumes::VolumePods;
+use etcd_sync_planner::volumes;
+use etcd_sync_state::hook_record::HookRecord;
+use etcd_sync_state::journal::VolumePods;
+use etcd_sync_state::situation::Report as Advice;
+use etcd_sync_state::verdict::CheckRecord;
 use serde_json::{Value, json};
 
 use crate::executor::holds;
@@ -130,8 +131,8 @@ impl Report for StatusReport {
         }
         text += &self.advice.text();
         if !self.volume_pods.is_empty() {
-            text += &wrap(&self.volume_pods.standby_summary(), "WARNING: ", "         ");
-            text += &format!("         -> {}\n", self.volume_pods.standby_remedy());
+            text += &wrap(&volumes::standby_summary(&self.volume_pods), "WARNING: ", "         ");
+            text += &format!("         -> {}\n", volumes::standby_remedy(&self.volume_pods));
         }
         text
     }

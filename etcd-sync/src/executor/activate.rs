@@ -15,17 +15,17 @@ use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::state::{ROLE_PRIMARY, StateKeys};
 use etcd_sync_core::link::waiting::{WaitUntil, kind_of, volume_of};
 use etcd_sync_core::object::Header;
-use etcd_sync_core::scope::content::Kinds;
-use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::record::applied_scope;
 use etcd_sync_planner::activate::{
     ActivationDecision, Blocker, activation_txn, decide, is_bound_elsewhere, required_claim,
 };
 use etcd_sync_planner::gate;
-use etcd_sync_planner::procedure::Details;
 use etcd_sync_planner::removable::is_in_place;
-use etcd_sync_planner::write_back::families::{GENERATION_DELAY, Item, order};
+use etcd_sync_recovery::families::{GENERATION_DELAY, Item, order};
+use etcd_sync_state::journal::Details;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use serde_json::{Value, json};
 use tokio::time::sleep;

@@ -8,6 +8,7 @@ pub mod primary;
 pub mod private_file;
 pub mod procedure;
 pub mod removable;
+pub mod restore_target;
 pub mod rewind_backup;
 pub mod save_to;
 pub mod saved_entries;

@@ -9,7 +9,7 @@ use etcd_sync_core::scope::{Scope, content};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::removable::{UninstallAction, classify, copy_into_place};
-use etcd_sync_planner::write_back::families::{Item, order};
+use etcd_sync_recovery::families::{Item, order};
 
 /// Values in the first page.
 const PAGE: i64 = 250;

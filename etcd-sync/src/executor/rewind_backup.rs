@@ -14,7 +14,7 @@ use etcd_sync_inspect::saved::{exceeds_limits, save_for_run};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::undo_log::{DEFAULT_QUOTA_BYTES, read_head};
 use etcd_sync_planner::accept;
-use etcd_sync_planner::saved::{FORMAT, FileHeader, Location, SavedBy, file_name, run_name};
+use etcd_sync_state::saved::{FORMAT, FileHeader, Location, SavedBy, file_name, run_name};
 use etcd_sync_undo_log::LogKeys;
 
 use super::saved_file::SavedFileWriter;

@@ -8,8 +8,8 @@ use etcd_sync_core::etcd::request::Compare;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_inspect::saved::save_for_run;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_planner::saved::{Location, run_name};
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
+use etcd_sync_state::saved::{Location, run_name};
 
 use super::saved_file::SavedFile;
 use crate::output::refuse;

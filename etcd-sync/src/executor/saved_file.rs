@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail};
 use common_runtime::progress::Progress;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::saved::Reason;
-use etcd_sync_planner::saved::{self, DecodedLine, Decoder, Encoder, FileHeader};
+use etcd_sync_state::saved::{self, DecodedLine, Decoder, Encoder, FileHeader};
 
 /// Only the owner may read values.
 const MODE: u32 = 0o600;
@@ -215,7 +215,7 @@ impl SavedFile {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use etcd_sync_planner::saved::{FORMAT, SavedBy};
+    use etcd_sync_state::saved::{FORMAT, SavedBy};
 
     use super::*;
 

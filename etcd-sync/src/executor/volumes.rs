@@ -6,10 +6,11 @@ use std::time::Duration;
 use anyhow::Result;
 use common_etcd::Etcd;
 use etcd_sync_config::Config;
-use etcd_sync_inspect::volumes::VolumeReader;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::procedure::ManualTask;
-use etcd_sync_planner::volumes::{Cordons, VolumePods};
+use etcd_sync_planner::volumes::{self, Cordons};
+use etcd_sync_readiness::volume_reader::VolumeReader;
+use etcd_sync_state::journal::VolumePods;
 use tracing::debug;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,7 +33,7 @@ pub async fn new_standby_task(config: &Config, pair: &Pair) -> Option<ManualTask
         let claims = reader.primary_claims(pair).await?;
         Ok(reader.pods(&pair.standby, &claims).await?)
     });
-    pods.await.unwrap_or_else(VolumePods::unknown).new_standby_task()
+    volumes::new_standby_task(&pods.await.unwrap_or_else(VolumePods::unknown))
 }
 
 pub async fn cordons(config: &Config, etcd: &Etcd) -> Cordons {

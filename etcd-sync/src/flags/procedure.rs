@@ -8,7 +8,7 @@ use common_runtime::config::{ConfigError, Environment};
 use common_runtime::flags::{Switch, duration, non_empty_text, number};
 use etcd_sync_config::environment::{operator_name, variable};
 use etcd_sync_planner::restart::ELASTICSEARCH;
-use etcd_sync_preflight::ReadinessConfig;
+use etcd_sync_readiness::ReadinessConfig;
 
 use crate::flags::confirm::ConfirmArgs;
 use crate::flags::dns::{DnsArgs, DnsConfig};

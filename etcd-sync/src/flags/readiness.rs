@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use common_runtime::flags::{Switch, duration, number};
-use etcd_sync_preflight::{Limits, Monitor, ReadinessConfig};
+use etcd_sync_readiness::{Limits, Monitor, ReadinessConfig};
 
 use crate::flags::values::monitor;
 

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::{Error, Result};
 use common_runtime::EXIT_FAILURE;
-use etcd_sync_planner::situation::Obstacle;
+use etcd_sync_state::situation::Obstacle;
 use serde_json::Value;
 
 use super::Refused;

@@ -3,8 +3,8 @@
 use std::error::Error as StdError;
 
 use anyhow::{Error, Result};
-use etcd_sync_planner::situation::Obstacle;
 use etcd_sync_planner::{discard, rejoin, undo};
+use etcd_sync_state::situation::Obstacle;
 
 use super::Unconfirmed;
 

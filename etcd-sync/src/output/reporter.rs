@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Result, anyhow};
 use common_text::style::Palette;
-use etcd_sync_planner::situation::Report as Advice;
+use etcd_sync_state::situation::Report as Advice;
 use serde_json::{Value, json};
 
 use super::{Ending, Outcome, Refused, Report};

@@ -15,8 +15,8 @@ use common_http::response::{json, text};
 use common_text::moment;
 use common_text::style::Palette;
 use etcd_sync_compare::check::{Replication, Report, SourceRole};
-use etcd_sync_planner::situation;
-use etcd_sync_planner::verdict::LastCheckSummary;
+use etcd_sync_state::situation;
+use etcd_sync_state::verdict::LastCheckSummary;
 use serde_json::json;
 
 use super::Server;

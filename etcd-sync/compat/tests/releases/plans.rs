@@ -2,7 +2,8 @@
 
 use anyhow::Result;
 use etcd_sync_compat::{plans, records};
-use etcd_sync_planner::procedure::{Action, Command, Details, Outcome, PlannedStep, Run, SkipReason, Step};
+use etcd_sync_planner::procedure::run_report;
+use etcd_sync_state::journal::{Action, Command, Details, Outcome, PlannedStep, Run, SkipReason, Step};
 use serde_json::{Value, json};
 
 use crate::RELEASES;
@@ -208,7 +209,10 @@ fn rejoin_started_by_older_release_resumes_after_role_change() -> Result<()> {
     }
     run.attempt("ada", 1);
     assert_eq!(run.next(), Some(Step::Converge));
-    assert!(run.plan_text().contains("copy by difference") && run.plan_text().contains("save (nothing to save)"));
+    assert!(
+        run_report::plan_text(&run).contains("copy by difference")
+            && run_report::plan_text(&run).contains("save (nothing to save)")
+    );
     Ok(())
 }
 

@@ -8,7 +8,7 @@ use etcd_sync_harness::bind::{Bind, Key, Zone};
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::put_all;
 use etcd_sync_harness::link::{Link, config_keys};
-use etcd_sync_planner::procedure::{Command, State, Step};
+use etcd_sync_state::journal::{Command, State, Step};
 
 use crate::build::{Build, json};
 use crate::{FOURTH, THIRD};

@@ -95,3 +95,19 @@ impl Fence {
         }
     }
 }
+
+/// A write was refused because the cluster is not a standby.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "this cluster's role must be \"standby\", but is {found}. The cluster was promoted, or it is the wrong cluster, \
+     so this command does not change it. Check --standby-endpoints and --link"
+)]
+pub struct NotStandby {
+    /// The actual role, for display.
+    pub found: String,
+}
+
+/// Checks that the value of the role key is `standby`.
+pub fn ensure_standby(role: Option<&[u8]>) -> Result<(), NotStandby> {
+    other_role(role).map_or(Ok(()), |found| Err(NotStandby { found }))
+}

@@ -72,7 +72,7 @@ pub struct StateKeys {
     pub verdict: Bytes,
     /// The name of the unfinished run, if any.
     pub open_run: Bytes,
-    /// Prefix of the journal: one entry for each run of a failover command (`etcd_sync_planner::procedure::Run`).
+    /// Prefix of the journal: one entry for each run of a failover command (`etcd_sync_state::journal::Run`).
     pub journal_prefix: Bytes,
     /// Prefix of the lock keys of the commands that execute a run.
     pub runner_prefix: Bytes,

@@ -75,6 +75,11 @@ pub fn directory_of(resource: &str) -> Option<String> {
     (is_label(plural) && is_group).then(|| format!("{}/", directory(group, plural)))
 }
 
+/// The name of a resource as in `kubectl get`, without the group if its keys omit that.
+pub fn resource_name(group: &str, plural: &str) -> String {
+    if keys_omit_group(group) { plural.to_owned() } else { format!("{plural}.{group}") }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -6,13 +6,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use common_runtime::clock::now_ms;
+use etcd_sync_core::link::fence::ensure_standby;
 use etcd_sync_core::link::foreign::{self, Damage};
 use etcd_sync_inspect::damage::History;
 use etcd_sync_inspect::saved::SavedStore;
-use etcd_sync_planner::damage::{Damaged, repair_txn};
-use etcd_sync_planner::prune::ensure_standby;
-use etcd_sync_planner::reverted::{partition_by_backup_capacity, record_edits_txn};
-use etcd_sync_planner::write_back::families::Item;
+use etcd_sync_recovery::families::Item;
+use etcd_sync_recovery::reverted::{partition_by_backup_capacity, record_edits_txn};
+use etcd_sync_state::damage::{Damaged, repair_txn};
 use etcd_sync_write_back::{Fence, Outcome, Sent, Write, Writer};
 
 /// Repairs keys, and saves each edit in the transaction that reverts it. Edits that cannot be saved are left in place,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::foreign::{Damage, DamageKind};
 use etcd_sync_pair::link::record::is_link_write;
-use etcd_sync_planner::damage::ChangeTracker;
+use etcd_sync_state::damage::ChangeTracker;
 use futures_util::FutureExt;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 

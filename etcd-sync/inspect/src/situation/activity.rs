@@ -7,7 +7,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_planner::situation::DirectWrites;
+use etcd_sync_state::situation::DirectWrites;
 use tokio::time::timeout;
 
 use super::cluster::DivergenceRevisions;

@@ -11,7 +11,7 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::undo_log::{self, LogError, LogPart};
-use etcd_sync_planner::rewind::brake::before_mistake;
+use etcd_sync_recovery::brake::before_mistake;
 use etcd_sync_undo_log::{History, Moment, Part};
 
 /// The longest mistake that is followed back to its start.

@@ -14,12 +14,12 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::role::{ReclaimError, former_primary, reclaim, role};
-use etcd_sync_planner::direction::{ClusterRecord, is_promoted_later};
-use etcd_sync_planner::procedure::{Command, Run, State};
-use etcd_sync_planner::situation::{
+use etcd_sync_state::direction::{ClusterRecord, is_promoted_later};
+use etcd_sync_state::journal::{Command, Run, State};
+use etcd_sync_state::situation::{
     ClusterRole, ClusterState, LastCheck, OpenRun, PairState, Pause, Promoted, RunCommand, Source, is_stalled,
 };
-use etcd_sync_planner::verdict::{CheckRecord, is_old};
+use etcd_sync_state::verdict::{CheckRecord, is_old};
 use tokio::time::timeout;
 
 use crate::links::others;

@@ -1,4 +1,4 @@
-//! Observes a pair for [`etcd_sync_planner::situation`].
+//! Observes a pair for [`etcd_sync_state::situation`].
 
 mod activity;
 mod brake;
@@ -13,7 +13,7 @@ use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
-use etcd_sync_planner::situation::{
+use etcd_sync_state::situation::{
     Advice, ClusterRole, ClusterState, Installation, PairState, Pause, Report, Situation, advise,
 };
 

@@ -1,7 +1,16 @@
+use std::collections::HashSet;
+
+use bytes::Bytes;
 use common_text::WIDTH;
-use etcd_sync_core::link::approval::{Evidence, Losses};
+use etcd_sync_core::link::approval::{Evidence, GROUPS_MAX, Losses, Topic};
 use etcd_sync_core::link::history::Contradiction;
+use etcd_sync_core::link::provenance::OriginBounds;
+use etcd_sync_core::link::state::{Checkpoint, StateKeys};
+use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::ScopeConfig;
+use etcd_sync_core::scope::content::Kinds;
+use etcd_sync_recovery::approval::approval_txn;
+use etcd_sync_recovery::losses::{LossClassifier, Replaced, Terminating};
 
 use super::*;
 use crate::fixture::checkpoint;
@@ -224,7 +233,7 @@ fn approval_widens_to_all_namespaces_if_there_are_too_many_groups() {
     for i in 0..GROUPS_MAX {
         plan.add(&scope(), &kv(&format!("configmaps/n{i}/a"), "v", (1, 1)), Loss::Deleted, 0);
     }
-    let covered = plan.covered();
+    let covered = plan.approval(None, None, "me").groups;
     assert_eq!(covered.len(), 3, "{covered:?}");
     let approval = plan.approval(None, None, "me");
     assert!(approval.covers(&scope(), b"/registry/configmaps/elsewhere/a"));

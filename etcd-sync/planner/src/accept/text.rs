@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use common_text::{age, ago, count, moment};
 use etcd_sync_core::link::approval::{APPROVAL_TTL_MS, GROUPS_MAX, Topic};
+use etcd_sync_recovery::losses::Loss;
+use etcd_sync_state::saved::Location;
 use serde_json::{Value, json};
 
-use super::{Count, Loss, Plan};
-use crate::saved::Location;
+use super::{Count, Plan};
 use crate::text::{or_dash, paragraph, remainder};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -23,8 +23,8 @@ use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
+use etcd_sync_state::direction::{ClusterRecord, PromotedAt, is_promoted_later};
 
-use crate::direction::{ClusterRecord, PromotedAt, is_promoted_later};
 use crate::rejoin::{self, Divergence, StartingPoint};
 
 /// The state of one cluster.

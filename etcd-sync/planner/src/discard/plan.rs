@@ -2,10 +2,10 @@
 
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::link::rejoining::Rejoining;
+use etcd_sync_state::journal::{Action, Command, PlannedStep, SkipReason};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::procedure::{Action, Command, PlannedStep, SkipReason};
 use crate::rejoin::{self, KeyClass, Origin};
 
 /// One cluster's writes since the promotion. They do not prove user activity, because controllers write too.

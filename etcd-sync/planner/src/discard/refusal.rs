@@ -1,4 +1,4 @@
-use crate::situation::Obstacle;
+use etcd_sync_state::situation::Obstacle;
 
 /// The reason why nothing is discarded. The command prints advice for the pair's state after it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -5,10 +5,10 @@ use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::rejoining::Resync;
 use etcd_sync_core::link::role::PromotionKind;
 use etcd_sync_core::link::state::BadRecord;
+use etcd_sync_state::journal::{Command, Details, Outcome, Run, Step};
 
 use super::*;
 use crate::fixture;
-use crate::procedure::{Command, Details, Outcome, Run, Step};
 use crate::rejoin::KeyClass;
 
 const A: u64 = 0xa1;

@@ -3,10 +3,10 @@
 use common_text::style::{Palette, Tone};
 use common_text::{ago, count, wrap};
 use etcd_sync_compare::check::CappedList;
+use etcd_sync_state::journal::{Run, Step, StepStatus};
 
 use super::{Plan, WritesSincePromotion};
 use crate::dns::list;
-use crate::procedure::{Run, Step, StepStatus};
 use crate::rejoin::{Change, FinalComparison, ListedKey, Note, Outcome};
 use crate::text::promotion_command;
 

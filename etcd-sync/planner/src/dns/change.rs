@@ -3,11 +3,11 @@
 use std::fmt::Write;
 
 use common_text::wrap;
+use etcd_sync_state::journal::redact::redacted_command;
 use serde_json::{Value, json};
 
 use super::update::record;
 use super::{Family, NameServer, Records, Target, Update, list, parents, seconds};
-use crate::redact::redacted_command;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChangeMethod {

@@ -1,10 +1,9 @@
 //! Compares the number of objects that the standby's API server lists with the number of keys in its etcd.
 
 use common_text::count;
-use etcd_sync_core::scope::directory::keys_omit_group;
+use etcd_sync_state::findings::Level;
 
 use super::Trial;
-use crate::preflight::Level;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KindCount {
@@ -56,11 +55,6 @@ impl From<&KindCount> for Trial {
         };
         Trial { name: resource.clone(), level, details }
     }
-}
-
-/// The name of a resource in reports. Like etcd keys, it omits the group of built-in resources.
-pub fn resource_name(group: &str, plural: &str) -> String {
-    if keys_omit_group(group) { plural.to_owned() } else { format!("{plural}.{group}") }
 }
 
 /// Whether a row of a comparison report is a resource, rather than a plain prefix or `(others)`.

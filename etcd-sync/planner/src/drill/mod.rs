@@ -5,11 +5,10 @@ mod report;
 #[cfg(test)]
 mod tests;
 
+use etcd_sync_state::findings::{Finding, Level};
 use serde::Serialize;
 
-use crate::preflight::{Finding, Level};
-
-pub use kinds::{KindCount, KindFinding, is_resource, resource_name};
+pub use kinds::{KindCount, KindFinding, is_resource};
 
 /// The result of a drill. Times are Unix milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use common_text::style::{Palette, Tone};
 use common_text::{count, moment, span, wrap};
+use etcd_sync_state::findings::Level;
 use serde_json::{Value, json};
 
 use super::{Drill, DrillResult, Part, Trial};
-use crate::preflight::Level;
 
 /// Returns the trials that did not pass.
 fn warnings_and_failures(part: &Part) -> impl Iterator<Item = &Trial> {

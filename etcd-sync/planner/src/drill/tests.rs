@@ -1,6 +1,6 @@
 use common_text::WIDTH;
 use common_text::style::Palette;
-use etcd_sync_core::scope::directory::directory as directory_of;
+use etcd_sync_core::scope::directory::{directory as directory_of, resource_name};
 
 use super::*;
 

@@ -11,7 +11,7 @@ use etcd_sync_core::scope::Scope;
 use serde_json::{Value, json};
 
 pub use self::overwrites::FirstSync;
-use crate::preflight::{Finding, Level};
+use etcd_sync_state::findings::{Finding, Level};
 
 /// Renders the plan. `phase` is `None` if the link has never run.
 pub fn text(

@@ -3,13 +3,14 @@
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_state::findings::comparison::{Compared, Comparison, LastComparison};
+use etcd_sync_state::findings::{Check, Finding, Level};
+use etcd_sync_state::journal::{Details, Outcome};
+use etcd_sync_state::verdict::is_old;
 
 use super::liveness::{Alive, LOSE_ITS_WRITES, SERVES_NOTHING};
 use super::refusal::{Refusal, UncheckedReason};
-use super::{Details, MissingKeys, MissingKeysRefusal, Outcome};
-use crate::preflight::switch::{Compared, Comparison, LastComparison};
-use crate::preflight::{Check, Finding, Level};
-use crate::verdict::is_old;
+use super::{MissingKeys, MissingKeysRefusal};
 
 /// Whether the operator must confirm at a prompt before the run starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

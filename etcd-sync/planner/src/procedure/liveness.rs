@@ -1,6 +1,6 @@
 //! Classifies the primary's liveness from the results of probes.
 
-pub use crate::situation::LOSE_ITS_WRITES;
+pub use etcd_sync_state::situation::LOSE_ITS_WRITES;
 
 /// The phrase that confirms a failover although the primary responds.
 pub const SERVES_NOTHING: &str = "it serves nothing";

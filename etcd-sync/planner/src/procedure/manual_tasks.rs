@@ -1,11 +1,13 @@
 //! The manual tasks that remain after a switch.
 
 use common_text::style::Palette;
+use etcd_sync_state::journal::{Action, Command, Outcome, Run, State, Step, StepStatus};
 use serde::Deserialize;
 
-use super::{Action, Command, Outcome, RestartNote, Run, State, Step, StepStatus};
+use super::RestartNote;
 use crate::restart::{COMBINED_SELECTOR, ELASTICSEARCH};
 use crate::task::ManualTask;
+use crate::volumes;
 
 /// The script that the platform requires before each restart of Elasticsearch.
 const SCRIPT: &str = "ensure-asm-template.sh";
@@ -14,110 +16,108 @@ const SCRIPT: &str = "ensure-asm-template.sh";
 pub const STOP_API_SERVER: &str =
     "mkdir -p /etc/kubernetes/stopped && mv /etc/kubernetes/manifests/kube-apiserver.yaml /etc/kubernetes/stopped/";
 
-impl Run {
-    /// The manual tasks, urgent ones first. Empty until the run is complete.
-    pub fn manual_tasks(&self) -> Vec<ManualTask> {
-        if self.state != State::Completed || !self.command.is_switch() {
-            return Vec::new();
-        }
-        let mut tasks = Vec::from_iter(self.unstopped_pods.unstopped_task());
-
-        let is_not_planned = |step| self.plan.iter().any(|planned| planned.step == step && planned.is_skipped());
-        let warned = |step| match self.outcome(step) {
-            Some(Outcome { status: StepStatus::Warned, message, .. }) => Some(message.as_str()),
-            _ => None,
-        };
-        if is_not_planned(Step::DnsSwitch) {
-            tasks.push(ManualTask::urgent(self.redirection()));
-        }
-        for description in [Step::DnsVerify, Step::DnsInside].into_iter().filter_map(warned) {
-            tasks.push(ManualTask::urgent(format!("Check DNS: {description}")));
-        }
-        if is_not_planned(Step::RestartServices) && !self.without_platform {
-            let description = format!(
-                "Restart the services that cache old state. If Elasticsearch is installed, run {SCRIPT} first. Then \
-                 run:"
-            );
-            tasks.push(
-                ManualTask::urgent(description)
-                    .with_command(format!("kubectl -n cpaas-system delete pod -l '{COMBINED_SELECTOR}'")),
-            );
-        }
-        if self.accepted.stale_clients {
-            let description = "Restart the external clients that watch this cluster. Otherwise they miss changes and report \
-                 no error.";
-            tasks.push(match self.without_platform {
-                _ if self.without_kubernetes => {
-                    ManualTask::urgent("Restart clients that watch keys, or they will silently miss changes.")
-                }
-                true => ManualTask::urgent(description),
-                false => ManualTask::urgent(format!("{description} In each workload cluster, run:"))
-                    .with_command("kubectl -n cpaas-system rollout restart deployments"),
-            });
-        }
-        for description in [Step::RestartServices, Step::Activate].into_iter().filter_map(warned) {
-            tasks.push(ManualTask::urgent(description));
-        }
-        let restarted = self.note(Step::RestartServices).and_then(|note| RestartNote::deserialize(note).ok());
-        if restarted.is_some_and(|restarted| restarted.has_elasticsearch() && restarted.prepared.is_none()) {
-            let description = format!(
-                "Run the platform's {SCRIPT}. Do not skip it (--before-elasticsearch-command can run it next time). \
-                 Then restart Elasticsearch again:"
-            );
-            tasks.push(
-                ManualTask::later(description)
-                    .with_command(format!("kubectl -n cpaas-system delete pod -l {ELASTICSEARCH}")),
-            );
-        }
-        if !self.without_platform {
-            tasks.push(ManualTask::later("Clear the browser cache, then open the platform's page."));
-        }
-        if self.command == Command::Failover {
-            tasks.push(ManualTask::later("If users stayed on the old primary, run `etcd-sync status`, not `rejoin`."));
-        }
-        if self.status(Step::StopWriters) != Some(StepStatus::Done) {
-            tasks.extend(self.volume_pods.fencing_task());
-        }
-        tasks.push(match self.without_kubernetes {
-            true => ManualTask::later("Keep clients from writing to the old primary."),
-            false => ManualTask::later(
-                "When the old primary is available, stop its API servers before anyone uses it. On each of its \
-                 control plane nodes, run:",
-            )
-            .with_command(STOP_API_SERVER),
-        });
-        tasks.push(ManualTask::later("Then run `etcd-sync rejoin` here. Until then, this cluster has no standby."));
-        if !self.without_platform {
-            tasks.push(ManualTask::later(
-                "If the old primary will never return, stop forwarding port 2379 on the virtual IPs. Otherwise keep \
-                 it: `rejoin` and the synchronizer need it.",
-            ));
-        }
-        tasks
+/// The manual tasks, urgent ones first. Empty until the run is complete.
+pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
+    if run.state != State::Completed || !run.command.is_switch() {
+        return Vec::new();
     }
+    let mut tasks = Vec::from_iter(volumes::unstopped_task(&run.unstopped_pods));
 
-    /// Asks the operator to send users to the promoted cluster, and gives its address.
-    fn redirection(&self) -> String {
-        let endpoints = self.plan.iter().find_map(|planned| match &planned.action {
-            Action::Promote { endpoints } if !endpoints.is_empty() => Some(endpoints.join(", ")),
-            _ => None,
-        });
-        let users = if self.without_platform { "your domain or your clients" } else { "the platform's domain" };
-        match endpoints {
-            Some(endpoints) if self.without_kubernetes => format!("Point your clients at this cluster: {endpoints}"),
-            // Kubernetes clients use the API server, whose address the run does not know.
-            Some(endpoints) => {
-                format!("Point {users} at this cluster, whose etcd is {endpoints}. Users still reach the old primary.")
+    let is_not_planned = |step| run.plan.iter().any(|planned| planned.step == step && planned.is_skipped());
+    let warned = |step| match run.outcome(step) {
+        Some(Outcome { status: StepStatus::Warned, message, .. }) => Some(message.as_str()),
+        _ => None,
+    };
+    if is_not_planned(Step::DnsSwitch) {
+        tasks.push(ManualTask::urgent(redirection(run)));
+    }
+    for description in [Step::DnsVerify, Step::DnsInside].into_iter().filter_map(warned) {
+        tasks.push(ManualTask::urgent(format!("Check DNS: {description}")));
+    }
+    if is_not_planned(Step::RestartServices) && !run.without_platform {
+        let description = format!(
+            "Restart the services that cache old state. If Elasticsearch is installed, run {SCRIPT} first. Then \
+             run:"
+        );
+        tasks.push(
+            ManualTask::urgent(description)
+                .with_command(format!("kubectl -n cpaas-system delete pod -l '{COMBINED_SELECTOR}'")),
+        );
+    }
+    if run.accepted.stale_clients {
+        let description = "Restart the external clients that watch this cluster. Otherwise they miss changes and report \
+             no error.";
+        tasks.push(match run.without_platform {
+            _ if run.without_kubernetes => {
+                ManualTask::urgent("Restart clients that watch keys, or they will silently miss changes.")
             }
-            None => format!("Point {users} at this cluster. Users still reach the old primary."),
+            true => ManualTask::urgent(description),
+            false => ManualTask::urgent(format!("{description} In each workload cluster, run:"))
+                .with_command("kubectl -n cpaas-system rollout restart deployments"),
+        });
+    }
+    for description in [Step::RestartServices, Step::Activate].into_iter().filter_map(warned) {
+        tasks.push(ManualTask::urgent(description));
+    }
+    let restarted = run.note(Step::RestartServices).and_then(|note| RestartNote::deserialize(note).ok());
+    if restarted.is_some_and(|restarted| restarted.has_elasticsearch() && restarted.prepared.is_none()) {
+        let description = format!(
+            "Run the platform's {SCRIPT}. Do not skip it (--before-elasticsearch-command can run it next time). \
+             Then restart Elasticsearch again:"
+        );
+        tasks.push(
+            ManualTask::later(description)
+                .with_command(format!("kubectl -n cpaas-system delete pod -l {ELASTICSEARCH}")),
+        );
+    }
+    if !run.without_platform {
+        tasks.push(ManualTask::later("Clear the browser cache, then open the platform's page."));
+    }
+    if run.command == Command::Failover {
+        tasks.push(ManualTask::later("If users stayed on the old primary, run `etcd-sync status`, not `rejoin`."));
+    }
+    if run.status(Step::StopWriters) != Some(StepStatus::Done) {
+        tasks.extend(volumes::fencing_task(&run.volume_pods));
+    }
+    tasks.push(match run.without_kubernetes {
+        true => ManualTask::later("Keep clients from writing to the old primary."),
+        false => ManualTask::later(
+            "When the old primary is available, stop its API servers before anyone uses it. On each of its \
+             control plane nodes, run:",
+        )
+        .with_command(STOP_API_SERVER),
+    });
+    tasks.push(ManualTask::later("Then run `etcd-sync rejoin` here. Until then, this cluster has no standby."));
+    if !run.without_platform {
+        tasks.push(ManualTask::later(
+            "If the old primary will never return, stop forwarding port 2379 on the virtual IPs. Otherwise keep \
+             it: `rejoin` and the synchronizer need it.",
+        ));
+    }
+    tasks
+}
+
+/// Asks the operator to send users to the promoted cluster, and gives its address.
+fn redirection(run: &Run) -> String {
+    let endpoints = run.plan.iter().find_map(|planned| match &planned.action {
+        Action::Promote { endpoints } if !endpoints.is_empty() => Some(endpoints.join(", ")),
+        _ => None,
+    });
+    let users = if run.without_platform { "your domain or your clients" } else { "the platform's domain" };
+    match endpoints {
+        Some(endpoints) if run.without_kubernetes => format!("Point your clients at this cluster: {endpoints}"),
+        // Kubernetes clients use the API server, whose address the run does not know.
+        Some(endpoints) => {
+            format!("Point {users} at this cluster, whose etcd is {endpoints}. Users still reach the old primary.")
         }
+        None => format!("Point {users} at this cluster. Users still reach the old primary."),
     }
+}
 
-    pub fn has_urgent_tasks(&self) -> bool {
-        self.manual_tasks().iter().any(|task| task.urgent)
-    }
+pub fn has_urgent_tasks(run: &Run) -> bool {
+    manual_tasks(run).iter().any(|task| task.urgent)
+}
 
-    pub fn manual_tasks_text(&self, palette: Palette) -> String {
-        ManualTask::text(&self.manual_tasks(), palette)
-    }
+pub fn manual_tasks_text(run: &Run, palette: Palette) -> String {
+    ManualTask::text(&manual_tasks(run), palette)
 }

@@ -5,11 +5,9 @@ use std::collections::HashSet;
 use common_text::style::{Palette, Tone};
 use common_text::{count, moment, wrap};
 use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_state::damage::Damaged;
+use etcd_sync_state::findings::comparison::{Comparison, MACHINES};
 use serde::Serialize;
-
-use crate::damage::Damaged;
-use crate::preflight::switch::Comparison;
-use crate::preflight::switch::comparison::MACHINES;
 
 /// The most keys that each list shows.
 const SHOWN_MAX: usize = 20;

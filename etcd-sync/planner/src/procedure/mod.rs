@@ -1,22 +1,18 @@
-//! Journaled runs: their steps, their records, and the rules for resuming an interrupted run.
+//! The decisions and reports of a switchover and a failover. Their stored runs are in [`etcd_sync_state::journal`].
 
-pub mod account;
 pub mod decide;
 pub mod liveness;
-mod loss;
+pub mod loss_report;
 mod manual_tasks;
 mod missing;
 mod orphans;
 mod outage;
-mod outcome;
 mod partition;
-mod plan;
+mod position_text;
 mod readiness;
 mod refusal;
-mod report;
 mod restarting;
-mod run;
-mod step;
+pub mod run_report;
 #[cfg(test)]
 mod tests;
 mod verdict;
@@ -24,18 +20,12 @@ mod verdict;
 pub use crate::task::{ManualTask, command_text};
 pub use decide::Confirmation;
 pub use liveness::Liveness;
-pub use loss::Loss;
-pub use manual_tasks::STOP_API_SERVER;
+pub use manual_tasks::{STOP_API_SERVER, has_urgent_tasks, manual_tasks, manual_tasks_text};
 pub use missing::MissingKeys;
 pub use orphans::Orphans;
 pub use outage::Outage;
-pub use outcome::{Details, LateWrites, Outcome, Place, StepStatus};
 pub use partition::WorkloadReachability;
-pub use plan::{Action, PlannedStep, Replanned, RewindTarget, SkipReason};
 pub use readiness::readiness_text;
 pub use refusal::{MissingKeysRefusal, Refusal, UncheckedReason};
-pub use report::table;
 pub use restarting::RestartNote;
-pub use run::{AcceptedRisks, Attempt, OutagePeriod, Run, State, StepRecord};
-pub use step::{Command, REWIND_STEPS, Step};
 pub use verdict::{HistoryCheck, Verdict, add_failover_findings};

@@ -2,12 +2,14 @@
 
 use common_text::style::{Palette, Tone};
 use common_text::wrap;
+use etcd_sync_state::findings::{Finding, Level};
+use etcd_sync_state::journal::Command;
 use serde_json::{Value, json};
 
+use super::Verdict;
 use super::liveness::Alive;
 use super::readiness::findings_text;
-use super::{Command, Verdict};
-use crate::preflight::{Finding, Level, rows};
+use crate::findings_report::rows;
 
 /// The prediction of a failover, from the checks that it runs itself.
 #[derive(Clone, Debug, PartialEq, Eq)]

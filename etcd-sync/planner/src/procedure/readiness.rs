@@ -2,10 +2,10 @@
 
 use common_text::style::{Palette, width};
 use common_text::{WIDTH, wrap};
+use etcd_sync_state::findings::{Check, Finding, Level};
+use etcd_sync_state::journal::Command;
 
-use super::Command;
 use super::verdict::{Verdict, effective_level};
-use crate::preflight::{Check, Finding, Level};
 
 /// The indentation of a finding's text.
 const INDENT: &str = "                     ";

@@ -1,9 +1,10 @@
 //! The reasons for refusing to start or continue a run.
 
 use common_text::{count, first};
+use etcd_sync_state::journal::{Command, Step};
 
+use super::MissingKeys;
 use super::liveness::{Alive, LOSE_ITS_WRITES, SERVES_NOTHING};
-use super::{Command, MissingKeys, Step};
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {

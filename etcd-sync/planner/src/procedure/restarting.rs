@@ -25,10 +25,11 @@ impl RestartNote {
 
 #[cfg(test)]
 mod tests {
+    use crate::procedure::manual_tasks_text;
     use common_text::style::Palette;
 
     use super::*;
-    use crate::procedure::{Action, Command, Details, Outcome, PlannedStep, Run, Step};
+    use etcd_sync_state::journal::{Action, Command, Details, Outcome, PlannedStep, Run, Step};
 
     /// The manual tasks after a failover that restarted `pods` Elasticsearch pods.
     fn tasks_text(pods: usize, prepared: Option<bool>) -> String {
@@ -46,7 +47,7 @@ mod tests {
         run.begin(Step::RestartServices, 1);
         run.set_note(serde_json::to_value(restart_note).unwrap());
         run.end(Outcome::done(Details::MessageOnly, "restarted"), 2);
-        run.manual_tasks_text(Palette::PLAIN).split_whitespace().collect::<Vec<_>>().join(" ")
+        manual_tasks_text(&run, Palette::PLAIN).split_whitespace().collect::<Vec<_>>().join(" ")
     }
 
     #[test]

@@ -2,11 +2,12 @@ use common_text::WIDTH;
 use common_text::style::{Palette, Tone};
 use etcd_sync_core::link::state::{Phase, PrimaryContact};
 use etcd_sync_core::object::{Header, Owner};
+use etcd_sync_state::journal::account::Account;
+use etcd_sync_state::journal::redact::redacted_command;
+use etcd_sync_state::journal::{Action, Command, Details, Loss, Outcome, PlannedStep, Run, SkipReason, State, Step};
 use proptest::prelude::*;
 
-use super::account::Account;
-use super::*;
-use crate::redact::redacted_command;
+use super::{has_urgent_tasks, loss_report, manual_tasks, manual_tasks_text, run_report, *};
 
 const ADDRESS: &str = "10.1.0.10";
 const PLAIN: Palette = Palette::PLAIN;
@@ -77,22 +78,23 @@ fn failover_restarts_services_only_as_its_last_step() {
 fn manual_tasks_are_listed_when_the_run_completes() {
     let mut full_run = run(Command::Failover);
     finish_until(&mut full_run, Some(Step::RestartServices));
-    assert_eq!(full_run.manual_tasks(), []);
+    assert_eq!(manual_tasks(&full_run), []);
     finish_until(&mut full_run, None);
     assert!(
-        !full_run.has_urgent_tasks() && full_run.manual_tasks_text(PLAIN).contains("etcd-sync rejoin"),
+        !has_urgent_tasks(&full_run) && manual_tasks_text(&full_run, PLAIN).contains("etcd-sync rejoin"),
         "{}",
-        full_run.manual_tasks_text(PLAIN)
+        manual_tasks_text(&full_run, PLAIN)
     );
     full_run.accepted.stale_clients = true;
     assert!(
-        full_run.has_urgent_tasks() && full_run.manual_tasks_text(PLAIN).contains("NOW: Restart the external clients")
+        has_urgent_tasks(&full_run)
+            && manual_tasks_text(&full_run, PLAIN).contains("NOW: Restart the external clients")
     );
     let mut without = Run::new("r".into(), Command::Failover, "default", plan(Command::Failover, None));
     without.attempt("ada@bastion", 0);
     finish_until(&mut without, None);
     assert!(
-        without.has_urgent_tasks() && without.manual_tasks_text(PLAIN).contains("NOW: Point the platform's domain")
+        has_urgent_tasks(&without) && manual_tasks_text(&without, PLAIN).contains("NOW: Point the platform's domain")
     );
 }
 
@@ -148,20 +150,24 @@ fn finished_step_with_changed_flags_is_repeated_and_reported() {
     assert_eq!((run.replan(&before.plan.clone()), &run), (Ok(()), &before), "the same flags change nothing");
     assert_eq!(run.replan(&plan(Command::Failover, Some("10.9.9.9"))), Ok(()));
     assert_eq!(run.next(), Some(Step::DnsSwitch));
-    let wording = run.text(PLAIN).split_whitespace().collect::<Vec<_>>().join(" ");
+    let wording = run_report::text(&run, PLAIN).split_whitespace().collect::<Vec<_>>().join(" ");
     for part in ["dns-switch has changed", "at 10.1.0.10, through", "runs again", "dns-verify has changed"] {
         assert!(wording.contains(part), "no {part:?} in {wording}");
     }
-    assert!(run.text(PLAIN).lines().all(|line| line.chars().count() <= WIDTH), "{}", run.text(PLAIN));
+    assert!(
+        run_report::text(&run, PLAIN).lines().all(|line| line.chars().count() <= WIDTH),
+        "{}",
+        run_report::text(&run, PLAIN)
+    );
     run.attempt("bob@bastion", 400);
     finish_until(&mut run, None);
-    assert_eq!((run.state, run.text(PLAIN).matches("other flags").count()), (State::Completed, 2));
+    assert_eq!((run.state, run_report::text(&run, PLAIN).matches("other flags").count()), (State::Completed, 2));
     assert_eq!(Run::decode(&run.encode()), Ok(run));
     // Omitting a flag does not repeat a finished step.
     let mut run = before;
     assert_eq!(run.replan(&plan(Command::Failover, None)), Ok(()));
     assert_eq!(run.next(), Some(Step::DnsVerify));
-    assert!(run.text(PLAIN).contains("dns-verify has changed"), "{}", run.text(PLAIN));
+    assert!(run_report::text(&run, PLAIN).contains("dns-verify has changed"), "{}", run_report::text(&run, PLAIN));
 }
 
 #[test]
@@ -171,10 +177,14 @@ fn recovery_point_and_time_are_reported_only_if_verified() {
     run.begin(Step::Promote, 1);
     run.end(Outcome::warned(Details::MessageOnly, "the old primary took writes"), 2);
     finish_until(&mut run, None);
-    assert!(!run.nothing_lost() && run.recovery_point().contains("took writes"), "{}", run.recovery_point());
+    assert!(
+        !run_report::nothing_lost(&run) && run_report::recovery_point(&run).contains("took writes"),
+        "{}",
+        run_report::recovery_point(&run)
+    );
     let mut run = self::run(Command::Switchover);
     finish_until(&mut run, None);
-    assert!(run.nothing_lost() && run.outage_period().is_some());
+    assert!(run_report::nothing_lost(&run) && run.outage_period().is_some());
     // Without a domain, the recovery time is unknown.
     let mut run = self::run(Command::Failover);
     while let Some(step) = run.next() {
@@ -226,7 +236,7 @@ fn procedure_output_fits_the_terminal_width() {
         is_rewound: false,
         now_ms: 1_767_323_176_000,
     });
-    for text in [run.plan_text(), run.text(PLAIN), run.end_text()] {
+    for text in [run_report::plan_text(&run), run_report::text(&run, PLAIN), run_report::end_text(&run)] {
         assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
     }
 }
@@ -270,7 +280,7 @@ fn data_loss_report_gives_a_cutoff_time_only_if_the_standby_had_caught_up() {
         "Writes after 03:27:57 UTC may be lost. None are known.",
         "The standby has everything up to revision 785 (checkpoint 5.0 s ago).",
     ];
-    assert_eq!(Account::at(loss(Some(785), 5_000)).brief().lines().collect::<Vec<_>>(), expected);
+    assert_eq!(loss_report::brief(&Account::at(loss(Some(785), 5_000))).lines().collect::<Vec<_>>(), expected);
     for (loss, expected) in [
         (loss(Some(785), 86_400_000), "Writes after 2026-01-02T03:27:57Z may be lost. None are known."),
         (
@@ -279,7 +289,7 @@ fn data_loss_report_gives_a_cutoff_time_only_if_the_standby_had_caught_up() {
         ),
         (loss(None, 0), "Writes after revision 785 may be lost. Their number is unknown."),
     ] {
-        assert_eq!(Account::at(loss).statement().unwrap(), expected);
+        assert_eq!(loss_report::statement(&Account::at(loss)).unwrap(), expected);
     }
 }
 
@@ -297,7 +307,7 @@ fn step_outcomes_are_coloured() {
     let mut run = run(Command::Failover);
     finish_until(&mut run, None);
     let done = Palette::COLORED.paint(Tone::Good, "done");
-    assert_eq!(run.text(Palette::COLORED).matches(&done).count(), run.plan.len());
+    assert_eq!(run_report::text(&run, Palette::COLORED).matches(&done).count(), run.plan.len());
 }
 
 #[test]
@@ -305,11 +315,11 @@ fn commands_in_the_next_steps_can_be_pasted() {
     let mut run = run(Command::Failover);
     run.plan.last_mut().unwrap().action = SkipReason::NothingToRestart.into();
     finish_until(&mut run, None);
-    let text = run.manual_tasks_text(PLAIN);
+    let text = manual_tasks_text(&run, PLAIN);
     assert!(text.contains("\n       mkdir -p /etc/kubernetes/stopped &&\n       mv "), "{text}");
     assert!(text.contains("\n       kubectl -n cpaas-system delete pod -l 'service_name in\n       ("), "{text}");
     assert!(
-        run.manual_tasks()
+        manual_tasks(&run)
             .iter()
             .any(|left| serde_json::json!(left)["what"].as_str().unwrap().ends_with(STOP_API_SERVER)),
         "JSON has the command"
@@ -336,11 +346,14 @@ fn data_loss_estimate_uses_newer_primary_revision_seen_by_the_monitor() {
         loss.observe_primary(seen(compared));
         assert_eq!(serde_json::from_slice::<Loss>(&serde_json::to_vec(&loss).unwrap()).unwrap(), loss);
         assert!(
-            Account::at(loss.clone()).text().lines().all(|line| line.chars().count() <= WIDTH),
+            loss_report::text(&Account::at(loss.clone())).lines().all(|line| line.chars().count() <= WIDTH),
             "{}",
-            Account::at(loss.clone()).text()
+            loss_report::text(&Account::at(loss.clone()))
         );
-        (loss.revisions_behind(), Account::at(loss.clone()).text().split_whitespace().collect::<Vec<_>>().join(" "))
+        (
+            loss.revisions_behind(),
+            loss_report::text(&Account::at(loss.clone())).split_whitespace().collect::<Vec<_>>().join(" "),
+        )
     };
     for on_record in [Some(seen(1193)), None] {
         let (known, text) = describe(on_record, 1197);
@@ -372,8 +385,8 @@ fn loss_report_names_partial_revisions_and_unfinished_copies() {
             now_ms: 0,
         };
         assert_eq!(serde_json::from_slice::<Loss>(&serde_json::to_vec(&loss).unwrap()).unwrap(), loss);
-        let text = Account::at(loss.clone()).text().split_whitespace().collect::<Vec<_>>().join(" ");
-        (Account::at(loss.clone()).text().lines().all(|line| line.chars().count() <= WIDTH), text)
+        let text = loss_report::text(&Account::at(loss.clone())).split_whitespace().collect::<Vec<_>>().join(" ");
+        (loss_report::text(&Account::at(loss.clone())).lines().all(|line| line.chars().count() <= WIDTH), text)
     };
     for (phase, revision, offset, wording) in [
         (Phase::Streaming, 10, 0, "The standby has everything up to revision 10 (checkpoint"),

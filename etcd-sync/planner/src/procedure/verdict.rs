@@ -2,12 +2,12 @@
 
 use common_text::count;
 use common_text::style::{Palette, Tone};
+use etcd_sync_state::damage::Damaged;
+use etcd_sync_state::findings::comparison::Compared;
+use etcd_sync_state::findings::{Check, Finding, Level, WarningId};
 
 use super::decide::unchecked_reason;
 use super::refusal::UncheckedReason;
-use crate::damage::Damaged;
-use crate::preflight::switch::Compared;
-use crate::preflight::{Check, Finding, Level, WarningId};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
@@ -125,7 +125,7 @@ fn leaves_keys_unchecked(finding: &Finding) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::preflight::switch::{Comparison, LastComparison};
+    use etcd_sync_state::findings::comparison::{Comparison, LastComparison};
 
     const CLEAN: HistoryCheck = HistoryCheck::Read { lost: 0, is_complete: true };
 

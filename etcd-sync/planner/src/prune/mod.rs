@@ -9,7 +9,7 @@ use bytes::Bytes;
 use etcd_sync_compare::check::SurplusReason;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn, TxnReply};
-use etcd_sync_core::link::fence::{is_standby, other_role};
+use etcd_sync_core::link::fence::{NotStandby, ensure_standby, is_standby};
 use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::object::Header;
 use etcd_sync_core::object::object_key::{namespace_of, resource_of};
@@ -232,22 +232,6 @@ pub fn may_prune(link: &str, role: Option<&[u8]>, paused: Option<&str>, phase: O
 /// Checks the deletion limit. `accepted` is the value of `--accept-deletions`.
 pub fn may_delete(count: u64, limit: u64, accepted: Option<u64>) -> Result<(), Refusal> {
     if count > limit.max(accepted.unwrap_or(0)) { Err(Refusal::TooMany { count, limit }) } else { Ok(()) }
-}
-
-/// A write was refused because the cluster is not a standby.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "this cluster's role must be \"standby\", but is {found}. The cluster was promoted, or it is the wrong cluster, \
-     so this command does not change it. Check --standby-endpoints and --link"
-)]
-pub struct NotStandby {
-    /// The actual role, for display.
-    pub found: String,
-}
-
-/// Checks that the value of the role key is `standby`.
-pub fn ensure_standby(role: Option<&[u8]>) -> Result<(), NotStandby> {
-    other_role(role).map_or(Ok(()), |found| Err(NotStandby { found }))
 }
 
 impl Row {

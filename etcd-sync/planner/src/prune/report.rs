@@ -9,10 +9,10 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::object::object_key::{ObjectKey, namespace_of};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, NAMESPACES};
+use etcd_sync_state::saved::Location;
 use serde_json::{Value, json};
 
 use super::{Candidate, Plan, PruneResult, Row, Warning, WarningKind};
-use crate::saved::Location;
 use crate::text::{or_dash, remainder};
 
 /// The key prefix of PersistentVolumeClaims, relative to the Kubernetes prefix.

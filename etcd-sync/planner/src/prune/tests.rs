@@ -1,7 +1,8 @@
-use super::*;
-use crate::saved::Location;
 use etcd_sync_core::object::Owner;
 use etcd_sync_core::scope::ScopeConfig;
+use etcd_sync_state::saved::Location;
+
+use super::*;
 
 const NOW: i64 = 1_000_000;
 

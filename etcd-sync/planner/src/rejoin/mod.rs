@@ -25,9 +25,9 @@ use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
+use etcd_sync_state::situation::Obstacle;
 
 use crate::holds::left_after_promotion;
-use crate::situation::Obstacle;
 
 /// The point of divergence of the two clusters' histories.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

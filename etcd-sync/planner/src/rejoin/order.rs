@@ -5,9 +5,9 @@ use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::reclaim::{RECLAIM, StoredReclaim};
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_state::direction::{ClusterRecord, is_promoted_later};
 
 use super::{Refusal, role_text};
-use crate::direction::{ClusterRecord, is_promoted_later};
 
 /// The records that show which cluster became the primary last. `old` is the cluster that would become the standby.
 #[derive(Clone, Debug)]
@@ -63,7 +63,7 @@ mod tests {
     use etcd_sync_core::link::role::PromotionKind;
 
     use super::*;
-    use crate::direction::{CheckpointSource, PromotedAt};
+    use etcd_sync_state::direction::{CheckpointSource, PromotedAt};
 
     fn promoted(id: u64, copied: i64, revision: i64) -> ClusterRecord {
         ClusterRecord {

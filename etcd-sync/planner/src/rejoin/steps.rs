@@ -2,10 +2,10 @@
 
 use common_text::{count, moment};
 use etcd_sync_core::link::rejoining::Rejoining;
+use etcd_sync_state::journal::{Action, Command, Details, Outcome as Ended, Place, PlannedStep, SkipReason, Step};
+use etcd_sync_state::switch_steps;
 
 use super::{DisplayNames, FinalComparison, Outcome, Plan};
-use crate::procedure::{Action, Command, Details, Outcome as Ended, Place, PlannedStep, SkipReason, Step};
-use crate::switch_steps;
 
 impl Plan {
     /// The planned steps. `file` is where values are saved.

@@ -4,9 +4,9 @@
 use std::collections::HashSet;
 
 use etcd_sync_core::etcd::kv::{Revision, printable};
+use etcd_sync_state::journal::account::{Account, Cause, Effect};
 
 use super::{Divergence, KeyClass};
-use crate::procedure::account::{Account, Cause, Effect};
 
 /// Whether a value is superseded if it was replicated. `new_revision` is the revision that wrote the key on the new
 /// primary, if that has the key.

@@ -1,8 +1,4 @@
 use bytes::Bytes;
-
-use super::*;
-use crate::fixture;
-use crate::procedure::{Command, Details, Outcome as Ended, Place, Run, State, Step, StepStatus};
 use common_text::style::Palette;
 use etcd_sync_core::etcd::request::{Compare, Op};
 use etcd_sync_core::link::history::Witness;
@@ -10,6 +6,11 @@ use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::rejoining::{Resync, become_standby};
 use etcd_sync_core::link::role::PromotionKind;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_state::journal::{Command, Details, Outcome as Ended, Place, Run, State, Step, StepStatus};
+
+use super::*;
+use crate::fixture;
+use crate::procedure::run_report;
 
 const OLD: u64 = 0xa1;
 const NEW: u64 = 0xb2;
@@ -373,7 +374,7 @@ fn journal_of_an_interrupted_rejoin_matches_the_golden_file() {
     take(&mut run, Step::Converge, Some(done.converge_outcome()));
     take(&mut run, Step::Prove, Some(proof.step_outcome(DisplayNames::REJOIN)));
     assert_eq!(run.state, State::Completed);
-    let text = format!("{}\n{}", run.plan_text(), run.text(Palette::PLAIN));
+    let text = format!("{}\n{}", run_report::plan_text(&run), run_report::text(&run, Palette::PLAIN));
     assert_eq!(text, include_str!("journal.txt"), "\n{text}");
     assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
 }

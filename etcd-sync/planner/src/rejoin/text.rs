@@ -4,10 +4,10 @@ use common_text::style::{Palette, Tone};
 use common_text::{ago, count, wrap};
 use etcd_sync_compare::check::CappedList;
 use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_state::journal::{Run, Step};
 use serde_json::{Value, json};
 
 use super::{Change, DisplayNames, ListedKey, Note, Origin, Plan};
-use crate::procedure::{Run, Step};
 use crate::text::{paragraph, promotion_command};
 
 /// The indentation of the values in the heading of a plan.

@@ -8,13 +8,14 @@ use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::object::object_key::namespace_of;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_recovery::deletions::{self, Deletion, PAUSE_MS};
+use etcd_sync_recovery::object;
+use etcd_sync_recovery::relations::Group;
 use etcd_sync_undo_log::{Damaged, History};
 use serde::Serialize;
 
-use super::deletions::{self, Deletion, PAUSE_MS};
 use super::time::revision_text;
-use crate::write_back::relations::Group;
-use crate::write_back::{Selection, object};
+use crate::write_back::Selection;
 
 /// The longest pause between deletions that have only their time in common, as those of one `kubectl delete -f`.
 const UNRELATED_PAUSE_MS: u64 = 2_000;

@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use common_text::{count, wide_table};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_recovery::object;
 use serde_json::{Value, json};
-
-use crate::write_back::object;
 
 #[derive(Default)]
 pub struct Inventory {

@@ -6,11 +6,11 @@ use common_text::{count, moment, wide_table, wrap};
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::object::object_key::namespace_of;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_recovery::deletions::is_late;
 use etcd_sync_undo_log::{Commit, Damaged, Entry, EntryKind, Target};
 use serde::Serialize;
 
 use super::bursts::{self, Burst, Source, resource_name};
-use super::deletions::is_late;
 use crate::write_back::Selection;
 
 #[derive(Clone, Debug, Default, Serialize)]

@@ -1,8 +1,6 @@
 //! Plans a return to an earlier moment: `rewind list`, the sources of `rewind restore`, and the rewind of `failover --to`.
 
-pub mod brake;
 pub mod bursts;
-mod deletions;
 pub mod inventory;
 pub mod list;
 pub mod saved;

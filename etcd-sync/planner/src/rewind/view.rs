@@ -10,7 +10,7 @@ use etcd_sync_core::object::encryption::{Keyring, Undecryptable};
 use etcd_sync_core::scope::Scope;
 use serde_json::{Value, json};
 
-use crate::write_back::object;
+use etcd_sync_recovery::object;
 
 #[derive(Clone, Copy)]
 pub struct Viewer<'a> {

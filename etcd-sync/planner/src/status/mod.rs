@@ -1,6 +1,7 @@
 //! Describes a link's role, phase and lag for `status` and `plan`.
 
 mod report;
+pub mod reverted;
 
 pub use report::{Candidate, Head, HeadError, Status};
 

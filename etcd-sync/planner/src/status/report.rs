@@ -13,6 +13,9 @@ use etcd_sync_core::link::read_back::ReadBack;
 use etcd_sync_core::link::reverted::RevertedEdits;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, Condition, Phase, STALLED_MS};
+use etcd_sync_state::findings::read_back;
+use etcd_sync_state::situation::is_stalled;
+use etcd_sync_state::verdict::CheckRecord;
 use etcd_sync_undo_log::Reach;
 use serde_json::{Value, json};
 
@@ -20,10 +23,7 @@ use super::{ahead, end_of_replication, primary_now};
 use crate::accept::name;
 use crate::gate;
 use crate::holds::left_after_promotion;
-use crate::read_back;
 use crate::revisions::Revisions;
-use crate::situation::is_stalled;
-use crate::verdict::CheckRecord;
 
 /// The maximum number of damaged keys in one table row.
 const DAMAGED_KEYS_SHOWN: usize = 3;
@@ -160,7 +160,7 @@ impl Status {
             "pausedKinds": self.paused_kinds,
             "lastVerdict": self.last_check,
             "saved": self.saved,
-            "revertedEdits": crate::reverted::json(&self.reverted),
+            "revertedEdits": super::reverted::json(&self.reverted),
             "damage": self.damage,
             "waiting": self.waiting,
             "holds": self.holds.len(),
@@ -251,7 +251,7 @@ impl Status {
                 format!("{saved}, saved before they were deleted or replaced: see `etcd-sync restore --saved`"),
             ));
         }
-        rows.extend(crate::reverted::rows(&self.reverted));
+        rows.extend(super::reverted::rows(&self.reverted));
         for (name, contested, description) in [
             ("To repair", false, "deleted or changed on the standby, not repaired yet"),
             ("Contested", true, "changed repeatedly on the standby, so repairs are delayed"),

@@ -3,8 +3,8 @@
 use common_text::quoted;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_recovery::fields::{Fields, Path};
 
-use crate::fields::{Fields, Path};
 use crate::task::ManualTask;
 
 /// The directory of Nodes, relative to the Kubernetes prefix.

@@ -14,17 +14,17 @@ use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::object::Header;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::content;
-use serde::{Deserialize, Serialize};
-
-use crate::fields::{Fields, Path};
+use etcd_sync_recovery::fields::{Fields, Path};
+use etcd_sync_state::journal::{Pod, PodOwner, VolumePods};
 
 pub use self::cordons::{Cordons, NODES};
+pub(crate) use self::text::{fencing_task, unstopped_task};
+pub use self::text::{
+    new_standby_task, primary_summary, standby_remedy, standby_summary, still_listed_text, stop_instructions,
+};
 
 /// The directory of Pods, relative to the Kubernetes prefix.
 const PODS: &str = "pods/";
-
-/// The most pods that a journal entry names. The entry must fit into one etcd request.
-const STORED_PODS_MAX: usize = 100;
 
 const VOLUMES: Path = Path("/spec/volumes", &[2, 1]);
 const NODE_NAME: Path = Path("/spec/nodeName", &[2, 10]);
@@ -39,39 +39,6 @@ pub struct Claims {
     by_namespace: BTreeMap<String, BTreeSet<String>>,
     /// A volume could not be decoded, so it may be bound to any claim.
     includes_all: bool,
-}
-
-/// The pods of one cluster that use such claims, are assigned to a node, and have not finished.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct VolumePods {
-    pub pods: Vec<Pod>,
-    /// The number of further pods, whose names were not stored.
-    pub unnamed: u64,
-    /// Some pods could not be read, so there may be more.
-    pub incomplete: bool,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Pod {
-    pub namespace: String,
-    pub name: String,
-    pub node: String,
-    pub owner: PodOwner,
-    /// The pod is past the phase Pending.
-    pub started: bool,
-}
-
-/// The sort of a pod's owner, which decides how to stop the pod.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum PodOwner {
-    /// A controller whose new pods stay pending while all nodes are cordoned.
-    Workload,
-    /// A DaemonSet, whose pods tolerate a cordon.
-    DaemonSet,
-    None,
 }
 
 impl Claims {
@@ -99,64 +66,37 @@ impl Claims {
     }
 }
 
-impl VolumePods {
-    /// The result if the pods cannot be read at all.
-    pub fn unknown() -> VolumePods {
-        VolumePods { incomplete: true, ..VolumePods::default() }
+/// Adds a stored pod if it may use one of the claims now. A terminating pod counts, because it still runs.
+pub fn add_pod(found: &mut VolumePods, keyring: &Keyring, claims: &Claims, stored: &KeyValue) {
+    let Some((header, fields)) = content::header(keyring, stored).zip(Fields::of(keyring, stored)) else {
+        found.incomplete = true;
+        return;
+    };
+    let node = fields.text(NODE_NAME);
+    let phase = fields.text(PHASE);
+    if node.is_empty() || phase == "Succeeded" || phase == "Failed" {
+        return;
     }
-
-    /// Whether it is certain that there is no such pod.
-    pub fn is_empty(&self) -> bool {
-        self.pods.is_empty() && !self.incomplete
-    }
-
-    /// Adds a stored pod if it may use one of the claims now. A terminating pod counts, because it still runs.
-    pub fn add_pod(&mut self, keyring: &Keyring, claims: &Claims, stored: &KeyValue) {
-        let Some((header, fields)) = content::header(keyring, stored).zip(Fields::of(keyring, stored)) else {
-            self.incomplete = true;
-            return;
-        };
-        let node = fields.text(NODE_NAME);
-        let phase = fields.text(PHASE);
-        if node.is_empty() || phase == "Succeeded" || phase == "Failed" {
-            return;
-        }
-        let volumes = fields.all(VOLUMES);
-        let mut used_claims = volumes.iter().filter_map(|volume| claim_name(&header.name, volume));
-        if used_claims.any(|claim| claims.contains(&header.namespace, &claim)) {
-            self.pods.push(Pod {
-                namespace: printable(header.namespace.as_bytes()),
-                name: printable(header.name.as_bytes()),
-                node: printable(node.as_bytes()),
-                owner: PodOwner::of(&header),
-                started: phase != "Pending",
-            });
-        }
-    }
-
-    /// Drops the pending pods. On a standby they cannot start, because their volumes wait.
-    pub fn started(mut self) -> VolumePods {
-        self.pods.retain(|pod| pod.started);
-        self
-    }
-
-    /// Shortens the list for the journal.
-    pub fn truncated(mut self) -> VolumePods {
-        self.unnamed += self.pods.len().saturating_sub(STORED_PODS_MAX) as u64;
-        self.pods.truncate(STORED_PODS_MAX);
-        self
+    let volumes = fields.all(VOLUMES);
+    let mut used_claims = volumes.iter().filter_map(|volume| claim_name(&header.name, volume));
+    if used_claims.any(|claim| claims.contains(&header.namespace, &claim)) {
+        found.pods.push(Pod {
+            namespace: printable(header.namespace.as_bytes()),
+            name: printable(header.name.as_bytes()),
+            node: printable(node.as_bytes()),
+            owner: owner_of(&header),
+            started: phase != "Pending",
+        });
     }
 }
 
-impl PodOwner {
-    fn of(pod: &Header) -> PodOwner {
-        if pod.owners.is_empty() {
-            PodOwner::None
-        } else if pod.owners.iter().any(|owner| owner.kind == "DaemonSet") {
-            PodOwner::DaemonSet
-        } else {
-            PodOwner::Workload
-        }
+fn owner_of(pod: &Header) -> PodOwner {
+    if pod.owners.is_empty() {
+        PodOwner::None
+    } else if pod.owners.iter().any(|owner| owner.kind == "DaemonSet") {
+        PodOwner::DaemonSet
+    } else {
+        PodOwner::Workload
     }
 }
 

@@ -1,7 +1,8 @@
+use etcd_sync_recovery::object::key_value;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::write_back::key_value;
+use crate::volumes;
 
 fn stored(object: &Value) -> KeyValue {
     key_value(&"/registry/any/key".into(), &object.to_string().into())
@@ -28,7 +29,7 @@ fn find(volumes: &[Value], pods: &[Value]) -> VolumePods {
     let mut claims = Claims::default();
     volumes.iter().for_each(|volume| claims.add_volume(&keyring, &stored(volume)));
     let mut found = VolumePods::default();
-    pods.iter().for_each(|pod| found.add_pod(&keyring, &claims, &stored(pod)));
+    pods.iter().for_each(|pod| add_pod(&mut found, &keyring, &claims, &stored(pod)));
     found
 }
 
@@ -54,14 +55,14 @@ fn only_unfinished_pods_on_a_node_use_a_volume() {
 #[test]
 fn undecodable_objects_never_count_as_safe() {
     assert_eq!(find(&[json!("encrypted")], &[pod("db", None)]).pods.len(), 1);
-    assert!(find(&[volume("data")], &[json!("encrypted")]).unstopped_task().is_some());
+    assert!(volumes::unstopped_task(&find(&[volume("data")], &[json!("encrypted")])).is_some());
     assert!(Cordons::unknown().uncordon_task("the primary").is_some());
 }
 
 #[test]
 fn instructions_separate_the_pods_by_owner_and_quote_their_names() {
     let pods = [pod("db-0", Some("StatefulSet")), pod("agent", Some("DaemonSet")), pod("a;b", None)];
-    let text = find(&[volume("data")], &pods).stop_instructions();
+    let text = volumes::stop_instructions(&find(&[volume("data")], &pods));
     let commands: Vec<&str> = text.lines().map(str::trim).filter(|line| line.starts_with("kubectl")).collect();
     let expected = [
         "kubectl cordon $(kubectl get nodes -o name)",
@@ -74,7 +75,7 @@ fn instructions_separate_the_pods_by_owner_and_quote_their_names() {
 
 #[test]
 fn truncation_keeps_the_count() {
-    let found = find(&[volume("data")], &vec![pod("db", None); STORED_PODS_MAX + 7]);
-    assert_eq!(found.clone().truncated().pods.len(), STORED_PODS_MAX);
+    let found = find(&[volume("data")], &vec![pod("db", None); 107]);
+    assert_eq!(found.clone().truncated().pods.len(), 100);
     assert_eq!(found.clone().truncated().to_string(), found.to_string());
 }

@@ -1,15 +1,11 @@
 //! Names the pods that use volumes, and explains how to stop them.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
-use common_text::{first, quoted, wrap};
+use common_text::{quoted, wrap};
+use etcd_sync_state::journal::{Pod, PodOwner, VolumePods};
 
-use super::{Pod, PodOwner, VolumePods};
 use crate::task::{ManualTask, command_text};
-
-/// The most pods that a summary names.
-const NAMED_MAX: usize = 20;
 
 const CORDON: &str = "kubectl cordon $(kubectl get nodes -o name)";
 
@@ -17,137 +13,103 @@ const CORDON: &str = "kubectl cordon $(kubectl get nodes -o name)";
 const STOP_ON_NODE: &str =
     "systemctl stop kubelet && crictl stopp $(crictl pods -q --namespace '^NAMESPACE$' --name '^POD$')";
 
-const UNREADABLE: &str = "pods that could not be read";
+/// Describes the primary's pods before a switch.
+pub fn primary_summary(found: &VolumePods) -> String {
+    format!("pods on the primary may use volumes that the standby will activate: {found}")
+}
 
-impl VolumePods {
-    /// Describes the primary's pods before a switch.
-    pub fn primary_summary(&self) -> String {
-        format!("pods on the primary may use volumes that the standby will activate: {self}")
-    }
-
-    /// Describes the pods of a standby.
-    pub fn standby_summary(&self) -> String {
-        match self.pods.is_empty() {
-            true => "the standby's pods could not all be read, so some may run with a waiting volume".to_owned(),
-            false => format!("pods run on the standby with a waiting volume, which the primary also uses: {self}"),
-        }
-    }
-
-    /// The remedy for [`VolumePods::standby_summary`].
-    pub fn standby_remedy(&self) -> String {
-        match self.pods.is_empty() {
-            true => "check --encryption-config, and that the standby's etcd user may read pods".to_owned(),
-            false => format!("on the standby, run: {}", self.standby_command()),
-        }
-    }
-
-    /// The instructions that precede those for the primary's API servers.
-    pub fn stop_instructions(&self) -> String {
-        let paragraph = |text: &str| wrap(text, "     ", "     ");
-        let command = |text: &String| command_text(text, "       ");
-        let owned_by = |owner| self.pods.iter().filter(move |pod| pod.owner == owner);
-
-        let mut text = paragraph(
-            "First stop the pods that use volumes, or both clusters will write to them. Do not scale workloads down, \
-             because that is replicated, and never force a deletion. On the primary, run:",
-        );
-        text += &command(&CORDON.to_owned());
-        text.extend(delete_commands(owned_by(PodOwner::Workload)).iter().map(command));
-        if self.incomplete {
-            text += &paragraph("Some pods could not be read. Find those that use a claim, and delete them too.");
-        }
-        let without_owner = delete_commands(owned_by(PodOwner::None));
-        if !without_owner.is_empty() {
-            text +=
-                &paragraph("These pods have no owner, so no cluster creates them again. Save their YAML, then run:");
-            text.extend(without_owner.iter().map(command));
-        }
-        let of_daemon_sets: Vec<String> = owned_by(PodOwner::DaemonSet).map(Pod::with_node).collect();
-        if !of_daemon_sets.is_empty() {
-            text += &paragraph(&format!(
-                "A cordon does not stop these DaemonSet pods: {}. When the API servers have stopped, run this on each \
-                 pod's node:",
-                of_daemon_sets.join(", ")
-            ));
-            text += &command(&STOP_ON_NODE.to_owned());
-        }
-        text
-    }
-
-    /// The warning before the operator confirms that these pods are stopped.
-    pub fn still_listed_text(&self) -> String {
-        let warning =
-            format!("WARNING: these pods may still write to their volumes: {self}. To stop one now, run on its node:");
-        wrap(&warning, "     ", "     ") + &command_text(STOP_ON_NODE, "       ")
-    }
-
-    /// The task after a promotion while these pods of the old primary may run.
-    pub(crate) fn unstopped_task(&self) -> Option<ManualTask> {
-        let description = format!(
-            "Stop these pods of the old primary, because both clusters can write to their volumes: {self}. On each \
-             pod's node, run:"
-        );
-        (!self.is_empty()).then(|| ManualTask::urgent(description).with_command(STOP_ON_NODE))
-    }
-
-    /// The task for the pods of a cluster that has just become the standby.
-    pub fn new_standby_task(&self) -> Option<ManualTask> {
-        if self.pods.is_empty() {
-            let description = "Check with `etcd-sync status` that no pod runs on the standby with a waiting volume.";
-            return self.incomplete.then(|| ManualTask::later(description));
-        }
-        let description = format!(
-            "These pods of the standby may still write to the primary's volumes: {self}. As soon as its API servers \
-             are up and `etcd-sync status` shows streaming, run this there. Then start any kubelets that you stopped, \
-             and wait until the pods are gone:"
-        );
-        Some(ManualTask::later(description).with_command(self.standby_command()))
-    }
-
-    /// Deletes the pods without waiting, because their kubelets may be stopped.
-    fn standby_command(&self) -> String {
-        let commands = delete_commands(&self.pods).into_iter();
-        commands.map(|command| format!("{command} --wait=false --ignore-not-found")).collect::<Vec<_>>().join(" && ")
-    }
-
-    /// The task after a failover that has not stopped these pods of the old primary.
-    pub(crate) fn fencing_task(&self) -> Option<ManualTask> {
-        let names = if self.pods.is_empty() { String::new() } else { format!(": {self}") };
-        let description = format!(
-            "If nodes of the old primary still run, cut its access to the storage at once. Before you power it on, do \
-             that or keep its kubelets stopped. Otherwise its pods write to the volumes{names}."
-        );
-        (!self.is_empty()).then(|| ManualTask::later(description))
+/// Describes the pods of a standby.
+pub fn standby_summary(found: &VolumePods) -> String {
+    match found.pods.is_empty() {
+        true => "the standby's pods could not all be read, so some may run with a waiting volume".to_owned(),
+        false => format!("pods run on the standby with a waiting volume, which the primary also uses: {found}"),
     }
 }
 
-impl fmt::Display for VolumePods {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let describe = |pod: &Pod| match pod.owner {
-            PodOwner::Workload => pod.with_node(),
-            PodOwner::DaemonSet => format!("{} (DaemonSet)", pod.with_node()),
-            PodOwner::None => format!("{} (no owner)", pod.with_node()),
-        };
-        let names: Vec<String> = self.pods.iter().map(describe).collect();
-        let list = first(&names, names.len() as u64 + self.unnamed, NAMED_MAX);
-        match (names.is_empty(), self.incomplete) {
-            (_, false) => f.write_str(&list),
-            (true, true) => f.write_str(UNREADABLE),
-            (false, true) => write!(f, "{list}, and {UNREADABLE}"),
-        }
+/// The remedy for [`standby_summary`].
+pub fn standby_remedy(found: &VolumePods) -> String {
+    match found.pods.is_empty() {
+        true => "check --encryption-config, and that the standby's etcd user may read pods".to_owned(),
+        false => format!("on the standby, run: {}", standby_command(found)),
     }
 }
 
-impl fmt::Display for Pod {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.namespace, self.name)
+/// The instructions that precede those for the primary's API servers.
+pub fn stop_instructions(found: &VolumePods) -> String {
+    let paragraph = |text: &str| wrap(text, "     ", "     ");
+    let command = |text: &String| command_text(text, "       ");
+    let owned_by = |owner| found.pods.iter().filter(move |pod| pod.owner == owner);
+
+    let mut text = paragraph(
+        "First stop the pods that use volumes, or both clusters will write to them. Do not scale workloads down, \
+         because that is replicated, and never force a deletion. On the primary, run:",
+    );
+    text += &command(&CORDON.to_owned());
+    text.extend(delete_commands(owned_by(PodOwner::Workload)).iter().map(command));
+    if found.incomplete {
+        text += &paragraph("Some pods could not be read. Find those that use a claim, and delete them too.");
     }
+    let without_owner = delete_commands(owned_by(PodOwner::None));
+    if !without_owner.is_empty() {
+        text += &paragraph("These pods have no owner, so no cluster creates them again. Save their YAML, then run:");
+        text.extend(without_owner.iter().map(command));
+    }
+    let of_daemon_sets: Vec<String> = owned_by(PodOwner::DaemonSet).map(Pod::with_node).collect();
+    if !of_daemon_sets.is_empty() {
+        text += &paragraph(&format!(
+            "A cordon does not stop these DaemonSet pods: {}. When the API servers have stopped, run this on each \
+             pod's node:",
+            of_daemon_sets.join(", ")
+        ));
+        text += &command(&STOP_ON_NODE.to_owned());
+    }
+    text
 }
 
-impl Pod {
-    fn with_node(&self) -> String {
-        format!("{self} on {}", self.node)
+/// The warning before the operator confirms that these pods are stopped.
+pub fn still_listed_text(found: &VolumePods) -> String {
+    let warning =
+        format!("WARNING: these pods may still write to their volumes: {found}. To stop one now, run on its node:");
+    wrap(&warning, "     ", "     ") + &command_text(STOP_ON_NODE, "       ")
+}
+
+/// The task after a promotion while these pods of the old primary may run.
+pub(crate) fn unstopped_task(found: &VolumePods) -> Option<ManualTask> {
+    let description = format!(
+        "Stop these pods of the old primary, because both clusters can write to their volumes: {found}. On each \
+         pod's node, run:"
+    );
+    (!found.is_empty()).then(|| ManualTask::urgent(description).with_command(STOP_ON_NODE))
+}
+
+/// The task for the pods of a cluster that has just become the standby.
+pub fn new_standby_task(found: &VolumePods) -> Option<ManualTask> {
+    if found.pods.is_empty() {
+        let description = "Check with `etcd-sync status` that no pod runs on the standby with a waiting volume.";
+        return found.incomplete.then(|| ManualTask::later(description));
     }
+    let description = format!(
+        "These pods of the standby may still write to the primary's volumes: {found}. As soon as its API servers \
+         are up and `etcd-sync status` shows streaming, run this there. Then start any kubelets that you stopped, \
+         and wait until the pods are gone:"
+    );
+    Some(ManualTask::later(description).with_command(standby_command(found)))
+}
+
+/// Deletes the pods without waiting, because their kubelets may be stopped.
+fn standby_command(found: &VolumePods) -> String {
+    let commands = delete_commands(&found.pods).into_iter();
+    commands.map(|command| format!("{command} --wait=false --ignore-not-found")).collect::<Vec<_>>().join(" && ")
+}
+
+/// The task after a failover that has not stopped these pods of the old primary.
+pub(crate) fn fencing_task(found: &VolumePods) -> Option<ManualTask> {
+    let names = if found.pods.is_empty() { String::new() } else { format!(": {found}") };
+    let description = format!(
+        "If nodes of the old primary still run, cut its access to the storage at once. Before you power it on, do \
+         that or keep its kubelets stopped. Otherwise its pods write to the volumes{names}."
+    );
+    (!found.is_empty()).then(|| ManualTask::later(description))
 }
 
 /// One command for each namespace. kubectl waits until the pods are gone.

@@ -3,11 +3,11 @@
 use common_decode::Parsed;
 use common_decode::node::DecodeError;
 use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::object as stored;
+use etcd_sync_core::object::Encoding;
 use etcd_sync_core::object::encryption::Keyring;
-use etcd_sync_core::object::{self as stored, Encoding};
 use etcd_sync_core::scope::Scope;
-
-use super::object;
+use etcd_sync_recovery::object;
 
 /// The stored versions that every supported Kubernetes decodes, with their kinds.
 const STABLE_TYPES: [(&str, &str); 15] = [

@@ -8,11 +8,10 @@ use etcd_sync_core::object::Header;
 use etcd_sync_core::object::definition::version_name;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_recovery::fields::{ANNOTATIONS, Fields, Path};
+use etcd_sync_recovery::object::{self, CLAIMS, SERVICES, VOLUMES};
+use etcd_sync_recovery::relations::RECLAIM_POLICY;
 use serde::Serialize;
-
-use super::object::{self, CLAIMS, SERVICES, VOLUMES};
-use super::relations::RECLAIM_POLICY;
-use crate::fields::{ANNOTATIONS, Fields, Path};
 
 /// The reason why an earlier value must not be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -3,8 +3,7 @@
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::definition::Version;
 use etcd_sync_core::object::encryption::Keyring;
-
-use crate::fields::{Fields, Path};
+use etcd_sync_recovery::fields::{Fields, Path};
 
 /// Source: the methods `ShortNames` in kubernetes/pkg/registry and in apiextensions-apiserver.
 const SHORT_NAMES: [(&str, &str); 29] = [

@@ -6,8 +6,7 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::profile::Class;
-
-use super::object::{self, CLAIMS, SERVICES, VOLUMES};
+use etcd_sync_recovery::object::{self, CLAIMS, SERVICES, VOLUMES};
 
 /// Kinds that act outside the cluster, but leave nothing there that their deletion would destroy.
 const JOBS: [&[u8]; 2] = [b"jobs", b"cronjobs"];

@@ -8,8 +8,9 @@ use etcd_sync_core::object::object_key::namespace_of;
 use etcd_sync_core::object::plural::{Spelling, plural};
 use etcd_sync_core::scope::directory::directory_of;
 use etcd_sync_core::scope::{Decision, Scope};
+use etcd_sync_recovery::object;
 
-use super::{kinds, object};
+use super::kinds;
 
 /// A key must match one entry of every list that is not empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use etcd_sync_core::link::side::Side;
-use etcd_sync_planner::preflight::{Check, Finding, WarningId};
+use etcd_sync_state::findings::{Check, Finding, WarningId};
 
 use crate::sources::members::{Member, Members};
 

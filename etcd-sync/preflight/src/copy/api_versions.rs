@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use etcd_sync_compare::conflicts::CRD_STORAGE_VERSION;
-use etcd_sync_planner::preflight::{Check, Finding, WarningId};
+use etcd_sync_state::findings::{Check, Finding, WarningId};
 
 use super::context::CopyContext;
-use crate::sources::api_servers;
-use crate::sources::api_servers::ApiFact;
+use crate::sources::api_servers::{self, ApiFact};
 use crate::sources::samples::Sample;
 
 /// Maximum number of resources listed in one finding.

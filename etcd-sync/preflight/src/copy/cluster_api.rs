@@ -11,7 +11,7 @@ use etcd_sync_core::scope::platform::{CLUSTERS, Membership, NAMESPACE, PlatformO
 use etcd_sync_core::scope::rules::Rule;
 use etcd_sync_core::scope::{Decision, Reason, Scope};
 use etcd_sync_pair::link::workload_clusters::{read_cluster, read_ranges};
-use etcd_sync_planner::preflight::{Check, Finding, WarningId};
+use etcd_sync_state::findings::{Check, Finding, WarningId};
 
 use super::context::CopyContext;
 use crate::options::Clients;

@@ -5,17 +5,16 @@ use std::time::Duration;
 use common_etcd::Error;
 use etcd_sync_compare::conflicts::ServedVersions;
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_planner::preflight::Check;
+use etcd_sync_state::findings::Check;
 use futures_util::future::BoxFuture;
 use tokio::sync::OnceCell;
 
 use crate::options::Clients;
 use crate::reads::Reads;
-use crate::sources::api_servers::ApiFact;
-use crate::sources::members::Members;
-use crate::sources::prefixes::PrefixFact;
-use crate::sources::samples::Sample;
-use crate::sources::{api_servers, members, prefixes, samples};
+use crate::sources::api_servers::{self, ApiFact};
+use crate::sources::members::{self, Members};
+use crate::sources::prefixes::{self, PrefixFact};
+use crate::sources::samples::{self, Sample};
 
 /// The checks that need the sampled values.
 const CHECKS_USING_SAMPLES: [Check; 2] = [Check::Encryption, Check::ApiVersions];

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use common_text::count;
 use etcd_sync_core::object::encryption::{EncryptedBy, KeyUse};
-use etcd_sync_planner::preflight::{Check, Finding, Warning, WarningId};
+use etcd_sync_state::findings::{Check, Finding, Warning, WarningId};
 
 use super::context::CopyContext;
 use crate::sources::api_servers::ApiFact;

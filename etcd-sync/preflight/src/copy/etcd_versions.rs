@@ -1,6 +1,6 @@
 //! Warns about etcd versions with known bugs.
 
-use etcd_sync_planner::preflight::{Check, Finding, WITHOUT_STATUS, WarningId};
+use etcd_sync_state::findings::{Check, Finding, WITHOUT_STATUS, WarningId};
 
 use crate::sources::members::Members;
 

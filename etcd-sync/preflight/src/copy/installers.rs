@@ -4,8 +4,8 @@ use common_etcd::Error;
 use etcd_sync_core::link::passive::wants_passive;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_inspect::installers;
-use etcd_sync_planner::installers::Installer;
-use etcd_sync_planner::preflight::{Check, Finding};
+use etcd_sync_recovery::installers::Installer;
+use etcd_sync_state::findings::{Check, Finding};
 use futures_util::future::try_join;
 
 use super::context::CopyContext;

@@ -2,7 +2,7 @@
 
 use etcd_sync_core::link::overlap::Overlap;
 use etcd_sync_inspect::links::{Link, others, overlap};
-use etcd_sync_planner::preflight::{Check, Finding};
+use etcd_sync_state::findings::{Check, Finding};
 
 use super::context::CopyContext;
 use crate::options::Clients;

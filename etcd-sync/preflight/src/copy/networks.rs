@@ -2,7 +2,7 @@
 
 use common_etcd::{Error, Etcd};
 use etcd_sync_compare::conflicts::cluster_ips;
-use etcd_sync_planner::preflight::{Check, Finding};
+use etcd_sync_state::findings::{Check, Finding};
 
 use super::context::CopyContext;
 use crate::options::Clients;

@@ -7,7 +7,7 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::scope::content::{self, is_global_plugin};
-use etcd_sync_planner::preflight::{Check, Finding, WarningId};
+use etcd_sync_state::findings::{Check, Finding, WarningId};
 use futures_util::future::try_join;
 
 use super::context::CopyContext;

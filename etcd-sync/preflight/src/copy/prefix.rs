@@ -4,7 +4,7 @@ use common_etcd::{Error, Etcd};
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::{holds_usual_kubernetes, other_prefixes};
-use etcd_sync_planner::preflight::{Check, Finding, WarningId};
+use etcd_sync_state::findings::{Check, Finding, WarningId};
 
 use super::context::CopyContext;
 use crate::options::Clients;

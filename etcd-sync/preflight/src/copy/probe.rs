@@ -4,9 +4,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use common_kube::{Cluster, Error};
 use etcd_sync_config::ApiServers;
-use etcd_sync_kube_api::secrets;
-use etcd_sync_planner::preflight::Check;
+use etcd_sync_state::findings::Check;
+use k8s_openapi::api::core::v1::Secret;
+use kube::Api;
+use kube::api::{DeleteParams, ObjectMeta, PostParams};
 use tokio::time::{Instant, timeout};
 
 use super::CopyReport;
@@ -19,6 +22,9 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The minimum time between test Secrets. A paused link repeats the preflight every few seconds.
 const INTERVAL: Duration = Duration::from_secs(30);
+
+/// The Secret that shows what new values are encrypted with.
+const PROBE: &str = "etcd-sync-encryption-probe";
 
 /// Creates the test Secret, and caches the result.
 #[derive(Debug, Default)]
@@ -65,14 +71,14 @@ fn namespace(servers: &ApiServers) -> String {
 async fn probe(clients: Clients<'_>, namespace: &str) -> Result<Sample, String> {
     let cluster = clients.api_servers.standby_cluster().await.map_err(|error| error.to_string())?;
     let cluster = cluster.ok_or("the address of the standby's API server is not set")?;
-    let stored = secrets::with_probe(&cluster, namespace, read_stored(clients, namespace)).await;
+    let stored = with_probe(&cluster, namespace, read_stored(clients, namespace)).await;
     stored.map_err(|error| error.to_string())?
 }
 
 /// Reads the test Secret from the standby's etcd.
 async fn read_stored(clients: Clients<'_>, namespace: &str) -> Result<Sample, String> {
     for prefix in clients.scope.kubernetes_prefixes() {
-        let key = Bytes::from(format!("{prefix}secrets/{namespace}/{}", secrets::PROBE));
+        let key = Bytes::from(format!("{prefix}secrets/{namespace}/{}", PROBE));
         if let Some(kv) = clients.standby.get(&key).await.map_err(|error| error.to_string())?.0 {
             clients.encryption.unwrap_keys(std::slice::from_ref(&kv)).await;
             return sample(prefix, &kv, true, clients.encryption)
@@ -81,4 +87,23 @@ async fn read_stored(clients: Clients<'_>, namespace: &str) -> Result<Sample, St
     }
     Err("the test Secret did not appear in the standby's etcd, so this API server belongs to another cluster"
         .to_owned())
+}
+
+/// Creates an empty Secret, awaits `inspect`, and deletes the Secret.
+async fn with_probe<T>(cluster: &Cluster, namespace: &str, inspect: impl Future<Output = T>) -> Result<T, Error> {
+    let api: Api<Secret> = Api::namespaced(cluster.client(), namespace);
+    let error_context = format!("create and delete the Secret {namespace}/{PROBE}");
+    let delete = async || match api.delete(PROBE, &DeleteParams::default()).await {
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
+        deleted => deleted.map(drop),
+    };
+    // Remove a leftover from an interrupted run.
+    cluster.request(&error_context, delete()).await?;
+    let metadata = ObjectMeta { name: Some(PROBE.to_owned()), ..ObjectMeta::default() };
+    cluster
+        .request(&error_context, api.create(&PostParams::default(), &Secret { metadata, ..Secret::default() }))
+        .await?;
+    let inspection = inspect.await;
+    cluster.request(&error_context, delete()).await?;
+    Ok(inspection)
 }

@@ -1,7 +1,7 @@
 //! Checks that the standby's etcd has enough space for the copy and the promotion.
 
 use etcd_sync_pair::link::waiting::waiting_bytes;
-use etcd_sync_planner::preflight::{Check, Finding, WarningId};
+use etcd_sync_state::findings::{Check, Finding, WarningId};
 
 use super::context::CopyContext;
 use crate::options::Clients;

@@ -6,7 +6,7 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, NAMESPACES};
 use etcd_sync_pair::link;
-use etcd_sync_planner::preflight::{Check, Finding, WarningId};
+use etcd_sync_state::findings::{Check, Finding, WarningId};
 use futures_util::future::try_join_all;
 
 use super::context::CopyContext;
@@ -120,7 +120,7 @@ async fn has_any(etcd: &Etcd, ranges: Vec<KeyRange>) -> Result<bool, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use etcd_sync_planner::preflight::Level;
+    use etcd_sync_state::findings::Level;
 
     #[test]
     fn warns_only_about_scope_rules_that_match_no_keys() {

@@ -1,10 +1,10 @@
 use std::collections::BTreeSet;
 
 use etcd_sync_core::object::encryption::{EncryptedBy, KeyUse};
-use etcd_sync_planner::preflight::{Check, Finding, Level, refusal};
+use etcd_sync_state::findings::{Check, Finding, Level, refusal};
 
-use super::encryption::{Probe, lacks_proof};
-use super::{alarms, api_versions, encryption, etcd_versions, links, networks, prefix, quota, rules, tokens};
+use super::encryption::{self, Probe, lacks_proof};
+use super::{alarms, api_versions, etcd_versions, links, networks, prefix, quota, rules, tokens};
 use crate::sources::api_servers::ApiFact;
 use crate::sources::members::{Member, Members};
 use crate::sources::prefixes::PrefixFact;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use axum::http::Request;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_inspect::apiserver::TIMEOUT;
-use etcd_sync_planner::preflight::{Check, Finding, WarningId};
+use etcd_sync_state::findings::{Check, Finding, WarningId};
 use kube::Client;
 use serde_json::Value;
 

@@ -8,10 +8,11 @@ use etcd_sync_core::etcd::kv::{KeyRange, Revision, printable};
 use etcd_sync_core::link::approval::ApprovalRequest;
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
 use etcd_sync_core::object::encryption::Keyring;
-use etcd_sync_planner::damage::{ChangeTracker, Damaged, TrackerBaseline};
-use etcd_sync_planner::preflight::switch::Comparison;
-use etcd_sync_planner::procedure::Loss;
-use etcd_sync_planner::procedure::account::{Account, Cause, LinkState};
+use etcd_sync_planner::procedure::loss_report;
+use etcd_sync_state::damage::{ChangeTracker, Damaged, TrackerBaseline};
+use etcd_sync_state::findings::comparison::Comparison;
+use etcd_sync_state::journal::Loss;
+use etcd_sync_state::journal::account::{Account, Cause, LinkState};
 
 use crate::world::World;
 
@@ -35,7 +36,7 @@ impl World {
         }
         let mut account = self.build_loss_report(&checkpoint);
         let reports_no_loss =
-            |account: &Account| account.statement().is_some_and(|text| text.contains("None are known"));
+            |account: &Account| loss_report::statement(account).is_some_and(|text| text.contains("None are known"));
         if self.standby.get(&self.daemons[0].keys.approval_request).is_some() {
             self.counts.hit("loss during the brake");
             assert!(!reports_no_loss(&account), "the brake is on: {account:?}");

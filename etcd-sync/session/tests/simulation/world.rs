@@ -14,9 +14,9 @@ use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_core::link::waiting::value_waits;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::{Scope, ScopeConfig};
-use etcd_sync_planner::damage::{Damaged, repair_txn};
-use etcd_sync_planner::preflight::switch::Comparison;
 use etcd_sync_session::{CarryOver, Input, Now, ReadFailure};
+use etcd_sync_state::damage::{Damaged, repair_txn};
+use etcd_sync_state::findings::comparison::Comparison;
 
 use crate::daemon::{BACKLOGS, Commit, Daemon, Read, Sent};
 use crate::mass_deletion::{self, MassDeletion};

@@ -1,10 +1,10 @@
 //! Checks that every command line in the advice parses.
 
-#[path = "../../../planner/src/situation/tests/states.rs"]
+#[path = "../../../state/src/situation/tests/states.rs"]
 mod states;
 
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_planner::situation::{
+use etcd_sync_state::situation::{
     Action, Advice, ClusterRole, ClusterState, DirectWrites, Installation, LastCheck, OpenRun, PairState, Pause,
     Promoted, RunCommand, Source, advise,
 };

@@ -11,17 +11,16 @@ use common_runtime::clock::now_ms;
 use common_runtime::retry;
 use etcd_sync_compat::approvals::{decode_request, encode_approval};
 use etcd_sync_config::Config;
-use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Topic};
+use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Topic, is_same_request};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::history::RaftMark;
 use etcd_sync_core::link::state::{Phase, cluster_id_text};
 use etcd_sync_inspect::losses::LossScan;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
-use etcd_sync_planner::accept::{
-    AcceptResult, AfterApproval, Plan, Refusal, TxnOutcome, approval_txn, check_role, is_same_request, txn_outcome,
-};
-use etcd_sync_planner::saved::{FORMAT, FileHeader, Location, SavedBy, file_name};
+use etcd_sync_planner::accept::{AcceptResult, AfterApproval, Plan, Refusal, TxnOutcome, check_role, txn_outcome};
+use etcd_sync_recovery::approval::approval_txn;
+use etcd_sync_state::saved::{FORMAT, FileHeader, Location, SavedBy, file_name};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 

@@ -25,11 +25,12 @@ use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::before_uninstall::{Refusal, Task, WaitingState};
 use etcd_sync_planner::gate;
-use etcd_sync_planner::hook_record::HookResult;
-use etcd_sync_planner::preflight::switch::Comparison;
-use etcd_sync_planner::procedure::account::Account;
-use etcd_sync_planner::procedure::{self, Loss, Outcome as Ended, StepStatus};
-use etcd_sync_planner::verdict::{CheckRecord, LastCheckSummary};
+use etcd_sync_planner::procedure::{self, loss_report};
+use etcd_sync_state::findings::comparison::Comparison;
+use etcd_sync_state::hook_record::HookResult;
+use etcd_sync_state::journal::account::Account;
+use etcd_sync_state::journal::{Loss, Outcome as Ended, StepStatus};
+use etcd_sync_state::verdict::{CheckRecord, LastCheckSummary};
 use tracing::warn;
 
 use self::flags::BeforeUninstallArgs;
@@ -190,7 +191,9 @@ async fn promote(config: &Config, pair: &Pair, waiting: &WaitingState, silent_fo
         waiting.may_promote(checkpoint.phase, open_run, other).or_else(refuse)
     };
     match commit_promotion(pair, PromotionKind::Failover, Promotion::BY_UNINSTALLATION, precondition).await? {
-        Ended { status: StepStatus::Done, message, .. } => Ok(format!("{}\n{compared}\n{message}", account.text())),
+        Ended { status: StepStatus::Done, message, .. } => {
+            Ok(format!("{}\n{compared}\n{message}", loss_report::text(&account)))
+        }
         other => bail!("{}", other.message()),
     }
 }

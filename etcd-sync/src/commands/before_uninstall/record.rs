@@ -8,7 +8,7 @@ use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::before_uninstall::Refusal;
-use etcd_sync_planner::hook_record::{HookRecord, HookResult};
+use etcd_sync_state::hook_record::{HookRecord, HookResult};
 
 use crate::output::Refused;
 

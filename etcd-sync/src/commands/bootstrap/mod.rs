@@ -16,9 +16,10 @@ use etcd_sync_inspect::links;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::bootstrap::{self, Link, PreflightDecision, Refusal};
-use etcd_sync_planner::preflight::{refusal, text};
+use etcd_sync_planner::findings_report::text;
 use etcd_sync_planner::procedure::liveness::{Liveness, Server};
 use etcd_sync_preflight::{Clients, before_copy};
+use etcd_sync_state::findings::refusal;
 
 use self::flags::BootstrapArgs;
 use crate::executor::procedure::liveness::{probe_addresses, read_addresses};

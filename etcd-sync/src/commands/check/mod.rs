@@ -14,7 +14,7 @@ use etcd_sync_inspect::comparison::compare;
 use etcd_sync_inspect::situation::Observer;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::{former_primary, role};
-use etcd_sync_planner::situation::{Report as Advice, WithSituation};
+use etcd_sync_state::situation::{Report as Advice, WithSituation};
 use serde_json::Value;
 
 use self::flags::CheckArgs;

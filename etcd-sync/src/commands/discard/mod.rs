@@ -19,9 +19,10 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::discard::{Plan, Refusal, check_kept, dns_reminder, planned_after_role_change, select};
-use etcd_sync_planner::procedure::{Command, ManualTask, Run, Step};
-use etcd_sync_planner::redact::redacted_command;
+use etcd_sync_planner::procedure::{ManualTask, run_report};
 use etcd_sync_planner::rejoin::{Divergence, StartingPoint};
+use etcd_sync_state::journal::redact::redacted_command;
+use etcd_sync_state::journal::{Command, Step};
 
 use self::flags::DiscardConfig;
 use self::report::{Attempt, DiscardReport};
@@ -95,7 +96,7 @@ impl Discard<'_> {
         let open = open.filter(|journal| journal.run().command == Command::Discard);
         if let Some(journal) = &open {
             place.path = unused_save_path(journal.run(), place.path);
-            show(&format!("{}\n", journal.run().history_text(palette())));
+            show(&format!("{}\n", run_report::history_text(journal.run(), palette())));
         }
         let stop_command = self.options.stop_command.as_deref().map(redacted_command);
         let mut prepared =
@@ -104,7 +105,7 @@ impl Discard<'_> {
         prepared.run.repeat(Step::TakeRole);
         show(&plan.text(options.limit, palette()));
         show(&self.dns_reminder().map(|text| wrap(&text, "", "")).unwrap_or_default());
-        show(&format!("\n{}", prepared.run.plan_text()));
+        show(&format!("\n{}", run_report::plan_text(&prepared.run)));
         if options.confirm.dry_run {
             self.report_dry_run(prepared, report);
             return Ok(Outcome::Success);
@@ -145,7 +146,7 @@ impl Discard<'_> {
         let reason = format!("{} is already the standby of cluster {kept} ({phase})", self.state.discarded.name());
         let mut run = self.state.runs.iter().rfind(|run| run.command == Command::Discard).cloned();
         // Close only an unfinished discard. Ignore the unfinished run of another command.
-        if run.as_ref().is_some_and(|run| run.state == etcd_sync_planner::procedure::State::Open)
+        if run.as_ref().is_some_and(|run| run.state == etcd_sync_state::journal::State::Open)
             && !self.options.shared.confirm.dry_run
             && let Some(journal) =
                 Journal::open(&self.shared.pair.standby, &self.shared.pair.keys, self.executor.journal_folder).await?
@@ -159,7 +160,7 @@ impl Discard<'_> {
             let attempted = self.executor.execute(self.executor.prepare(Some(journal), plan)?, &mut steps).await?;
             run = Some(attempted.error.map_or(Ok(attempted.run), Err)?);
         }
-        let outcome = Outcome::success_if(!run.as_ref().is_some_and(Run::has_warnings));
+        let outcome = Outcome::success_if(!run.as_ref().is_some_and(run_report::has_warnings));
         report.run = run;
         report.skipped = Some(reason);
         Ok(outcome)
@@ -167,7 +168,7 @@ impl Discard<'_> {
 
     async fn resume(&self, prepared: PreparedRun, from: EntryPoint<'_>, report: &mut DiscardReport) -> Result<Outcome> {
         if self.options.shared.confirm.dry_run {
-            show(&prepared.run.plan_text());
+            show(&run_report::plan_text(&prepared.run));
             self.report_dry_run(prepared, report);
             return Ok(Outcome::Success);
         }

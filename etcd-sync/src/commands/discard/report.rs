@@ -2,8 +2,9 @@
 
 use common_text::wrap;
 use etcd_sync_planner::discard::{Plan, status_text};
-use etcd_sync_planner::procedure::{ManualTask, Run};
+use etcd_sync_planner::procedure::{ManualTask, run_report};
 use etcd_sync_planner::rejoin::Outcome as Done;
+use etcd_sync_state::journal::Run;
 use serde_json::{Value, json};
 
 use crate::executor::procedure::JournalCopy;
@@ -31,7 +32,7 @@ pub(super) struct Attempt {
 impl Report for DiscardReport {
     fn text(&self) -> String {
         if let Some(reason) = &self.skipped {
-            let next = match self.run.as_ref().is_some_and(Run::has_warnings) {
+            let next = match self.run.as_ref().is_some_and(run_report::has_warnings) {
                 true => "The last discard ended with a warning. Read it with `etcd-sync journal`.",
                 false => "Check replication with `etcd-sync status`.",
             };

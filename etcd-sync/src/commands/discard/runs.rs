@@ -9,7 +9,7 @@ use etcd_sync_inspect::links::others;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::link_names;
 use etcd_sync_planner::discard::SavedLink;
-use etcd_sync_planner::procedure::{Command, Run, Step};
+use etcd_sync_state::journal::{Command, Run, Step};
 use serde::Deserialize;
 
 use crate::commands::rejoin::context::Rejoin;

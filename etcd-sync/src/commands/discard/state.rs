@@ -10,8 +10,8 @@ use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::{StateKeys, cluster_id_text};
 use etcd_sync_pair::link::record::{Record, local_keys, read_recorded_keys, verify_witness};
 use etcd_sync_planner::discard::{Cluster, Facts, History, LocalKeys, classify_history, decide};
-use etcd_sync_planner::procedure::{Run, State as RunState};
 use etcd_sync_planner::rejoin::StartingPoint;
+use etcd_sync_state::journal::{Run, State as RunState};
 
 use super::runs;
 use crate::commands::rejoin::context::Rejoin;

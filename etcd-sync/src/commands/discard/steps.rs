@@ -12,9 +12,9 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::link::waiting::WAITING_KEYS_MAX;
 use etcd_sync_pair::link::role::role;
 use etcd_sync_planner::discard::{Plan, SavedLink, check_kept, take_role};
-use etcd_sync_planner::procedure::{Command, Details, Outcome, Run, SkipReason, State as RunState, Step};
 use etcd_sync_planner::rejoin::Outcome as Done;
-use etcd_sync_planner::switch_steps;
+use etcd_sync_state::journal::{Command, Details, Outcome, Run, SkipReason, State as RunState, Step};
+use etcd_sync_state::switch_steps;
 
 use super::flags::DiscardConfig;
 use super::state::State;

@@ -2,9 +2,10 @@
 
 use anyhow::Result;
 use common_text::wrap;
-use etcd_sync_planner::procedure::{Details, Outcome, STOP_API_SERVER, command_text};
-use etcd_sync_planner::redact::redacted_command;
+use etcd_sync_planner::procedure::{STOP_API_SERVER, command_text};
 use etcd_sync_preflight::is_plain_pair;
+use etcd_sync_state::journal::redact::redacted_command;
+use etcd_sync_state::journal::{Details, Outcome};
 use tracing::warn;
 
 use super::flags::DiscardConfig;

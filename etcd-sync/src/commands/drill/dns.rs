@@ -6,9 +6,9 @@ use anyhow::Result;
 use common_runtime::Shutdown;
 use etcd_sync_planner::dns::{Answer, Propagation, Records, list};
 use etcd_sync_planner::drill::{Part, PartName, Trial};
-use etcd_sync_planner::preflight::Level;
-use etcd_sync_planner::procedure::StepStatus;
-use etcd_sync_planner::redact::redacted_command;
+use etcd_sync_state::findings::Level;
+use etcd_sync_state::journal::StepStatus;
+use etcd_sync_state::journal::redact::redacted_command;
 
 use super::trial::{part, trial};
 use crate::executor::dns::{Dns, Switched};

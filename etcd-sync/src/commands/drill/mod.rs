@@ -14,8 +14,8 @@ use anyhow::{Context as _, Result};
 use common_runtime::clock::now_ms;
 use etcd_sync_config::Config;
 use etcd_sync_planner::drill::{Drill, Part, PartName};
-use etcd_sync_planner::procedure::Command;
-use etcd_sync_preflight::Purpose;
+use etcd_sync_readiness::Purpose;
+use etcd_sync_state::journal::Command;
 
 use self::dns::dns;
 use self::failover::failover;

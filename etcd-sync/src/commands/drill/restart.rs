@@ -5,8 +5,8 @@ use std::time::Instant;
 use common_text::count;
 use etcd_sync_kube_api::restart::Search;
 use etcd_sync_planner::drill::{Part, PartName, Trial};
-use etcd_sync_planner::preflight::Level;
 use etcd_sync_planner::restart::ClusterPlan;
+use etcd_sync_state::findings::Level;
 
 use super::trial::{part, trial};
 use crate::executor::procedure::Context;

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use etcd_sync_planner::drill::{Part, PartName, Trial};
-use etcd_sync_planner::preflight::Level;
+use etcd_sync_state::findings::Level;
 
 pub(super) fn part(name: PartName, began: Instant, trials: Vec<Trial>) -> Part {
     Part { name, took_ms: began.elapsed().as_millis() as u64, trials, skipped: None }

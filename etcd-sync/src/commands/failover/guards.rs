@@ -8,15 +8,16 @@ use common_text::style::Tone;
 use common_text::wrap;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_inspect::damage::{DamageScan, Scanner};
-use etcd_sync_planner::damage::{Damaged, text};
-use etcd_sync_planner::preflight::Check;
-use etcd_sync_planner::procedure::account::{Account, Cause, LinkState};
 use etcd_sync_planner::procedure::liveness::{Alive, SERVES_NOTHING};
 use etcd_sync_planner::procedure::{
-    AcceptedRisks, Command, HistoryCheck, Loss, MissingKeys, MissingKeysRefusal, Refusal, Run, UncheckedReason,
-    WorkloadReachability, decide, readiness_text,
+    HistoryCheck, MissingKeys, MissingKeysRefusal, Refusal, UncheckedReason, WorkloadReachability, decide, loss_report,
+    readiness_text,
 };
-use etcd_sync_preflight::{Purpose, Readiness};
+use etcd_sync_readiness::{Purpose, Readiness};
+use etcd_sync_state::damage::{Damaged, text};
+use etcd_sync_state::findings::Check;
+use etcd_sync_state::journal::account::{Account, Cause, LinkState};
+use etcd_sync_state::journal::{AcceptedRisks, Command, Loss, Run};
 use etcd_sync_undo_log::Moment;
 
 use super::flags::FailoverFlags;
@@ -109,7 +110,7 @@ impl Guards<'_> {
         }
         if let Err(refusal) = decide::check_phase(checkpoint.phase, flags.accept_unchecked) {
             run.set_account(account);
-            show(&format!("{}\n", run.account().text()));
+            show(&format!("{}\n", loss_report::text(&run.account())));
             return refuse(refusal);
         }
         Ok((account, workloads))
@@ -268,7 +269,7 @@ impl Evidence {
     }
 
     fn show(&self, run: &Run, workloads: Option<WorkloadReachability>, accepted: &[String]) {
-        show(&run.account().brief());
+        show(&loss_report::brief(&run.account()));
         if let Some(workloads) = workloads {
             show(&wrap(&workloads.text(palette()), "", ""));
         }

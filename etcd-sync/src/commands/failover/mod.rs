@@ -8,7 +8,7 @@ mod rewind;
 use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_inspect::damage::{History, Scanner};
-use etcd_sync_planner::procedure::Command;
+use etcd_sync_state::journal::Command;
 
 use self::flags::FailoverConfig;
 use self::guards::Guards;

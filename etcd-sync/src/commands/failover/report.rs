@@ -1,7 +1,8 @@
 //! The report of a failover that a check has stopped.
 
 use anyhow::Error;
-use etcd_sync_planner::procedure::{MissingKeys, MissingKeysRefusal, Refusal, Run};
+use etcd_sync_planner::procedure::{MissingKeys, MissingKeysRefusal, Refusal, loss_report};
+use etcd_sync_state::journal::Run;
 use serde_json::{Value, json};
 
 use crate::executor::procedure::PreparedRun;
@@ -37,6 +38,6 @@ impl Report for Stopped {
 
     fn json(&self) -> Value {
         let Stopped { run, missing, .. } = self;
-        json!({ "missing": missing, "loss": run.loss, "account": run.loss.is_some().then(|| run.account().json()) })
+        json!({ "missing": missing, "loss": run.loss, "account": run.loss.is_some().then(|| loss_report::json(&run.account())) })
     }
 }

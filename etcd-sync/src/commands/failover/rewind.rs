@@ -4,9 +4,10 @@ use anyhow::Result;
 use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_inspect::damage::{History, Scanner};
 use etcd_sync_pair::link::undo_log::LoadedLog;
-use etcd_sync_planner::preflight::Finding;
-use etcd_sync_planner::procedure::{Command, Refusal, RewindTarget, Run, Step};
+use etcd_sync_planner::procedure::Refusal;
 use etcd_sync_planner::rewind::standby::Plan;
+use etcd_sync_state::findings::Finding;
+use etcd_sync_state::journal::{Command, RewindTarget, Run, Step};
 use tokio::time::timeout;
 
 use super::flags::RewindFlags;

@@ -4,22 +4,23 @@ pub mod flags;
 
 use anyhow::{Context, Result};
 use common_text::wrap;
-use etcd_sync_compat::output;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
-use etcd_sync_planner::procedure::{Command, ManualTask, Run, State, Step, StepStatus, table};
+use etcd_sync_planner::procedure::ManualTask;
+use etcd_sync_planner::procedure::run_report::{self, table};
+use etcd_sync_state::journal::{Command, Run, State, Step, StepStatus};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use self::flags::JournalArgs;
-use crate::executor::procedure::PRIMARY_TIMEOUT;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::lock::RunLock;
 use crate::executor::procedure::steps::{EarlierMark, Released, clear_demoted, demoted_by, release_rewind};
+use crate::executor::procedure::{PRIMARY_TIMEOUT, run_json};
 use crate::executor::volumes;
 use crate::output::{Ending, Outcome, Report, palette, refuse};
 
@@ -81,7 +82,7 @@ impl Report for JournalReport {
                 let note = format!("The other cluster cannot be read, so its runs are not listed: {error}");
                 table(runs, link) + &wrap(&note, "", "")
             }
-            JournalReport::One(run) => run.text(palette()),
+            JournalReport::One(run) => run_report::text(run, palette()),
             JournalReport::Abandoned { message, .. } => message.clone(),
         }
     }
@@ -89,11 +90,11 @@ impl Report for JournalReport {
     fn json(&self) -> Value {
         match self {
             JournalReport::All { runs, unreadable, .. } => {
-                json!({ "runs": runs.iter().map(output::run).collect::<Vec<Value>>(), "otherClusterError": unreadable })
+                json!({ "runs": runs.iter().map(run_json).collect::<Vec<Value>>(), "otherClusterError": unreadable })
             }
-            JournalReport::One(run) => output::run(run),
+            JournalReport::One(run) => run_json(run),
             JournalReport::Abandoned { run, message } => {
-                json!({ "run": run.as_ref().map(output::run), "said": message })
+                json!({ "run": run.as_ref().map(run_json), "said": message })
             }
         }
     }

@@ -16,15 +16,14 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::Walk;
 use etcd_sync_inspect::plan::{Planning, walk_options};
 use etcd_sync_inspect::{overwrites, start};
-use etcd_sync_pair::link::holds;
-use etcd_sync_pair::link::identity;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::{holds, identity};
 use etcd_sync_planner::controllers::Controllers;
-use etcd_sync_planner::preflight::{Finding, Level};
 use etcd_sync_planner::{plan, status};
 use etcd_sync_preflight::{Clients, CopyReport, apply_reviews, before_copy};
 use etcd_sync_session::{DeletionGuard, Overwrites, Refusal, decide_start};
+use etcd_sync_state::findings::{Finding, Level};
 
 use self::flags::PlanArgs;
 use crate::output::{Ending, Outcome, Report, palette, show};

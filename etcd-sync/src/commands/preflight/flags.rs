@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use common_runtime::config::ConfigError;
 use common_runtime::flags::duration;
-use etcd_sync_preflight::{Purpose, ReadinessConfig};
+use etcd_sync_readiness::{Purpose, ReadinessConfig};
 
 use crate::flags::dns::{DnsArgs, DnsConfig};
 use crate::flags::output::TableOutput;

@@ -6,11 +6,12 @@ use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_inspect::situation::Observer;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_planner::preflight::{Level, text, worst};
+use etcd_sync_planner::findings_report::text;
 use etcd_sync_planner::procedure::Outage;
 use etcd_sync_planner::procedure::liveness::Alive;
-use etcd_sync_planner::situation::{Report as Advice, Situation, advise};
-use etcd_sync_preflight::{NameServers, Readiness, SwitchOptions, before_switch};
+use etcd_sync_readiness::{NameServers, Readiness, SwitchOptions, before_switch};
+use etcd_sync_state::findings::{Level, worst};
+use etcd_sync_state::situation::{Report as Advice, Situation, advise};
 use serde_json::{Value, json};
 
 use self::flags::PreflightConfig;

@@ -23,7 +23,7 @@ use etcd_sync_pair::link::role::keys_for_writes;
 use etcd_sync_planner::prune::{
     Candidate, Outcome as Done, Plan, PlannedAt, PruneResult, Refusal, deletion_txn, may_delete, may_prune,
 };
-use etcd_sync_planner::saved::{FORMAT, FileHeader, Location, SavedBy, file_name};
+use etcd_sync_state::saved::{FORMAT, FileHeader, Location, SavedBy, file_name};
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 use serde_json::{Value, json};
 

@@ -12,9 +12,9 @@ use common_runtime::clock::now_ms;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_planner::procedure::Command;
 use etcd_sync_planner::rejoin::DisplayNames;
-use etcd_sync_planner::saved::{SavedBy, file_name};
+use etcd_sync_state::journal::Command;
+use etcd_sync_state::saved::{SavedBy, file_name};
 
 use super::flags::RejoinArgs;
 use crate::executor::procedure::Executor;

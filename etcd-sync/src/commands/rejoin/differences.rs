@@ -13,14 +13,13 @@ use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::waiting::value_waits;
-use etcd_sync_core::scope::Decision;
-use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, CRDS, Kinds};
+use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
 use etcd_sync_pair::link::record::{local_keys, waiting_values};
 use etcd_sync_pair::link::workload_clusters;
 use etcd_sync_planner::rejoin::{self, Divergence, KeyClass, Origin, Plan, Refusal, ReplicatedKeys, may_be_superseded};
-use etcd_sync_planner::saved::{FORMAT, FileHeader, SavedBy};
+use etcd_sync_state::saved::{FORMAT, FileHeader, SavedBy};
 use futures_util::TryStreamExt;
 
 use super::context::Rejoin;

@@ -6,14 +6,13 @@ use std::pin::pin;
 
 use anyhow::{Context, Result, bail};
 use common_etcd::{Etcd, WatchError, WatchMessage};
-use common_runtime::retry;
-use common_runtime::task;
+use common_runtime::{retry, task};
 use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_planner::rejoin::DisplayNames;
-use etcd_sync_planner::saved::{FORMAT, FileHeader, SavedBy};
+use etcd_sync_state::saved::{FORMAT, FileHeader, SavedBy};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, interval, timeout};

@@ -21,9 +21,10 @@ use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_inspect::roles::directed;
-use etcd_sync_planner::direction::Purpose;
-use etcd_sync_planner::procedure::{Command as RunCommand, Run, Step};
+use etcd_sync_planner::procedure::run_report;
 use etcd_sync_planner::rejoin::{Divergence, Refusal, StartingPoint, remaining_steps};
+use etcd_sync_state::direction::Purpose;
+use etcd_sync_state::journal::{Command as RunCommand, Run, Step};
 
 use self::context::Rejoin;
 use self::flags::RejoinArgs;
@@ -110,12 +111,12 @@ impl Command<'_> {
         let (mut place, now) = self.rejoin.save_destination();
         if let Some(journal) = &open {
             place.path = unused_save_path(journal.run(), place.path);
-            show(&format!("{}\n", journal.run().history_text(palette())));
+            show(&format!("{}\n", run_report::history_text(journal.run(), palette())));
         }
         let mut prepared = self.executor.prepare(open, plan.steps(&place.name(&place.path)))?;
         // This cluster is not a standby, so repeat the role change even if an earlier attempt recorded it.
         prepared.run.repeat(Step::TakeRole);
-        show(&format!("{}\n{}", plan.text(self.options.limit, palette()), prepared.run.plan_text()));
+        show(&format!("{}\n{}", plan.text(self.options.limit, palette()), run_report::plan_text(&prepared.run)));
         if self.options.confirm.dry_run {
             report.run = Some(prepared.run);
             return Ok(Outcome::Success);
@@ -140,7 +141,7 @@ impl Command<'_> {
         let open = self.executor.open().await?;
         let plan = match &open {
             Some(journal) => {
-                show(&format!("\n{}\n", journal.run().history_text(palette())));
+                show(&format!("\n{}\n", run_report::history_text(journal.run(), palette())));
                 journal.run().plan.clone()
             }
             None => remaining_steps(rejoining),
@@ -201,7 +202,7 @@ impl Command<'_> {
         let last = Journal::all(&self.rejoin.pair.standby, &self.rejoin.pair.keys).await?;
         report.run = run.or_else(|| last.into_iter().rfind(|run| run.command == RunCommand::Rejoin));
         report.skipped = Some(Skipped { reason, is_idle });
-        Ok(Outcome::success_if(!report.run.as_ref().is_some_and(Run::has_warnings)))
+        Ok(Outcome::success_if(!report.run.as_ref().is_some_and(run_report::has_warnings)))
     }
 
     /// Closes a run that was interrupted after its last step.

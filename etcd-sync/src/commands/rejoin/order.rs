@@ -8,8 +8,8 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::role::reclaim;
-use etcd_sync_planner::direction::ClusterRecord;
 use etcd_sync_planner::rejoin::{Divergence, PromotionOrder, Refusal, WritesOfBoth};
+use etcd_sync_state::direction::ClusterRecord;
 
 use super::context::Rejoin;
 use super::state::RejoinState;

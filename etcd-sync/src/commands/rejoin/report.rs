@@ -2,8 +2,9 @@
 
 use common_text::wrap;
 use etcd_sync_compat::output::rejoin_plan;
-use etcd_sync_planner::procedure::{ManualTask, Run};
+use etcd_sync_planner::procedure::{ManualTask, run_report};
 use etcd_sync_planner::rejoin::{Outcome as Done, Plan, WritesOfBoth};
+use etcd_sync_state::journal::Run;
 use serde_json::{Value, json};
 
 use crate::executor::procedure::JournalCopy;
@@ -37,7 +38,7 @@ pub(super) struct Attempt {
 impl Report for RejoinReport {
     fn text(&self) -> String {
         if let Some(skipped) = &self.skipped {
-            return skipped.text(self.run.as_ref().is_some_and(Run::has_warnings));
+            return skipped.text(self.run.as_ref().is_some_and(run_report::has_warnings));
         }
         let Some(Attempt { done, has_failed, journal_copy }) = &self.attempt else { return String::new() };
         let status = done.status_text(self.run.as_ref(), *has_failed);

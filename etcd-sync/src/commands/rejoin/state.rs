@@ -9,15 +9,14 @@ use etcd_sync_core::link::passive::{is_passive, wants_passive};
 use etcd_sync_core::link::rejoining::{Rejoining, Resync};
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
-use etcd_sync_core::scope::Decision;
-use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
+use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::record::{Record, read_recorded_keys, verify_witness};
 use etcd_sync_planner::discard::LocalKeys;
-use etcd_sync_planner::preflight::refusal;
 use etcd_sync_planner::rejoin::{Facts, Refusal, StartingPoint, decide_start};
 use etcd_sync_preflight::{Clients, before_copy};
+use etcd_sync_state::findings::refusal;
 
 use super::context::Rejoin;
 use crate::executor::holds;

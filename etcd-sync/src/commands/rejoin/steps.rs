@@ -4,9 +4,9 @@ use anyhow::{Context, Result, bail};
 use common_runtime::Shutdown;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::rejoining::Rejoining;
-use etcd_sync_planner::procedure::{Details, Outcome as Ended, Step};
 use etcd_sync_planner::rejoin::{Outcome as Done, Plan, Refusal, recovered_outcome};
-use etcd_sync_planner::switch_steps;
+use etcd_sync_state::journal::{Details, Outcome as Ended, Step};
+use etcd_sync_state::switch_steps;
 use serde_json::json;
 
 use super::context::Rejoin;

@@ -4,8 +4,8 @@ use anyhow::Result;
 use bytes::Bytes;
 use common_etcd::Error;
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_planner::procedure::Command;
 use etcd_sync_planner::rejoin::{Divergence, ReplicatedKeys};
+use etcd_sync_state::journal::Command;
 use futures_util::TryStreamExt;
 
 use super::context::Rejoin;

@@ -5,8 +5,8 @@ use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
-use etcd_sync_planner::procedure::{Outcome, StepStatus};
 use etcd_sync_planner::rejoin::{ManualSwitch, Refusal};
+use etcd_sync_state::journal::{Outcome, StepStatus};
 
 use super::context::Rejoin;
 use crate::executor::activate::Activation;

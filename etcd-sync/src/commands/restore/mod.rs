@@ -10,15 +10,15 @@ mod source;
 use anyhow::{Context, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::link::fence::ensure_standby;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_pair::link::compare::CheckError;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::{Record, applied_scope};
 use etcd_sync_pair::link::role::{keys_for_writes, role};
-use etcd_sync_planner::prune::ensure_standby;
 use etcd_sync_planner::restore::{Item, Refusal, State};
-use etcd_sync_planner::saved::FileHeader;
 use etcd_sync_planner::write_back::plan::NO_ADMISSION;
+use etcd_sync_state::saved::FileHeader;
 
 use self::flags::{RestoreConfig, RestoreSource};
 use self::report::{DiscardReport, RestoreReport};

@@ -3,7 +3,7 @@
 use common_text::count;
 use etcd_sync_planner::restore::Report as Tally;
 use etcd_sync_planner::restore::origins::Origins;
-use etcd_sync_planner::saved::FileHeader;
+use etcd_sync_state::saved::FileHeader;
 use serde_json::{Value, json};
 
 use crate::output::Report;

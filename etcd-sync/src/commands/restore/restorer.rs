@@ -14,13 +14,15 @@ use etcd_sync_core::link::reverted::Marker;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::restore::{Item, Report, State, check_role, fenced};
+use etcd_sync_planner::write_back::Selection;
 use etcd_sync_planner::write_back::plan::{Candidate, Options, Plan, PrimaryFacts};
-use etcd_sync_planner::write_back::{Selection, families};
-use etcd_sync_write_back::{Collected, Fence, Outcome, Primary, Sent, Write, Writer, put_if_unchanged};
+use etcd_sync_recovery::families;
+use etcd_sync_write_back::{Collected, Fence, Outcome, Sent, Write, Writer, put_if_unchanged};
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 
 use super::saved_values::SavedValues;
 use crate::executor::primary::PrimaryLookup;
+use crate::executor::restore_target::Primary;
 use crate::output::{refuse, show};
 
 /// Reads in flight.

@@ -14,8 +14,8 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Decoded};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::restore::Item;
-use etcd_sync_planner::saved::{FileHeader, SavedBy};
-use etcd_sync_planner::write_back::families;
+use etcd_sync_recovery::families;
+use etcd_sync_state::saved::{FileHeader, SavedBy};
 
 use super::flags::RestoreSource;
 use super::reverted;

@@ -15,11 +15,11 @@ use etcd_sync_inspect::links::links;
 use etcd_sync_inspect::roles::directed;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
-use etcd_sync_planner::direction::Purpose;
 use etcd_sync_planner::revisions::{
     Layout, Member, Refusal, Revisions, SCRIPT_NAME, Script, ScriptOutput, Step, announce_restore_txn, steps,
 };
 use etcd_sync_preflight::is_plain_pair;
+use etcd_sync_state::direction::Purpose;
 
 use self::flags::{EtcdLayout, RevisionsArgs};
 use crate::executor::private_file;

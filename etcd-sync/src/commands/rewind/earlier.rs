@@ -11,7 +11,8 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_planner::rewind::view::{Credentials, Viewer};
-use etcd_sync_planner::write_back::{Selection, key_value};
+use etcd_sync_planner::write_back::Selection;
+use etcd_sync_recovery::object::key_value;
 use etcd_sync_snapshot_file::Index;
 
 use super::flags::{SourceArgs, ViewArgs, ViewOutput};

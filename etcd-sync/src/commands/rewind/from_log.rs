@@ -9,10 +9,10 @@ use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_pair::link::record::{Record, verify_witness};
-use etcd_sync_planner::rewind::brake::{UnrelatedDeletions, before_deletions_since, uninstalled_releases};
 use etcd_sync_planner::rewind::time::When;
 use etcd_sync_planner::write_back::Selection;
 use etcd_sync_planner::write_back::plan::{AtUntil, Candidate};
+use etcd_sync_recovery::brake::{UnrelatedDeletions, before_deletions_since, uninstalled_releases};
 use etcd_sync_session::BRAKE_WINDOW_MS;
 use etcd_sync_undo_log::{EarlierValue, Ending, Moment, Replayed, Target as Asked, Unreachable};
 

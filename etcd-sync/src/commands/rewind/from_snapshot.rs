@@ -7,8 +7,9 @@ use common_text::escape;
 use etcd_sync_core::object::object_key::namespace_of;
 use etcd_sync_core::scope::content::kube_system_key;
 use etcd_sync_core::scope::{Decision, Reason};
+use etcd_sync_planner::write_back::Selection;
 use etcd_sync_planner::write_back::plan::{Candidate, Origin};
-use etcd_sync_planner::write_back::{Selection, is_release_record};
+use etcd_sync_recovery::relations::is_release_record;
 use etcd_sync_snapshot_file::Index;
 use etcd_sync_undo_log::REPLAY_BYTES_MAX;
 

@@ -10,7 +10,9 @@ use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::rewind::bursts::Source;
 use etcd_sync_planner::rewind::list::Listing;
-use etcd_sync_planner::write_back::{Selection, is_crd, is_release_record, key_value};
+use etcd_sync_planner::write_back::Selection;
+use etcd_sync_recovery::object::{is_crd, key_value};
+use etcd_sync_recovery::relations::is_release_record;
 use etcd_sync_undo_log::{EntryKind, Reach};
 use serde_json::{Value, json};
 

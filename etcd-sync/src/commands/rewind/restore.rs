@@ -12,11 +12,11 @@ use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_planner::saved::Location;
+use etcd_sync_planner::write_back::Selection;
 use etcd_sync_planner::write_back::plan::{NO_ADMISSION, Options, Plan, PrimaryFacts, Refusal as Harm, Section};
-use etcd_sync_planner::write_back::{Selection, key_value};
+use etcd_sync_recovery::object::key_value;
+use etcd_sync_state::saved::Location;
 use etcd_sync_undo_log::Moment;
-use etcd_sync_write_back::Primary;
 use serde_json::{Value, json};
 
 use super::earlier::read_offer;
@@ -26,6 +26,7 @@ use super::source::{Offer, SnapshotFacts, resolve_kinds};
 use super::target::{Peer, Target};
 use super::write::write;
 use super::{from_saved, from_snapshot};
+use crate::executor::restore_target::Primary;
 use crate::executor::rewind_backup::RewindBackup;
 use crate::output::{Confirmation, Ending, OnRefusal, Outcome, Report, Unconfirmed, confirm, refuse, show};
 

@@ -12,7 +12,8 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::{Scope, content};
-use etcd_sync_planner::write_back::{Selection, is_crd};
+use etcd_sync_planner::write_back::Selection;
+use etcd_sync_recovery::object::is_crd;
 use etcd_sync_snapshot_file::{Index, Location, Snapshot};
 
 use super::source::SnapshotFacts;

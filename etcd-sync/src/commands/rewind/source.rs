@@ -10,11 +10,13 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::CRDS;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::saved::SavedValue;
+use etcd_sync_planner::write_back::Selection;
 use etcd_sync_planner::write_back::plan::Candidate;
-use etcd_sync_planner::write_back::{Selection, is_crd};
+use etcd_sync_recovery::object::is_crd;
 use etcd_sync_undo_log::Moment;
-use etcd_sync_write_back::read_values;
 use serde::Serialize;
+
+use crate::executor::restore_target::read_values;
 
 #[derive(Default)]
 pub(super) struct Offer {

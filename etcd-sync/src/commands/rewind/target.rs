@@ -13,7 +13,7 @@ use etcd_sync_inspect::roles::{FIRST_TIMEOUT, observe};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::role::reclaim;
-use etcd_sync_planner::direction::{NotServing, may_serve, serving_side};
+use etcd_sync_state::direction::{NotServing, may_serve, serving_side};
 
 use crate::output::refuse;
 

@@ -10,7 +10,7 @@ use etcd_sync_inspect::roles::{DirectionError, command_direction};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::role::reclaim;
-use etcd_sync_planner::direction::Purpose;
+use etcd_sync_state::direction::Purpose;
 use tokio::time::timeout;
 use tracing::warn;
 

@@ -7,11 +7,12 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 use etcd_sync_config::Config;
-use etcd_sync_planner::preflight::Check;
-use etcd_sync_planner::preflight::switch::FilteredFact;
-use etcd_sync_planner::procedure::account::Account;
-use etcd_sync_planner::procedure::{Command, Run, decide, readiness_text};
-use etcd_sync_preflight::{Purpose, Readiness};
+use etcd_sync_planner::procedure::{decide, loss_report, readiness_text};
+use etcd_sync_readiness::{Purpose, Readiness};
+use etcd_sync_state::findings::Check;
+use etcd_sync_state::findings::filtered::FilteredFact;
+use etcd_sync_state::journal::account::Account;
+use etcd_sync_state::journal::{Command, Run};
 
 use self::flags::SwitchoverConfig;
 use crate::executor::procedure::account::{add_preflight, link_state};
@@ -53,7 +54,7 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending
         let mut account = Account::default();
         let state = link_state(&context.pair, &config.link, &mut account).await;
         add_preflight(&mut account, &state, &preflight);
-        let brief = account.brief();
+        let brief = loss_report::brief(&account);
         if !brief.is_empty() {
             show(&format!("\n{brief}"));
         }

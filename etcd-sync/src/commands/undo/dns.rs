@@ -2,7 +2,7 @@
 
 use anyhow::Context;
 use etcd_sync_planner::dns::list;
-use etcd_sync_planner::procedure::Run;
+use etcd_sync_state::journal::Run;
 
 use crate::executor::dns::Dns;
 use crate::flags::dns::DnsConfig;

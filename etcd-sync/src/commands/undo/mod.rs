@@ -20,8 +20,9 @@ use etcd_sync_inspect::roles::{FIRST_TIMEOUT, observe};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::role::{migrate, role, stored_roles};
-use etcd_sync_planner::procedure::{ManualTask, State};
+use etcd_sync_planner::procedure::ManualTask;
 use etcd_sync_planner::undo::{ChangedKey, Refusal, text};
+use etcd_sync_state::journal::State;
 
 use self::dns::{DnsRestore, restore_dns};
 use self::flags::UndoConfig;

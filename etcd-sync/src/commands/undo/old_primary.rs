@@ -10,11 +10,11 @@ use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::role::role;
-use etcd_sync_planner::direction::{ClusterRecord, is_promoted_later};
 use etcd_sync_planner::discard::check_kept;
-use etcd_sync_planner::procedure::Command;
 use etcd_sync_planner::rejoin::{Origin, StartingPoint};
 use etcd_sync_planner::undo::{Refusal, may_serve};
+use etcd_sync_state::direction::{ClusterRecord, is_promoted_later};
+use etcd_sync_state::journal::Command;
 
 use crate::commands::discard::state::{Observed, State};
 use crate::commands::rejoin::context::Rejoin;

@@ -3,7 +3,7 @@
 use etcd_sync_planner::dns::{
     Answer, Family, Obstacle, QueryResult, Records, Survey, Target, families_in_zone, parents,
 };
-use etcd_sync_preflight::{NameServers, Purpose};
+use etcd_sync_readiness::{NameServers, Purpose};
 use futures_util::future::{LocalBoxFuture, join_all};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;

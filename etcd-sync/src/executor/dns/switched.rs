@@ -1,7 +1,7 @@
 //! The result of changing a name's records.
 
 use etcd_sync_planner::dns::{Records, Target, list, seconds};
-use etcd_sync_planner::redact::redacted_command;
+use etcd_sync_state::journal::redact::redacted_command;
 use serde_json::{Value, json};
 
 /// The result of a DNS switch.

@@ -6,7 +6,8 @@ use anyhow::{Error, Result, bail};
 use common_runtime::traces::SPANS;
 use common_text::causes;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_planner::procedure::{Command, Details, Outcome, PlannedStep, Refusal, Run, State, Step};
+use etcd_sync_planner::procedure::{Refusal, has_urgent_tasks, run_report};
+use etcd_sync_state::journal::{Command, Details, Outcome, PlannedStep, Run, State, Step};
 use tracing::{Instrument, info_span, warn};
 
 use super::Context;
@@ -14,8 +15,7 @@ use super::journal::{Journal, new_id};
 use super::lock::RunLock;
 use super::report::{JournalCopy, SwitchReport};
 use crate::executor::undo_log::expire_if_promoted;
-use crate::output;
-use crate::output::{Ending, OnRefusal, is_refusal, palette, refuse, show};
+use crate::output::{self, Ending, OnRefusal, is_refusal, palette, refuse, show};
 
 /// The steps of one command.
 pub trait Steps {
@@ -172,13 +172,13 @@ impl Executor<'_> {
                 break;
             }
         }
-        show(&journal.run().skipped_text(earlier_steps));
+        show(&run_report::skipped_text(journal.run(), earlier_steps));
         Ok(AttemptResult { run: journal.run().clone(), error })
     }
 
     async fn finish_step(&self, journal: &mut Journal, outcome: Outcome) -> Result<()> {
         let record = journal.finish_step(outcome).await?;
-        show(&journal.run().progress_text(&record, palette()));
+        show(&run_report::progress_text(journal.run(), &record, palette()));
         Ok(())
     }
 
@@ -204,7 +204,7 @@ pub async fn prepare_switch(
     }
     let mut prepared = executor.prepare(open, plan)?;
     if prepared.journal.is_some() {
-        show(&format!("{}\n", prepared.run.history_text(palette())));
+        show(&format!("{}\n", run_report::history_text(&prepared.run, palette())));
     }
     prepared.run.without_platform = !context.has_platform;
     Ok(prepared)
@@ -220,7 +220,7 @@ pub async fn confirm_and_execute(
     let confirm = context.procedure.confirm;
     // Without a prompt, the steps of a failover follow at once, and would repeat the plan.
     if confirm.dry_run || !confirm.yes || prepared.run.command != Command::Failover {
-        show(&format!("\n{}", prepared.run.plan_text()));
+        show(&format!("\n{}", run_report::plan_text(&prepared.run)));
     }
     if confirm.dry_run {
         return Ok(Ending::new(SwitchReport::DryRun(prepared.run), Ok(output::Outcome::Success)));
@@ -236,7 +236,7 @@ pub async fn confirm_and_execute(
         expire_if_promoted(context.config, &context.pair.standby).await;
     }
     let outcome = match run.state {
-        State::Completed if run.has_urgent_tasks() => output::Outcome::ActionRequired,
+        State::Completed if has_urgent_tasks(&run) => output::Outcome::ActionRequired,
         State::Completed => output::Outcome::Success,
         State::Open | State::Abandoned | State::Undone => output::Outcome::Differences,
     };

@@ -17,7 +17,8 @@ use etcd_sync_core::scope::content::{self, Decoded, NAMESPACES, decode};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::role::migrate;
-use etcd_sync_planner::procedure::{Loss, Orphans, Refusal, decide};
+use etcd_sync_planner::procedure::{Orphans, Refusal, decide};
+use etcd_sync_state::journal::Loss;
 use serde_json::Value;
 use tokio::time::timeout;
 

@@ -7,7 +7,7 @@ use common_runtime::clock::now_ms;
 use etcd_sync_compare::check::Report;
 use etcd_sync_pair::link::compare::Baseline;
 use etcd_sync_pair::link::follow::{FollowError, Follower};
-use etcd_sync_preflight::compare_values;
+use etcd_sync_readiness::compare_values;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tracing::{info, warn};

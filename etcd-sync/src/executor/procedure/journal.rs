@@ -11,7 +11,7 @@ use etcd_sync_compat::{plans, records};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, ReadRange, Txn};
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_planner::procedure::{Command, Outcome, Run, State, Step, StepRecord};
+use etcd_sync_state::journal::{Command, Outcome, Run, State, Step, StepRecord};
 use serde_json::Value;
 use tracing::warn;
 

@@ -25,14 +25,14 @@ use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::platform;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::nslookup::PodRef;
-use etcd_sync_planner::procedure::{Command, SkipReason};
+use etcd_sync_state::journal::{Command, SkipReason};
 use tracing::warn;
 
 use crate::executor::dns::Dns;
 use crate::flags::procedure::ProcedureConfig;
 
 pub use execute::{AttemptResult, Executor, PreparedRun, Steps, confirm_and_execute, prepare_switch};
-pub use report::JournalCopy;
+pub use report::{JournalCopy, run_json};
 
 /// The time limit of a request to a primary that may be down.
 pub const PRIMARY_TIMEOUT: Duration = Duration::from_secs(5);

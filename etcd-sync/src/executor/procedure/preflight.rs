@@ -1,13 +1,13 @@
 //! The preflight of a switch.
 
 use anyhow::Result;
-use etcd_sync_preflight::{NameServers, Purpose, Readiness, before_switch};
+use etcd_sync_readiness::{NameServers, Purpose, Readiness, before_switch};
 
 use super::Context;
 
 pub async fn run_preflight(context: &Context<'_>, purpose: Purpose) -> Result<Readiness> {
     let Context { config, procedure, pair, encryption, dns, .. } = context;
-    let context = etcd_sync_preflight::SwitchOptions {
+    let context = etcd_sync_readiness::SwitchOptions {
         config,
         standby: Some(&pair.standby),
         encryption,

@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use common_text::wrap;
-use etcd_sync_planner::procedure::Run;
+use etcd_sync_planner::procedure::{manual_tasks_text, run_report};
+use etcd_sync_state::journal::Run;
 use serde_json::{Value, json};
 
 use crate::output::{Report, palette};
@@ -31,7 +32,7 @@ impl Report for SwitchReport {
         match self {
             SwitchReport::DryRun(_) | SwitchReport::Unconfirmed(_) => String::new(),
             SwitchReport::Attempted { run, copy } => {
-                format!("\n{}{}{}", run.end_text(), copy.text(), run.manual_tasks_text(palette()))
+                format!("\n{}{}{}", run_report::end_text(run), copy.text(), manual_tasks_text(run, palette()))
             }
         }
     }
@@ -39,7 +40,12 @@ impl Report for SwitchReport {
     fn json(&self) -> Value {
         match self {
             SwitchReport::Unconfirmed(run) => json!({ "plan": run.plan }),
-            SwitchReport::DryRun(run) | SwitchReport::Attempted { run, .. } => etcd_sync_compat::output::run(run),
+            SwitchReport::DryRun(run) | SwitchReport::Attempted { run, .. } => run_json(run),
         }
     }
+}
+
+/// The JSON of a run, with the fields of earlier releases.
+pub fn run_json(run: &Run) -> Value {
+    etcd_sync_compat::output::run(run, run_report::json(run))
 }

@@ -14,7 +14,7 @@ use etcd_sync_harness::kube::objects::{config_map, namespace};
 use etcd_sync_harness::kube::{Api, ControlPlane, Kwok, NODE, PlaneOptions, STUCK, etcd_key};
 use etcd_sync_harness::terminal::Terminal;
 use etcd_sync_harness::transcript;
-use etcd_sync_kube_api::kinds::{KindRead, read_kind};
+use etcd_sync_inspect::kinds::{KindRead, read_kind};
 use etcd_sync_kube_api::lookup::nslookup;
 use etcd_sync_kube_api::machines::{Machine, machines};
 use etcd_sync_kube_api::restart::{Search, execute, restart_coredns};

@@ -293,6 +293,17 @@ impl Approval {
     }
 }
 
+/// Whether two requests are for the same incident. Their replica, time and counted losses may differ.
+pub fn is_same_request(one: &ApprovalRequest, other: &ApprovalRequest) -> bool {
+    // The primary's Raft position advances with every write. A second restore is still noticed, because the approval
+    // has the position at which its losses were counted.
+    let has_same_evidence = match (&one.evidence, &other.evidence) {
+        (Evidence::PrimaryRaft { .. }, Evidence::PrimaryRaft { .. }) => true,
+        (one, other) => one.is_same_incident(other),
+    };
+    one.topic == other.topic && has_same_evidence && one.primary == other.primary
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -6,11 +6,11 @@ use bytes::Bytes;
 use etcd_sync_core::link::waiting::volume_of;
 use etcd_sync_core::object::Header;
 use etcd_sync_core::object::encryption::Keyring;
-use etcd_sync_core::scope::Scope;
-use etcd_sync_core::scope::content;
+use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_recovery::object;
 
 use super::{Change, Plan};
-use crate::write_back::{object, real};
+use crate::write_back::real;
 
 /// Fills [`Plan::real`] and [`Plan::revived`]. Unless all real objects may be deleted, takes them out of the changes, with
 /// their owners, volumes, namespaces and CRDs.

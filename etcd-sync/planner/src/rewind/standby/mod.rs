@@ -15,9 +15,8 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
+use etcd_sync_recovery::object;
 use etcd_sync_undo_log::{EarlierValue, Version};
-
-use crate::write_back::object;
 
 /// The standby's present values of a key.
 #[derive(Clone, Debug, Default)]

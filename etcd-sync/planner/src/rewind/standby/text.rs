@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use common_text::{count, wrap};
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
+use etcd_sync_state::journal::account::{Account, Cause};
 use etcd_sync_undo_log::Moment;
 
 use super::Plan;
-use crate::procedure::account::{Account, Cause};
 use crate::text::section;
 
 /// The number of keys that are listed under each heading.

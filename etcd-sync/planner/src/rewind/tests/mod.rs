@@ -7,10 +7,12 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::{Scope, ScopeConfig};
+use etcd_sync_recovery::families::Item;
+use etcd_sync_recovery::object::key_value;
+use etcd_sync_recovery::order;
 use serde_json::{Value, json};
 
-use crate::write_back::families::Item;
-use crate::write_back::{Selection, key_value, order};
+use crate::write_back::Selection;
 
 fn scope() -> Scope {
     Scope::new(&ScopeConfig::default()).unwrap()

@@ -13,12 +13,12 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::readable::check_readable;
+use etcd_sync_recovery::object::{self, SERVICES, resource};
+use etcd_sync_recovery::relations::{self, Group};
 
 use super::{Item, Plan, Section, State};
 use crate::activate::{is_bound_elsewhere, required_claim};
 use crate::write_back::hazard;
-use crate::write_back::object::{self, SERVICES, resource};
-use crate::write_back::relations::{self, Group};
 
 /// The parts of the primary that a plan depends on.
 #[derive(Clone, Debug, Default)]

@@ -8,12 +8,13 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::object::{Header, job};
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Reason, Scope};
+use etcd_sync_recovery::object;
+use etcd_sync_recovery::relations::{self, Group};
 use serde::Serialize;
 
 use crate::write_back::decodable::is_undecodable;
 use crate::write_back::hazard::{self, Hazard};
-use crate::write_back::relations::{self, Group};
-use crate::write_back::{Selection, object, real};
+use crate::write_back::{Selection, real};
 
 /// A value that a source offers for a key.
 #[derive(Clone, Debug, Default)]

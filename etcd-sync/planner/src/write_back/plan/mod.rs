@@ -14,7 +14,7 @@ use bytes::Bytes;
 pub use self::check::{PrimaryFacts, Refusal};
 pub use self::item::{AtUntil, Candidate, Item, Options, Origin, Section, State};
 pub use self::text::NO_ADMISSION;
-use super::{object, relations};
+use etcd_sync_recovery::{object, relations};
 
 #[derive(Clone, Debug, Default)]
 pub struct Plan {

@@ -6,11 +6,11 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_recovery::object::{self, resource};
 
 use super::{Item, Plan, Section, State};
 use crate::write_back::Selection;
 use crate::write_back::decodable::StoredType;
-use crate::write_back::object::{self, resource};
 
 /// The longest list of names in a suggested selection.
 const NAMES_MAX: usize = 50;

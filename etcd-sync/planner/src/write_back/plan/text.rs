@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use common_text::{count, quoted};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_recovery::object;
 use serde_json::{Value, json};
 
 use super::{Item, Plan, Section, State};
 use crate::text::section;
 use crate::write_back::hazard::Hazard;
-use crate::write_back::object;
 
 /// The note of every plan that writes objects to a serving primary.
 pub const NO_ADMISSION: &str =

@@ -10,7 +10,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::procedure::liveness::{Alive, Liveness};
-use etcd_sync_preflight::responding_server;
+use etcd_sync_readiness::responding_server;
 use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
 

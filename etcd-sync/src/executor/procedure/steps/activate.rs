@@ -8,7 +8,7 @@ use etcd_sync_pair::link::gate::Gates;
 use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::waiting_keys;
-use etcd_sync_planner::procedure::Outcome;
+use etcd_sync_state::journal::Outcome;
 
 use crate::executor::activate::Activation;
 use crate::executor::procedure::Context;

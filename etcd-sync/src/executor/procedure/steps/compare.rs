@@ -5,7 +5,7 @@ use common_text::count;
 use etcd_sync_compare::check::{Finding, Report};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_inspect::comparison::compare as compare_pair;
-use etcd_sync_planner::procedure::{Details, Outcome, Run, Step};
+use etcd_sync_state::journal::{Details, Outcome, Run, Step};
 use serde::{Deserialize, Serialize};
 
 use super::since::written_since;

@@ -10,7 +10,7 @@ use etcd_sync_core::etcd::request::Txn;
 use etcd_sync_core::link::role::{self, Role};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::stored_roles;
-use etcd_sync_planner::procedure::{Action, Details, Outcome, SkipReason};
+use etcd_sync_state::journal::{Action, Details, Outcome, SkipReason};
 
 use crate::executor::procedure::journal::Journal;
 use crate::flags::procedure::WriterFlags;

@@ -5,13 +5,12 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use common_kube::{Cluster, Error};
 use common_text::count;
-use etcd_sync_kube_api::lookup;
-use etcd_sync_kube_api::lookup::LookupError;
+use etcd_sync_kube_api::lookup::{self, LookupError};
 use etcd_sync_kube_api::restart::restart_coredns;
 use etcd_sync_planner::dns::{list, without_synthesized};
 use etcd_sync_planner::nslookup::{LookupFailure, PodRef};
-use etcd_sync_planner::procedure::{Action, Details, Outcome, SkipReason};
-use etcd_sync_planner::redact::redacted_command;
+use etcd_sync_state::journal::redact::redacted_command;
+use etcd_sync_state::journal::{Action, Details, Outcome, SkipReason};
 use serde_json::json;
 use tracing::info;
 

@@ -10,7 +10,7 @@ use etcd_sync_core::link::state::Phase;
 use etcd_sync_inspect::links::{from_same_primary, is_streaming};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
-use etcd_sync_planner::procedure::{Details, Outcome};
+use etcd_sync_state::journal::{Details, Outcome};
 
 use crate::executor::procedure::Context;
 

@@ -19,9 +19,10 @@ use std::mem;
 
 use anyhow::{Result, bail};
 use etcd_sync_inspect::damage::Scanner;
-use etcd_sync_planner::preflight::Finding;
-use etcd_sync_planner::procedure::{Action, Command, Outcome, PlannedStep, Step, decide};
-use etcd_sync_planner::rejoin_steps;
+use etcd_sync_planner::procedure::decide;
+use etcd_sync_state::findings::Finding;
+use etcd_sync_state::journal::{Action, Command, Outcome, PlannedStep, Step};
+use etcd_sync_state::rejoin_steps;
 
 use super::facts::check_role;
 use super::incremental::IncrementalComparison;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use common_net::Proxy;
-use etcd_sync_planner::procedure::{Details, Outcome};
+use etcd_sync_state::journal::{Details, Outcome};
 use futures_util::future::join_all;
 use tokio::time::timeout;
 

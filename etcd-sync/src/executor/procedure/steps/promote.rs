@@ -19,10 +19,9 @@ use etcd_sync_inspect::links::{Link, leaders, links};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::role::migrate;
-use etcd_sync_planner::procedure::{
-    AcceptedRisks, Details, LateWrites, Liveness, Loss, Outcome, Refusal, Run, Step, decide,
-};
+use etcd_sync_planner::procedure::{Liveness, Refusal, decide};
 use etcd_sync_planner::rewind::standby::record as rewind_record;
+use etcd_sync_state::journal::{AcceptedRisks, Details, LateWrites, Loss, Outcome, Run, Step};
 use etcd_sync_undo_log::Moment;
 use tracing::warn;
 

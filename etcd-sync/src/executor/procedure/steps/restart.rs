@@ -3,9 +3,10 @@
 use anyhow::{Context as _, Result};
 use common_text::count;
 use etcd_sync_kube_api::restart::{self, Search};
-use etcd_sync_planner::procedure::{Action, Details, Outcome, RestartNote, SkipReason, Step};
-use etcd_sync_planner::redact::redacted_command;
+use etcd_sync_planner::procedure::RestartNote;
 use etcd_sync_planner::restart::{ELASTICSEARCH, OwnerReport};
+use etcd_sync_state::journal::redact::redacted_command;
+use etcd_sync_state::journal::{Action, Details, Outcome, SkipReason, Step};
 use tracing::info;
 
 use crate::executor::procedure::Context;

@@ -2,10 +2,11 @@
 
 use anyhow::{Context as _, Result};
 use etcd_sync_core::link::waiting::VOLUMES;
-use etcd_sync_inspect::volumes::VolumeReader;
-use etcd_sync_planner::preflight::{Check, WarningId};
-use etcd_sync_planner::volumes::{Claims, VolumePods};
+use etcd_sync_planner::volumes::{self, Claims};
 use etcd_sync_preflight::is_reviewed;
+use etcd_sync_readiness::volume_reader::VolumeReader;
+use etcd_sync_state::findings::{Check, WarningId};
+use etcd_sync_state::journal::VolumePods;
 
 use crate::executor::procedure::Context;
 use crate::executor::procedure::journal::Journal;
@@ -42,7 +43,7 @@ impl<'a> SharedVolumes<'a> {
         if pods.is_empty() {
             return Ok(Confirmation::Yes);
         }
-        instruct(&pods.stop_instructions());
+        instruct(&volumes::stop_instructions(&pods));
         match has_command {
             true => confirm.ask("Type stopped when you have done that, or if your command does it: ", "stopped"),
             false => Ok(Confirmation::Yes),
@@ -62,7 +63,7 @@ impl<'a> SharedVolumes<'a> {
         if confirm.yes {
             unstopped = without_reviewed(pods, &context.config.reviewed).truncated();
         } else if !pods.is_empty() {
-            instruct(&pods.still_listed_text());
+            instruct(&volumes::still_listed_text(&pods));
             let answer = confirm.ask("Type confirmed if they are stopped, or press Enter to cancel: ", "confirmed")?;
             if answer != Confirmation::Yes {
                 return Ok(answer);

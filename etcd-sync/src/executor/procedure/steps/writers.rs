@@ -3,8 +3,9 @@
 use anyhow::Result;
 use common_text::wrap;
 use etcd_sync_inspect::links::{Link, others, ranges_of_all_links};
-use etcd_sync_planner::procedure::{Action, Details, Outcome, STOP_API_SERVER, command_text};
-use etcd_sync_planner::redact::redacted_command;
+use etcd_sync_planner::procedure::{STOP_API_SERVER, command_text};
+use etcd_sync_state::journal::redact::redacted_command;
+use etcd_sync_state::journal::{Action, Details, Outcome};
 use tracing::info;
 
 use super::volume_pods::SharedVolumes;

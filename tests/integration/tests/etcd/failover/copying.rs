@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_harness::daemon::run_command;
 use etcd_sync_pair::Side;
-use etcd_sync_planner::procedure::{Loss, State};
+use etcd_sync_state::journal::{Loss, State};
 
 use super::*;
 

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_pair::Side;
-use etcd_sync_planner::procedure::State;
+use etcd_sync_state::journal::State;
 
 use super::flags::DnsFixture;
 use super::*;

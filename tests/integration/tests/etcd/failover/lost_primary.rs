@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use etcd_sync_harness::link::config_keys;
 use etcd_sync_harness::ports;
 use etcd_sync_pair::Side;
-use etcd_sync_planner::procedure::{Loss, State};
+use etcd_sync_state::journal::{Loss, State};
 
 use super::*;
 

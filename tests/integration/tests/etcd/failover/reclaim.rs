@@ -3,7 +3,7 @@
 use anyhow::ensure;
 use etcd_sync_harness::docs::{arguments, commands, page};
 use etcd_sync_harness::etcd::Cluster;
-use etcd_sync_planner::procedure::State;
+use etcd_sync_state::journal::State;
 
 use super::*;
 

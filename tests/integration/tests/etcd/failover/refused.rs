@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use etcd_sync_harness::certs::Certs;
 use etcd_sync_harness::terminal::Terminal;
 use etcd_sync_pair::Side;
-use etcd_sync_planner::procedure::State;
+use etcd_sync_state::journal::State;
 
 use super::*;
 

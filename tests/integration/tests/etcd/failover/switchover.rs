@@ -7,7 +7,7 @@ use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::link::{await_ready, config_keys};
 use etcd_sync_harness::load::{Writer, WriterOptions};
 use etcd_sync_pair::Side;
-use etcd_sync_planner::procedure::{State, Step};
+use etcd_sync_state::journal::{State, Step};
 
 use super::*;
 

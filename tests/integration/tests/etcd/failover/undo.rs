@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_pair::Side;
 use etcd_sync_pair::link::saved::all_saved;
-use etcd_sync_planner::procedure::State;
+use etcd_sync_state::journal::State;
 
 use super::*;
 

@@ -32,7 +32,7 @@ use etcd_sync_harness::process::Process;
 use etcd_sync_harness::saved_keys::read_saved_entries;
 use etcd_sync_harness::tools;
 use etcd_sync_pair::Side;
-use etcd_sync_planner::procedure::{Command as Procedure, Outcome, Run, State, Step};
+use etcd_sync_state::journal::{Command as Procedure, Outcome, Run, State, Step};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 

@@ -15,13 +15,13 @@ use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_pair::link::record::{Record, waiting_keys};
 use etcd_sync_pair::link::undo_log::{ForeignWatch, LoadedLog};
-use etcd_sync_planner::procedure::account::Cause;
-use etcd_sync_planner::procedure::{
-    AcceptedRisks, Action, Details, Outcome, Place, PlannedStep, REWIND_STEPS, Refusal, RewindTarget, SkipReason, Step,
-    decide,
-};
+use etcd_sync_planner::procedure::{Refusal, decide};
 use etcd_sync_planner::rewind::standby::{Facts, Plan, Stored};
-use etcd_sync_planner::write_back::key_value;
+use etcd_sync_recovery::object::key_value;
+use etcd_sync_state::journal::account::Cause;
+use etcd_sync_state::journal::{
+    AcceptedRisks, Action, Details, Outcome, Place, PlannedStep, REWIND_STEPS, RewindTarget, SkipReason, Step,
+};
 use etcd_sync_undo_log::{EarlierValue, Recorder, Target, Version};
 use etcd_sync_write_back::{ROUNDS_MAX, SETTLE_TIME};
 use futures_util::TryStreamExt;

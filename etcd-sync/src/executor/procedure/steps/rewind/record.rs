@@ -7,8 +7,8 @@ use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::migrate;
 use etcd_sync_pair::link::undo_log::{LoadedLog, LogPart, NewSegment, commit};
-use etcd_sync_planner::procedure::{Details, Outcome};
 use etcd_sync_planner::rewind::standby::record::{abandoned, resumed, stop_ops};
+use etcd_sync_state::journal::{Details, Outcome};
 use etcd_sync_undo_log::{LogKeys, Moment, Target};
 
 use crate::executor::procedure::steps::takeover::Takeover;

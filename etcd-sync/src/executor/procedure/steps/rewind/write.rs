@@ -10,7 +10,7 @@ use etcd_sync_core::link::fence::{is_standby, mark};
 use etcd_sync_pair::link::record::commit_log;
 use etcd_sync_planner::procedure::Refusal;
 use etcd_sync_planner::rewind::standby::Change;
-use etcd_sync_planner::write_back::families::Item;
+use etcd_sync_recovery::families::Item;
 use etcd_sync_write_back::{Fence, Outcome, Sent, Write, Writer};
 
 use crate::executor::procedure::{Context, facts};

@@ -1,6 +1,6 @@
 //! Promotions of other origins: a switchover, unfinished runs, and a cluster with two links.
 
-use etcd_sync_planner::procedure::{Command, Details, Outcome};
+use etcd_sync_state::journal::{Command, Details, Outcome};
 use serde_json::json;
 
 use super::*;

@@ -1,0 +1,37 @@
+//! Reports the edits that clients made on the standby while the primary was unreachable.
+
+use bytes::Bytes;
+use common_text::count;
+use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::link::reverted::RevertedEdits;
+use serde_json::{Value, json};
+
+/// The maximum number of keys in a row of `status`.
+const NAMED_MAX: usize = 3;
+
+/// The rows of `status`, each with its name.
+pub fn rows(edits: &RevertedEdits) -> Vec<(&'static str, String)> {
+    let saved = "made here while the primary was silent, reverted and saved";
+    let restore = "After a promotion, `etcd-sync restore --saved` applies them again";
+    let left = "made here while the primary was silent, and left in place because there is no room to save them";
+    let keep = "A promotion keeps them; if the primary returns, they are reverted";
+    let rows = [("Reverted edits", &edits.saved, saved, restore), ("Unsaved edits", &edits.unsaved, left, keep)];
+    let rows = rows.into_iter().filter(|(_, keys, ..)| !keys.is_empty());
+    rows.map(|(name, keys, description, next)| {
+        (name, format!("{} {description}: {}. {next}", count(keys.len() as u64, "edit"), list_keys(keys)))
+    })
+    .collect()
+}
+
+pub fn json(edits: &RevertedEdits) -> Value {
+    let keys = |keys: &[Bytes]| keys.iter().map(|key| printable(key)).collect::<Vec<_>>();
+    json!({ "saved": keys(&edits.saved), "left": keys(&edits.unsaved) })
+}
+
+fn list_keys(keys: &[Bytes]) -> String {
+    let first = keys.iter().take(NAMED_MAX).map(|key| printable(key)).collect::<Vec<_>>().join(", ");
+    match keys.len().saturating_sub(NAMED_MAX) {
+        0 => first,
+        more => format!("{first}, and {more} more"),
+    }
+}

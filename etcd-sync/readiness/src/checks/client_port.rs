@@ -1,0 +1,50 @@
+//! Reports whether the client port of each etcd member is open.
+
+use etcd_sync_core::link::side::Side;
+use etcd_sync_core::link::state::Phase;
+use etcd_sync_state::findings::{Check, Finding, WarningId};
+
+use super::context::SwitchContext;
+use super::facts::Facts;
+use crate::sources::connections::PortFact;
+
+/// A checkpoint younger than this shows that a synchronizer is streaming.
+const CHECKPOINT_AGE_MAX_MS: u64 = 30_000;
+
+pub async fn gather(context: &SwitchContext<'_>) -> Vec<PortFact> {
+    context.connections().await.ports.clone()
+}
+
+/// A closed port fails the check only if a synchronizer is streaming from it.
+pub fn decide(facts: &Facts, ports: Vec<PortFact>) -> Vec<Finding> {
+    let check = Check::ClientPort;
+    let described = ports.iter().map(|port| {
+        let state = if port.connect_error.is_none() { "open" } else { "closed" };
+        format!("{} {}: {state}", port.side, port.address)
+    });
+    let described: Vec<String> = described.collect();
+    let of_primary = ports.iter().filter(|port| port.side == Side::Primary);
+    let reason_text = of_primary.clone().find_map(|port| port.connect_error.as_deref());
+    let closed = of_primary.clone().count() > 0 && of_primary.clone().all(|port| port.connect_error.is_some());
+    if closed && streams(facts) {
+        let evidence = format!(
+            "a synchronizer streams from the primary, but its client port is not reachable from here ({}; {})",
+            described.join(", "),
+            reason_text.unwrap_or_default()
+        );
+        let fix = "this machine cannot reach the primary, or --primary-endpoints is wrong. Run this command where \
+                   the synchronizer runs";
+        let warning = WarningId::PortClosed.about(&[&described.join(", "), &reason_text.unwrap_or_default()]);
+        return vec![facts.fail_unless_failover(check, warning, evidence, fix)];
+    }
+    vec![Finding::pass(check, if described.is_empty() { "not checked".to_owned() } else { described.join(", ") })]
+}
+
+/// Whether a synchronizer reads from the primary, as the standby's record shows.
+fn streams(facts: &Facts) -> bool {
+    let Ok(standby) = &facts.standby else { return false };
+    let fresh = facts.checkpoint().is_some_and(|checkpoint| {
+        checkpoint.phase == Phase::Streaming && facts.now_ms.saturating_sub(checkpoint.at_ms) < CHECKPOINT_AGE_MAX_MS
+    });
+    standby.leader.is_some() && standby.paused.is_none() && fresh
+}

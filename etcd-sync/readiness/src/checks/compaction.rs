@@ -1,0 +1,45 @@
+//! Advises auto-compaction for a plain etcd. An API server compacts its etcd itself.
+
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::undo_log::{is_compacted, reach};
+use etcd_sync_state::findings::{Check, Finding, WarningId};
+
+use super::context::SwitchContext;
+use super::facts::Facts;
+use crate::options::{CHECK_TIMEOUT, Purpose};
+
+const ADVICE: &str = "enable auto-compaction on both clusters, for example with --auto-compaction-retention=1h";
+
+/// A standby that has never compacted.
+pub struct Uncompacted {
+    is_log_full: bool,
+}
+
+/// Returns `None` if there is nothing to advise. Other checks report a standby that cannot be read.
+pub async fn gather(context: &SwitchContext<'_>) -> Option<Uncompacted> {
+    let Pair { standby, keys, .. } = &context.pair;
+    if matches!(context.purpose, Purpose::Failover) || context.compatibility().await.kubernetes.standby {
+        return None;
+    }
+    let read = async {
+        if is_compacted(standby, keys, 1).await? {
+            return anyhow::Ok(None);
+        }
+        let log = reach(standby, keys, &Record::read(standby, keys).await?).await?;
+        Ok(Some(Uncompacted { is_log_full: log.full_ms.is_some() }))
+    };
+    tokio::time::timeout(CHECK_TIMEOUT, read).await.ok()?.ok()?
+}
+
+pub fn decide(_: &Facts, uncompacted: Option<Uncompacted>) -> Vec<Finding> {
+    let evidence = "the standby has never compacted its history";
+    let finding = |found: Uncompacted| match found.is_log_full {
+        true => {
+            let evidence = format!("{evidence}, so its database only grows, and the undo log gets no more room");
+            Finding::warn(Check::Quota, WarningId::NoCompaction.about(&[]), evidence, ADVICE)
+        }
+        false => Finding::pass(Check::Quota, format!("{evidence}; unless it is new, {ADVICE}")),
+    };
+    uncompacted.map(finding).into_iter().collect()
+}

@@ -1,0 +1,109 @@
+//! Lists the controllers that can act from the standby, and the webhooks that the holds may have stopped.
+
+use std::collections::BTreeSet;
+
+use common_etcd::{Error, Etcd};
+use common_kms::Encryption;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
+use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::holds::name;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_pair::link::holds::{Holds, leases};
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::applied_scope;
+use etcd_sync_planner::controllers::Controllers;
+use etcd_sync_planner::webhooks::{DIRECTORIES, Webhook};
+use etcd_sync_preflight::reads::within;
+use etcd_sync_state::findings::{Check, Finding, Level, WarningId};
+use futures_util::future::try_join_all;
+
+use super::context::SwitchContext;
+use super::facts::Facts;
+use crate::options::Purpose;
+
+/// Values in one page.
+const PAGE: i64 = 100;
+
+pub struct ControllersFact {
+    controllers: Controllers,
+    /// The names of the standby's holds.
+    holds: Vec<String>,
+    unserved: Vec<Webhook>,
+}
+
+/// Returns `None` if there is nothing to check: a failover releases the holds in a moment, and plain keys have none.
+pub async fn gather(context: &SwitchContext<'_>) -> Option<Result<ControllersFact, String>> {
+    let SwitchContext { options, pair, .. } = context;
+    let scope = &options.config.scope;
+    let etcds = context.etcds().await;
+    // Other checks report a cluster that does not answer.
+    let is_reachable = etcds.primary.is_ok() && etcds.standby.is_ok();
+    if context.purpose == Purpose::Failover || !is_reachable || scope.kubernetes_prefixes().next().is_none() {
+        return None;
+    }
+    Some(within(options.check_timeout(), Box::pin(read(pair, scope, options.encryption))).await)
+}
+
+pub fn decide(facts: &Facts, found: Option<Result<ControllersFact, String>>) -> Vec<Finding> {
+    match found {
+        Some(Ok(ControllersFact { controllers, holds, unserved })) if facts.kubernetes.standby => {
+            let webhooks = unserved.iter().map(|webhook| webhook.finding(&holds));
+            controllers.findings().into_iter().chain(webhooks).collect()
+        }
+        Some(Err(why)) => {
+            let evidence = format!("it is not known which controllers can act from the standby ({why})");
+            let warning = WarningId::EffectsUnknown.about(&[&why]);
+            vec![facts.expected_in_failover(Check::Outside, warning, Level::Warn, evidence, "run `etcd-sync plan`")]
+        }
+        Some(Ok(_)) | None => Vec::new(),
+    }
+}
+
+async fn read(
+    Pair { primary, standby, keys }: &Pair,
+    scope: &Scope,
+    encryption: &Encryption,
+) -> Result<ControllersFact, Error> {
+    // Read the Leases first, so that a new one has had the time to get its hold.
+    let ((leases, _), scope) = tokio::try_join!(leases(primary, scope), applied_scope(standby, keys, scope))?;
+    let holds: BTreeSet<_> = Holds { etcd: standby, keys, encryption }.list().await?.into_iter().collect();
+    let (checkpoint, _) = standby.get(&keys.checkpoint).await?;
+    Ok(ControllersFact {
+        // Before the first sync, describe the holds that it will set.
+        controllers: Controllers::new(&scope, &leases, checkpoint.map(|_| &holds)),
+        holds: holds.iter().map(|key| name(key)).collect(),
+        unserved: if scope.is_passive() { unserved_webhooks(standby, &scope, encryption).await? } else { Vec::new() },
+    })
+}
+
+async fn unserved_webhooks(standby: &Etcd, scope: &Scope, encryption: &Encryption) -> Result<Vec<Webhook>, Error> {
+    let keyring = &encryption.keyring;
+    let mut webhooks = BTreeSet::new();
+    for range in DIRECTORIES.iter().flat_map(|directory| scope.ranges_below(directory)) {
+        for_each_value(standby, encryption, range, |stored| webhooks.extend(Webhook::fail_closed(keyring, stored)))
+            .await?;
+    }
+    let checks = webhooks.into_iter().map(async |webhook| {
+        let mut is_served = false;
+        for range in scope.ranges_below(&format!("endpointslices/{}/", webhook.namespace)) {
+            for_each_value(standby, encryption, range, |slice| is_served |= webhook.is_served_by(keyring, slice))
+                .await?;
+        }
+        Ok::<_, Error>((!is_served).then_some(webhook))
+    });
+    Ok(try_join_all(checks).await?.into_iter().flatten().collect())
+}
+
+async fn for_each_value(
+    etcd: &Etcd,
+    encryption: &Encryption,
+    range: KeyRange,
+    mut each: impl FnMut(&KeyValue),
+) -> Result<(), Error> {
+    let mut pages = etcd.pages(ReadRange { range, limit: PAGE, keys_only: false, revision: 0 });
+    while let Some(page) = pages.next().await? {
+        encryption.unwrap_keys(&page.kvs).await;
+        page.kvs.iter().for_each(&mut each);
+    }
+    Ok(())
+}

@@ -1,0 +1,97 @@
+//! The result of the preflight before a switch, and its JSON form.
+
+use std::time::Duration;
+
+use etcd_sync_compare::check::Report;
+use etcd_sync_pair::link::compare::Baseline;
+use etcd_sync_pair::link::follow::FollowError;
+use etcd_sync_planner::procedure::{HistoryCheck, Outage, add_failover_findings};
+use etcd_sync_state::findings::comparison::{Compared, Comparison, LastComparison};
+use etcd_sync_state::findings::filtered::FilteredFact;
+use etcd_sync_state::findings::{Check, Finding, Level, worst};
+use etcd_sync_state::journal::{Run, VolumePods};
+use serde_json::{Value, json};
+
+use super::context::SwitchContext;
+use super::facts::Facts;
+
+pub struct Readiness {
+    /// Sorted by [`Check`].
+    pub findings: Vec<Finding>,
+    /// The whole comparison, when one could be made.
+    pub report: Option<Report>,
+    /// The baseline for updating the comparison incrementally.
+    pub base: Result<Baseline, FollowError>,
+    pub facts: Facts,
+    /// Set if `etcd-sync preflight` finds the primary down, and the standby may be promoted.
+    pub outage: Option<Outage>,
+    /// The primary's pods that use waiting volumes.
+    volume_pods: VolumePods,
+}
+
+impl Readiness {
+    pub(super) fn new(context: SwitchContext<'_>, findings: Vec<Finding>, facts: Facts) -> Readiness {
+        let volume_pods = context.primary_volume_pods();
+        let comparison = context.into_comparison().expect("the facts include the comparison");
+        Readiness { findings, report: comparison.report, base: comparison.base, facts, outage: None, volume_pods }
+    }
+
+    /// The findings, and every other reason why a failover would refuse because keys may be missing.
+    pub fn failover_findings(&self, history: &HistoryCheck) -> Vec<Finding> {
+        add_failover_findings(self.findings.clone(), &self.facts.compared, self.facts.contact_ms(), history)
+    }
+
+    /// Stores in a run the results that its final report needs.
+    pub fn record_in(&self, run: &mut Run) {
+        run.accepted.stale_clients = self.facts.stale_clients();
+        run.volume_pods = self.volume_pods.clone().truncated();
+        run.without_kubernetes = self.facts.is_plain;
+        // If the filtered keys could not be counted, report that even if the warning was reviewed.
+        let is_reported = |finding: &&Finding| {
+            let is_open = finding.level == Level::Warn || self.facts.filtered.is_err();
+            finding.check == Check::Filtered && is_open && !finding.is_expected_in_failover
+        };
+        run.filtered = self.findings.iter().filter(is_reported).map(|finding| finding.evidence.clone()).collect();
+        run.excluded = self.facts.filtered.iter().flat_map(FilteredFact::exceptions).collect();
+        run.excluded.retain(|exception| !run.filtered.contains(exception));
+    }
+
+    pub fn json(&self) -> Value {
+        let facts = &self.facts;
+        let millis = |time: Duration| time.as_millis() as u64;
+        let (comparison, now) = match &facts.compared {
+            Compared::Now(comparison) => (Some(comparison), true),
+            Compared::Failed { last: LastComparison::Available(comparison), .. } => (Some(comparison), false),
+            Compared::Failed { .. } => (None, false),
+        };
+        json!({
+            "verdict": worst(&self.findings),
+            "link": facts.link,
+            "atMs": facts.now_ms,
+            "comparisonTookMs": self.report.as_ref().map(|report| report.at.took_ms),
+            "findings": self.findings,
+            "comparison": comparison.map(|comparison| comparison_json(comparison, now)),
+            "lag": facts.lag.map(|lag| json!({
+                "revisions": lag.revisions,
+                "reachedMs": lag.caught_up_in.map(millis),
+                "waitedMs": millis(lag.waited),
+            })),
+            "primaryRevision": facts.primary.as_ref().ok().map(|primary| primary.revision),
+            "checkpointRevision": facts.checkpoint().map(|checkpoint| checkpoint.revision),
+        })
+    }
+}
+
+fn comparison_json(comparison: &Comparison, now: bool) -> Value {
+    json!({
+        "now": now,
+        "endedMs": comparison.ended_ms,
+        "primaryRevision": comparison.revision,
+        "keysCompared": comparison.keys,
+        "missed": comparison.missed,
+        "surplus": comparison.surplus,
+        "unproved": comparison.unproved,
+        "localMissedKeys": comparison.missed_keys,
+        "localSurplusKeys": comparison.surplus_keys,
+    })
+}

@@ -1,0 +1,29 @@
+//! Records for the unit tests.
+
+use etcd_sync_core::link::mode::StandbyMode;
+use etcd_sync_core::link::own_revisions::OwnRevisions;
+use etcd_sync_core::link::state::{Checkpoint, Phase};
+
+/// The checkpoint of a link that streams from the cluster `c1`.
+pub fn checkpoint() -> Checkpoint {
+    Checkpoint {
+        format: Checkpoint::FORMAT,
+        primary: "c1".into(),
+        phase: Phase::Streaming,
+        revision: 1,
+        offset: 0,
+        epoch: 1,
+        writes: 1,
+        witness: None,
+        scope: String::new(),
+        seen: 1,
+        own: OwnRevisions::default(),
+        base: 0,
+        at_ms: 0,
+        accepted_deletions: None,
+        installed_until: None,
+        is_only_installation: false,
+        base_format: None,
+        mode: StandbyMode::Acting,
+    }
+}

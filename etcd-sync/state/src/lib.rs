@@ -1,0 +1,15 @@
+//! The state of a pair, and the formats in which commands and the monitor store it. No I/O, clock or async.
+//!
+//! Code belongs here if the daemon or the monitor needs it, as well as a command. The record of replication itself is
+//! in [`etcd_sync_core::link`], and the commands' plans and wording are in `etcd-sync-planner`.
+
+pub mod damage;
+pub mod direction;
+pub mod findings;
+#[cfg(test)]
+mod fixture;
+pub mod hook_record;
+pub mod journal;
+pub mod saved;
+pub mod situation;
+pub mod verdict;
