@@ -9,9 +9,8 @@ use etcd_sync_compat::output::CheckFields;
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_pair::link::record::Record;
 use etcd_sync_state::situation::{self, WithSituation};
-use etcd_sync_state::verdict::CheckRecord;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 use serde::Serialize;
 use tokio::sync::broadcast;
 
@@ -94,14 +93,13 @@ impl StatusBoard {
 
     /// Applies the standby's record: a switch or a copy invalidates earlier results, and the result that a previous
     /// monitor stored is adopted.
-    pub fn on_record(&self, record: &Record) {
-        let Ok(checkpoint) = record.checkpoint() else { return };
+    pub fn on_record(&self, record: &ClusterSnapshot) {
+        let Ok(checkpoint) = record.checkpoint.get() else { return };
         let is_copying =
             checkpoint.as_ref().is_some_and(|at| at.phase != Phase::Streaming) && !record.candidates.is_empty();
         let valid_from =
-            if is_copying { record.revision } else { record.role.as_ref().map_or(0, |role| role.mod_revision) };
-        let stored_result =
-            CheckRecord::decode_if_current(record.verdict.as_ref(), record.role.as_ref(), checkpoint.as_ref());
+            if is_copying { record.revision } else { record.role_entry.as_ref().map_or(0, |role| role.mod_revision) };
+        let stored_result = record.current_verdict();
         let mut state = self.lock();
         state.history.invalidate_before(valid_from);
         if let Some(verdict) = stored_result {

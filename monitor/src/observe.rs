@@ -14,11 +14,12 @@ use etcd_sync_inspect::situation::Observer;
 use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::lag::Lag;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::reversed::is_replicating_in_reverse;
 use etcd_sync_pair::link::role::{former_primary, role};
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_pair::link::{headroom, undo_log};
 use etcd_sync_state::journal::Loss;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::board::StatusBoard;
@@ -53,7 +54,7 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
         ticks.tick().await;
         let mut rewind = None;
         let standby = with_timeout(async {
-            let record = Record::read(&pair.standby, &pair.keys).await?;
+            let record = read_snapshot(&pair.standby, &pair.keys).await?;
             let (identity, reach) =
                 tokio::join!(pair.standby.identity(), undo_log::reach(&pair.standby, &pair.keys, &record));
             rewind = reach.ok();
@@ -219,7 +220,7 @@ impl ObserverState {
         }
     }
 
-    fn standby(&mut self, response: Result<(Record, Identity), String>) {
+    fn standby(&mut self, response: Result<(ClusterSnapshot, Identity), String>) {
         let (record, identity) = match response {
             Ok(response) => response,
             Err(error) => {
@@ -228,7 +229,7 @@ impl ObserverState {
                 return;
             }
         };
-        let checkpoint = record.checkpoint();
+        let checkpoint = record.checkpoint.get();
         self.standby = view::Standby {
             reachable: true,
             error: checkpoint.as_ref().err().map(ToString::to_string),
@@ -286,7 +287,7 @@ impl ObserverState {
     }
 }
 
-fn standby(record: &Record, checkpoint: Option<&Checkpoint>) -> view::Standby {
+fn standby(record: &ClusterSnapshot, checkpoint: Option<&Checkpoint>) -> view::Standby {
     let leader = record.candidates.first();
     let copied = record.copied.as_ref().filter(|_| checkpoint.is_none_or(|at| at.phase != Phase::Streaming));
     let paused = record.condition.as_ref().map(|condition| view::Paused {
@@ -295,7 +296,7 @@ fn standby(record: &Record, checkpoint: Option<&Checkpoint>) -> view::Standby {
         holder: condition.holder.clone(),
     });
     view::Standby {
-        role: record.role.as_ref().map(|kv| printable(&kv.value)),
+        role: record.role_entry.as_ref().map(|kv| printable(&kv.value)),
         phase: checkpoint.map(|checkpoint| checkpoint.phase.name()),
         leader: leader.map(|leader| leader.holder.clone()),
         epoch: leader.map(|leader| leader.epoch),

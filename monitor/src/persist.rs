@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use etcd_sync_compare::check::Report;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_state::verdict::CheckRecord;
 use tracing::warn;
 
@@ -42,11 +42,11 @@ impl ResultWriter {
 
 /// Stores the result if it is due, and returns whether a write was sent.
 async fn store(pair: &Pair, report: &Report, ended_ms: u64) -> Result<bool> {
-    let record = Record::read(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
-    let Some((checkpoint, at)) = record.checkpoint.as_ref().zip(record.checkpoint()?) else { return Ok(false) };
-    let Some(role) = &record.role else { return Ok(false) };
+    let record = read_snapshot(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
+    let Some((checkpoint, at)) = record.checkpoint.entry().zip(record.checkpoint.get()?) else { return Ok(false) };
+    let Some(role) = &record.role_entry else { return Ok(false) };
     let verdict = CheckRecord::of(report, &at.primary, ended_ms);
-    if !verdict.is_due(CheckRecord::decode_if_current(record.verdict.as_ref(), Some(role), Some(&at)).as_ref()) {
+    if !verdict.is_due(record.current_verdict().as_ref()) {
         return Ok(false);
     }
     // Skip the write if the role has changed or a copy has run since the comparison. The next one follows soon.

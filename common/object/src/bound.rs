@@ -6,6 +6,7 @@
 use serde_json::Value;
 
 use super::{Encoding, Header};
+use crate::document;
 use crate::wire::{WireError, fields};
 
 /// Computes [`Header::bound_to`]. Returns an empty string for other kinds and for undecodable values.
@@ -13,11 +14,11 @@ pub(super) fn bound_to(header: &Header, plain: &[u8]) -> String {
     let read = |tags: &[u32], pointer: &str| match Encoding::of(plain) {
         // The four magic bytes are followed by runtime.Unknown, whose field 2 is the object.
         Some(Encoding::Protobuf) => text(&plain[4..], tags).unwrap_or_default(),
-        Some(Encoding::Json) => {
-            let object = serde_json::from_slice::<Value>(plain).unwrap_or_default();
+        Some(Encoding::Json | Encoding::Cbor) => {
+            let object = document::parse(plain).unwrap_or_default();
             object.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned()
         }
-        Some(Encoding::Cbor) | None => String::new(),
+        None => String::new(),
     };
     let in_namespace = |namespace: String, name: String| match namespace.is_empty() && name.is_empty() {
         true => name,

@@ -2,6 +2,8 @@
 
 use serde_json::Value;
 
+use crate::document;
+
 /// The parts of a CRD that indicate how recent it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Definition {
@@ -16,8 +18,7 @@ pub struct Definition {
 impl Definition {
     /// Parses a stored CRD. Returns `None` for any other value.
     pub fn read(plain: &[u8]) -> Option<Definition> {
-        let crd: Value =
-            serde_json::from_slice(plain).ok().filter(|crd: &Value| crd["kind"] == "CustomResourceDefinition")?;
+        let crd = document::parse(plain).filter(|crd| crd["kind"] == "CustomResourceDefinition")?;
         let name = |version: &Value| version["name"].as_str().unwrap_or_default().to_owned();
         let versions = crd["spec"]["versions"].as_array()?;
         let newest = versions.iter().max_by_key(|version| Version::of(&name(version)))?;

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::Header;
+use crate::{Header, document};
 
 /// The API groups and kinds of these objects.
 const KINDS: [(&str, &str); 3] = [
@@ -27,12 +27,12 @@ const NAME_FIELDS: [&str; 12] = [
     "status/resources/*/name",
 ];
 
-/// See [`Header::installs`]. If the object is not JSON, only its name counts.
+/// See [`Header::installs`]. If the object is in protobuf, only its name counts.
 pub(super) fn installs(header: &Header, plain: &[u8]) -> Vec<String> {
     if !KINDS.iter().any(|(group, kind)| header.kind == *kind && header.api_version.starts_with(group)) {
         return Vec::new();
     }
-    let object: Value = serde_json::from_slice(plain).unwrap_or_default();
+    let object = document::parse(plain).unwrap_or_default();
     if targets_other_cluster(&object) {
         return Vec::new();
     }

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::Encoding;
 use crate::wire::{Field, fields};
+use crate::{Encoding, document};
 
 /// Conditions of a Job that has ended. Source: `IsJobFinished` in kubernetes/pkg/controller/job/util.
 const ENDED: [&[u8]; 2] = [b"Complete", b"Failed"];
@@ -12,8 +12,8 @@ const ENDED: [&[u8]; 2] = [b"Complete", b"Failed"];
 pub fn has_ended(plain: &[u8]) -> bool {
     match Encoding::of(plain) {
         Some(Encoding::Protobuf) => protobuf(plain),
-        Some(Encoding::Json) => json_has_ended(&serde_json::from_slice(plain).unwrap_or_default()),
-        _ => false,
+        Some(Encoding::Json | Encoding::Cbor) => json_has_ended(&document::parse(plain).unwrap_or_default()),
+        None => false,
     }
 }
 

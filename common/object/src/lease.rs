@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::usage::fields_at_path;
 use crate::wire::{Message, fields, lossy};
-use crate::{Encoding, PROTOBUF, header};
+use crate::{Encoding, PROTOBUF, document, header};
 
 /// The fields of a Lease that decide an election. Times are Unix seconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -25,13 +25,12 @@ pub struct Lease {
 }
 
 impl Lease {
-    /// Decodes a decrypted value. Returns `None` unless it is a Lease in protobuf or JSON.
+    /// Decodes a decrypted value. Returns `None` unless it is a Lease.
     pub fn decode(plain: &[u8]) -> Option<Lease> {
         let header = header(plain).ok().filter(|header| header.kind == "Lease")?;
         let spec = match Encoding::of(plain)? {
             Encoding::Protobuf => protobuf_spec(&plain[PROTOBUF.len()..]),
-            Encoding::Json => json_spec(&serde_json::from_slice::<Value>(plain).ok()?["spec"]),
-            Encoding::Cbor => return None,
+            Encoding::Json | Encoding::Cbor => json_spec(&document::parse(plain)?["spec"]),
         };
         Some(Lease {
             namespace: header.namespace,

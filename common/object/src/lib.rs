@@ -12,6 +12,7 @@ mod bound;
 pub mod cbor;
 mod cbor_header;
 pub mod definition;
+pub mod document;
 pub mod encryption;
 mod gitops;
 pub mod job;

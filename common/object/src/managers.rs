@@ -2,8 +2,8 @@
 
 use std::time::UNIX_EPOCH;
 
-use crate::Encoding;
 use crate::wire::{Field, fields};
+use crate::{Encoding, document};
 
 /// Tags in ObjectMeta, ManagedFieldsEntry and Time. Source: k8s.io/apimachinery/pkg/apis/meta/v1/generated.proto.
 const MANAGED_FIELDS: u32 = 17;
@@ -35,8 +35,7 @@ pub fn changing_manager(before: &[u8], after: &[u8]) -> Option<String> {
 fn entries(plain: &[u8]) -> Option<Vec<Entry>> {
     let mut entries = match Encoding::of(plain)? {
         Encoding::Protobuf => protobuf(plain)?,
-        Encoding::Json => json(plain)?,
-        Encoding::Cbor => return None,
+        Encoding::Json | Encoding::Cbor => json(&document::as_json(plain)?)?,
     };
     entries.retain(|entry| entry.subresource != "status");
     Some(entries)

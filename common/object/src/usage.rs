@@ -5,6 +5,7 @@
 use serde_json::Value;
 
 use super::{Encoding, Header, PROTOBUF};
+use crate::document;
 use crate::wire::{fields, lossy};
 
 /// The kinds that programs use as locks, apart from Leases. Only their headers have [`Header::annotation_names`].
@@ -20,11 +21,11 @@ pub(super) fn annotation_names(header: &Header, plain: &[u8]) -> Vec<String> {
         Some(Encoding::Protobuf) => {
             fields_at_path(&plain[PROTOBUF.len()..], &[2, 1, 12, 1]).into_iter().map(lossy).collect()
         }
-        Some(Encoding::Json) => {
-            let object: Value = serde_json::from_slice(plain).unwrap_or_default();
+        Some(Encoding::Json | Encoding::Cbor) => {
+            let object = document::parse(plain).unwrap_or_default();
             object["metadata"]["annotations"].as_object().into_iter().flat_map(|map| map.keys().cloned()).collect()
         }
-        Some(Encoding::Cbor) | None => Vec::new(),
+        None => Vec::new(),
     }
 }
 
@@ -41,13 +42,13 @@ pub(super) fn targets_pods(header: &Header, plain: &[u8]) -> bool {
         Some(Encoding::Protobuf) => {
             paths.iter().any(|path| fields_at_path(&plain[PROTOBUF.len()..], path).contains(&&b"Pod"[..]))
         }
-        Some(Encoding::Json) => {
-            let object: Value = serde_json::from_slice(plain).unwrap_or_default();
+        Some(Encoding::Json | Encoding::Cbor) => {
+            let object = document::parse(plain).unwrap_or_default();
             let addresses = items(&object["subsets"])
                 .flat_map(|subset| items(&subset["addresses"]).chain(items(&subset["notReadyAddresses"])));
             addresses.chain(items(&object["endpoints"])).any(|address| address["targetRef"]["kind"] == "Pod")
         }
-        Some(Encoding::Cbor) | None => false,
+        None => false,
     }
 }
 

@@ -7,7 +7,7 @@ use etcd_sync_compat::accept_flags::{AcceptFlag, ConsumedFlags};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::approval::ApprovalRequest;
 use etcd_sync_core::link::fence::Fence;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use tracing::warn;
 
 use super::Daemon;
@@ -19,7 +19,7 @@ impl Daemon {
         if self.run.accept_flags.is_empty() {
             return Ok(());
         }
-        let request = Record::read(&self.standby, &self.keys).await?.approval_request().ok().flatten();
+        let request = read_snapshot(&self.standby, &self.keys).await?.approval_request.known();
         let mut unseen = Vec::new();
         for flag in &self.run.accept_flags {
             let key = flag.consumed_key(&self.keys);

@@ -11,10 +11,11 @@ use etcd_sync_core::link::history::RaftMark;
 use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
 use etcd_sync_inspect::losses::LossScan;
 use etcd_sync_inspect::saved::{SaveOutcome, save_in_etcd};
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_recovery::approval::{Grant, approval_txn};
 use etcd_sync_recovery::losses::{Loss, Replaced};
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
+use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use super::Daemon;
 
@@ -49,18 +50,18 @@ impl Daemon {
         request: &ApprovalRequest,
         options: ApprovalOptions,
     ) -> Result<usize> {
-        let record = Record::read(&self.standby, &self.keys).await?;
-        let is_recorded = record.approval_request()?.is_some_and(|recorded| is_same_request(&recorded, request));
+        let record = read_snapshot(&self.standby, &self.keys).await?;
+        let is_recorded = record.approval_request.get()?.is_some_and(|recorded| is_same_request(&recorded, request));
         let request_revision = record
             .approval_request
-            .as_ref()
+            .entry()
             .filter(|_| is_recorded)
             .context("the pending approval is not recorded on the standby")?
             .mod_revision;
         let mark = self.primary.raft_reading().await?.as_ref().map(RaftMark::of);
         let primary = cluster_id_text(self.primary.identity().await?.cluster_id);
         ensure!(primary == request.primary, "the primary has changed");
-        let values = match record.checkpoint()? {
+        let values = match record.checkpoint.get()? {
             Some(checkpoint) => self.affected_values(&record, &checkpoint, request, &options).await?,
             None => Vec::new(),
         };
@@ -69,7 +70,7 @@ impl Daemon {
                 save_in_etcd(&self.pair(), &is_standby(&self.keys), &values.iter().collect::<Vec<_>>()).await?;
             ensure!(save_outcome == SaveOutcome::Done, "the affected values could not be saved on the standby");
         }
-        let earlier = record.approval().ok().flatten();
+        let earlier = record.approval.known();
         let grant = Grant { request, primary_raft: mark, earlier: earlier.as_ref(), by: &options.by, now_ms: now_ms() };
         // Do not approve whole groups of keys, because their size is unbounded.
         let approval = Approval {
@@ -78,7 +79,8 @@ impl Daemon {
             resync: options.only_if_restored,
             ..grant.approval([])
         };
-        let mut txn = approval_txn(&self.keys, record.role.is_some(), request_revision, encode_approval(&approval));
+        let mut txn =
+            approval_txn(&self.keys, record.role_entry.is_some(), request_revision, encode_approval(&approval));
         txn.compares.push(fence.is_leader());
         ensure!(self.standby.txn(txn).await?.succeeded, "the pending approval, the role or the leader has changed");
         Ok(values.len())
@@ -87,7 +89,7 @@ impl Daemon {
     /// The standby's values that the approval would delete or replace.
     async fn affected_values(
         &self,
-        record: &Record,
+        record: &ClusterSnapshot,
         checkpoint: &Checkpoint,
         request: &ApprovalRequest,
         options: &ApprovalOptions,

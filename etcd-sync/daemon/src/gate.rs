@@ -13,7 +13,8 @@ use etcd_sync_core::link::fence::{is_primary, is_standby};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_pair::link::gate::{GateError, Gates};
+use etcd_sync_pair::link::gate::Gates;
+use etcd_sync_pair::link::holds::HoldError;
 use etcd_sync_session::Ended;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
@@ -53,12 +54,12 @@ impl Daemon {
         let gates = Gates::new(&self.standby, &self.keys, &self.encryption, &self.scope);
         match Box::pin(gates.restore()).await {
             Ok(_) => Ok(()),
-            Err(GateError::Etcd(error)) => Err(Outcome::Failed(error)),
-            Err(GateError::Fenced) => {
+            Err(HoldError::Etcd(error)) => Err(Outcome::Failed(error)),
+            Err(HoldError::Fenced | HoldError::Contended) => {
                 let reason = "the gate cannot be set, because of an uninstallation or a promotion";
                 Err(Outcome::Ended(Ended::Restart { force_copy: false, reason }))
             }
-            Err(error @ GateError::Unencryptable) => {
+            Err(error @ (HoldError::Unencryptable(_) | HoldError::UnencryptableGate)) => {
                 warn!(%error, "{NOT_SET}");
                 Ok(())
             }
@@ -76,12 +77,12 @@ impl GateTask {
         let mut has_warned = false;
         loop {
             match self.check(is_first_check).await {
-                Ok(()) | Err(GateError::Fenced) => {
+                Ok(()) | Err(HoldError::Fenced) => {
                     is_first_check = false;
                     has_warned = false;
                 }
                 // The election and the sessions report an etcd that does not answer.
-                Err(GateError::Etcd(error)) if error.is_transient() => debug!(%error, "cannot check the gate"),
+                Err(HoldError::Etcd(error)) if error.is_transient() => debug!(%error, "cannot check the gate"),
                 Err(error) => {
                     if !std::mem::replace(&mut has_warned, true) {
                         warn!(%error, "{NOT_SET}");
@@ -96,7 +97,7 @@ impl GateTask {
         }
     }
 
-    async fn check(&self, is_first_check: bool) -> Result<(), GateError> {
+    async fn check(&self, is_first_check: bool) -> Result<(), HoldError> {
         let gates = Gates::new(&self.standby, &self.keys, &self.encryption, &self.scope);
         let (role, _) = self.standby.get(&self.keys.role).await?;
         let changed_at = role.as_ref().map_or(0, |role| role.mod_revision);

@@ -10,8 +10,8 @@ use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Phase, StateKeys};
-use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::reversed::is_replicating_in_reverse;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 
@@ -28,14 +28,14 @@ pub async fn log_when_leader_streams(standby: Etcd, keys: StateKeys, holder: Str
     let mut contact = None;
     loop {
         sleep(POLL_INTERVAL).await;
-        let Ok(record) = Record::read(&standby, &keys).await else { continue };
-        let (Some(leader), Ok(Some(checkpoint))) = (record.candidates.first(), record.checkpoint()) else { continue };
+        let Ok(record) = read_snapshot(&standby, &keys).await else { continue };
+        let (Some(leader), Ok(Some(checkpoint))) = (record.candidates.first(), record.checkpoint.get()) else {
+            continue;
+        };
         let found = record.primary_contact.as_ref().map(|contact| contact.at_ms);
         let is_leader_alive = found != *contact.get_or_insert(found);
-        let is_replicating = is_leader_alive
-            && leader.holder != holder
-            && Role::of_key(record.role.as_ref()) == Role::Standby
-            && record.condition.is_none();
+        let is_replicating =
+            is_leader_alive && leader.holder != holder && record.role() == Role::Standby && record.condition.is_none();
         if is_replicating && checkpoint.phase == Phase::Streaming {
             return info!(leader = leader.holder, checkpoint = checkpoint.revision, "Start Sync update");
         }

@@ -21,7 +21,8 @@ use etcd_sync_core::link::state::{Phase, StateKeys, cluster_id_text};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_inspect::damage::{History, ScannedHistory};
 use etcd_sync_inspect::saved::SavedStore;
-use etcd_sync_pair::link::record::{Record, damaged_keys};
+use etcd_sync_pair::link::record::damaged_keys;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_state::damage::{ChangeTracker, Damaged};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{debug, info, warn};
@@ -185,9 +186,10 @@ impl Repair {
 
     /// The recorded cluster ID of the primary, if this cluster is a standby with a completed copy.
     async fn recorded_primary_id(&self) -> Result<Option<String>> {
-        let record = Record::read(&self.standby, &self.keys).await?;
-        let is_standby = Role::of_key(record.role.as_ref()) == Role::Standby;
-        let checkpoint = record.checkpoint()?.filter(|checkpoint| is_standby && checkpoint.phase == Phase::Streaming);
+        let record = read_snapshot(&self.standby, &self.keys).await?;
+        let is_standby = record.role() == Role::Standby;
+        let checkpoint =
+            record.checkpoint.get()?.filter(|checkpoint| is_standby && checkpoint.phase == Phase::Streaming);
         Ok(checkpoint.map(|checkpoint| checkpoint.primary))
     }
 }

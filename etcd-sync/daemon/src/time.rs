@@ -23,7 +23,14 @@ mod tests {
     /// The wall clock may be used only for stored timestamps.
     #[test]
     fn session_driver_reads_the_wall_clock_only_for_timestamps() {
-        for source in [include_str!("drive.rs"), include_str!("lib.rs"), include_str!("retry.rs")] {
+        for source in [
+            include_str!("drive/mod.rs"),
+            include_str!("drive/requests.rs"),
+            include_str!("drive/timers.rs"),
+            include_str!("drive/watches.rs"),
+            include_str!("lib.rs"),
+            include_str!("retry.rs"),
+        ] {
             let reads_wall_clock = |line: &&str| line.contains("now_ms()") || line.contains("SystemTime");
             for line in source.lines().filter(reads_wall_clock) {
                 assert!(line.contains("at_ms: now_ms()"), "{line}");

@@ -5,9 +5,9 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::pause_reason::PauseReason;
-use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::role::{RoleError, migrate};
+use etcd_sync_pair::link::snapshot::read_checkpoint;
 
 use crate::drive::Outcome;
 
@@ -26,7 +26,7 @@ pub(super) async fn upgrade_record(standby: &Etcd, fence: &Fence, scope: &Scope)
 /// Records the standby's keys that an upgrade brings into scope as local. Their revisions would otherwise make them
 /// look replicated.
 async fn record_added_keys(standby: &Etcd, fence: &Fence, scope: &Scope) -> Result<(), Error> {
-    let checkpoint = standby.get(&fence.keys.checkpoint).await?.0.and_then(|kv| Checkpoint::decode(&kv.value).ok());
+    let checkpoint = read_checkpoint(standby, &fence.keys).await?.known();
     if !checkpoint.is_some_and(|checkpoint| scope.is_upgrade_of(&checkpoint.scope)) {
         return Ok(());
     }

@@ -17,7 +17,8 @@ use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
-use etcd_sync_pair::link::record::{Record, damaged_keys, is_link_write};
+use etcd_sync_pair::link::record::{damaged_keys, is_link_write};
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_state::damage::{ChangeTracker, Damaged, TrackerBaseline};
 use futures_util::FutureExt;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
@@ -237,12 +238,12 @@ impl<'a> History<'a> {
     }
 
     async fn read_scan_start(&self) -> Result<TrackerBaseline> {
-        let record = Record::read(self.standby, self.keys).await.context("the standby's record cannot be read")?;
-        let checkpoint = record.checkpoint()?;
+        let record = read_snapshot(self.standby, self.keys).await.context("the standby's record cannot be read")?;
+        let checkpoint = record.checkpoint.get()?;
         let (seen, position) = checkpoint.as_ref().map_or((0, 0), |checkpoint| (checkpoint.seen, checkpoint.revision));
         let damaged = damaged_keys(self.standby, self.keys).await?.into_keys().collect();
         let classified_until = checkpoint.map_or(0, |checkpoint| examined_revision(&record, &checkpoint));
-        let last_commit = record.checkpoint.as_ref().map_or(0, |kv| kv.mod_revision);
+        let last_commit = record.checkpoint.mod_revision();
         Ok(TrackerBaseline { ledger_revision: seen, classified_until, last_commit, damaged, position })
     }
 

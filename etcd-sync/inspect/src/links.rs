@@ -10,9 +10,11 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::role::{former_primary, link_names, role};
+use etcd_sync_pair::link::snapshot::{read_checkpoint, read_snapshot};
+use etcd_sync_state::fact::Fact;
 use etcd_sync_state::situation::is_receiving;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 use futures_util::future::try_join_all;
 
 #[derive(Clone, Debug)]
@@ -20,9 +22,7 @@ pub struct Link {
     pub name: String,
     /// The recorded scope, undecoded; `None` if the link never recorded one.
     pub scope: Option<KeyValue>,
-    pub has_checkpoint: bool,
-    /// A failover is rewinding the link's keys.
-    pub is_rewinding: bool,
+    pub checkpoint: Fact<Checkpoint>,
 }
 
 impl Link {
@@ -46,7 +46,7 @@ impl Link {
 
     /// False for a link that was refused before it recorded anything.
     fn has_started(&self) -> bool {
-        self.scope.is_some() || self.has_checkpoint
+        self.scope.is_some() || self.checkpoint.exists()
     }
 }
 
@@ -62,19 +62,17 @@ pub async fn links(etcd: &Etcd) -> Result<Vec<Link>, Error> {
 
 async fn link(etcd: &Etcd, name: &str) -> Result<Link, Error> {
     let keys = StateKeys::new(name);
-    let (scope, checkpoint) = tokio::try_join!(etcd.get(&keys.scope), etcd.get(&keys.checkpoint))?;
-    let is_rewinding =
-        checkpoint.0.as_ref().is_some_and(|kv| Checkpoint::decode(&kv.value).is_ok_and(|found| found.is_rewinding()));
-    Ok(Link { name: name.to_owned(), scope: scope.0, has_checkpoint: checkpoint.0.is_some(), is_rewinding })
+    let ((scope, _), checkpoint) = tokio::try_join!(etcd.get(&keys.scope), read_checkpoint(etcd, &keys))?;
+    Ok(Link { name: name.to_owned(), scope, checkpoint })
 }
 
 /// The name and primary cluster ID of each other link that is still receiving changes.
 pub async fn other_receiving_links(standby: &Etcd, keys: &StateKeys) -> Result<Vec<(String, String)>, Error> {
     let mut links = Vec::new();
     for other in others(standby, keys).await? {
-        let record = Record::read(standby, &StateKeys::new(&other.name)).await?;
+        let record = read_snapshot(standby, &StateKeys::new(&other.name)).await?;
         if is_receiving(record.primary_contact.as_ref(), !record.candidates.is_empty(), now_ms()) {
-            let checkpoint = record.checkpoint().ok().flatten();
+            let checkpoint = record.checkpoint.known();
             links.push((other.name, checkpoint.map_or(String::new(), |checkpoint| checkpoint.primary)));
         }
     }
@@ -82,16 +80,16 @@ pub async fn other_receiving_links(standby: &Etcd, keys: &StateKeys) -> Result<V
 }
 
 /// The records of the other links that synchronize from the same primary as this one, by name.
-pub async fn from_same_primary(standby: &Etcd, keys: &StateKeys) -> Result<Vec<(String, Record)>, Error> {
-    let primary = |record: &Record| record.checkpoint().ok().flatten().map(|checkpoint| checkpoint.primary);
+pub async fn from_same_primary(standby: &Etcd, keys: &StateKeys) -> Result<Vec<(String, ClusterSnapshot)>, Error> {
+    let primary = |record: &ClusterSnapshot| record.checkpoint.known().map(|checkpoint| checkpoint.primary);
     let mut links = Vec::new();
     let others = others(standby, keys).await?;
     if others.is_empty() {
         return Ok(links);
     }
-    let this_primary = primary(&Record::read(standby, keys).await?);
+    let this_primary = primary(&read_snapshot(standby, keys).await?);
     for other in others {
-        let record = Record::read(standby, &StateKeys::new(&other.name)).await?;
+        let record = read_snapshot(standby, &StateKeys::new(&other.name)).await?;
         if primary(&record).is_none_or(|other_primary| Some(other_primary) == this_primary) {
             links.push((other.name, record));
         }
@@ -100,8 +98,8 @@ pub async fn from_same_primary(standby: &Etcd, keys: &StateKeys) -> Result<Vec<(
 }
 
 /// Whether a link has a leader, is not paused, and has finished its copy.
-pub fn is_streaming(record: &Record) -> bool {
-    let phase = record.checkpoint().ok().flatten().map(|checkpoint| checkpoint.phase);
+pub fn is_streaming(record: &ClusterSnapshot) -> bool {
+    let phase = record.checkpoint.known().map(|checkpoint| checkpoint.phase);
     !record.candidates.is_empty() && record.condition.is_none() && phase == Some(Phase::Streaming)
 }
 
@@ -130,7 +128,7 @@ pub async fn demoted_source(pair: &Pair) -> Result<Option<String>, Error> {
 /// The names of the links that have a checkpoint, regardless of the cluster's current role.
 pub async fn links_with_checkpoint(standby: &Etcd) -> Result<Vec<String>, Error> {
     let links = links(standby).await?.into_iter();
-    Ok(links.filter(|link| link.has_checkpoint).map(|link| link.name).collect())
+    Ok(links.filter(|link| link.checkpoint.exists()).map(|link| link.name).collect())
 }
 
 /// All links of a standby except the one with these `keys`.

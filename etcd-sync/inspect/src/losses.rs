@@ -12,9 +12,10 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, Kinds, NAMESPACES};
 use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::{Record, edited_keys, local_keys, waiting_values};
+use etcd_sync_pair::link::record::{edited_keys, local_keys, waiting_values};
 use etcd_sync_pair::link::workload_clusters;
 use etcd_sync_recovery::losses::{Loss, LossClassifier, Replaced, Terminating};
+use etcd_sync_state::snapshot::ClusterSnapshot;
 
 pub struct LossScan<'a> {
     pair: &'a Pair,
@@ -28,7 +29,7 @@ impl<'a> LossScan<'a> {
         pair: &'a Pair,
         scope: &'a Scope,
         encryption: &'a Encryption,
-        record: &Record,
+        record: &ClusterSnapshot,
         checkpoint: Option<&Checkpoint>,
         request: &ApprovalRequest,
     ) -> Result<LossScan<'a>> {

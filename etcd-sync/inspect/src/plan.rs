@@ -18,9 +18,10 @@ use etcd_sync_core::scope::content::CRDS;
 use etcd_sync_core::walk::{Chunk, Walk, WalkOptions};
 use etcd_sync_pair::link::live_kinds::live_kinds;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::{Record, local_keys};
+use etcd_sync_pair::link::record::local_keys;
 use etcd_sync_pair::link::skew::SkewReader;
 use etcd_sync_pair::link::workload_clusters;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 use futures_util::future::try_join_all;
 use tokio::sync::Mutex;
 
@@ -51,7 +52,7 @@ impl<'a> Planning<'a> {
         config: &Config,
         pair: &Pair,
         encryption: &'a Encryption,
-        record: &Record,
+        record: &ClusterSnapshot,
         keys_max: usize,
     ) -> Result<Planning<'a>, Error> {
         let sides = Sides { primary: &pair.primary, standby: &pair.standby };
@@ -80,10 +81,10 @@ impl<'a> Planning<'a> {
         config: &Config,
         pair: &Pair,
         encryption: &'a Encryption,
-        record: &Record,
+        record: &ClusterSnapshot,
         keys_max: usize,
     ) -> Result<Planning<'a>, Error> {
-        let checkpoint = record.checkpoint().ok().flatten();
+        let checkpoint = record.checkpoint.known();
         let bounds = checkpoint.as_ref().map(|checkpoint| record.origin_bounds(Some(checkpoint), &config.scope));
         let mut plan = Plan::new(keys_max);
         plan.pause(record.paused_kinds.clone());

@@ -10,7 +10,7 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Direction, Side, Sides};
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_state::direction::{ClusterRecord, OpenRun, Purpose, Roles, Stage, decide, without_follow_roles};
 use etcd_sync_state::journal::Command;
 use tokio::sync::watch;
@@ -60,7 +60,7 @@ impl Observation {
     /// Whether a synchronized standby answers and its primary does not. The standby alone then settles the direction.
     fn is_primary_outage(&self) -> bool {
         let standby = self.clusters.get(self.roles.direction.target()).as_ref();
-        self.roles.stage == Stage::SourceUnreachable && standby.is_some_and(|standby| standby.checkpoint.is_some())
+        self.roles.stage == Stage::SourceUnreachable && standby.is_some_and(|standby| standby.has_checkpoint())
     }
 
     /// The errors of the clusters that do not answer. `None`: both answer.
@@ -265,7 +265,7 @@ async fn read_in_time(
 }
 
 async fn read_record(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterRecord, Error> {
-    let (identity, record) = tokio::try_join!(etcd.identity(), Record::read(etcd, keys))?;
+    let (identity, record) = tokio::try_join!(etcd.identity(), read_snapshot(etcd, keys))?;
     let open_run = match &record.open_run {
         Some(open) => {
             let entry = etcd.get(&keys.journal_entry(&printable(&open.value))).await?.0;
@@ -276,12 +276,5 @@ async fn read_record(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterRecord, Err
         }
         None => None,
     };
-    let role = Role::of_key(record.role.as_ref());
-    let checkpoint = record.checkpoint().ok().flatten();
-    let has_rejoined = role == Role::Standby && etcd.get(&keys.rejoin).await?.0.is_some();
-    Ok(ClusterRecord {
-        open_run,
-        has_rejoined,
-        ..ClusterRecord::new(identity.cluster_id, role, checkpoint.as_ref(), record.promotion.as_ref())
-    })
+    Ok(ClusterRecord { open_run, ..ClusterRecord::of(identity.cluster_id, &record) })
 }

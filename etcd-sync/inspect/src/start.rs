@@ -12,10 +12,9 @@ use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::passive::{next_mode, wants_passive};
 use etcd_sync_core::link::paused::Skew;
-use etcd_sync_core::link::reclaim::RECLAIM;
-use etcd_sync_core::link::role::{Promotion, Role};
+use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys, cluster_id_text};
+use etcd_sync_core::link::state::{Phase, StateKeys, cluster_id_text};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::platform::PlatformObjects;
@@ -23,10 +22,8 @@ use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_pair::SampleTarget;
 use etcd_sync_pair::link::live_kinds::live_kinds;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::{
-    Record, commit_log, damaged_keys, edited_keys, finished_keys, local_keys, verify_witness,
-};
-use etcd_sync_pair::link::role::stored_roles;
+use etcd_sync_pair::link::record::{commit_log, damaged_keys, edited_keys, finished_keys, local_keys, verify_witness};
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_pair::link::waiting::{has_live_volume_copies, has_removable_copies, waiting};
 use etcd_sync_pair::link::{history, identity, sample};
 use etcd_sync_session::{
@@ -57,14 +54,15 @@ pub async fn gather(
     now: Now,
 ) -> Result<Start, Error> {
     let keys = fence.keys.clone();
-    let record = Record::read(standby, &keys).await?;
-    let previous_links = if record.role.is_none() { links::links_with_checkpoint(standby).await? } else { vec![] };
+    let record = read_snapshot(standby, &keys).await?;
+    let previous_links =
+        if record.role_entry.is_none() { links::links_with_checkpoint(standby).await? } else { vec![] };
     let source = primary.identity().await?;
     let (local_keys, commit_log) = tokio::try_join!(local_keys(standby, &keys), commit_log(standby, &keys))?;
     let edited_keys = edited_keys(standby, &keys).await?.into_iter().collect();
     let damaged = damaged_keys(standby, &keys).await?.into_iter().collect();
     let finished = finished_keys(standby, &keys).await?.into_iter().collect();
-    let checkpoint = record.checkpoint().ok().flatten();
+    let checkpoint = record.checkpoint.known();
     let cluster = cluster_id_text(source.cluster_id);
     let at = checkpoint.as_ref().map_or(0, |record| record.revision);
     let is_local = |kv: &KeyValue| local_keys.contains(&kv.key);
@@ -89,7 +87,7 @@ pub async fn gather(
         links::standby_links(primary),
         read_primary_promotion(primary, &keys),
         identity::shared(primary, standby),
-        async { Ok(record.checkpoint.is_none() && are_swapped(primary, standby, scope).await?) },
+        async { Ok(!record.checkpoint.exists() && are_swapped(primary, standby, scope).await?) },
     )?;
     let behind = checkpoint.as_ref().filter(|record| record.phase == Phase::Streaming);
     let behind = behind.map_or(0, |record| source.revision - record.revision);
@@ -113,8 +111,8 @@ pub async fn gather(
         copied_revision: record.copied.as_ref().map_or(0, |kv| kv.mod_revision),
         commit_log,
         overwrites: Overwrites::default(),
-        role: record.role.map(|kv| kv.value),
-        checkpoint: record.checkpoint.map(|kv| kv.value),
+        role: record.role_entry.map(|kv| kv.value),
+        checkpoint: record.checkpoint.entry().map(|kv| kv.value.clone()),
         local_keys: local_keys.into_iter().collect(),
         edited_keys,
         damaged,
@@ -241,20 +239,18 @@ async fn count(etcd: &Etcd, scope: &Scope) -> Result<u64, Error> {
 
 /// Reads the primary's record of its own promotion.
 pub async fn read_primary_promotion(primary: &Etcd, keys: &StateKeys) -> Result<Diverged, Error> {
-    let roles = stored_roles(primary, 0).await?;
-    // An unreadable promotion counts as unrecorded.
-    let Some(promotion) = roles.promotion().and_then(|kv| Promotion::decode(&kv.value).ok()) else {
+    let snapshot = read_snapshot(primary, keys).await?;
+    // An unreadable promotion counts as unrecorded, which pauses replication.
+    let Some(promotion) = snapshot.promotion.known() else {
         // A reclaim makes a cluster the primary without a promotion.
-        let unrecorded = Role::of_key(roles.role()) == Role::Primary && primary.get(RECLAIM).await?.0.is_none();
+        let unrecorded = snapshot.role() == Role::Primary && !snapshot.reclaim.exists();
         return Ok(Diverged { unrecorded, ..Diverged::default() });
     };
     // Prefer the primary in this link's checkpoint, because links can have different primaries.
-    let found = primary.get(&keys.checkpoint).await?.0;
-    let link_primary =
-        found.as_ref().and_then(|kv| Checkpoint::decode(&kv.value).ok()).map(|checkpoint| checkpoint.primary);
+    let link_primary = snapshot.checkpoint.known().map(|checkpoint| checkpoint.primary);
     Ok(Diverged {
         old_primary: Some(link_primary.unwrap_or(promotion.primary)),
         unrecorded: false,
-        on_this_link: found.is_some(),
+        on_this_link: snapshot.checkpoint.exists(),
     })
 }

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use common_etcd::Etcd;
 use etcd_sync_core::etcd::kv::{KeyValue, from_printable, printable};
 use etcd_sync_core::etcd::request::ReadRange;
-use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
+use etcd_sync_core::link::state::{Phase, StateKeys};
+use etcd_sync_pair::link::snapshot::read_checkpoint;
 use etcd_sync_state::findings::comparison::Comparison;
 use futures_util::TryStreamExt;
 
@@ -17,8 +18,8 @@ pub async fn remove_arrived(standby: &Etcd, keys: &StateKeys, comparison: &mut C
     if missed.is_empty() {
         return Ok(());
     }
-    let Some(recorded) = standby.get(&keys.checkpoint).await?.0 else { return Ok(()) };
-    let checkpoint = Checkpoint::decode(&recorded.value)?;
+    let recorded = read_checkpoint(standby, keys).await?;
+    let Some(checkpoint) = recorded.get()? else { return Ok(()) };
     if checkpoint.phase != Phase::Streaming {
         return Ok(());
     }
@@ -31,7 +32,7 @@ pub async fn remove_arrived(standby: &Etcd, keys: &StateKeys, comparison: &mut C
     for (key, [live, waiting, local, edited]) in missed.iter().zip(found.as_chunks::<4>().0) {
         // Ignore a same-name object that a client created. A repaired key has the same revision as its ledger entry.
         let is_copy = |live: &KeyValue| {
-            (local.is_none() && live.create_revision <= recorded.mod_revision)
+            (local.is_none() && live.create_revision <= recorded.mod_revision())
                 || edited.as_ref().is_some_and(|entry| entry.mod_revision == live.mod_revision)
         };
         if waiting.is_some() || live.as_ref().is_some_and(is_copy) {

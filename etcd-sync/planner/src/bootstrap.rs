@@ -113,7 +113,7 @@ pub fn evaluate_preflight(why: Option<String>, link: &Link, now_ms: u64) -> Resu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::checkpoint;
+    use etcd_sync_state::fixture::checkpoint;
 
     const NOW_MS: u64 = 1_000_000;
 

@@ -30,8 +30,6 @@ pub mod discard;
 pub mod dns;
 pub mod drill;
 pub mod findings_report;
-#[cfg(test)]
-mod fixture;
 pub mod gate;
 pub mod holds;
 pub mod nslookup;
@@ -49,7 +47,6 @@ pub mod status;
 mod task;
 mod text;
 pub mod undo;
-pub mod unlink;
 pub mod volumes;
 pub mod webhooks;
 pub mod write_back;

@@ -1,6 +1,7 @@
 //! Decides which saved keys `restore` writes, and builds the transactions.
 
 pub mod origins;
+pub mod precedence;
 
 use std::collections::BTreeMap;
 

@@ -1,10 +1,10 @@
-//! Reads single fields of a stored object, in protobuf or JSON.
+//! Reads single fields of a stored object, in any encoding.
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::object::Encoding;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::object::wire::{Field, fields};
+use etcd_sync_core::object::{Encoding, document};
 use jiff::Timestamp;
 use serde_json::Value;
 
@@ -29,13 +29,12 @@ pub enum Fields {
 }
 
 impl Fields {
-    /// Returns `None` if the value cannot be decrypted, or is neither protobuf nor JSON.
+    /// Returns `None` if the value cannot be decrypted or decoded.
     pub fn of(keyring: &Keyring, kv: &KeyValue) -> Option<Fields> {
         let plain = keyring.decrypt(&kv.key, &kv.value).ok()?;
         match Encoding::of(&plain)? {
             Encoding::Protobuf => Fields::Bytes(plain.slice(MAGIC_BYTES..)).with_tag(RAW).pop(),
-            Encoding::Json => serde_json::from_slice(&plain).ok().map(Fields::Json),
-            Encoding::Cbor => None,
+            Encoding::Json | Encoding::Cbor => document::parse(&plain).map(Fields::Json),
         }
     }
 

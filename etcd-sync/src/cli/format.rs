@@ -13,7 +13,7 @@ use super::args::Cli;
 use super::invocation::CommandConfig;
 use crate::commands::check::flags::CheckOutput;
 use crate::commands::rewind::flags::RewindArgs;
-use crate::flags::output::{BackupDestination, TableOutput};
+use crate::flags::output::{FileOrStdout, TableOutput};
 use crate::output::Reporter;
 
 const OUTPUT: &str = "output";
@@ -22,12 +22,15 @@ impl CommandConfig {
     pub fn reporter(&self) -> Reporter {
         let backup = match self {
             CommandConfig::Accept(accept) => &accept.backup,
+            CommandConfig::Discard(discard) => &discard.shared.backup,
             CommandConfig::Failover(failover) => &failover.rewind.backup,
+            CommandConfig::Prune(prune) => &prune.backup,
+            CommandConfig::Rejoin(rejoin) => &rejoin.backup,
             CommandConfig::Rewind(RewindArgs::Restore(restore)) => &restore.backup,
             CommandConfig::Revisions(revisions) if revisions.prepare => &revisions.script,
             _ => &None,
         };
-        let streams_data = *backup == Some(BackupDestination::Stdout);
+        let streams_data = *backup == Some(FileOrStdout::Stdout);
         Reporter { format: self.format(), streams_data }
     }
 
@@ -71,16 +74,15 @@ pub fn reporter_without_config(args: impl IntoIterator<Item = OsString>, environ
     let command = accept_any_values(SOURCES.document(Cli::command())).ignore_errors(true);
     let Ok(matches) = command.try_get_matches_from(args) else { return Reporter::default() };
     let mut matches = &matches;
-    let mut name = "";
-    while let Some(subcommand) = matches.subcommand() {
-        (name, matches) = subcommand;
+    while let Some((_, subcommand)) = matches.subcommand() {
+        matches = subcommand;
     }
     if matches.try_get_raw(OUTPUT).is_ok_and(|values| values.is_some()) {
         let setting = |flag| flag_or_variable(matches, environment, flag);
         let format = setting(OUTPUT).or_else(|| format_in_file(Path::new(&setting("config")?)));
         let format = format.and_then(|format| TableOutput::from_str(format.to_str()?, false).ok());
-        let may_stream = ["accept", "failover", "restore"].contains(&name) && matches.try_get_raw("backup").is_ok();
-        let streams_data = may_stream && setting("backup").is_some_and(|backup| backup == "-");
+        let is_stdout = |flag| matches.try_get_raw(flag).is_ok() && setting(flag).is_some_and(|value| value == "-");
+        let streams_data = is_stdout("backup") || is_stdout("save_to");
         return Reporter { format: format.unwrap_or_default(), streams_data };
     }
     Reporter::default()

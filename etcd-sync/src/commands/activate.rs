@@ -12,11 +12,9 @@ use etcd_sync_pair::link::role::role;
 use etcd_sync_planner::procedure::liveness::{Liveness, Server};
 use tracing::warn;
 
-use crate::executor::activate::{Activated, Activation};
-use crate::executor::holds;
 use crate::executor::procedure::facts;
 use crate::executor::procedure::liveness::probe_primary;
-use crate::executor::undo_log::expire_if_promoted;
+use crate::executor::role::{Activated, BecomePrimary};
 use crate::output::{Ending, Outcome, Report, refuse};
 
 /// Activates the waiting objects. Exits with code 1 if any remain.
@@ -25,14 +23,16 @@ pub async fn run(config: Config) -> Result<Ending> {
     let keys = StateKeys::new(&config.link);
     let encryption = config.encryption()?;
     // A rejoin needs the old primary's etcd, and refuses until the holds are released. So that etcd may run then.
-    let has_holds = !holds::names(Holds { etcd: &etcd, keys: &keys, encryption: &encryption }).await?.is_empty();
+    let holds = Holds { etcd: &etcd, keys: &keys, encryption: &encryption }.list().await;
+    let has_holds = !holds.context("the holds cannot be read")?.is_empty();
     let has_gate = Gates::new(&etcd, &keys, &encryption, &config.scope).exist().await?;
     let is_only_gate_left = has_gate && waiting_keys(&etcd, &keys).await?.is_empty();
     if !(has_holds || is_only_gate_left) || promoting_link(&Pair::new(&config)?).await? != Some(PromotingLink::This) {
         refuse_if_primary_serves(&config).await?;
     }
-    let done = Activation { etcd: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption }.run().await?;
-    expire_if_promoted(&config, &etcd).await;
+    let done = BecomePrimary { config: &config, etcd: &etcd, keys: &keys, encryption: &encryption }
+        .activate_and_finish()
+        .await?;
     let outcome = Outcome::success_if(done.is_complete());
     Ok(Ending::new(done, Ok(outcome)))
 }
@@ -47,7 +47,7 @@ pub enum PromotingLink {
 /// Reads which link has promoted the standby. `None` if no promotion is recorded.
 pub async fn promoting_link(pair: &Pair) -> Result<Option<PromotingLink>> {
     let record = facts::record(pair).await?;
-    let Some((promotion, checkpoint)) = record.promotion()?.zip(record.checkpoint()?) else { return Ok(None) };
+    let Some((promotion, checkpoint)) = record.promotion.get()?.zip(record.checkpoint.get()?) else { return Ok(None) };
     Ok(Some(if promotion.primary == checkpoint.primary { PromotingLink::This } else { PromotingLink::Other }))
 }
 

@@ -7,7 +7,6 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_inspect::roles::directed;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::role::reclaim;
 use etcd_sync_planner::rejoin::Refusal;
 use etcd_sync_state::direction::Purpose;
 
@@ -34,13 +33,13 @@ pub async fn run(config: Config, options: RejoinArgs) -> Result<Ending> {
 async fn discard_instead(config: &Config, options: &RejoinArgs) -> Result<Option<DiscardConfig>> {
     let Some(name) = &options.loser else { return Ok(None) };
     let Pair { primary, standby, keys } = &Pair::new(config)?;
-    let new = Observed::read(primary, keys, &config.primary).await?.cluster;
-    let old = Observed::read(standby, keys, &config.standby).await?.cluster;
+    let Observed { cluster: new, record: new_record } = Observed::read(primary, keys, &config.primary).await?;
+    let Observed { cluster: old, record: old_record } = Observed::read(standby, keys, &config.standby).await?;
     let unreadable = "the record of the reclaim cannot be read";
     let discards = match (old.is_named(name), new.is_named(name)) {
         // An interrupted attempt may already have changed the role.
-        (true, false) => old.role == Role::Standby && reclaim(primary).await.context(unreadable)?.is_some(),
-        (false, true) => match reclaim(standby).await.context(unreadable)?.zip(new.promotion) {
+        (true, false) => old.role == Role::Standby && new_record.reclaim.get().context(unreadable)?.is_some(),
+        (false, true) => match old_record.stored_reclaim().context(unreadable)?.zip(new.promotion) {
             Some((reclaim, (promotion, _))) if reclaim.overrides(&promotion) => true,
             _ => return refuse(Refusal::WrongLoser { name: name.clone(), old: old.name() }),
         },

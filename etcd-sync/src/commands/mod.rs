@@ -4,6 +4,7 @@ pub mod accept;
 pub mod activate;
 pub mod before_uninstall;
 pub mod bootstrap;
+mod change;
 pub mod check;
 pub mod completion;
 pub mod config;

@@ -6,18 +6,20 @@ use anyhow::{Context, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::link::fence::ensure_standby;
 use etcd_sync_core::link::reverted::RevertedEdits;
+use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_daemon::repair_keys;
 use etcd_sync_inspect::damage::{DamageScan, History, damaged};
 use etcd_sync_inspect::saved::SavedStore;
-use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::reverted::reverted_edits;
 use etcd_sync_pair::link::role::keys_for_writes;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::status::reverted;
 use etcd_sync_state::damage::{Damaged, json, text};
 use serde_json::{Value, json};
 
+use crate::commands::change::{self, Change};
 use crate::flags::confirm::ConfirmArgs;
-use crate::output::{Ending, Outcome, Report, refuse, show};
+use crate::output::{Ending, Outcome, Question, Report, refuse};
 
 /// Printed if a compaction may hide further damage.
 const COMPACTION_NOTE: &str = "Earlier deletions by other clients are NOT KNOWN: etcd compacted part of this\n\
@@ -33,43 +35,72 @@ const ROUNDS_MAX: u32 = 5;
 pub async fn run(config: Config, options: ConfirmArgs) -> Result<Ending> {
     let etcd = config.standby.etcd()?;
     let encryption = config.encryption()?;
-    let keys = etcd_sync_core::link::state::StateKeys::new(&config.link);
-    let keys = keys_for_writes(&etcd, &keys).await.context("the standby's record cannot be read")?;
-    let record = Record::read(&etcd, &keys).await.context("the standby's record cannot be read")?;
-    ensure_standby(record.role.as_ref().map(|role| &role.value[..])).or_else(refuse)?;
-    let scan = || damaged(&etcd, &keys, &config.scope, &encryption);
-    let DamageScan { damaged: found, is_complete } = scan().await?;
-    show(&text(&found, KEYS_SHOWN));
-    show(if is_complete { "" } else { COMPACTION_NOTE });
-    let mut report = RepairReport { found, is_complete, repaired: None };
-    if options.dry_run || report.found.is_empty() {
-        let outcome = Outcome::success_if(is_complete && report.found.is_empty());
-        return Ok(Ending::new(report, Ok(outcome)));
-    }
-    if let Err(refusal) = options.ask_count(report.found.len() as u64, "repair them")?.or_refuse() {
-        return Ok(Ending::new(report, Err(refusal)));
-    }
+    let keys = keys_for_writes(&etcd, &StateKeys::new(&config.link)).await;
+    let keys = keys.context("the standby's record cannot be read")?;
     let history = History { standby: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption };
-    let mut left = report.found.clone();
-    let mut store = SavedStore::default();
-    for _ in 0..ROUNDS_MAX {
-        let (containers, rest): (Vec<Damaged>, Vec<Damaged>) =
-            left.into_iter().partition(|one| one.is_container(&config.scope));
-        let mut unsaved = Vec::new();
-        for some in [containers, rest] {
-            let outcome = repair_keys(&history, &mut store, some).await;
-            unsaved.extend(outcome.context("the repair did not finish; run the command again to continue")?);
-        }
-        tokio::time::sleep(SETTLE_TIME).await;
-        left = scan().await?.damaged;
-        if left.iter().all(|one| unsaved.contains(one)) {
-            break;
-        }
+    change::run(&Repair { history }, options).await
+}
+
+struct Repair<'a> {
+    history: History<'a>,
+}
+
+impl Change for Repair<'_> {
+    type Facts = DamageScan;
+    type Plan = RepairReport;
+
+    async fn read(&self) -> Result<DamageScan> {
+        let record = read_snapshot(self.history.standby, self.history.keys).await;
+        ensure_standby(record.context("the standby's record cannot be read")?.role_value()).or_else(refuse)?;
+        self.scan().await
     }
-    let edits = reverted_edits(&etcd, &keys).await.context("the saved values cannot be read")?;
-    let outcome = Outcome::success_if(is_complete && left.is_empty());
-    report.repaired = Some(Repaired { left, edits });
-    Ok(Ending::new(report, Ok(outcome)))
+
+    fn decide(&self, scan: &DamageScan) -> Result<RepairReport> {
+        Ok(RepairReport { found: scan.damaged.clone(), is_complete: scan.is_complete, repaired: None })
+    }
+
+    fn plan_text(&self, report: &RepairReport) -> String {
+        text(&report.found, KEYS_SHOWN) + if report.is_complete { "" } else { COMPACTION_NOTE }
+    }
+
+    async fn question(&self, report: &RepairReport) -> Result<Option<Question>> {
+        Ok((!report.found.is_empty()).then(|| Question::for_keys(report.found.len() as u64, "repair them")))
+    }
+
+    async fn execute(&self, scan: DamageScan, report: &mut RepairReport) -> Result<Outcome> {
+        let History { standby, keys, scope, .. } = self.history;
+        let mut left = scan.damaged;
+        let mut store = SavedStore::default();
+        for _ in 0..ROUNDS_MAX {
+            let (containers, rest): (Vec<Damaged>, Vec<Damaged>) =
+                left.into_iter().partition(|one| one.is_container(scope));
+            let mut unsaved = Vec::new();
+            for some in [containers, rest] {
+                let outcome = repair_keys(&self.history, &mut store, some).await;
+                unsaved.extend(outcome.context("the repair did not finish; run the command again to continue")?);
+            }
+            tokio::time::sleep(SETTLE_TIME).await;
+            left = self.scan().await?.damaged;
+            if left.iter().all(|one| unsaved.contains(one)) {
+                break;
+            }
+        }
+        let edits = reverted_edits(standby, keys).await.context("the saved values cannot be read")?;
+        let outcome = Outcome::success_if(report.is_complete && left.is_empty());
+        report.repaired = Some(Repaired { left, edits });
+        Ok(outcome)
+    }
+
+    fn outcome_of_plan(&self, report: &RepairReport) -> Result<Outcome> {
+        Ok(Outcome::success_if(report.is_complete && report.found.is_empty()))
+    }
+}
+
+impl Repair<'_> {
+    async fn scan(&self) -> Result<DamageScan> {
+        let History { standby, keys, scope, encryption } = self.history;
+        damaged(standby, keys, scope, encryption).await
+    }
 }
 
 struct RepairReport {

@@ -14,19 +14,18 @@ use etcd_sync_inspect::situation::Observer;
 use etcd_sync_pair::link::gate::Gates;
 use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::{Record, damaged_keys, waiting_keys};
+use etcd_sync_pair::link::record::{damaged_keys, waiting_keys};
 use etcd_sync_pair::link::reverted::reverted_edits;
 use etcd_sync_pair::link::saved::count_saved;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_pair::link::undo_log;
 use etcd_sync_planner::status::{Candidate, Head, HeadError, Status};
 use etcd_sync_planner::volumes;
 use etcd_sync_state::hook_record::HookRecord;
 use etcd_sync_state::journal::VolumePods;
 use etcd_sync_state::situation::Report as Advice;
-use etcd_sync_state::verdict::CheckRecord;
 use serde_json::{Value, json};
 
-use crate::executor::holds;
 use crate::executor::volumes::standby_pods;
 use crate::output::{Ending, Outcome, Report, palette};
 
@@ -36,20 +35,23 @@ const PRIMARY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Reports the link's status. Exits with code 1 unless it is replicating.
 pub async fn run(config: Config) -> Result<Ending> {
     let pair = Pair::new(&config)?;
-    let record = Record::read(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
-    let checkpoint = record.checkpoint()?;
+    let record = read_snapshot(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
+    let checkpoint = record.checkpoint.get()?;
     let saved = count_saved(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
     let damage = damaged_keys(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let reverted = reverted_edits(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
     let others = others(&pair.standby, &pair.keys).await.context("the standby's other links cannot be read")?;
     let waiting = waiting_keys(&pair.standby, &pair.keys).await.context("the waiting objects cannot be read")?;
     let encryption = &config.encryption_or_none();
-    let holds = holds::names(Holds { etcd: &pair.standby, keys: &pair.keys, encryption }).await?;
+    let holds = Holds { etcd: &pair.standby, keys: &pair.keys, encryption }
+        .names()
+        .await
+        .context("the holds cannot be read")?;
     let gates = Gates::new(&pair.standby, &pair.keys, encryption, &config.scope);
     let has_gate = gates.exist().await.context("the gate cannot be read")?;
     let rewind = undo_log::reach(&pair.standby, &pair.keys, &record).await.context("the undo log cannot be read")?;
     let mut observer = Observer::for_command(&config)?.with_standby_record(record.clone());
-    let is_standby = Role::of_key(record.role.as_ref()) == Role::Standby;
+    let is_standby = record.role() == Role::Standby;
     let read_pods = async {
         if is_standby && !waiting.is_empty() { standby_pods(&config, &pair).await } else { VolumePods::default() }
     };
@@ -62,17 +64,17 @@ pub async fn run(config: Config) -> Result<Ending> {
         Ok((head, demoted_source)) => (Ok(head), demoted_source),
         Err(error) => (Err(error), None),
     };
-    let verdict = CheckRecord::decode_if_current(record.verdict.as_ref(), record.role.as_ref(), checkpoint.as_ref());
+    let verdict = record.current_verdict();
     let status = Status {
         link: config.link,
         others: others.iter().map(Link::text).collect(),
-        role: Role::of_key(record.role.as_ref()),
-        role_text: record.role.as_ref().map(|kv| printable(&kv.value)),
+        role: record.role(),
+        role_text: record.role_entry.as_ref().map(|kv| printable(&kv.value)),
         checkpoint,
-        promotion: record.promotion().ok().flatten(),
+        promotion: record.promotion.known(),
         copied: record.copied.as_ref().and_then(|kv| serde_json::from_slice(&kv.value).ok()),
-        approval_request: record.approval_request().ok().flatten(),
-        approval: record.approval().ok().flatten(),
+        approval_request: record.approval_request.known(),
+        approval: record.approval.known(),
         saved,
         reverted,
         damage: damage.into_iter().map(|(key, damage)| (printable(&key), damage)).collect(),
@@ -150,6 +152,6 @@ impl Report for StatusReport {
     }
 }
 
-fn candidate(found: etcd_sync_pair::link::record::Candidate) -> Candidate {
+fn candidate(found: etcd_sync_state::snapshot::Candidate) -> Candidate {
     Candidate { holder: found.holder, epoch: found.epoch }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use etcd_sync_config::Config;
 use etcd_sync_inspect::links::is_streaming;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::rejoin::Outcome;
 use tokio::time::{sleep, timeout};
 
@@ -20,7 +20,7 @@ pub async fn hand_over(config: &Config, pair: &Pair, done: &mut Outcome) {
         return;
     }
     let streams = async {
-        while !Record::read(&pair.standby, &pair.keys).await.is_ok_and(|record| is_streaming(&record)) {
+        while !read_snapshot(&pair.standby, &pair.keys).await.is_ok_and(|record| is_streaming(&record)) {
             sleep(INTERVAL).await;
         }
     };

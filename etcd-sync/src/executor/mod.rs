@@ -1,16 +1,14 @@
-//! I/O that several commands share: journaled runs, activation, DNS changes and saved values.
+//! I/O that several commands share: journaled runs, role changes, DNS changes and saved values.
 
-pub mod activate;
+pub mod backup;
 pub mod dns;
 pub mod handover;
-pub mod holds;
 pub mod primary;
 pub mod private_file;
 pub mod procedure;
 pub mod removable;
 pub mod restore_target;
-pub mod rewind_backup;
-pub mod save_to;
+pub mod role;
 pub mod saved_entries;
 pub mod saved_file;
 pub mod shell;

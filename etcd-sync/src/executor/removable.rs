@@ -7,7 +7,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::{Scope, content};
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::removable::{UninstallAction, classify, copy_into_place};
 use etcd_sync_recovery::families::{Item, order};
 
@@ -40,7 +40,7 @@ async fn autoscalers(
 ) -> Result<Option<Vec<KeyValue>>> {
     let error_context = "the waiting objects cannot be read";
     // Copy nothing while a kind is paused, because the standby's API server may be unable to read its objects.
-    if !Record::read(standby, keys).await.context(error_context)?.paused_kinds.is_empty() {
+    if !read_snapshot(standby, keys).await.context(error_context)?.paused_kinds.is_empty() {
         return Ok(None);
     }
     let range = KeyRange::prefix(&keys.waiting_prefix);

@@ -1,10 +1,11 @@
-//! Deletes values that are saved in etcd.
+//! Ranks and deletes values that are saved in etcd.
 
 use anyhow::{Context, Result, bail};
 use common_etcd::WriteError;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::saved::SavedValue;
 use etcd_sync_planner::restore::delete_saved_txn;
+use etcd_sync_planner::restore::precedence::Precedence;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 
 const DELETIONS_AT_ONCE: usize = 128;
@@ -28,4 +29,9 @@ async fn delete(pair: &Pair, saved: &SavedValue) -> Result<bool> {
         }
     }
     bail!("a saved value could not be deleted: run the command again")
+}
+
+/// The precedence of a value among those of its key. `store` identifies its cluster.
+pub fn precedence(store: usize, saved: &SavedValue) -> Precedence {
+    Precedence::in_etcd(store, saved.kv.mod_revision, saved.origin.as_ref(), saved.is_reverted_edit)
 }

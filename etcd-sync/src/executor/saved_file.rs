@@ -72,6 +72,11 @@ impl SavedFileWriter {
         self.write(&line)
     }
 
+    /// The number of values so far.
+    pub fn keys(&self) -> u64 {
+        self.encoder.keys()
+    }
+
     /// Passes the saved values to the kernel, so that they survive the end of this process.
     pub fn flush(&mut self) -> Result<()> {
         self.file.flush().with_context(|| self.write_error_context())

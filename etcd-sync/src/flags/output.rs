@@ -24,17 +24,18 @@ pub struct OutputArgs {
     pub output: TableOutput,
 }
 
+/// The value of a flag that names a new file, or `-`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum BackupDestination {
+pub enum FileOrStdout {
     /// A new file.
     File(PathBuf),
     /// The standard output, which then holds nothing else.
     Stdout,
 }
 
-pub fn backup_destination(text: &str) -> Result<BackupDestination, ValueError> {
+pub fn file_or_stdout(text: &str) -> Result<FileOrStdout, ValueError> {
     let path = non_empty_text(text)?;
-    Ok(if path == "-" { BackupDestination::Stdout } else { BackupDestination::File(path.into()) })
+    Ok(if path == "-" { FileOrStdout::Stdout } else { FileOrStdout::File(path.into()) })
 }
 
 /// Parses `--limit`, where 0 means unlimited.

@@ -35,6 +35,31 @@ pub enum Unconfirmed {
     OtherAnswer { expected: String },
 }
 
+/// A prompt, and the answer that confirms it.
+pub struct Question {
+    pub prompt: String,
+    pub expected: String,
+}
+
+impl Question {
+    /// Asks for one word, such as the name of the command.
+    pub fn for_word(word: &str) -> Question {
+        Question { prompt: format!("Type {word} to continue, or press Enter to cancel: "), expected: word.to_owned() }
+    }
+
+    /// Asks for the number of keys to which an action applies, such as `delete them`.
+    pub fn for_keys(count: u64, action: &str) -> Question {
+        if count == 0 {
+            return Question {
+                prompt: format!("Type yes to {action}, or press Enter to cancel: "),
+                expected: "yes".into(),
+            };
+        }
+        let prompt = format!("Type the number of keys ({count}) to {action}, or press Enter to cancel: ");
+        Question { prompt, expected: count.to_string() }
+    }
+}
+
 impl ConfirmArgs {
     /// Asks the operator to type `expected`, unless `--yes` is set.
     pub fn ask(self, prompt: &str, expected: &str) -> Result<Confirmation> {
@@ -43,11 +68,11 @@ impl ConfirmArgs {
 
     /// Asks the operator to confirm an action on `count` keys, such as `delete them`.
     pub fn ask_count(self, count: u64, action: &str) -> Result<Confirmation> {
-        if count == 0 {
-            return self.ask(&format!("Type yes to {action}, or press Enter to cancel: "), "yes");
-        }
-        let prompt = format!("Type the number of keys ({count}) to {action}, or press Enter to cancel: ");
-        self.ask(&prompt, &count.to_string())
+        self.ask_question(&Question::for_keys(count, action))
+    }
+
+    pub fn ask_question(self, question: &Question) -> Result<Confirmation> {
+        self.ask(&question.prompt, &question.expected)
     }
 }
 

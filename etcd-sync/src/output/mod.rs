@@ -8,7 +8,7 @@ mod ending;
 mod refusal;
 mod reporter;
 
-pub use confirm::{Confirmation, Unconfirmed, confirm};
+pub use confirm::{Confirmation, Question, Unconfirmed, confirm};
 pub use ending::{Ending, Outcome, Report};
 pub use refusal::{OnRefusal, Refused, is_refusal, refuse};
 pub use reporter::{Reporter, instruct, palette, print, remark, show};

@@ -1,4 +1,4 @@
-//! Records for the unit tests.
+//! Records for the unit tests of this crate, and of those above it.
 
 use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::own_revisions::OwnRevisions;

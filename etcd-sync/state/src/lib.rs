@@ -5,11 +5,13 @@
 
 pub mod damage;
 pub mod direction;
+pub mod fact;
 pub mod findings;
-#[cfg(test)]
-mod fixture;
+pub mod fixture;
 pub mod hook_record;
 pub mod journal;
+pub mod role_change;
 pub mod saved;
 pub mod situation;
+pub mod snapshot;
 pub mod verdict;

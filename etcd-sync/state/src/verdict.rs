@@ -141,18 +141,13 @@ impl CheckRecord {
         serde_json::to_vec(self).expect("it has only plain fields").into()
     }
 
-    /// Decodes the stored result, if it is about the current primary and no switch came after it. A copy deletes the
-    /// result when it starts.
-    pub fn decode_if_current(
-        stored: Option<&KeyValue>,
-        role: Option<&KeyValue>,
-        checkpoint: Option<&Checkpoint>,
-    ) -> Option<CheckRecord> {
-        let verdict: CheckRecord = BadRecord::decode("last verdict", Self::FORMAT, &stored?.value).ok()?;
-        let is_current = role?.value == ROLE_STANDBY
-            && role?.mod_revision <= verdict.standby_revision
-            && checkpoint?.primary == verdict.primary;
-        is_current.then_some(verdict)
+    pub fn decode(value: &[u8]) -> Result<CheckRecord, BadRecord> {
+        BadRecord::decode("last verdict", Self::FORMAT, value)
+    }
+
+    /// Whether the result is about the primary in `checkpoint`, and the cluster has been its standby ever since.
+    pub(crate) fn is_current(&self, role: &KeyValue, checkpoint: &Checkpoint) -> bool {
+        role.value == ROLE_STANDBY && role.mod_revision <= self.standby_revision && checkpoint.primary == self.primary
     }
 
     /// Whether this result should replace the stored one.
@@ -339,17 +334,14 @@ mod tests {
 
     #[test]
     fn stored_check_result_is_ignored_after_a_switch_or_for_another_primary() {
-        let stored = kv(verdict(&[]).encode(), 41);
+        let stored = CheckRecord::decode(&verdict(&[]).encode()).unwrap();
         let standby = kv(ROLE_STANDBY, 40);
-        let is_valid = |role: &KeyValue, checkpoint: &Checkpoint| {
-            CheckRecord::decode_if_current(Some(&stored), Some(role), Some(checkpoint)).is_some()
-        };
+        let is_valid = |role: &KeyValue, checkpoint: &Checkpoint| stored.is_current(role, checkpoint);
         assert!(is_valid(&standby, &checkpoint()));
         assert!(!is_valid(&kv(ROLE_STANDBY, 42), &checkpoint()), "it has become a standby again since");
         assert!(!is_valid(&kv("primary", 2), &checkpoint()));
         assert!(!is_valid(&standby, &Checkpoint { primary: "another".into(), ..checkpoint() }));
-        assert_eq!(CheckRecord::decode_if_current(None, Some(&standby), Some(&checkpoint())), None);
-        assert_eq!(CheckRecord::decode_if_current(Some(&kv("rubbish", 1)), Some(&standby), Some(&checkpoint())), None);
+        assert!(CheckRecord::decode(b"rubbish").is_err());
     }
 
     #[test]

@@ -2,8 +2,8 @@
 //!
 //! Tags are those of k8s.io/api v0.36.3: `core/v1/generated.proto` and `admissionregistration/v1/generated.proto`.
 
-use etcd_sync_core::object::Encoding;
 use etcd_sync_core::object::wire::{Field, WireError, fields};
+use etcd_sync_core::object::{Encoding, document};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -13,12 +13,11 @@ pub(super) trait Spec: DeserializeOwned + Default {
     fn field(&mut self, tag: u32, field: Field<'_>) -> Result<(), WireError>;
 }
 
-/// Decodes a decrypted object. Returns `None` for malformed data and for CBOR.
+/// Decodes a decrypted object. Returns `None` for malformed data.
 pub(super) fn read<T: Spec>(plain: &[u8]) -> Option<T> {
     match Encoding::of(plain)? {
         Encoding::Protobuf => message(object(plain)?).ok(),
-        Encoding::Json => serde_json::from_slice(plain).ok(),
-        Encoding::Cbor => None,
+        Encoding::Json | Encoding::Cbor => serde_json::from_slice(&document::as_json(plain)?).ok(),
     }
 }
 

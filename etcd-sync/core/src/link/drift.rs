@@ -1,11 +1,11 @@
 //! Compares two values of a key, ignoring the fields that the controllers of a running standby write.
 
-use aws_lc_rs::digest::{Context, SHA256};
+use aws_lc_rs::digest::{Context, Digest, SHA256, digest};
 use bytes::Bytes;
 
 use crate::object::encryption::Keyring;
 use crate::object::wire::{Field, fields};
-use crate::object::{Encoding, Header, Owner};
+use crate::object::{Encoding, Header, Owner, document};
 use crate::scope::Scope;
 use crate::scope::profiles::Profiles;
 
@@ -108,9 +108,18 @@ pub fn content_digest(profiles: &Profiles, value: &[u8]) -> String {
             }
         }
         Some(DesiredState::Json(object)) => hash.update(object.to_string().as_bytes()),
-        None => hash.update(value),
+        None => return value_digest(value),
     }
-    hash.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+    hexadecimal(hash.finish())
+}
+
+/// Hashes a stored value with its status.
+pub(super) fn value_digest(value: &[u8]) -> String {
+    hexadecimal(digest(&SHA256, value))
+}
+
+fn hexadecimal(digest: Digest) -> String {
+    digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// An object without the fields that controllers write.
@@ -125,9 +134,7 @@ enum DesiredState {
 fn desired_state(profiles: &Profiles, header: &Header, plain: &[u8], ignored_owners: &[&str]) -> Option<DesiredState> {
     match Encoding::of(plain)? {
         Encoding::Protobuf => desired_state_from_protobuf(profiles, header, plain, ignored_owners),
-        Encoding::Json => desired_state_from_json(profiles, header, plain, ignored_owners),
-        // CBOR storage is too rare to justify another parser.
-        Encoding::Cbor => None,
+        Encoding::Json | Encoding::Cbor => desired_state_from_json(profiles, header, plain, ignored_owners),
     }
 }
 
@@ -241,7 +248,7 @@ fn desired_state_from_json(
     plain: &[u8],
     ignored_owners: &[&str],
 ) -> Option<DesiredState> {
-    let mut object: serde_json::Value = serde_json::from_slice(plain).ok()?;
+    let mut object = document::parse(plain)?;
     object.as_object_mut()?.remove("status");
     if let Some(metadata) = object.get_mut("metadata").and_then(serde_json::Value::as_object_mut) {
         metadata.retain(|field, _| !matches!(field.as_str(), "generation" | "managedFields"));

@@ -3,11 +3,9 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::etcd::kv::{KeyValue, Revision};
-use crate::etcd::request::{Op, Txn};
-use crate::link::rejoining::role_unchanged;
+use crate::etcd::kv::Revision;
 use crate::link::role::Promotion;
-use crate::link::state::{BadRecord, ROLE_PRIMARY, StateKeys};
+use crate::link::state::BadRecord;
 
 /// Key of the [`Reclaim`] in the reclaimed cluster. It is deleted when that cluster becomes a standby.
 pub const RECLAIM: &[u8] = b"/etcd-sync/reclaim";
@@ -31,14 +29,12 @@ impl Reclaim {
         Reclaim { format: Reclaim::FORMAT, run: run.to_owned(), by: by.to_owned(), at_ms }
     }
 
-    /// Makes the cluster the primary and records why, unless its demotion mark `role` has changed.
-    pub fn txn(&self, keys: &StateKeys, role: &KeyValue) -> Txn {
-        let record = serde_json::to_vec(self).expect("it has only plain fields");
-        let success = vec![
-            Op::Put { key: keys.role.clone(), value: Bytes::from_static(ROLE_PRIMARY), lease: 0 },
-            Op::Put { key: RECLAIM.into(), value: record.into(), lease: 0 },
-        ];
-        Txn { compares: vec![role_unchanged(keys, Some(role))], success, failure: Vec::new() }
+    pub fn encode(&self) -> Bytes {
+        serde_json::to_vec(self).expect("it has only plain fields").into()
+    }
+
+    pub fn decode(value: &[u8]) -> Result<Reclaim, BadRecord> {
+        BadRecord::decode("record of the reclaim", Reclaim::FORMAT, value)
     }
 }
 
@@ -50,11 +46,6 @@ pub struct StoredReclaim {
 }
 
 impl StoredReclaim {
-    pub fn decode(stored: &KeyValue) -> Result<StoredReclaim, BadRecord> {
-        let reclaim = BadRecord::decode("record of the reclaim", Reclaim::FORMAT, &stored.value)?;
-        Ok(StoredReclaim { reclaim, revision: stored.mod_revision })
-    }
-
     /// Whether the other cluster's `promotion` is the overridden one. A later one has copied the reclaim's revision.
     pub fn overrides(&self, promotion: &Promotion) -> bool {
         promotion.run == self.reclaim.run || promotion.revision < self.revision

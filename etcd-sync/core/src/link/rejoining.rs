@@ -1,4 +1,4 @@
-//! The stored state of a rejoin, and the transaction that makes the old primary a standby.
+//! The stored state of a rejoin, which makes the old primary a standby.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -7,7 +7,7 @@ use crate::etcd::kv::{KeyValue, Revision};
 use crate::etcd::request::{Compare, Op, Txn};
 use crate::link::mode::StandbyMode;
 use crate::link::own_revisions::OwnRevisions;
-use crate::link::state::{BadRecord, Checkpoint, Phase, ROLE_STANDBY, StateKeys};
+use crate::link::state::{BadRecord, Checkpoint, Phase, StateKeys};
 
 /// Progress of a rejoin, stored in the old primary so that an interrupted run can continue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,61 +54,32 @@ pub struct Resync {
     pub mode: StandbyMode,
 }
 
-/// Makes the old primary a standby that starts with a resync. Keys up to revision `rejoining.from` count as
-/// synchronized. The transaction fails if `role` has changed (`None`: the key was absent).
-///
-/// `others` are the cluster's other links. Their state is obsolete after the role change, and each rejoins separately.
-pub fn become_standby(
-    keys: &StateKeys,
-    others: &[StateKeys],
-    role: Option<&KeyValue>,
-    rejoining: &Rejoining,
-    resync: &Resync,
-) -> Txn {
-    let checkpoint = Checkpoint {
-        format: Checkpoint::FORMAT,
-        primary: rejoining.primary.clone(),
-        phase: Phase::Resync,
-        revision: 0,
-        offset: 0,
-        epoch: 0,
-        writes: resync.writes + 1,
-        witness: None,
-        scope: resync.scope.clone(),
-        // Keys created later are not in the file, so they stay as local keys.
-        seen: rejoining.from,
-        own: OwnRevisions::default(),
-        // As after a complete first sync, keys of any age may be synchronized ones.
-        base: 0,
-        at_ms: rejoining.at_ms,
-        accepted_deletions: Some(resync.deletions),
-        installed_until: None,
-        is_only_installation: false,
-        base_format: None,
-        mode: StandbyMode::Acting,
-    }
-    .with_format(resync.mode, Checkpoint::FORMAT);
-    let put = |key: &Bytes, value: Bytes| Op::Put { key: key.clone(), value, lease: 0 };
-    // These keys describe an earlier primary.
-    let obsolete = |keys: &StateKeys| {
-        let StateKeys { copied, condition, primary_contact, history, approval_request, approval, .. } = keys.clone();
-        [copied, condition, primary_contact, history, approval_request, approval]
-    };
-    let of_other_links = others
-        .iter()
-        .flat_map(|other| obsolete(other).into_iter().chain([other.checkpoint.clone(), other.rejoin.clone()]));
-    let mut success = vec![
-        put(&keys.role, Bytes::from_static(ROLE_STANDBY)),
-        put(&keys.checkpoint, checkpoint.encode()),
-        put(&keys.rejoin, rejoining.encode()),
-    ];
-    success.extend(
-        obsolete(keys).into_iter().chain([keys.promotion.clone()]).chain(of_other_links).map(|key| Op::Delete { key }),
-    );
-    Txn {
-        compares: vec![role_unchanged(keys, role)],
-        success,
-        failure: vec![Op::Get { key: keys.role.clone() }, Op::Get { key: keys.rejoin.clone() }],
+impl Resync {
+    /// The first checkpoint of the new standby. Keys up to revision `rejoining.from` count as synchronized.
+    pub fn checkpoint(&self, rejoining: &Rejoining) -> Checkpoint {
+        Checkpoint {
+            format: Checkpoint::FORMAT,
+            primary: rejoining.primary.clone(),
+            phase: Phase::Resync,
+            revision: 0,
+            offset: 0,
+            epoch: 0,
+            writes: self.writes + 1,
+            witness: None,
+            scope: self.scope.clone(),
+            // Keys created later are not in the file, so they stay as local keys.
+            seen: rejoining.from,
+            own: OwnRevisions::default(),
+            // As after a complete first sync, keys of any age may be synchronized ones.
+            base: 0,
+            at_ms: rejoining.at_ms,
+            accepted_deletions: Some(self.deletions),
+            installed_until: None,
+            is_only_installation: false,
+            base_format: None,
+            mode: StandbyMode::Acting,
+        }
+        .with_format(self.mode, Checkpoint::FORMAT)
     }
 }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::etcd::request::Op;
-use crate::link::drift::content_digest;
+use crate::link::drift::{content_digest, value_digest};
 use crate::link::state::StateKeys;
 use crate::scope::profiles::Profiles;
 
@@ -43,7 +43,8 @@ impl Marker {
 
     /// Whether `value` is still the one that the repair wrote, apart from its status.
     pub fn matches(&self, profiles: &Profiles, value: &[u8]) -> bool {
-        self.repaired_digest == content_digest(profiles, value)
+        // Earlier releases hash the whole value of an object in CBOR.
+        self.repaired_digest == content_digest(profiles, value) || self.repaired_digest == value_digest(value)
     }
 }
 

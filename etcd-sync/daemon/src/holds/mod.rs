@@ -98,7 +98,9 @@ fn outcome(error: HoldError) -> Outcome {
     match error {
         HoldError::Etcd(Error::Compacted { .. }) => restart("the Leases were compacted while they were read"),
         HoldError::Etcd(error) => Outcome::Failed(error),
-        HoldError::Unencryptable(error) => Outcome::Paused(PauseReason::EncryptionConfig, error.to_string()),
+        HoldError::Unencryptable(_) | HoldError::UnencryptableGate => {
+            Outcome::Paused(PauseReason::EncryptionConfig, error.to_string())
+        }
         // The next session finds out whether the role or the leader has changed.
         HoldError::Fenced => restart("the holds could not be written"),
         HoldError::Contended => restart("other clients keep changing the Leases"),

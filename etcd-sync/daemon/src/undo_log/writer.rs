@@ -13,6 +13,7 @@ use etcd_sync_core::etcd::request::{Compare, Txn};
 use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::state::{Checkpoint, ROLE_STANDBY};
 use etcd_sync_core::scope::Scope;
+use etcd_sync_pair::link::snapshot::read_checkpoint;
 use etcd_sync_pair::link::undo_log::{self, NewSegment, StoredHead};
 use etcd_sync_undo_log::{Assembler, Ending, GapReason, LogKeys, Moment, Reach, Retention, SegmentInfo};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -127,8 +128,8 @@ impl Writer {
 
     /// Reads the checkpoint, because the recorder may be at a rewind that was abandoned since.
     async fn is_rewinding(&self) -> Result<bool> {
-        let stored = self.standby.get(&self.fence.keys.checkpoint).await?.0;
-        Ok(stored.map(|kv| Checkpoint::decode(&kv.value)).transpose()?.is_some_and(|found| found.is_rewinding()))
+        let stored = read_checkpoint(&self.standby, &self.fence.keys).await?;
+        Ok(stored.get()?.is_some_and(|found| found.is_rewinding()))
     }
 
     /// Reads the stored log and continues its span. Returns `None` unless this cluster is a standby with a log that may

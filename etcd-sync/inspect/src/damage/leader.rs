@@ -12,7 +12,8 @@ use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 use tokio::time::{Instant, sleep};
 
 use super::History;
@@ -38,8 +39,8 @@ pub async fn is_record_outdated(
 }
 
 /// The revision up to which all damage is repaired or in the ledger.
-pub(super) fn examined_revision(record: &Record, checkpoint: &Checkpoint) -> Revision {
-    let last_commit = record.checkpoint.as_ref().map(|kv| kv.mod_revision);
+pub(super) fn examined_revision(record: &ClusterSnapshot, checkpoint: &Checkpoint) -> Revision {
+    let last_commit = record.checkpoint.entry().map(|kv| kv.mod_revision);
     let mut examined = checkpoint.seen.max(record.repaired_revision.unwrap_or(0));
     // The synchronizer's own revisions contain no changes by other clients.
     while checkpoint.own.contains(examined + 1) || last_commit == Some(examined + 1) {
@@ -59,16 +60,15 @@ pub(super) async fn is_compacted(standby: &Etcd, keys: &StateKeys, revision: Rev
 impl History<'_> {
     /// Waits until the record is up to date. Returns false if no leader renews it.
     pub(super) async fn await_leader(&self) -> Result<bool> {
-        let read_record = async || Record::read(self.standby, self.keys).await.context("the standby cannot be read");
+        let read_record = async || read_snapshot(self.standby, self.keys).await.context("the standby cannot be read");
         let mut record = read_record().await?;
         let target = record.revision;
         let mut newest = 0;
         let mut advanced_at = Instant::now();
         loop {
-            let Some(checkpoint) = record.checkpoint()? else { return Ok(false) };
-            let is_examining = !record.candidates.is_empty()
-                && Role::of_key(record.role.as_ref()) == Role::Standby
-                && checkpoint.phase == Phase::Streaming;
+            let Some(checkpoint) = record.checkpoint.get()? else { return Ok(false) };
+            let is_examining =
+                !record.candidates.is_empty() && record.role() == Role::Standby && checkpoint.phase == Phase::Streaming;
             if !is_examining {
                 return Ok(false);
             }

@@ -9,7 +9,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_pair::link::undo_log::{self, LogError, LogPart};
 use etcd_sync_recovery::brake::before_mistake;
 use etcd_sync_undo_log::{History, Moment, Part};
@@ -37,8 +37,8 @@ impl BrakeMomentCache {
     /// Returns `None` if no deletion has passed, or if the standby of `pair` cannot be rewound.
     pub(super) async fn read(&mut self, pair: &Pair) -> Result<Option<Revision>> {
         let Pair { standby, keys, .. } = pair;
-        let record = Record::read(standby, keys).await?;
-        let Some(request) = record.approval_request()? else { return Ok(None) };
+        let record = read_snapshot(standby, keys).await?;
+        let Some(request) = record.approval_request.get()? else { return Ok(None) };
         let Some(earliest) = undo_log::reach(standby, keys, &record).await?.earliest else { return Ok(None) };
         let state = (request.asked_ms, earliest);
         if let Some((_, found)) = self.last.filter(|(known, _)| *known == state) {

@@ -12,14 +12,16 @@ use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys, cluster_id_text};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
-use etcd_sync_pair::link::role::{ReclaimError, former_primary, reclaim, role};
+use etcd_sync_pair::link::role::{former_primary, role};
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_state::direction::{ClusterRecord, is_promoted_later};
+use etcd_sync_state::fact::Fact;
 use etcd_sync_state::journal::{Command, Run, State};
 use etcd_sync_state::situation::{
     ClusterRole, ClusterState, LastCheck, OpenRun, PairState, Pause, Promoted, RunCommand, Source, is_stalled,
 };
-use etcd_sync_state::verdict::{CheckRecord, is_old};
+use etcd_sync_state::snapshot::ClusterSnapshot;
+use etcd_sync_state::verdict::is_old;
 use tokio::time::timeout;
 
 use crate::links::others;
@@ -39,17 +41,21 @@ struct ClusterReading<'a> {
     identity: Identity,
     role: Role,
     /// The link's record. It is not read from the primary during normal replication.
-    record: Option<Record>,
+    record: Option<ClusterSnapshot>,
     checkpoint: Option<Checkpoint>,
 }
 
 /// Reads the pair's state and point of divergence, without counting recent writes. `known` is the standby's record, if
 /// the caller has read it.
-pub(super) async fn read_both(pair: &Pair, scope: &Scope, known: Option<Record>) -> (PairState, DivergenceRevisions) {
+pub(super) async fn read_both(
+    pair: &Pair,
+    scope: &Scope,
+    known: Option<ClusterSnapshot>,
+) -> (PairState, DivergenceRevisions) {
     let Pair { primary, standby, keys } = pair;
     let (primary, standby) =
         tokio::join!(ClusterReading::of_role(primary), ClusterReading::of_record(standby, keys, known));
-    let is_ordinary_standby = standby.as_ref().is_some_and(|at| at.role == Role::Standby && at.checkpoint.is_some());
+    let is_ordinary_standby = standby.as_ref().is_some_and(|at| at.role == Role::Standby && at.has_checkpoint());
     let needs_record = |role: &Role| *role == Role::Standby || !is_ordinary_standby && *role != Role::None;
     let primary = match primary {
         Some(reading) if needs_record(&reading.role) => ClusterReading::of_record(reading.etcd, keys, None).await,
@@ -75,17 +81,21 @@ impl<'a> ClusterReading<'a> {
         Some(ClusterReading { etcd, identity, role, record: None, checkpoint: None })
     }
 
-    async fn of_record(etcd: &'a Etcd, keys: &StateKeys, known: Option<Record>) -> Option<ClusterReading<'a>> {
+    async fn of_record(etcd: &'a Etcd, keys: &StateKeys, known: Option<ClusterSnapshot>) -> Option<ClusterReading<'a>> {
         // With several members, allow more time, because the client may first try an unresponsive one.
         let limit = if etcd.addresses().len() > 1 { ANSWER_TIMEOUT + RECORD_TIMEOUT } else { ANSWER_TIMEOUT };
         let identity = within(limit, etcd.identity()).await?;
         let record = match known {
             Some(record) => record,
-            None => within(RECORD_TIMEOUT, Record::read(etcd, keys)).await?,
+            None => within(RECORD_TIMEOUT, read_snapshot(etcd, keys)).await?,
         };
-        let role = Role::of_key(record.role.as_ref());
-        let checkpoint = record.checkpoint().ok()?;
+        let role = record.role();
+        let checkpoint = record.checkpoint.known();
         Some(ClusterReading { etcd, identity, role, record: Some(record), checkpoint })
+    }
+
+    fn has_checkpoint(&self) -> bool {
+        self.record.as_ref().is_some_and(|record| record.checkpoint.exists())
     }
 
     async fn state(
@@ -93,7 +103,7 @@ impl<'a> ClusterReading<'a> {
         peer: Option<&ClusterReading<'_>>,
         keys: &StateKeys,
         scope: &Scope,
-    ) -> Result<ClusterState, ReclaimError> {
+    ) -> Result<ClusterState, Error> {
         let role = self.role(peer, keys, scope).await?;
         let Some(record) = &self.record else { return Ok(ClusterState { role, ..ClusterState::default() }) };
         let source = |checkpoint: &Checkpoint| match peer {
@@ -103,15 +113,21 @@ impl<'a> ClusterReading<'a> {
             }
             _ => Source::Peer,
         };
+        let checkpoint = match &record.checkpoint {
+            Fact::Yes { value, .. } => Some((source(value), value.phase)),
+            Fact::No => None,
+            // The cluster answers and has been a standby, but it is not known to match any revision.
+            Fact::Unreadable { .. } => Some((Source::Peer, Phase::Resync)),
+        };
         Ok(ClusterState {
             role,
-            checkpoint: self.checkpoint.as_ref().map(|checkpoint| (source(checkpoint), checkpoint.phase)),
+            checkpoint,
             open_run: self.open_run(record, keys).await?,
             pause: pause(record),
             has_synchronizer: !record.candidates.is_empty(),
             is_stalled: self.is_stalled(record, peer),
-            has_just_rejoined: self.has_just_rejoined(record, keys).await?,
-            is_overridden: self.is_overridden(record, peer).await?,
+            has_just_rejoined: self.has_just_rejoined(record),
+            is_overridden: self.is_overridden(record, peer, keys).await?,
             last_check: self.last_check(record),
             ..ClusterState::default()
         })
@@ -122,13 +138,13 @@ impl<'a> ClusterReading<'a> {
         peer: Option<&ClusterReading<'_>>,
         keys: &StateKeys,
         scope: &Scope,
-    ) -> Result<ClusterRole, ReclaimError> {
+    ) -> Result<ClusterRole, Error> {
         Ok(match (&self.role, peer) {
             (Role::None, _) => ClusterRole::None,
             (Role::Standby, _) => ClusterRole::Standby,
             (Role::Other(_), _) => ClusterRole::Unknown,
             (Role::Primary, _) => match self.promotion_state(peer, keys, scope).await? {
-                None if self.record.is_some() && reclaim(self.etcd).await?.is_some() => ClusterRole::Reclaimed,
+                None if self.record.as_ref().is_some_and(|record| record.reclaim.exists()) => ClusterRole::Reclaimed,
                 promoted => ClusterRole::Primary(promoted),
             },
             (Role::Demoted { token }, Some(peer)) if peer.role == Role::Standby => {
@@ -151,7 +167,7 @@ impl<'a> ClusterReading<'a> {
         scope: &Scope,
     ) -> Result<Option<Promoted>, Error> {
         let Some(record) = &self.record else { return Ok(None) };
-        let (Some(stored), Ok(Some(_))) = (&record.promotion, record.promotion()) else { return Ok(None) };
+        let Fact::Yes { entry: stored, .. } = &record.promotion else { return Ok(None) };
         let mut promoted = Promoted { order: self.is_promoted_last(peer).into(), can_undo: false };
         if peer.is_some_and(|peer| peer.role != Role::Standby) {
             let read = ReadRange::single(scope.covering_range().start, true, Promotion::promoted_at(stored));
@@ -165,15 +181,21 @@ impl<'a> ClusterReading<'a> {
         Ok(Some(promoted))
     }
 
-    async fn is_overridden(&self, record: &Record, peer: Option<&ClusterReading<'_>>) -> Result<bool, ReclaimError> {
+    async fn is_overridden(
+        &self,
+        record: &ClusterSnapshot,
+        peer: Option<&ClusterReading<'_>>,
+        keys: &StateKeys,
+    ) -> Result<bool, Error> {
         let may_be_overridden = self.role == Role::Primary || record.open_run.is_some();
         let Some(rival) = peer.filter(|peer| may_be_overridden && peer.role == Role::Primary) else { return Ok(false) };
-        let Some(stored) = reclaim(rival.etcd).await? else { return Ok(false) };
+        // The commands that depend on these records refuse if they are unreadable.
+        let Ok(Some(stored)) = read_snapshot(rival.etcd, keys).await?.stored_reclaim() else { return Ok(false) };
         let is_open = record.open_run.as_ref().is_some_and(|run| run.value == stored.reclaim.run);
-        Ok(is_open || record.promotion()?.is_some_and(|promotion| stored.overrides(&promotion)))
+        Ok(is_open || record.promotion.known().is_some_and(|promotion| stored.overrides(&promotion)))
     }
 
-    async fn open_run(&self, record: &Record, keys: &StateKeys) -> Result<Option<OpenRun>, Error> {
+    async fn open_run(&self, record: &ClusterSnapshot, keys: &StateKeys) -> Result<Option<OpenRun>, Error> {
         let Some(open) = &record.open_run else { return Ok(None) };
         let lock_holders =
             ReadRange { range: KeyRange::prefix(&keys.runner_prefix), limit: 1, keys_only: true, revision: 0 };
@@ -188,18 +210,16 @@ impl<'a> ClusterReading<'a> {
         Ok(Some(OpenRun { command, is_executing: !lock_holders.kvs.is_empty() }))
     }
 
-    async fn has_just_rejoined(&self, record: &Record, keys: &StateKeys) -> Result<bool, Error> {
-        if self.role != Role::Standby || !record.candidates.is_empty() {
-            return Ok(false);
-        }
-        Ok(self.etcd.get(&keys.rejoin).await?.0.is_some_and(|rejoin| rejoin.mod_revision >= record.last_write()))
+    fn has_just_rejoined(&self, record: &ClusterSnapshot) -> bool {
+        let is_idle_standby = self.role == Role::Standby && record.candidates.is_empty();
+        is_idle_standby && record.rejoin.exists() && record.rejoin.mod_revision() >= record.last_write()
     }
 
     async fn read_journal_run(&self, id: &str, keys: &StateKeys) -> Result<Option<Run>, Error> {
         Ok(self.etcd.get(&keys.journal_entry(id)).await?.0.and_then(|entry| records::run(&entry.value).ok()))
     }
 
-    fn is_stalled(&self, record: &Record, peer: Option<&ClusterReading<'_>>) -> bool {
+    fn is_stalled(&self, record: &ClusterSnapshot, peer: Option<&ClusterReading<'_>>) -> bool {
         let (Some(checkpoint), Some(peer)) = (&self.checkpoint, peer) else { return false };
         let contact = record.primary_contact.as_ref();
         let streamed_ms = (checkpoint.phase == Phase::Streaming).then_some(checkpoint.at_ms);
@@ -208,9 +228,9 @@ impl<'a> ClusterReading<'a> {
         is_stalled(Some(checkpoint.phase), is_behind, contact.is_some_and(|contact| contact.stalled), age_ms)
     }
 
-    fn last_check(&self, record: &Record) -> LastCheck {
+    fn last_check(&self, record: &ClusterSnapshot) -> LastCheck {
         let contact_ms = record.primary_contact.as_ref().map(|contact| contact.at_ms);
-        match CheckRecord::decode_if_current(record.verdict.as_ref(), record.role.as_ref(), self.checkpoint.as_ref()) {
+        match record.current_verdict() {
             Some(verdict) if verdict.unproved > 0 || is_old(verdict.ended_ms, contact_ms) => LastCheck::Unusable,
             Some(verdict) if verdict.missed.count > 0 => LastCheck::KeysMissing,
             Some(_) => LastCheck::Complete,
@@ -219,38 +239,36 @@ impl<'a> ClusterReading<'a> {
     }
 
     fn is_promoted_last(&self, peer: Option<&ClusterReading<'_>>) -> bool {
-        let summary = |reading: &ClusterReading<'_>| {
-            let promotion = reading.record.as_ref().and_then(|record| record.promotion.as_ref());
-            ClusterRecord::new(
-                reading.identity.cluster_id,
-                reading.role.clone(),
-                reading.checkpoint.as_ref(),
-                promotion,
-            )
+        let summary = |reading: &ClusterReading<'_>| match &reading.record {
+            Some(record) => ClusterRecord::of(reading.identity.cluster_id, record),
+            None => ClusterRecord::new(reading.identity.cluster_id, reading.role.clone(), None, None),
         };
         let rival = peer.filter(|peer| peer.role == Role::Primary);
-        self.role == Role::Primary && rival.is_none_or(|rival| is_promoted_later(&summary(self), &summary(rival)))
+        self.role == Role::Primary
+            && rival.is_none_or(|rival| is_promoted_later(&summary(self), &summary(rival)) == Ok(true))
     }
 
     fn divergence_revision(&self, peer: Option<&ClusterReading<'_>>) -> Option<Revision> {
         match self.role == Role::Standby || self.is_promoted_last(peer) {
             // `last_write` includes the activation of waiting objects, which must not count as users' writes.
-            true => self.record.as_ref().map(Record::last_write),
+            true => self.record.as_ref().map(ClusterSnapshot::last_write),
             false => peer?.checkpoint.as_ref().map(Checkpoint::applied),
         }
     }
 }
 
-fn pause(record: &Record) -> Option<Pause> {
+fn pause(record: &ClusterSnapshot) -> Option<Pause> {
+    if record.checkpoint.problem().is_some() {
+        return Some(Pause::Other);
+    }
     record.condition.as_ref()?;
-    let Ok(Some(request)) = record.approval_request() else { return Some(Pause::Other) };
-    let is_approved = record.approval().ok().flatten().is_some_and(|approval| approval.approves(&request, now_ms()));
+    let Ok(Some(request)) = record.approval_request.get() else { return Some(Pause::Other) };
+    let is_approved = record.approval.known().is_some_and(|approval| approval.approves(&request, now_ms()));
     if !is_approved {
         return Some(Pause::Approval(request.topic));
     }
     // A request is stored together with its pause, and stays during later pauses that have other causes.
-    let has_other_cause =
-        record.approval_request.as_ref().is_some_and(|kv| kv.mod_revision < record.condition_revision);
+    let has_other_cause = record.approval_request.entry().is_some_and(|kv| kv.mod_revision < record.condition_revision);
     Some(if has_other_cause { Pause::Other } else { Pause::Approved })
 }
 

@@ -12,10 +12,10 @@ use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
 use etcd_sync_state::situation::{
     Advice, ClusterRole, ClusterState, Installation, PairState, Pause, Report, Situation, advise,
 };
+use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use self::activity::WriteCountCache;
 use self::brake::BrakeMomentCache;
@@ -33,7 +33,7 @@ pub struct Observer {
     /// The primary as it was last read, if it was demoted in favour of another cluster.
     demoted_primary: Option<ClusterState>,
     /// The standby's record for the next state, if it is already read.
-    standby_record: Option<Record>,
+    standby_record: Option<ClusterSnapshot>,
 }
 
 impl Observer {
@@ -82,7 +82,7 @@ impl Observer {
     }
 
     /// Bases the next state on this record of the standby, so that the advice agrees with other output about that record.
-    pub fn with_standby_record(self, record: Record) -> Observer {
+    pub fn with_standby_record(self, record: ClusterSnapshot) -> Observer {
         Observer { standby_record: Some(record), ..self }
     }
 

@@ -20,7 +20,7 @@ use super::primary_changes::PrimaryChanges;
 use super::revision_pair::RevisionPair;
 use crate::link::pace::ReadThrottle;
 use crate::link::pair::Pair;
-use crate::link::record::Record;
+use crate::link::snapshot::read_snapshot;
 
 pub use super::check_error::CheckError;
 
@@ -329,8 +329,8 @@ impl ComparisonRun<'_> {
         if self.revisions.basis != Basis::Head {
             return Ok(false);
         }
-        let record = Record::read(&self.pair.standby, &self.pair.keys).await?;
-        Ok(record.checkpoint.as_ref().map_or(0, |kv| kv.mod_revision) != self.revisions.checkpoint)
+        let record = read_snapshot(&self.pair.standby, &self.pair.keys).await?;
+        Ok(record.checkpoint.mod_revision() != self.revisions.checkpoint)
     }
 }
 

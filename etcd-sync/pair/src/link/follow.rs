@@ -23,8 +23,8 @@ use super::classify::KeyClassifier;
 use super::compare::{Baseline, TRACKED_KEYS_MAX};
 use super::follow_error::{COMPACTED, inconclusive_if};
 use super::pair::Pair;
-use super::record::Record;
 use super::revision_pair::RevisionPair;
+use crate::link::snapshot::read_snapshot;
 
 pub use super::follow_error::FollowError;
 
@@ -222,11 +222,9 @@ impl Follower {
 
     async fn current_revisions(&mut self) -> Result<RevisionPair, FollowError> {
         loop {
-            let record = Record::read(&self.pair.standby, &self.pair.keys).await?;
-            let streams = Role::of_key(record.role.as_ref()) == Role::Standby
-                && !record.candidates.is_empty()
-                && record.condition.is_none();
-            let checkpoint = record.checkpoint().ok().flatten().filter(|_| streams);
+            let record = read_snapshot(&self.pair.standby, &self.pair.keys).await?;
+            let streams = record.role() == Role::Standby && !record.candidates.is_empty() && record.condition.is_none();
+            let checkpoint = record.checkpoint.known().filter(|_| streams);
             let checkpoint = checkpoint.ok_or(FollowError::Inconclusive("no synchronizer was streaming"))?;
             inconclusive_if(checkpoint.phase != Phase::Streaming, COPYING)?;
             inconclusive_if(

@@ -12,26 +12,13 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
 use futures_util::TryStreamExt;
 
+use super::holds::HoldError;
 use super::platform;
 
 /// The number of ConfigMaps in each namespace that are searched for the newest.
 const SAMPLES_MAX: i64 = 50;
 /// How long running synchronizers leave the gate absent after the uninstall hook. Helm deletes their pods in that time.
 const UNINSTALL_SECONDS: i64 = 300;
-
-#[derive(Debug, thiserror::Error)]
-pub enum GateError {
-    #[error(transparent)]
-    Etcd(#[from] Error),
-    #[error(
-        "the standby's ConfigMaps are encrypted with an unknown key. Set --encryption-config to the API servers' \
-         current file"
-    )]
-    Unencryptable,
-    /// The guard has failed.
-    #[error("the role of this cluster or the leader of the link has changed")]
-    Fenced,
-}
 
 /// The gates of one link in one cluster.
 pub struct Gates<'a> {
@@ -69,23 +56,23 @@ impl<'a> Gates<'a> {
     }
 
     /// Creates the missing gates while `guard` is true, also after an uninstall hook. Returns whether any was missing.
-    pub async fn set(&self, guard: &[Compare]) -> Result<bool, GateError> {
+    pub async fn set(&self, guard: &[Compare]) -> Result<bool, HoldError> {
         self.create_missing(guard, Some(Op::Delete { key: self.keys.gate_removed.clone() })).await
     }
 
-    /// Like [`Gates::set`] on a standby, but fails with [`GateError::Fenced`] during an uninstallation.
-    pub async fn restore(&self) -> Result<bool, GateError> {
+    /// Like [`Gates::set`] on a standby, but fails with [`HoldError::Fenced`] during an uninstallation.
+    pub async fn restore(&self) -> Result<bool, HoldError> {
         self.create_missing(&[is_standby(self.keys), is_absent(self.keys.gate_removed.clone())], None).await
     }
 
     /// Deletes the gates while `guard` is true. Returns whether there were any.
-    pub async fn remove(&self, guard: &[Compare]) -> Result<bool, GateError> {
+    pub async fn remove(&self, guard: &[Compare]) -> Result<bool, HoldError> {
         let deletions = self.deletions().await?;
         self.commit(guard, deletions).await
     }
 
     /// Deletes the gates, so that the running synchronizers do not restore them. Returns whether there were any.
-    pub async fn remove_for_uninstallation(&self) -> Result<bool, GateError> {
+    pub async fn remove_for_uninstallation(&self) -> Result<bool, HoldError> {
         let mut ops = self.deletions().await?;
         if !ops.is_empty() {
             let lease = self.etcd.expiring_lease(UNINSTALL_SECONDS).await?;
@@ -94,12 +81,12 @@ impl<'a> Gates<'a> {
         self.commit(&[], ops).await
     }
 
-    async fn create_missing(&self, guard: &[Compare], also: Option<Op>) -> Result<bool, GateError> {
+    async fn create_missing(&self, guard: &[Compare], also: Option<Op>) -> Result<bool, HoldError> {
         let mut puts = Vec::new();
         for gate in self.missing().await? {
             let sample = self.sample(gate).await?;
             let value = gate.value(&self.encryption.keyring, sample.as_ref(), now_ms());
-            puts.push((gate.key(), value.ok_or(GateError::Unencryptable)?));
+            puts.push((gate.key(), value.ok_or(HoldError::UnencryptableGate)?));
         }
         if puts.is_empty() {
             return Ok(false);
@@ -109,7 +96,7 @@ impl<'a> Gates<'a> {
         let ops = puts.into_iter().map(|(key, value)| Op::Put { key, value, lease: 0 }).chain(also);
         match self.commit(&compares, ops.collect()).await {
             // Another process was faster.
-            Err(GateError::Fenced) if self.missing().await?.is_empty() => Ok(false),
+            Err(HoldError::Fenced) if self.missing().await?.is_empty() => Ok(false),
             result => result,
         }
     }
@@ -163,13 +150,13 @@ impl<'a> Gates<'a> {
     }
 
     /// Returns whether there was anything to write.
-    async fn commit(&self, compares: &[Compare], success: Vec<Op>) -> Result<bool, GateError> {
+    async fn commit(&self, compares: &[Compare], success: Vec<Op>) -> Result<bool, HoldError> {
         if success.is_empty() {
             return Ok(false);
         }
         let txn = Txn { compares: compares.to_vec(), success, failure: Vec::new() };
         let reply = self.etcd.txn(txn).await.map_err(|failure| failure.error().clone())?;
-        if reply.succeeded { Ok(true) } else { Err(GateError::Fenced) }
+        if reply.succeeded { Ok(true) } else { Err(HoldError::Fenced) }
     }
 }
 

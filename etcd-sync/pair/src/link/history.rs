@@ -10,9 +10,10 @@ use etcd_sync_core::link::history::{Contradiction, HistoryRecord, Observer, Raft
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::STATE_ROOT;
 use etcd_sync_session::{HistoryFacts, RaftFacts};
+use etcd_sync_state::snapshot::ClusterSnapshot;
 use tokio::time::{Instant, sleep};
 
-use crate::link::record::{Record, read_recorded_keys, saved_values};
+use crate::link::record::{read_recorded_keys, saved_values};
 
 /// How long to wait for a new Raft entry, which confirms or refutes a suspected change of history.
 const RECHECK_TIMEOUT: Duration = Duration::from_secs(3);
@@ -25,13 +26,13 @@ pub async fn gather(
     primary: &Etcd,
     standby: &Etcd,
     keys: &StateKeys,
-    record: &Record,
+    record: &ClusterSnapshot,
     cluster: &str,
     checkpoint: Revision,
     earlier_reading: Option<RaftReading>,
 ) -> Result<HistoryFacts, Error> {
     // An unreadable record is ignored, and rewritten later.
-    let recorded: Option<HistoryRecord> = record.history().ok().flatten();
+    let recorded: Option<HistoryRecord> = record.history.known();
     let same_primary_record = recorded.as_ref().filter(|recorded| recorded.primary == cluster);
     let primary_mark = same_primary_record.and_then(|recorded| recorded.primary_raft);
     let standby_mark = recorded.as_ref().and_then(|recorded| recorded.standby_raft);
@@ -49,9 +50,9 @@ pub async fn gather(
         primary: primary_raft,
         standby: standby_raft,
         observed_keys,
-        approval_request: record.approval_request().ok().flatten(),
-        approval: record.approval().ok().flatten(),
-        band: record.revision_bump_marker().ok().flatten(),
+        approval_request: record.approval_request.known(),
+        approval: record.approval.known(),
+        band: record.revision_bump_marker.known(),
         saved: (saved.len() as u64, saved.iter().map(|kv| kv.value.len() as u64).sum()),
         record: recorded,
     })

@@ -6,14 +6,14 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::cluster_id_text;
 
 use super::pair::Pair;
-use super::record::Record;
+use crate::link::snapshot::read_snapshot;
 
 /// Whether the configured primary is really a standby of the configured standby, with a running synchronizer.
 pub async fn is_replicating_in_reverse(pair: &Pair) -> Result<bool, Error> {
     let Pair { primary: other, standby: this, keys } = pair;
-    let (role, record) = tokio::try_join!(super::role::role(this), Record::read(other, keys))?;
-    let Ok(Some(checkpoint)) = record.checkpoint() else { return Ok(false) };
-    let is_reversed = role != Role::Standby && Role::of_key(record.role.as_ref()) == Role::Standby;
+    let (role, record) = tokio::try_join!(super::role::role(this), read_snapshot(other, keys))?;
+    let Ok(Some(checkpoint)) = record.checkpoint.get() else { return Ok(false) };
+    let is_reversed = role != Role::Standby && record.role() == Role::Standby;
     if !is_reversed || record.candidates.is_empty() {
         return Ok(false);
     }

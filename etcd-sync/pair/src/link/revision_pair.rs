@@ -11,12 +11,14 @@ use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_PRIMARY, cluster_id_text};
 use etcd_sync_core::scope::Scope;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use super::check_error::CheckError;
 use crate::link::headroom;
 use crate::link::pair::Pair;
-use crate::link::record::{Record, verify_witness};
+use crate::link::record::verify_witness;
 use crate::link::reversed::is_replicating_in_reverse;
+use crate::link::snapshot::read_snapshot;
 
 /// How often a comparison checks whether a copy has begun.
 const COPY_POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -40,7 +42,12 @@ pub(super) struct RevisionPair {
 
 impl RevisionPair {
     /// Pairs the checkpoint's revision with the revision `standby`.
-    pub(super) fn of(record: &Record, checkpoint: &Checkpoint, standby: Revision, head: Revision) -> RevisionPair {
+    pub(super) fn of(
+        record: &ClusterSnapshot,
+        checkpoint: &Checkpoint,
+        standby: Revision,
+        head: Revision,
+    ) -> RevisionPair {
         RevisionPair {
             basis: Basis::Checkpoint,
             primary: checkpoint.revision,
@@ -50,7 +57,7 @@ impl RevisionPair {
             paused: record.condition.as_ref().map(|condition| condition.paused.clone()),
             paused_kinds: record.paused_kinds.clone(),
             applied: (checkpoint.phase == Phase::Streaming).then(|| checkpoint.applied()),
-            checkpoint: record.checkpoint.as_ref().map_or(0, |kv| kv.mod_revision),
+            checkpoint: record.checkpoint.mod_revision(),
             origin_bounds: OriginBounds {
                 base: checkpoint.base,
                 seen: checkpoint.seen,
@@ -86,16 +93,16 @@ impl Pair {
     ) -> Result<RevisionPair, CheckError> {
         let deadline = Instant::now() + max_wait;
         loop {
-            let record = Record::read(&self.standby, &self.keys).await?;
-            if Role::of_key(record.role.as_ref()) != Role::Standby {
+            let record = read_snapshot(&self.standby, &self.keys).await?;
+            if record.role() != Role::Standby {
                 match is_replicating_in_reverse(self).await {
                     Ok(true) => return Err(CheckError::Reversed),
-                    Err(error) if error.is_transient() && record.checkpoint.is_some() => return Err(error.into()),
+                    Err(error) if error.is_transient() && record.checkpoint.exists() => return Err(error.into()),
                     // Without a checkpoint, nothing is compared. The primary's user need not be able to read a record.
                     Ok(false) | Err(_) => {}
                 }
             }
-            let Some(checkpoint) = record.checkpoint()? else {
+            let Some(checkpoint) = record.checkpoint.get()? else {
                 return Err(match record.condition {
                     Some(condition) => CheckError::PausedBeforeFirstSync { paused: condition.paused },
                     None => {
@@ -123,8 +130,8 @@ impl Pair {
             };
             let is_consistent = checkpoint.phase == Phase::Streaming && checkpoint.offset == 0;
             let readable = is_consistent && self.readable(Side::Primary, scope, checkpoint.revision).await?;
-            if let Some(role) = record.role.as_ref().filter(|role| role.value == ROLE_PRIMARY) {
-                let promoted = record.promotion.as_ref().map_or(role.mod_revision, Promotion::promoted_at);
+            if let Some(role) = record.role_entry.as_ref().filter(|role| role.value == ROLE_PRIMARY) {
+                let promoted = record.promotion.entry().map_or(role.mod_revision, Promotion::promoted_at);
                 if readable && self.readable(Side::Standby, scope, promoted).await? {
                     return Ok(revision_pair(Basis::Promotion, checkpoint.revision, promoted));
                 }
@@ -150,8 +157,8 @@ impl Pair {
     pub(super) async fn wait_for_copy(&self) {
         loop {
             tokio::time::sleep(COPY_POLL_INTERVAL).await;
-            if let Ok(record) = Record::read(&self.standby, &self.keys).await
-                && let Ok(Some(checkpoint)) = record.checkpoint()
+            if let Ok(record) = read_snapshot(&self.standby, &self.keys).await
+                && let Ok(Some(checkpoint)) = record.checkpoint.get()
                 && checkpoint.phase != Phase::Streaming
                 && !record.candidates.is_empty()
             {

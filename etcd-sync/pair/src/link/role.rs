@@ -4,9 +4,8 @@ use common_etcd::{Error, Etcd};
 use etcd_sync_compat::roles::{RoleConflict, StoredRoles, UnmigratedLink, link_role_key};
 use etcd_sync_core::etcd::kv::{KeyRange, Revision, prefix_end, printable, successor};
 use etcd_sync_core::etcd::request::ReadRange;
-use etcd_sync_core::link::reclaim::{RECLAIM, StoredReclaim};
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::{BadRecord, PROMOTION, ROLE, StateKeys};
+use etcd_sync_core::link::state::{PROMOTION, ROLE, StateKeys};
 use etcd_sync_core::scope::STATE_ROOT;
 use tracing::warn;
 
@@ -29,21 +28,6 @@ pub enum RoleError {
     /// The cluster cannot be read or written.
     #[error(transparent)]
     Etcd(#[from] Error),
-}
-
-/// Why the record of a reclaim is not available.
-#[derive(Debug, thiserror::Error)]
-pub enum ReclaimError {
-    #[error(transparent)]
-    Etcd(#[from] Error),
-    #[error(transparent)]
-    Record(#[from] BadRecord),
-}
-
-/// Reads the record of the cluster's last `undo --reclaim`.
-pub async fn reclaim(etcd: &Etcd) -> Result<Option<StoredReclaim>, ReclaimError> {
-    let (stored, _) = etcd.get(RECLAIM).await?;
-    Ok(stored.as_ref().map(StoredReclaim::decode).transpose()?)
 }
 
 /// Reads the role in effect.

@@ -7,6 +7,7 @@ use etcd_sync_core::link::saved::Origin;
 use etcd_sync_core::link::state::StateKeys;
 
 use super::record::{entries, saved_keys, saved_values, values};
+use super::reverted::saved_entries;
 
 /// A value that is saved in etcd.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,12 +18,18 @@ pub struct SavedValue {
     pub entry: Bytes,
     /// `None` if the synchronizer or an earlier release saved it.
     pub origin: Option<Origin>,
+    /// The value is an edit on the standby that the synchronizer has reverted.
+    pub is_reverted_edit: bool,
 }
 
 /// Reads all saved values. A key can occur more than once.
 pub async fn all_saved(etcd: &Etcd, keys: &StateKeys) -> Result<Vec<SavedValue>, Error> {
-    let (single, of_runs) = tokio::try_join!(saved_values(etcd, keys), saved_by_runs(etcd, keys))?;
-    let single = single.into_iter().map(|kv| SavedValue { entry: keys.saved_entry(&kv.key), kv, origin: None });
+    let (single, entries, of_runs) =
+        tokio::try_join!(saved_values(etcd, keys), saved_entries(etcd, keys), saved_by_runs(etcd, keys))?;
+    let single = single.into_iter().map(|kv| {
+        let is_reverted_edit = entries.get(&kv.key).is_some_and(|entry| entry.marker.is_some());
+        SavedValue { entry: keys.saved_entry(&kv.key), kv, origin: None, is_reverted_edit }
+    });
     Ok(single.chain(of_runs).collect())
 }
 
@@ -32,7 +39,7 @@ pub async fn saved_by_runs(etcd: &Etcd, keys: &StateKeys) -> Result<Vec<SavedVal
     let saved = values(etcd, &prefix).await?.into_iter().filter_map(|kv| {
         let entry = Bytes::from([&prefix[..], &kv.key].concat());
         let (origin, key) = keys.saved_run_key(&entry)?;
-        Some(SavedValue { kv: KeyValue { key, ..kv }, entry, origin: Some(origin) })
+        Some(SavedValue { kv: KeyValue { key, ..kv }, entry, origin: Some(origin), is_reverted_edit: false })
     });
     Ok(saved.collect())
 }

@@ -8,7 +8,6 @@ use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::foreign::definition;
 use etcd_sync_core::link::paused::{Pause, Paused, Served, Skew};
-use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::object::definition::{Definition, version_name};
 use etcd_sync_core::scope::content::{self, CRDS, crd_name};
 use etcd_sync_core::scope::directory::directory_of;
@@ -17,6 +16,7 @@ use etcd_sync_core::scope::{Decision, Scope};
 use futures_util::TryStreamExt;
 use futures_util::future::try_join_all;
 
+use super::snapshot::read_checkpoint;
 use crate::link::pair::Pair;
 use crate::link::record::is_link_write;
 
@@ -127,7 +127,7 @@ impl SkewReader {
         if is_synchronized {
             return Ok(Some(false));
         }
-        let checkpoint = standby.get(&keys.checkpoint).await?.0.and_then(|kv| Checkpoint::decode(&kv.value).ok());
+        let checkpoint = read_checkpoint(standby, keys).await?.known();
         Ok(checkpoint.is_some_and(|checkpoint| written > checkpoint.seen).then_some(true))
     }
 

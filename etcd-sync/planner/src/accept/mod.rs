@@ -21,16 +21,6 @@ pub use text::{AcceptResult, AfterApproval, name};
 pub enum Refusal {
     #[error(transparent)]
     Role(#[from] NotStandby),
-    /// The command runs in a pod, and the values do not fit in the standby's etcd.
-    #[error(
-        "the values cannot be saved in the standby's etcd, because there are too many. A file in this pod would be \
-         lost with the pod. Use `--backup -` and redirect stdout to a file (`kubectl exec … -- etcd-sync accept \
-         --yes --backup - > saved.jsonl`), or use --backup FILE on a persistent volume"
-    )]
-    InPod,
-    /// Stdout is a terminal, and the saved values may contain secrets.
-    #[error("`--backup -` would show the saved values on the terminal: redirect stdout to a file")]
-    Terminal,
     #[error(
         "the pending approval is for a primary with cluster id {asked}, but --primary-endpoints point to cluster \
          {found}. Check the endpoints. If the primary was replaced, a running synchronizer requests a new approval \

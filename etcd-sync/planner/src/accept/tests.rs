@@ -13,7 +13,7 @@ use etcd_sync_recovery::approval::approval_txn;
 use etcd_sync_recovery::losses::{LossClassifier, Replaced, Terminating};
 
 use super::*;
-use crate::fixture::checkpoint;
+use etcd_sync_state::fixture::checkpoint;
 
 fn scope() -> Scope {
     Scope::new(&ScopeConfig::default()).unwrap()

@@ -14,7 +14,7 @@ mod text;
 pub use self::local::LocalKeys;
 pub use self::plan::{Plan, WritesSincePromotion, planned_after_role_change};
 pub use self::refusal::Refusal;
-pub use self::role::{SavedLink, return_to_waiting, take_role};
+pub use self::role::{SavedLink, return_to_waiting};
 pub use self::text::{dns_reminder, status_text};
 
 use etcd_sync_core::etcd::kv::Revision;
@@ -84,7 +84,8 @@ impl Cluster {
 
     /// Whether this cluster has the role primary from a promotion that `other` has not superseded.
     fn is_last_promoted(&self, other: &Cluster) -> bool {
-        self.role == Role::Primary && !(other.promotion.is_some() && is_promoted_later(&other.record(), &self.record()))
+        self.role == Role::Primary
+            && !(other.promotion.is_some() && is_promoted_later(&other.record(), &self.record()) != Ok(false))
     }
 
     fn record(&self) -> ClusterRecord {

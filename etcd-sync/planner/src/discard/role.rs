@@ -1,12 +1,11 @@
 //! The transactions of a discard.
 
-use std::collections::HashSet;
-
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::mark;
-use etcd_sync_core::link::rejoining::{self, Rejoining, Resync, role_unchanged};
+use etcd_sync_core::link::rejoining::{Rejoining, Resync, role_unchanged};
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_state::role_change::RoleChange;
 use serde::{Deserialize, Serialize};
 
 /// A link whose differences are saved, so that the role may change.
@@ -27,26 +26,14 @@ pub struct SavedLink {
     pub resync: Resync,
 }
 
-/// Makes the cluster the standby of all `links`. It applies only if the role is unchanged and no run was abandoned.
-pub fn take_role(links: &[SavedLink], role: Option<&KeyValue>) -> Txn {
-    let mut txn = Txn { compares: Vec::new(), success: Vec::new(), failure: Vec::new() };
-    for SavedLink { link, run, rejoining, resync, .. } in links {
-        let keys = StateKeys::new(link);
-        let single = rejoining::become_standby(&keys, &[], role, rejoining, resync);
-        txn.compares.extend(single.compares);
-        txn.compares.push(Compare::Value { key: keys.open_run, value: run.clone().into_bytes().into() });
-        txn.success.extend(single.success);
-        // Delete the monitor's last result, because it is from before the promotion.
-        txn.success.push(Op::Delete { key: keys.verdict });
+impl SavedLink {
+    /// Makes the cluster the standby of this link and of the `others`. It applies only if no run was abandoned.
+    pub fn take_role(&self, others: &[SavedLink]) -> RoleChange {
+        let own = RoleChange::rejoin(&StateKeys::new(&self.link), &self.run, &self.rejoining, &self.resync);
+        others.iter().fold(own, |change, SavedLink { link, run, rejoining, resync, .. }| {
+            change.with_rejoin_of(&StateKeys::new(link), run, rejoining, resync)
+        })
     }
-    // Remove duplicate writes: all links write the same role and promotion keys, and etcd refuses a transaction that
-    // writes a key twice.
-    let mut written = HashSet::new();
-    txn.success.retain(|op| match op {
-        Op::Put { key, .. } | Op::Delete { key } => written.insert(key.clone()),
-        _ => true,
-    });
-    txn
 }
 
 /// Moves live objects to their waiting entries. It applies only if the role and the objects are unchanged.

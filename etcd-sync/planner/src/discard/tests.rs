@@ -1,15 +1,12 @@
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::etcd::request::Op;
-use etcd_sync_core::link::mode::StandbyMode;
-use etcd_sync_core::link::rejoining::Resync;
 use etcd_sync_core::link::role::PromotionKind;
 use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_state::journal::{Command, Details, Outcome, Run, Step};
 
 use super::*;
-use crate::fixture;
 use crate::rejoin::KeyClass;
+use etcd_sync_state::fixture;
 
 const A: u64 = 0xa1;
 const B: u64 = 0xb2;
@@ -152,21 +149,6 @@ fn keys_created_after_promotion_are_not_kept_as_standby_local_keys() {
     };
     assert!(contains("listed", 10) && contains("unlisted", 45));
     assert!(!contains("listed", 51) && !contains("unlisted", 51) && !contains("unlisted", 40));
-}
-
-#[test]
-fn role_change_txn_for_several_links_has_no_duplicate_puts() {
-    let saved = |link: &str| SavedLink {
-        link: link.to_owned(),
-        run: "r2".into(),
-        promoted_at: 50,
-        rejoining: rejoining(),
-        resync: Resync { scope: String::new(), writes: 1, deletions: 0, mode: StandbyMode::Acting },
-    };
-    let txn = take_role(&[saved("one"), saved("two")], None);
-    let puts = txn.success.iter().filter_map(|op| if let Op::Put { key, .. } = op { Some(key) } else { None });
-    let expected = ["role", "one/checkpoint", "one/rejoin", "two/checkpoint", "two/rejoin"];
-    assert_eq!(puts.cloned().collect::<Vec<_>>(), expected.map(|name| format!("/etcd-sync/{name}")));
 }
 
 #[test]

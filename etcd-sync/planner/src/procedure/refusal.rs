@@ -1,6 +1,7 @@
 //! The reasons for refusing to start or continue a run.
 
 use common_text::{count, first};
+use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_state::journal::{Command, Step};
 
 use super::MissingKeys;
@@ -8,6 +9,11 @@ use super::liveness::{Alive, LOSE_ITS_WRITES, SERVES_NOTHING};
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
+    #[error(
+        "a promotion applies to all links, and the state of the link {link} is unknown: {problem}. If that link is no \
+         longer used, remove it with `etcd-sync unlink {link}`"
+    )]
+    UnreadableLink { link: String, problem: BadRecord },
     /// The switchover would stop the API server that the command itself uses, so it would fail halfway, while neither
     /// cluster serves users.
     #[error(

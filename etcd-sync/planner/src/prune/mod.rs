@@ -210,12 +210,6 @@ pub enum Refusal {
     FirstSync,
     #[error("{count} keys exceed --deletion-limit {limit}: review the plan, then pass --accept-deletions {count}")]
     TooMany { count: u64, limit: u64 },
-    #[error(
-        "nothing was deleted, because the values cannot be saved in the standby's etcd: there are too many. A file \
-         in this pod would be lost with the pod. Run `etcd-sync prune` outside a pod, or use --backup FILE on a \
-         persistent volume"
-    )]
-    InPod,
 }
 
 /// Checks that the cluster is a standby whose first sync is complete, and that replication is not paused.

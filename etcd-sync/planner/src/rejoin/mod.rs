@@ -191,11 +191,6 @@ pub enum Refusal {
     /// The preflight failed, so the copy would pause immediately.
     #[error("{0}")]
     Preflight(String),
-    #[error(
-        "there are too many values to save in etcd, and a file in this pod would be lost with the pod. Run this \
-         command on a host, or pass --backup FILE on a persistent volume"
-    )]
-    InPod,
 }
 
 impl Refusal {
@@ -218,8 +213,7 @@ impl Refusal {
             | Refusal::UnknownRole { .. }
             | Refusal::OtherScope
             | Refusal::OtherHistory { .. }
-            | Refusal::Preflight(_)
-            | Refusal::InPod => Obstacle::Unspecified,
+            | Refusal::Preflight(_) => Obstacle::Unspecified,
         }
     }
 }

@@ -1,10 +1,7 @@
 //! The last check before a rejoin changes a role: it must not demote the cluster that became the primary last.
 
-use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::etcd::request::{Compare, Op, Txn};
-use etcd_sync_core::link::reclaim::{RECLAIM, StoredReclaim};
+use etcd_sync_core::link::reclaim::StoredReclaim;
 use etcd_sync_core::link::role::{Promotion, Role};
-use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_state::direction::{ClusterRecord, is_promoted_later};
 
 use super::{Refusal, role_text};
@@ -14,8 +11,6 @@ use super::{Refusal, role_text};
 pub struct PromotionOrder {
     pub old: ClusterRecord,
     pub new: ClusterRecord,
-    /// The promotion record of `old`, undecoded.
-    pub old_promotion: Option<KeyValue>,
     pub old_reclaim: Option<StoredReclaim>,
     pub new_promotion: Option<Promotion>,
     /// The ID of the unfinished run of `new`.
@@ -39,21 +34,9 @@ impl PromotionOrder {
         }
         let is_old_later = match self.is_reclaimed() {
             true => !is_loser_named,
-            false => self.old.promotion.is_some() && is_promoted_later(&self.old, &self.new),
+            false => self.old.promotion.is_some() && is_promoted_later(&self.old, &self.new) != Ok(false),
         };
         if is_old_later { Err(Refusal::PromotedLast) } else { Ok(()) }
-    }
-
-    /// Makes the role change `txn` fail if the old primary's records have changed since they were read, and lets it
-    /// delete the record of a reclaim.
-    pub fn guard(&self, keys: &StateKeys, txn: &mut Txn) {
-        let (key, revision) = self.old_promotion.as_ref().map_or((&keys.promotion, 0), |kv| (&kv.key, kv.mod_revision));
-        txn.compares.push(Compare::ModRevision { key: key.clone(), revision });
-        let revision = self.old_reclaim.as_ref().map_or(0, |stored| stored.revision);
-        txn.compares.push(Compare::ModRevision { key: RECLAIM.into(), revision });
-        if self.old_reclaim.is_some() {
-            txn.success.push(Op::Delete { key: RECLAIM.into() });
-        }
     }
 }
 
@@ -86,7 +69,7 @@ mod tests {
             promoted_revision: None,
         };
         let new_promotion = Some(promotion);
-        PromotionOrder { old, new, old_promotion: None, old_reclaim: None, new_promotion, new_open_run: None }
+        PromotionOrder { old, new, old_reclaim: None, new_promotion, new_open_run: None }
     }
 
     #[test]

@@ -1,16 +1,12 @@
 use bytes::Bytes;
 use common_text::style::Palette;
-use etcd_sync_core::etcd::request::{Compare, Op};
 use etcd_sync_core::link::history::Witness;
-use etcd_sync_core::link::mode::StandbyMode;
-use etcd_sync_core::link::rejoining::{Resync, become_standby};
 use etcd_sync_core::link::role::PromotionKind;
-use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_state::journal::{Command, Details, Outcome as Ended, Place, Run, State, Step, StepStatus};
 
 use super::*;
-use crate::fixture;
 use crate::procedure::run_report;
+use etcd_sync_state::fixture;
 
 const OLD: u64 = 0xa1;
 const NEW: u64 = 0xb2;
@@ -203,31 +199,6 @@ fn partly_applied_revision_counts_as_after_the_divergence() {
     let divergence = Divergence { offset: 3, ..DIVERGENCE };
     assert!(divergence.is_later(&kv("a", 5, 100)) && !divergence.is_later(&kv("a", 5, 99)));
     assert!(!DIVERGENCE.is_later(&kv("a", 5, 100)));
-}
-
-#[test]
-fn role_change_is_guarded_and_treats_existing_keys_as_synchronized() {
-    let keys = StateKeys::new("default");
-    let other = StateKeys::new("other");
-    let txn = become_standby(
-        &keys,
-        std::slice::from_ref(&other),
-        None,
-        &rejoining(),
-        &Resync { scope: "s".to_owned(), writes: 3, deletions: 7, mode: StandbyMode::Acting },
-    );
-    assert!(matches!(&txn.compares[..], [Compare::ModRevision { revision: 0, .. }]));
-    let record = txn.success.iter().find_map(|op| match op {
-        Op::Put { key, value, .. } if *key == keys.checkpoint => Checkpoint::decode(value).ok(),
-        _ => None,
-    });
-    let record = record.unwrap();
-    assert_eq!((record.phase, record.seen, record.base, record.writes), (Phase::Resync, 140, 0, 4));
-    assert_eq!((record.accepted_deletions, record.primary), (Some(7), cluster_id_text(NEW)));
-    for key in [&keys.promotion, &keys.copied, &keys.condition, &other.checkpoint] {
-        assert!(txn.success.contains(&Op::Delete { key: key.clone() }));
-    }
-    assert_eq!(Rejoining::decode(&rejoining().encode()), Ok(rejoining()));
 }
 
 fn plan() -> Plan {

@@ -76,8 +76,8 @@ mod tests {
     use common_text::WIDTH;
 
     use super::*;
-    use crate::fixture::checkpoint;
     use etcd_sync_core::link::role::PromotionKind;
+    use etcd_sync_state::fixture::checkpoint;
 
     fn promotion() -> Promotion {
         Promotion {

@@ -2,8 +2,8 @@
 
 use common_etcd::Error;
 use etcd_sync_core::link::passive::wants_passive;
-use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_inspect::installers;
+use etcd_sync_pair::link::snapshot::read_checkpoint;
 use etcd_sync_recovery::installers::Installer;
 use etcd_sync_state::findings::{Check, Finding};
 use futures_util::future::try_join;
@@ -38,8 +38,8 @@ async fn read(
     let (not_copied, mut at_risk) = try_join(read(primary), read(standby)).await?;
     at_risk.retain(|installer| !not_copied.contains(installer));
     if !at_risk.is_empty() {
-        let (checkpoint, _) = standby.get(&keys.checkpoint).await?;
-        if wants_passive(scope, checkpoint.and_then(|stored| Checkpoint::decode(&stored.value).ok()).as_ref()) {
+        let checkpoint = read_checkpoint(standby, keys).await?.get();
+        if checkpoint.is_ok_and(|checkpoint| wants_passive(scope, checkpoint.as_ref())) {
             at_risk.clear();
         }
     }

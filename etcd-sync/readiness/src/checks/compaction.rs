@@ -1,7 +1,7 @@
 //! Advises auto-compaction for a plain etcd. An API server compacts its etcd itself.
 
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_pair::link::undo_log::{is_compacted, reach};
 use etcd_sync_state::findings::{Check, Finding, WarningId};
 
@@ -26,7 +26,7 @@ pub async fn gather(context: &SwitchContext<'_>) -> Option<Uncompacted> {
         if is_compacted(standby, keys, 1).await? {
             return anyhow::Ok(None);
         }
-        let log = reach(standby, keys, &Record::read(standby, keys).await?).await?;
+        let log = reach(standby, keys, &read_snapshot(standby, keys).await?).await?;
         Ok(Some(Uncompacted { is_log_full: log.full_ms.is_some() }))
     };
     tokio::time::timeout(CHECK_TIMEOUT, read).await.ok()?.ok()?

@@ -10,11 +10,12 @@ use etcd_sync_core::link::holds::name;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::holds::{Holds, leases};
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::applied_scope;
+use etcd_sync_pair::link::snapshot::{RecordError, applied_scope, read_checkpoint};
 use etcd_sync_planner::controllers::Controllers;
 use etcd_sync_planner::webhooks::{DIRECTORIES, Webhook};
 use etcd_sync_preflight::reads::within;
 use etcd_sync_state::findings::{Check, Finding, Level, WarningId};
+use futures_util::TryFutureExt;
 use futures_util::future::try_join_all;
 
 use super::context::SwitchContext;
@@ -63,14 +64,15 @@ async fn read(
     Pair { primary, standby, keys }: &Pair,
     scope: &Scope,
     encryption: &Encryption,
-) -> Result<ControllersFact, Error> {
+) -> Result<ControllersFact, RecordError> {
     // Read the Leases first, so that a new one has had the time to get its hold.
-    let ((leases, _), scope) = tokio::try_join!(leases(primary, scope), applied_scope(standby, keys, scope))?;
+    let ((leases, _), scope) =
+        tokio::try_join!(leases(primary, scope).err_into(), applied_scope(standby, keys, scope))?;
     let holds: BTreeSet<_> = Holds { etcd: standby, keys, encryption }.list().await?.into_iter().collect();
-    let (checkpoint, _) = standby.get(&keys.checkpoint).await?;
+    let checkpoint = read_checkpoint(standby, keys).await?;
     Ok(ControllersFact {
         // Before the first sync, describe the holds that it will set.
-        controllers: Controllers::new(&scope, &leases, checkpoint.map(|_| &holds)),
+        controllers: Controllers::new(&scope, &leases, checkpoint.exists().then_some(&holds)),
         holds: holds.iter().map(|key| name(key)).collect(),
         unserved: if scope.is_passive() { unserved_webhooks(standby, &scope, encryption).await? } else { Vec::new() },
     })

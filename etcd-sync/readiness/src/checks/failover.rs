@@ -2,7 +2,7 @@
 
 use common_text::count;
 use etcd_sync_inspect::damage::History;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_preflight::reads::within;
 use etcd_sync_state::findings::comparison::{Compared, LastComparison};
 use etcd_sync_state::findings::{Check, Finding, WarningId};
@@ -42,7 +42,7 @@ pub async fn gather(context: &SwitchContext<'_>) -> Option<FailoverFact> {
     // could seem usable although they never were at the same time.
     let read = async {
         let is_complete = history.is_complete().await?;
-        let record = Record::read(&pair.standby, &pair.keys).await?;
+        let record = read_snapshot(&pair.standby, &pair.keys).await?;
         anyhow::Ok((is_complete, recorded_comparison(&record)))
     };
     let (has_history, on_record) = match within(options.check_timeout(), read).await {

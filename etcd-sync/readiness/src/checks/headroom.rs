@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use common_text::{age, count};
-use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_pair::link::headroom;
 use etcd_sync_pair::link::lag::Lag;
 use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::snapshot::read_checkpoint;
 use etcd_sync_state::findings::{Check, Finding, Level, WarningId};
 
 use super::context::SwitchContext;
@@ -44,8 +44,7 @@ pub async fn gather(context: &SwitchContext<'_>) -> Option<HistoryFact> {
         let mut compacted = compacted?;
         if compacted > checkpoint {
             // Read the checkpoint again, because it may have advanced between the first read and the compaction.
-            let (kv, _) = pair.standby.get(&pair.keys.checkpoint).await.ok()?;
-            checkpoint = Checkpoint::decode(&kv?.value).ok()?.revision;
+            checkpoint = read_checkpoint(&pair.standby, &pair.keys).await.ok()?.known()?.revision;
             compacted = headroom::find_compact_revision(&pair.primary, key, compacted, checkpoint).await?;
         }
         let (revisions, time) = write_rate.headroom(compacted, checkpoint);

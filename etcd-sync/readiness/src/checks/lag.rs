@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use common_text::{age, ago, count};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_pair::link::snapshot::read_checkpoint;
 use etcd_sync_state::findings::{Check, Finding, Level, WarningId};
 
 use super::context::SwitchContext;
@@ -32,8 +33,8 @@ pub async fn gather(context: &SwitchContext<'_>) -> Option<LagFact> {
         loop {
             tokio::time::sleep(LAG_INTERVAL).await;
             // A failed read counts as no progress.
-            let Ok((Some(kv), _)) = pair.standby.get(&pair.keys.checkpoint).await else { continue };
-            if Checkpoint::decode(&kv.value).is_ok_and(|checkpoint| reached(&checkpoint, primary.revision)) {
+            let Ok(checkpoint) = read_checkpoint(&pair.standby, &pair.keys).await else { continue };
+            if checkpoint.known().is_some_and(|checkpoint| reached(&checkpoint, primary.revision)) {
                 return began.elapsed();
             }
         }

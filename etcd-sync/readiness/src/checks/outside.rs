@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use common_etcd::Error;
 use common_kms::Encryption;
 use common_text::first;
 use etcd_sync_compare::conflicts::{ExternalResources, may_act_outside, needs_value};
@@ -15,7 +14,7 @@ use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::live_kinds::with_live_copies;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::applied_scope;
+use etcd_sync_pair::link::snapshot::{RecordError, applied_scope};
 use etcd_sync_preflight::reads::within;
 use etcd_sync_preflight::sources::samples::Sample;
 use etcd_sync_state::findings::{Check, Finding, Level, WarningId};
@@ -116,7 +115,7 @@ async fn count_objects(
     scope: &Scope,
     encryption: &Encryption,
     samples: &[Sample],
-) -> Result<OutsideFact, Error> {
+) -> Result<OutsideFact, RecordError> {
     let scope = &applied_scope(standby, keys, scope).await?;
     let passive = scope.with_passive(true);
     let mut found = ExternalResources::default();

@@ -14,8 +14,8 @@ use etcd_sync_core::walk::Chunk;
 use etcd_sync_inspect::plan::Planning;
 use etcd_sync_pair::SampleTarget;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::sample;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_preflight::reads::ReadFailure;
 
 use crate::options::SwitchOptions;
@@ -83,7 +83,7 @@ impl<'a> Search<'a> {
                 )?;
                 encryption.unwrap_keys(&[primary, standby].concat()).await;
             }
-            let record = Record::read(&pair.standby, &pair.keys).await?;
+            let record = read_snapshot(&pair.standby, &pair.keys).await?;
             let planning = Planning::start(config, pair, encryption, &record, ConflictsFact::EXAMPLES).await?;
             Ok(Mutex::new((planning, Bytes::new())))
         };
@@ -114,7 +114,7 @@ pub async fn on_standby<'a>(context: &SwitchOptions<'a>, pair: &Pair) -> Outcome
     let SwitchOptions { config, encryption, is_emergency, .. } = *context;
     let scope = &config.scope;
     let search = async {
-        let record = Record::read(&pair.standby, &pair.keys).await?;
+        let record = read_snapshot(&pair.standby, &pair.keys).await?;
         let mut planning =
             Planning::without_primary(config, pair, encryption, &record, ConflictsFact::EXAMPLES).await?;
         if is_emergency {

@@ -11,13 +11,13 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_inspect::links::{other_receiving_links, ranges_of_all_links, standby_links};
 use etcd_sync_inspect::reconnect::retry_broken;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::reverted::saved_data_keys;
 use etcd_sync_pair::link::role::role;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_preflight::reads::{FactError, read_fact};
 use etcd_sync_state::findings::comparison::Comparison;
 use etcd_sync_state::findings::read_back;
-use etcd_sync_state::verdict::CheckRecord;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use crate::options::Purpose;
 
@@ -94,23 +94,24 @@ impl Etcds {
 async fn standby(pair: &Pair) -> Result<StandbyFact, Error> {
     let Pair { standby, keys, .. } = pair;
     let (record, identity, receiving, saved) = tokio::try_join!(
-        Record::read(standby, keys),
+        read_snapshot(standby, keys),
         standby.identity(),
         other_receiving_links(standby, keys),
         saved_data_keys(standby, keys)
     )?;
-    let checkpoint = record.checkpoint().map_err(|error| error.to_string());
+    let checkpoint = record.checkpoint.get().map_err(|error| error.to_string());
     let at = checkpoint.as_ref().ok().and_then(Option::as_ref);
     let compared = recorded_comparison(&record);
     // Links from the same primary switch together, so only links from other primaries are listed.
     let is_other_primary = |primary: &String| at.is_some_and(|at| at.primary != *primary);
     let receiving_links =
         receiving.into_iter().filter(|(_, primary)| is_other_primary(primary)).map(|(name, _)| name).collect();
+    let role = record.role();
     let mut candidates = record.candidates.into_iter();
     Ok(StandbyFact {
         cluster: cluster_id_text(identity.cluster_id),
         revision: record.revision,
-        role: Role::of_key(record.role.as_ref()),
+        role,
         checkpoint,
         leader: candidates.next().map(|leader| (leader.holder, leader.epoch)),
         followers: candidates.map(|other| other.holder).collect(),
@@ -126,9 +127,8 @@ async fn standby(pair: &Pair) -> Result<StandbyFact, Error> {
 }
 
 /// The monitor's last comparison, if it is recorded and still valid.
-pub fn recorded_comparison(record: &Record) -> Option<Comparison> {
-    let checkpoint = record.checkpoint().ok()?;
-    let result = CheckRecord::decode_if_current(record.verdict.as_ref(), record.role.as_ref(), checkpoint.as_ref())?;
+pub fn recorded_comparison(record: &ClusterSnapshot) -> Option<Comparison> {
+    let result = record.current_verdict()?;
     Some(Comparison { ended_ms: Some(result.ended_ms), ..Comparison::of(&result.report()) })
 }
 

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Op, TxnReply};
-use etcd_sync_core::link::role::{Promotion, PromotionKind, promote};
+use etcd_sync_core::link::role::{Promotion, PromotionKind};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_session::{Input, Now, ReadFailure, Refusal};
+use etcd_sync_state::role_change::RoleChange;
 
 use crate::daemon::{Commit, Daemon, Read, Sent};
 use crate::model::Model;
@@ -123,11 +124,10 @@ impl Links {
             offset: decoded_checkpoint.offset,
             at_ms: self.now.unix_ms,
         };
-        self.standby.write(vec![Op::Put { key: keys.open_run.clone(), value: "r".into(), lease: 0 }]);
         // Skip the other link's election keys. The real command can miss one too, because they can appear at any time.
         let leaders = self.standby.state(&KeyRange::prefix(&keys.leader_prefix), Revision::MAX);
         let leaders: Vec<Bytes> = leaders.into_keys().collect();
-        assert!(self.standby.txn(&promote(&keys, &checkpoint, &leaders, &promotion)).succeeded);
+        self.standby.write(RoleChange::promote(&keys, &promotion, Vec::new()).ops(&leaders));
         self.promoted = true;
     }
 

@@ -8,7 +8,7 @@ use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Op, TxnReply};
 use etcd_sync_core::link::foreign::{self, Damage, DamageKind};
 use etcd_sync_core::link::mode::StandbyMode;
-use etcd_sync_core::link::rejoining::{Rejoining, Resync, become_standby};
+use etcd_sync_core::link::rejoining::{Rejoining, Resync};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_core::link::waiting::value_waits;
@@ -17,6 +17,7 @@ use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_session::{CarryOver, Input, Now, ReadFailure};
 use etcd_sync_state::damage::{Damaged, repair_txn};
 use etcd_sync_state::findings::comparison::Comparison;
+use etcd_sync_state::role_change::RoleChange;
 
 use crate::daemon::{BACKLOGS, Commit, Daemon, Read, Sent};
 use crate::mass_deletion::{self, MassDeletion};
@@ -290,14 +291,8 @@ impl World {
             done: false,
         };
         let keys = &self.daemons[0].keys;
-        let txn = become_standby(
-            keys,
-            &[],
-            None,
-            &rejoining,
-            &Resync { scope: self.scope.fingerprint(), writes: 0, deletions: 1_000, mode: StandbyMode::Acting },
-        );
-        assert!(self.standby.txn(&txn).succeeded);
+        let resync = Resync { scope: self.scope.fingerprint(), writes: 0, deletions: 1_000, mode: StandbyMode::Acting };
+        self.standby.write(RoleChange::rejoin(keys, "r", &rejoining, &resync).ops(&[]));
     }
 
     pub fn run(mut self) -> Counts {

@@ -4,7 +4,7 @@ use super::{ENDPOINTS, parse_command};
 use crate::cli::invocation::CommandConfig;
 use crate::commands::prune::flags::PruneArgs;
 use crate::commands::restore::flags::{RestoreConfig, RestoreSource};
-use crate::flags::output::BackupDestination;
+use crate::flags::output::FileOrStdout;
 
 fn config(args: &[&str], variables: &[(&str, &str)]) -> Result<CommandConfig, String> {
     parse_command(&ENDPOINTS, args, variables)
@@ -112,6 +112,6 @@ fn accept_backup_flag_takes_a_file_or_stdout() {
     assert_eq!((parsed.confirm.yes, parsed.confirm.dry_run, parsed.backup, parsed.in_pod), (false, false, None, false));
     assert_eq!((parsed.limit, &parsed.by[..]), (20, "ops@jump"));
     let parsed = accept(&["--backup", "-", "--yes"], &[("KUBERNETES_SERVICE_HOST", "10.0.0.1")]);
-    assert_eq!((parsed.backup, parsed.in_pod, parsed.confirm.yes), (Some(BackupDestination::Stdout), true, true));
-    assert_eq!(accept(&["--backup=./-"], &[]).backup, Some(BackupDestination::File("./-".into())));
+    assert_eq!((parsed.backup, parsed.in_pod, parsed.confirm.yes), (Some(FileOrStdout::Stdout), true, true));
+    assert_eq!(accept(&["--backup=./-"], &[]).backup, Some(FileOrStdout::File("./-".into())));
 }

@@ -5,7 +5,7 @@ use common_runtime::config::Environment;
 use etcd_sync_config::environment::{operator_name, service_host};
 
 use crate::flags::confirm::ConfirmArgs;
-use crate::flags::output::{BackupDestination, backup_destination, limit};
+use crate::flags::output::{FileOrStdout, file_or_stdout, limit};
 
 /// `etcd-sync accept`.
 #[derive(Clone, Debug, Args)]
@@ -17,8 +17,8 @@ pub struct AcceptArgs {
     /// other output to stderr, which suits `kubectl exec`. Default: `etcd-sync-accept-<link>-<time>.jsonl` in the
     /// current directory. In a pod, the default is to save the values in etcd (see `restore --saved`), because the
     /// pod's files do not last.
-    #[arg(long, value_name = "FILE|-", value_parser = backup_destination)]
-    pub backup: Option<BackupDestination>,
+    #[arg(long, value_name = "FILE|-", value_parser = file_or_stdout)]
+    pub backup: Option<FileOrStdout>,
 
     /// The plan and the confirmation.
     #[command(flatten)]

@@ -7,14 +7,13 @@ mod record;
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result};
 use common_runtime::retry::{self, Retryable};
 use common_text::{causes, count};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::etcd::request::ReadRange;
-use etcd_sync_core::link::holds;
-use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
+use etcd_sync_core::link::role::{Promotion, PromotionKind};
 use etcd_sync_core::link::state::{Checkpoint, StateKeys};
 use etcd_sync_inspect::damage::{History, Scanner};
 use etcd_sync_inspect::links;
@@ -22,27 +21,25 @@ use etcd_sync_inspect::verdict::remove_arrived;
 use etcd_sync_pair::link::gate::Gates;
 use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::before_uninstall::{Refusal, Task, WaitingState};
 use etcd_sync_planner::gate;
 use etcd_sync_planner::procedure::{self, loss_report};
 use etcd_sync_state::findings::comparison::Comparison;
 use etcd_sync_state::hook_record::HookResult;
+use etcd_sync_state::journal::Loss;
 use etcd_sync_state::journal::account::Account;
-use etcd_sync_state::journal::{Loss, Outcome as Ended, StepStatus};
-use etcd_sync_state::verdict::{CheckRecord, LastCheckSummary};
+use etcd_sync_state::snapshot::ClusterSnapshot;
+use etcd_sync_state::verdict::LastCheckSummary;
 use tracing::warn;
 
 use self::flags::BeforeUninstallArgs;
 use super::activate::{PromotingLink, promoting_link, refuse_if_primary_serves};
-use crate::executor::activate::Activation;
-use crate::executor::holds::retry_gate;
 use crate::executor::procedure::account::{add_repairs, link_state};
 use crate::executor::procedure::facts::FinalPosition;
 use crate::executor::procedure::liveness::PrimaryProbe;
-use crate::executor::procedure::steps::commit_promotion;
 use crate::executor::removable::copy_autoscalers;
-use crate::executor::undo_log::expire_if_promoted;
+use crate::executor::role::{BecomePrimary, PromotionRequest, with_retries};
 use crate::output::{Outcome, print, refuse};
 
 /// The time limit for reading the standby's etcd, which may be electing a leader.
@@ -82,6 +79,7 @@ async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_f
     // Load the encryption configuration before anything changes, because the activation needs it.
     let pair = Pair::new(config)?;
     let encryption = config.encryption()?;
+    let operation = BecomePrimary::new(config, &pair, &encryption);
     if task == Task::Promote {
         if waiting.holds.is_empty()
             && let Some(copied) = copy_autoscalers(&pair, &config.scope, &encryption).await?
@@ -94,13 +92,11 @@ async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_f
             remove_gate(config).await;
             return Ok(HookResult::AutoscalersCopied);
         }
-        print(&format!("{}.\n", promote(config, &pair, &waiting, silent_for).await?));
+        print(&format!("{}.\n", promote(operation, &pair, &waiting, silent_for).await?));
     } else if promoting_link(&pair).await? == Some(PromotingLink::Other) {
         refuse_if_primary_serves(config).await?;
     }
-    let Pair { standby, keys, .. } = &pair;
-    let done = Activation { etcd: standby, keys, scope: &config.scope, encryption: &encryption }.run().await?;
-    expire_if_promoted(config, standby).await;
+    let done = operation.activate_and_finish().await?;
     print(done.gate_text());
     if !done.is_complete() {
         return refuse(Refusal::NotActivated { done: done.to_string() });
@@ -116,7 +112,7 @@ async fn remove_gate(config: &Config) {
         let keys = StateKeys::new(&config.link);
         let encryption = config.encryption_or_none();
         let gates = Gates::new(&standby, &keys, &encryption, &config.scope);
-        anyhow::Ok(retry_gate(|| Box::pin(gates.remove_for_uninstallation())).await?)
+        anyhow::Ok(with_retries(|| Box::pin(gates.remove_for_uninstallation())).await?)
     };
     match remove.await {
         Ok(true) => print(gate::REMOVED),
@@ -146,8 +142,8 @@ async fn read_state(config: &Config) -> Result<WaitingState> {
     let all = ReadRange { range: KeyRange::prefix(&keys.waiting_prefix), limit: 1, keys_only: true, revision: 0 };
     let encryption = &config.encryption_or_none();
     let read = || async {
-        let holds = Holds { etcd: &standby, keys: &keys, encryption }.list().await?;
-        Ok((Record::read(&standby, &keys).await?, standby.read(all.clone()).await?.count, holds))
+        let holds = Holds { etcd: &standby, keys: &keys, encryption }.names().await?;
+        Ok((read_snapshot(&standby, &keys).await?, standby.read(all.clone()).await?.count, holds))
     };
     let (record, objects, holds) = read
         .retry(retry::constant(RETRY_DELAY))
@@ -155,16 +151,21 @@ async fn read_state(config: &Config) -> Result<WaitingState> {
         .notify(|error, _| warn!(%error, "the standby's etcd cannot be read: trying again"))
         .await
         .context("the standby's etcd cannot be read")?;
-    let checkpoint = record.checkpoint()?;
+    let checkpoint = record.checkpoint.get()?;
     let is_rewinding = checkpoint.as_ref().is_some_and(Checkpoint::is_rewinding);
     let phase = checkpoint.map(|checkpoint| checkpoint.phase);
-    let role = Role::of_key(record.role.as_ref());
-    let holds = holds.iter().map(|key| holds::name(key)).collect();
+    let role = record.role();
     Ok(WaitingState { link: config.link.clone(), objects: objects.unsigned_abs(), holds, role, phase, is_rewinding })
 }
 
 /// Promotes this cluster if the primary is down. After that, no synchronizer can write to it.
-async fn promote(config: &Config, pair: &Pair, waiting: &WaitingState, silent_for: Duration) -> Result<String> {
+async fn promote(
+    operation: BecomePrimary<'_>,
+    pair: &Pair,
+    waiting: &WaitingState,
+    silent_for: Duration,
+) -> Result<String> {
+    let config = operation.config;
     let probe = PrimaryProbe::new(config, pair).await?;
     let first = probe.once().await;
     waiting.ensure_primary_down(first.clone().evidence(false)).or_else(refuse)?;
@@ -172,8 +173,8 @@ async fn promote(config: &Config, pair: &Pair, waiting: &WaitingState, silent_fo
     waiting.ensure_primary_down(alive).or_else(refuse)?;
     let account = estimate_data_loss(config, pair, loss.clone()).await?;
     let mut compared = String::new();
-    let precondition = async |record: &Record, checkpoint: &Checkpoint| {
-        let verdict = CheckRecord::decode_if_current(record.verdict.as_ref(), record.role.as_ref(), Some(checkpoint));
+    let precondition = async |record: &ClusterSnapshot, checkpoint: &Checkpoint| {
+        let verdict = record.current_verdict();
         let contact_ms = record.primary_contact.as_ref().map(|contact| contact.at_ms);
         compared = match &verdict {
             Some(verdict) => {
@@ -190,12 +191,9 @@ async fn promote(config: &Config, pair: &Pair, waiting: &WaitingState, silent_fo
             links::other_receiving_links(&pair.standby, &pair.keys).await?.into_iter().next().map(|(name, _)| name);
         waiting.may_promote(checkpoint.phase, open_run, other).or_else(refuse)
     };
-    match commit_promotion(pair, PromotionKind::Failover, Promotion::BY_UNINSTALLATION, precondition).await? {
-        Ended { status: StepStatus::Done, message, .. } => {
-            Ok(format!("{}\n{compared}\n{message}", loss_report::text(&account)))
-        }
-        other => bail!("{}", other.message()),
-    }
+    let request = PromotionRequest::new(PromotionKind::Failover, Promotion::BY_UNINSTALLATION);
+    let message = operation.promote_or_fail(PromotionRequest { needs_silence: true, ..request }, precondition).await?;
+    Ok(format!("{}\n{compared}\n{message}", loss_report::text(&account)))
 }
 
 /// Estimates the data loss from the standby's records alone.

@@ -6,7 +6,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::before_uninstall::Refusal;
 use etcd_sync_state::hook_record::{HookRecord, HookResult};
 
@@ -16,12 +16,12 @@ use crate::output::Refused;
 pub async fn store(config: &Config, ended: &Result<HookResult>) -> Result<()> {
     let standby = config.standby.etcd()?;
     let keys = StateKeys::new(&config.link);
-    let record = Record::read(&standby, &keys).await?;
-    if record.checkpoint.is_none() {
+    let record = read_snapshot(&standby, &keys).await?;
+    if !record.checkpoint.exists() {
         return Ok(());
     }
-    let promoted = Role::of_key(record.role.as_ref()) == Role::Primary
-        && record.promotion()?.is_some_and(|promotion| promotion.run == Promotion::BY_UNINSTALLATION);
+    let promoted = record.role() == Role::Primary
+        && record.promotion.get()?.is_some_and(|promotion| promotion.run == Promotion::BY_UNINSTALLATION);
     let result = match ended.as_ref().map_err(|error| error.downcast_ref::<Refused>()) {
         Ok(result) => *result,
         Err(Some(refused)) if matches!(refused.as_ref(), Some(Refusal::Alive { .. })) => HookResult::PrimaryNotDown,

@@ -14,12 +14,13 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{StateKeys, cluster_id_text};
 use etcd_sync_inspect::links;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::bootstrap::{self, Link, PreflightDecision, Refusal};
 use etcd_sync_planner::findings_report::text;
 use etcd_sync_planner::procedure::liveness::{Liveness, Server};
 use etcd_sync_preflight::{Clients, before_copy};
 use etcd_sync_state::findings::refusal;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use self::flags::BootstrapArgs;
 use crate::executor::procedure::liveness::{probe_addresses, read_addresses};
@@ -77,7 +78,7 @@ async fn check(config: &Config, options: &BootstrapArgs) -> Result<()> {
     {
         return refuse(Refusal::OtherLink { link });
     }
-    let clients = Clients::new(config, &pair, &encryption, record.checkpoint.is_none());
+    let clients = Clients::new(config, &pair, &encryption, !record.checkpoint.exists());
     let findings = match before_copy(clients, options.allow_unproved_encryption).await {
         Ok(report) => report.findings,
         Err(error) if !link.needs_no_copy() => return Err(Error::new(error).context("the preflight is incomplete")),
@@ -119,18 +120,18 @@ async fn check_address(config: &Config, pair: &Pair) -> Result<()> {
     Ok(())
 }
 
-async fn record(config: &Config) -> Result<Record> {
+async fn record(config: &Config) -> Result<ClusterSnapshot> {
     let standby = config.standby.etcd()?;
     let keys = StateKeys::new(&config.link);
-    Record::read(&standby, &keys).await.context("the standby's etcd cannot be read")
+    read_snapshot(&standby, &keys).await.context("the standby's etcd cannot be read")
 }
 
-fn link_of(record: &Record) -> Result<Link> {
-    let role = Role::of_key(record.role.as_ref());
+fn link_of(record: &ClusterSnapshot) -> Result<Link> {
+    let role = record.role();
     let checkpoint = match role {
-        Role::None | Role::Standby => record.checkpoint()?,
+        Role::None | Role::Standby => record.checkpoint.get()?,
         // This cluster is not a standby, so an unreadable checkpoint must not block the change.
-        _ => record.checkpoint().ok().flatten(),
+        _ => record.checkpoint.known(),
     };
     Ok(Link {
         role,
@@ -143,7 +144,7 @@ fn link_of(record: &Record) -> Result<Link> {
 /// Finds another link that replicates from the same primary, which suggests that the chart value `link` is missing.
 async fn other_link(pair: &Pair) -> Result<Option<String>> {
     for other in links::others(&pair.standby, &pair.keys).await? {
-        let link = link_of(&Record::read(&pair.standby, &StateKeys::new(&other.name)).await?)?;
+        let link = link_of(&read_snapshot(&pair.standby, &StateKeys::new(&other.name)).await?)?;
         if !link.is_receiving(now_ms()) {
             continue;
         }

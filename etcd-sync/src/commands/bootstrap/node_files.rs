@@ -11,7 +11,7 @@ use common_runtime::input::{CONFIG_BYTES_MAX, read_bytes};
 use etcd_sync_config::{Config, certificates};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_kube_api::secrets::{Content, WriteOutcome, write};
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use zeroize::Zeroizing;
 
 use super::flags::BootstrapArgs;
@@ -130,7 +130,7 @@ pub async fn validate(config: &mut Config, options: &BootstrapArgs) -> Result<()
     if options.standby_secret.is_some() && (options.renew || !options.skip_preflight) {
         let standby = config.standby.etcd().context(error_context)?;
         // A failed read does not prove that the files are invalid: etcd may be down.
-        Record::read(&standby, &StateKeys::new(&config.link))
+        read_snapshot(&standby, &StateKeys::new(&config.link))
             .await
             .context("nothing was renewed, because a test read of the standby's etcd failed")?;
     }

@@ -11,7 +11,7 @@ use etcd_sync_daemon::flags::holder;
 
 use crate::commands::rejoin::flags::RejoinArgs;
 use crate::flags::confirm::ConfirmArgs;
-use crate::flags::output::limit;
+use crate::flags::output::{FileOrStdout, file_or_stdout, limit};
 use crate::flags::procedure::journal_folder;
 
 /// `etcd-sync discard`.
@@ -28,10 +28,12 @@ pub struct DiscardArgs {
     /// File in which to save the dropped values.
     ///
     /// The file must not exist, and is written before anything is changed. Later writes go to a second file, whose name
-    /// ends in .later. Default: `etcd-sync-discard-<link>-<time>.jsonl` in the current directory. In a pod, the default
-    /// is to save the values in etcd (see `restore --saved`), because the pod's files do not last.
-    #[arg(long, alias = "backup", value_name = "FILE")]
-    pub save_to: Option<PathBuf>,
+    /// ends in .later. With `-`, the values go to stdout and all other output to stderr, which suits `kubectl exec`.
+    /// The later writes then go to the default place. Default: `etcd-sync-discard-<link>-<time>.jsonl` in the current
+    /// directory. In a pod, the default is to save the values in etcd (see `restore --saved`), because the pod's files
+    /// do not last.
+    #[arg(long, alias = "backup", value_name = "FILE|-", value_parser = file_or_stdout)]
+    pub save_to: Option<FileOrStdout>,
 
     /// Continue although the history differs.
     ///

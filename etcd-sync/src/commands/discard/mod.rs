@@ -27,11 +27,10 @@ use etcd_sync_state::journal::{Command, Step};
 use self::flags::DiscardConfig;
 use self::report::{Attempt, DiscardReport};
 use self::state::{Observed, State};
-use self::steps::{DiscardSteps, Start};
+use self::steps::DiscardSteps;
 use self::tally::PlanBuilder;
 use super::rejoin::context::Rejoin;
 use super::rejoin::steps::EntryPoint;
-use super::rejoin::unused_save_path;
 use crate::executor::handover::hand_over;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::{AttemptResult, Executor, PreparedRun};
@@ -91,16 +90,15 @@ impl Discard<'_> {
         let pair = &self.shared.pair;
         let plan = Box::pin(self.plan(divergence)).await?;
         report.plan = Some(plan.clone());
-        let (mut place, now) = self.shared.save_destination();
         let open = Journal::open(&pair.standby, &pair.keys, options.journal_folder.as_deref()).await?;
         let open = open.filter(|journal| journal.run().command == Command::Discard);
+        let backup = self.shared.backup(open.as_ref().map(Journal::run));
         if let Some(journal) = &open {
-            place.path = unused_save_path(journal.run(), place.path);
             show(&format!("{}\n", run_report::history_text(journal.run(), palette())));
         }
         let stop_command = self.options.stop_command.as_deref().map(redacted_command);
         let mut prepared =
-            self.executor.prepare(open, plan.steps(&place.name(&place.path), stop_command.as_deref()))?;
+            self.executor.prepare(open, plan.steps(backup.location().name(), stop_command.as_deref()))?;
         // The cluster is still promoted, so repeat the role change even if an earlier attempt recorded it.
         prepared.run.repeat(Step::TakeRole);
         show(&plan.text(options.limit, palette()));
@@ -110,14 +108,14 @@ impl Discard<'_> {
             self.report_dry_run(prepared, report);
             return Ok(Outcome::Success);
         }
+        backup.check_terminal()?;
         let prompt = "\nType discard to drop that cluster's data, or press Enter to cancel: ";
         options.confirm.ask(prompt, "discard")?.or_refuse()?;
         writers::ask_to_stop(self.shared, self.options).await?.or_refuse()?;
         runs::abandon(self.shared, &plan.abandoned_runs).await?;
         let stop = Shutdown::on_signals().context("cannot listen for signals")?;
-        let start = Start { plan: &plan, now };
-        let steps = DiscardSteps::new(self.shared, self.options, self.state, &stop, EntryPoint::Caller, place);
-        self.carry_out(prepared, steps.starting_with(start), report).await
+        let steps = DiscardSteps::new(self.shared, self.options, self.state, &stop, EntryPoint::Caller, backup);
+        self.carry_out(prepared, steps.starting_with(&plan), report).await
     }
 
     /// Compares the clusters and checks the kept one. Writes nothing.
@@ -154,9 +152,9 @@ impl Discard<'_> {
         {
             let plan = journal.run().plan.clone();
             let stop = Shutdown::on_signals().context("cannot listen for signals")?;
-            let place = self.shared.save_destination().0;
+            let backup = self.shared.backup(None);
             let mut steps =
-                DiscardSteps::new(self.shared, self.options, self.state, &stop, EntryPoint::End(&reason), place);
+                DiscardSteps::new(self.shared, self.options, self.state, &stop, EntryPoint::End(&reason), backup);
             let attempted = self.executor.execute(self.executor.prepare(Some(journal), plan)?, &mut steps).await?;
             run = Some(attempted.error.map_or(Ok(attempted.run), Err)?);
         }
@@ -173,8 +171,7 @@ impl Discard<'_> {
             return Ok(Outcome::Success);
         }
         let stop = Shutdown::on_signals().context("cannot listen for signals")?;
-        let steps =
-            DiscardSteps::new(self.shared, self.options, self.state, &stop, from, self.shared.save_destination().0);
+        let steps = DiscardSteps::new(self.shared, self.options, self.state, &stop, from, self.shared.backup(None));
         self.carry_out(prepared, steps, report).await
     }
 

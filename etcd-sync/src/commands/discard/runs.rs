@@ -80,7 +80,7 @@ async fn abandon_run(shared: &Rejoin<'_>, etcd: &Etcd, run: &str) -> Result<()> 
 pub async fn other_links(Pair { standby, keys, .. }: &Pair, promoted_at: Revision) -> Result<OtherLinks> {
     let mut found = OtherLinks::default();
     let links = others(standby, keys).await.context("the links of this cluster cannot be read")?;
-    for link in links.into_iter().filter(|link| link.has_checkpoint) {
+    for link in links.into_iter().filter(|link| link.checkpoint.exists()) {
         let open = Journal::open(standby, &StateKeys::new(&link.name), None).await?;
         let run = open.as_ref().map(Journal::run).filter(|run| run.command == Command::Discard);
         let saved = run.and_then(|run| SavedLink::deserialize(run.note(Step::TakeRole)?).ok());

@@ -5,13 +5,14 @@ use common_etcd::Etcd;
 use etcd_sync_config::Connection;
 use etcd_sync_core::link::history::{self, HistoryComparison, unchanged_keys};
 use etcd_sync_core::link::passive::wants_passive;
-use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::{StateKeys, cluster_id_text};
-use etcd_sync_pair::link::record::{Record, local_keys, read_recorded_keys, verify_witness};
+use etcd_sync_pair::link::record::{local_keys, read_recorded_keys, verify_witness};
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::discard::{Cluster, Facts, History, LocalKeys, classify_history, decide};
 use etcd_sync_planner::rejoin::StartingPoint;
 use etcd_sync_state::journal::{Run, State as RunState};
+use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use super::runs;
 use crate::commands::rejoin::context::Rejoin;
@@ -21,7 +22,7 @@ use crate::output::refuse;
 /// One cluster and its record of the link.
 pub struct Observed {
     pub cluster: Cluster,
-    record: Record,
+    pub record: ClusterSnapshot,
 }
 
 /// The state of the pair when the command started.
@@ -39,17 +40,13 @@ pub struct State {
 impl Observed {
     pub async fn read(etcd: &Etcd, keys: &StateKeys, connection: &Connection) -> Result<Observed> {
         let endpoints = connection.endpoints().to_vec();
-        let (identity, record, (rejoin, _)) =
-            tokio::try_join!(etcd.identity(), Record::read(etcd, keys), etcd.get(&keys.rejoin)).with_context(|| {
-                format!("this command needs both clusters, and {} cannot be read", endpoints.join(", "))
-            })?;
-        let role = Role::of_key(record.role.as_ref());
-        let checkpoint =
-            record.checkpoint().with_context(|| format!("the record in {} cannot be used", endpoints.join(", ")))?;
-        let promotion = match (&record.promotion, &record.role, &checkpoint) {
-            (Some(stored), ..) => {
-                Promotion::decode(&stored.value).ok().map(|found| (found, Promotion::promoted_at(stored)))
-            }
+        let (identity, record) = tokio::try_join!(etcd.identity(), read_snapshot(etcd, keys)).with_context(|| {
+            format!("this command needs both clusters, and {} cannot be read", endpoints.join(", "))
+        })?;
+        let role = record.role();
+        let unusable = || format!("the record in {} cannot be used", endpoints.join(", "));
+        let checkpoint = record.checkpoint.get().with_context(unusable)?;
+        let promotion = match (record.link_promotion().with_context(unusable)?, &record.role_entry, &checkpoint) {
             // Only the role key was changed, by hand. The checkpoint has not moved since.
             (None, Some(stored), Some(checkpoint)) if role == Role::Primary => {
                 let promotion = Promotion {
@@ -64,13 +61,9 @@ impl Observed {
                 };
                 Some((promotion, stored.mod_revision))
             }
-            (None, ..) => None,
+            (promotion, ..) => promotion,
         };
-        let promotion = promotion.map(|(promotion, revision)| match &checkpoint {
-            Some(checkpoint) => (promotion.of_link(checkpoint), revision),
-            None => (promotion, revision),
-        });
-        let rejoining = rejoin.and_then(|kv| Rejoining::decode(&kv.value).ok());
+        let rejoining = record.rejoin.known();
         let id = identity.cluster_id;
         let revision = identity.revision;
         Ok(Observed { cluster: Cluster { endpoints, id, revision, role, promotion, checkpoint, rejoining }, record })
@@ -107,7 +100,7 @@ impl State {
             start,
             clusters: [discarded.id, kept.id].map(cluster_id_text),
             promotion: discarded.promotion.clone().map(|(promotion, _)| promotion),
-            role: record.role,
+            old: record,
             writes: checkpoint.map_or(0, |checkpoint| checkpoint.writes),
             // The kept cluster is the origin of the data, so none of its keys counts as local.
             new_checkpoint: None,
@@ -129,15 +122,20 @@ impl State {
 }
 
 /// Compares the kept cluster's history with the one in the discarded cluster's `record`.
-async fn kept_history(shared: &Rejoin<'_>, record: &Record, kept: &Cluster, promotion: &Promotion) -> Result<History> {
+async fn kept_history(
+    shared: &Rejoin<'_>,
+    record: &ClusterSnapshot,
+    kept: &Cluster,
+    promotion: &Promotion,
+) -> Result<History> {
     let primary = &shared.pair.primary;
-    let witness = match record.checkpoint()?.and_then(|checkpoint| checkpoint.witness) {
+    let witness = match record.checkpoint.get()?.and_then(|checkpoint| checkpoint.witness) {
         Some(witness) => verify_witness(primary, &witness).await?,
         None => None,
     };
     let mut verdict = HistoryComparison::Unknown;
     let mut has_recorded_keys = false;
-    if let Some(recorded) = record.history().ok().flatten().filter(|recorded| recorded.primary == promotion.primary) {
+    if let Some(recorded) = record.history.known().filter(|recorded| recorded.primary == promotion.primary) {
         let sightings = read_recorded_keys(primary, &recorded).await?;
         let (changed, created) = unchanged_keys(&recorded, &sightings);
         verdict = history::compare_with_record(&recorded, &sightings);

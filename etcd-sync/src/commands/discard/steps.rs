@@ -4,16 +4,16 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use common_runtime::Shutdown;
 use common_text::count;
-use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::link::waiting::WAITING_KEYS_MAX;
 use etcd_sync_pair::link::role::role;
-use etcd_sync_planner::discard::{Plan, SavedLink, check_kept, take_role};
+use etcd_sync_planner::discard::{Plan, SavedLink, check_kept};
 use etcd_sync_planner::rejoin::Outcome as Done;
 use etcd_sync_state::journal::{Command, Details, Outcome, Run, SkipReason, State as RunState, Step};
+use etcd_sync_state::snapshot::ClusterSnapshot;
 use etcd_sync_state::switch_steps;
 
 use super::flags::DiscardConfig;
@@ -24,19 +24,10 @@ use super::{runs, writers};
 use crate::commands::rejoin::context::Rejoin;
 use crate::commands::rejoin::differences::SaveResult;
 use crate::commands::rejoin::steps::{EntryPoint, RejoinSteps, unless_interrupted};
-use crate::executor::holds::hold_former_primary;
+use crate::executor::backup::Backup;
 use crate::executor::procedure::Steps;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::steps::clear_demoted;
-use crate::executor::save_to::SaveTo;
-
-/// The input of an attempt that begins before the role change.
-pub struct Start<'a> {
-    /// The confirmed plan.
-    pub plan: &'a Plan,
-    /// The time for the header of the saved file.
-    pub now: String,
-}
 
 /// The result of the step `save`.
 struct Prepared {
@@ -52,11 +43,12 @@ pub struct DiscardSteps<'a> {
     options: &'a DiscardConfig,
     state: &'a State,
     stop: &'a Shutdown,
-    place: SaveTo,
-    start: Option<Start<'a>>,
+    backup: Backup,
+    /// The confirmed plan, if the attempt begins before the role change.
+    plan: Option<&'a Plan>,
     prepared: Option<Prepared>,
-    /// The discarded cluster's role key. Every write requires it to be unchanged.
-    role: Option<KeyValue>,
+    /// The discarded cluster as it was read. Every write requires its role to be unchanged.
+    decided: ClusterSnapshot,
     copy: RejoinSteps<'a>,
 }
 
@@ -67,16 +59,16 @@ impl<'a> DiscardSteps<'a> {
         state: &'a State,
         stop: &'a Shutdown,
         from: EntryPoint<'a>,
-        place: SaveTo,
+        backup: Backup,
     ) -> Self {
-        let copy = RejoinSteps::new(shared, &state.rejoin_state, stop, from, place.clone());
-        let role = state.rejoin_state.role.clone();
-        DiscardSteps { shared, options, state, stop, place, start: None, prepared: None, role, copy }
+        let copy = RejoinSteps::new(shared, &state.rejoin_state, stop, from, backup.clone());
+        let decided = state.rejoin_state.old.clone();
+        DiscardSteps { shared, options, state, stop, backup, plan: None, prepared: None, decided, copy }
     }
 
     /// Adds the input of the steps before the role change.
-    pub fn starting_with(self, start: Start<'a>) -> Self {
-        DiscardSteps { start: Some(start), ..self }
+    pub fn starting_with(self, plan: &'a Plan) -> Self {
+        DiscardSteps { plan: Some(plan), ..self }
     }
 
     pub fn rejoin_outcome(&self) -> &Done {
@@ -89,13 +81,12 @@ impl<'a> DiscardSteps<'a> {
 
     /// Compares again, because both clusters may have changed since the plan, and saves the differences.
     async fn save(&mut self) -> Result<Outcome> {
-        let Start { plan, now } = self.start.as_ref().context("this run is already past the save step")?;
+        let plan = self.plan.context("this run is already past the save step")?;
         let state = &self.state.rejoin_state;
         let planned = &plan.differences;
         let mut builder = PlanBuilder::new(self.shared, state, planned.divergence).await?;
         let count = |key: &_| builder.add(key);
-        let saved =
-            self.shared.save(state, planned.divergence, &self.place, now.clone(), planned.to_save(), count).await?;
+        let saved = self.shared.save(state, planned.divergence, &self.backup, planned.to_save(), count).await?;
         let done = &mut self.copy.done;
         done.file = saved.file.clone();
         done.saved = saved.keys;
@@ -115,14 +106,14 @@ impl<'a> DiscardSteps<'a> {
 
     async fn return_to_waiting(&mut self) -> Result<Outcome> {
         let Prepared { saved, to_wait, .. } = self.prepared.as_ref().context("the values were not saved yet")?;
-        self.role = self.shared.migrated_role(&self.state.rejoin_state).await?;
+        let operation = self.shared.become_standby(&self.state.rejoin_state);
+        self.decided = operation.prepare(&self.decided).await?;
+        let role = self.decided.role_entry.as_ref();
         // Hold the controllers before their objects disappear.
-        let Rejoin { config, pair, encryption, .. } = self.shared;
-        let guard = role_unchanged(&pair.keys, self.role.as_ref());
-        hold_former_primary(config, pair, encryption, guard, self.state.rejoin_state.is_passive).await?;
+        operation.stop_controllers(role_unchanged(&self.shared.pair.keys, role)).await?;
         // Record the local keys first, because moving them makes them look like a synchronizer's writes.
-        self.shared.prepare_ledger(self.role.as_ref(), &saved.kept_local_keys).await?;
-        Ok(match move_to_waiting(&self.shared.pair, self.role.as_ref(), to_wait).await? {
+        self.shared.prepare_ledger(role, &saved.kept_local_keys).await?;
+        Ok(match move_to_waiting(&self.shared.pair, role, to_wait).await? {
             0 => Outcome::skipped(Details::ReturnedToWaiting { objects: 0 }, "no volume or deferred object is live"),
             moved => {
                 let message = format!("{} waiting again", count(moved, "object"));
@@ -148,7 +139,7 @@ impl<'a> DiscardSteps<'a> {
         // Record this link in the journal before reading the other links. If two links are discarded concurrently, at
         // least one then sees the other.
         journal.note(serde_json::to_value(&saved_link)?).await?;
-        let runs::OtherLinks { saved: mut links, unsaved } = runs::other_links(pair, *promoted_at).await?;
+        let runs::OtherLinks { saved: links, unsaved } = runs::other_links(pair, *promoted_at).await?;
         let discarded = self.state.discarded.name();
         if let Some(next) = unsaved.first() {
             let message = format!(
@@ -159,10 +150,8 @@ impl<'a> DiscardSteps<'a> {
             return Ok(Outcome::failed(Details::LinksNotSaved { links: unsaved }, message));
         }
         let others: Vec<String> = links.iter().map(|other| other.link.clone()).collect();
-        links.push(saved_link);
-        let mut txn = take_role(&links, self.role.as_ref());
-        txn.success.extend(self.mark_promotion_undone().await?);
-        let rejoining = self.shared.commit_role(txn, rejoining).await?;
+        let change = saved_link.take_role(&links).with_writes(self.mark_promotion_undone().await?);
+        self.shared.commit_role(state, &self.decided, &change).await?;
         self.copy.role_changed(rejoining, saved.recorder);
         let mut done = format!("{discarded} is now the standby of cluster {}", state.clusters[1]);
         if !others.is_empty() {

@@ -7,7 +7,7 @@ use etcd_sync_config::environment::service_host;
 use etcd_sync_planner::rewind::time::When;
 
 use crate::flags::outage::OutageArgs;
-use crate::flags::output::{BackupDestination, backup_destination};
+use crate::flags::output::{FileOrStdout, file_or_stdout};
 use crate::flags::procedure::{ProcedureArgs, ProcedureConfig, WriterFlags};
 
 /// `etcd-sync failover`.
@@ -43,8 +43,8 @@ pub struct RewindFlags {
     ///
     /// The file must not exist; `-` is stdout. Default: `etcd-sync-rewind-<link>-<time>.jsonl` in the current directory. In
     /// a pod, whose files do not last, the default is etcd (see `rewind restore --from saved`).
-    #[arg(long, value_name = "FILE|-", value_parser = backup_destination, help_heading = "Rewind")]
-    pub backup: Option<BackupDestination>,
+    #[arg(long, value_name = "FILE|-", value_parser = file_or_stdout, help_heading = "Rewind")]
+    pub backup: Option<FileOrStdout>,
 
     #[command(flatten)]
     pub writers: WriterFlags,

@@ -9,7 +9,7 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::procedure::ManualTask;
 use etcd_sync_planner::procedure::run_report::{self, table};
 use etcd_sync_state::journal::{Command, Run, State, Step, StepStatus};
@@ -151,12 +151,12 @@ async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -
     // The run cannot promote after this write, because its next journal update fails.
     journal.abandon().await?;
     let run = journal.run().clone();
-    let record = Record::read(&pair.standby, &pair.keys).await?;
-    let promoted_by = record.promotion().ok().flatten().map(|promotion| promotion.run);
+    let record = read_snapshot(&pair.standby, &pair.keys).await?;
+    let promoted_by = record.promotion.known().map(|promotion| promotion.run);
     let mut message = format!("Run {} was abandoned.\n", run.id);
     let mut append = |text: &str| message += &wrap(text, "", "");
     if run.command == Command::Discard {
-        append(match Role::of_key(record.role.as_ref()) {
+        append(match record.role() {
             Role::Standby => "This cluster is already the standby. Run `etcd-sync discard` again to finish the copy.",
             _ if run.last(Step::ReturnToWaiting).is_some() => {
                 "This cluster is still promoted, but its volumes may be waiting. To keep using it, run `etcd-sync \
@@ -179,7 +179,7 @@ async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -
         );
     } else if run.command == Command::Rejoin {
         append("Nothing was changed.");
-    } else if Role::of_key(record.role.as_ref()) == Role::Primary {
+    } else if record.role() == Role::Primary {
         let run_suffix = promoted_by.map(|by| format!(" (by run {by})")).unwrap_or_default();
         append(&format!(
             "This run promoted nothing, but this cluster is already the primary{run_suffix}. Do not use the other cluster. \
@@ -209,11 +209,11 @@ async fn clear_stale_mark(pair: &Pair) -> Result<(Option<Run>, String)> {
         Ok(None) => return refuse(Refusal::AllFinished),
         Err(error) => return refuse(Refusal::MarkUnknown { error: format!("{error:#}") }),
     };
-    let record = Record::read(&pair.standby, &pair.keys).await?;
+    let record = read_snapshot(&pair.standby, &pair.keys).await?;
     let runs = Journal::all(&pair.standby, &pair.keys).await?;
     let run = runs.into_iter().find(|run| run.id == token);
     let abandoned = run.as_ref().map_or(token == Promotion::BY_HAND, |run| run.state == State::Abandoned);
-    if Role::of_key(record.role.as_ref()) != Role::Standby || !abandoned {
+    if record.role() != Role::Standby || !abandoned {
         return refuse(Refusal::MarkStays { run: token });
     }
     Ok((run, wrap(&clear_mark(pair, &token).await, "", "")))

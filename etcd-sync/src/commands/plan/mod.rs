@@ -10,14 +10,13 @@ use common_text::style::Palette;
 use etcd_sync_compare::conflicts::Report as Conflicts;
 use etcd_sync_compare::plan::Plan;
 use etcd_sync_config::Config;
-use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::Walk;
 use etcd_sync_inspect::plan::{Planning, walk_options};
 use etcd_sync_inspect::{overwrites, start};
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_pair::link::{holds, identity};
 use etcd_sync_planner::controllers::Controllers;
 use etcd_sync_planner::{plan, status};
@@ -45,10 +44,10 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
     if let Some(identity) = identity::shared(&pair.primary, &pair.standby).await? {
         bail!("{}", Refusal::CopyOfStandby { identity });
     }
-    let record = Record::read(&pair.standby, &pair.keys).await?;
-    let checkpoint = record.checkpoint()?;
-    let role = Role::of_key(record.role.as_ref());
-    let promotion = record.promotion().ok().flatten();
+    let record = read_snapshot(&pair.standby, &pair.keys).await?;
+    let checkpoint = record.checkpoint.get()?;
+    let role = record.role();
+    let promotion = record.promotion.known();
     let start = start::preview(&pair, &config.scope).await?;
     let refusal = decide_start(&start, &config.scope.fingerprint()).err();
     let mut overwrites = match refusal {

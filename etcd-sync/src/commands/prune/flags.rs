@@ -1,6 +1,5 @@
 //! The flags of `prune`.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,7 +10,7 @@ use etcd_sync_config::environment::service_host;
 use etcd_sync_planner::prune::{Origin, Selection};
 
 use crate::flags::confirm::ConfirmArgs;
-use crate::flags::output::limit;
+use crate::flags::output::{FileOrStdout, file_or_stdout, limit};
 use crate::flags::values::key;
 
 /// `etcd-sync prune`.
@@ -72,11 +71,12 @@ pub struct PruneArgs {
 
     /// File in which to save the deleted keys.
     ///
-    /// The file must not exist, and is written before anything is changed. Default:
-    /// `etcd-sync-prune-<link>-<time>.jsonl` in the current directory. In a pod, the default is to save the values in
-    /// etcd (see `restore --saved`), because the pod's files do not last.
-    #[arg(long, value_name = "FILE", help_heading = "Guards")]
-    pub backup: Option<PathBuf>,
+    /// The file must not exist, and is written before anything is changed. With `-`, the values go to stdout and all
+    /// other output to stderr, which suits `kubectl exec`. Default: `etcd-sync-prune-<link>-<time>.jsonl` in the
+    /// current directory. In a pod, the default is to save the values in etcd (see `restore --saved`), because the
+    /// pod's files do not last.
+    #[arg(long, value_name = "FILE|-", value_parser = file_or_stdout, help_heading = "Guards")]
+    pub backup: Option<FileOrStdout>,
 
     /// Time limit of the comparison.
     ///

@@ -14,24 +14,26 @@ use etcd_sync_compare::check::{Difference, Finding, Report as Comparison, Surplu
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, from_printable, printable};
 use etcd_sync_core::link::fence::is_standby;
-use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
+use etcd_sync_core::link::saved::Reason;
+use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::scope::{Decision, Scope, content};
 use etcd_sync_inspect::comparison::compare;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::role::keys_for_writes;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::prune::{
-    Candidate, Outcome as Done, Plan, PlannedAt, PruneResult, Refusal, deletion_txn, may_delete, may_prune,
+    Candidate, Outcome as Done, Plan, PlannedAt, PruneResult, deletion_txn, may_delete, may_prune,
 };
-use etcd_sync_state::saved::{FORMAT, FileHeader, Location, SavedBy, file_name};
+use etcd_sync_state::saved::{Location, SavedBy};
+use etcd_sync_state::snapshot::ClusterSnapshot;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 use serde_json::{Value, json};
 
 use self::flags::PruneArgs;
+use crate::commands::change::{self, Change};
+use crate::executor::backup::Backup;
 use crate::executor::primary::on_primary;
-use crate::executor::save_to::SaveTo;
-use crate::executor::saved_file::SavedFileWriter;
-use crate::output::{Ending, OnRefusal, Outcome, Report, refuse, show};
+use crate::output::{Ending, Outcome, Question, Report, refuse};
 
 /// The maximum number of concurrent deletions.
 const DELETES_AT_ONCE: usize = 128;
@@ -44,28 +46,100 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 pub async fn run(config: Config, options: PruneArgs) -> Result<Ending> {
     let mut pair = Pair::new(&config)?;
     pair.keys = keys_for_writes(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
-    let encryption = config.encryption()?;
-    let record = Record::read(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
-    let checkpoint = record.checkpoint()?;
-    ensure_prunable(&config.link, &record, checkpoint.as_ref(), None)?;
-    let error_context = "cannot determine which keys are surplus";
-    let report = compare(&pair, &config.scope, &encryption, false, options.timeout, error_context).await?;
-    // The standby may have been promoted or paused during the comparison.
-    let record = Record::read(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
-    ensure_prunable(&config.link, &record, checkpoint.as_ref(), report.at.paused.as_deref())?;
-    let candidates = read_candidates(&pair, &encryption, &config.scope, &report).await?;
-    let at = PlannedAt {
-        link: config.link.clone(),
-        primary_revision: report.at.primary_revision,
-        standby_revision: report.at.standby_revision,
-        surplus: report.surplus.count,
-        now_s: i64::try_from(unix_time().as_secs()).unwrap_or(i64::MAX),
-    };
-    let plan = Plan::new(candidates, &options.selection(), &config.scope, at);
-    show(&plan.text(options.limit));
-    let mut report = PruneReport { plan, done: None, saved_in: None };
-    let result = prune(&pair, &config, &options, &mut report).await;
-    Ok(Ending::new(report, result))
+    let command = Prune { encryption: config.encryption()?, config: &config, options: &options, pair };
+    change::run(&command, options.confirm).await
+}
+
+struct Prune<'a> {
+    config: &'a Config,
+    options: &'a PruneArgs,
+    pair: Pair,
+    encryption: Encryption,
+}
+
+impl Change for Prune<'_> {
+    type Facts = (Vec<Candidate>, PlannedAt);
+    type Plan = PruneReport;
+
+    const ON_REFUSAL: Option<&'static str> = Some("nothing was deleted");
+
+    async fn read(&self) -> Result<Self::Facts> {
+        let Prune { config, options, pair, encryption } = self;
+        let record = read_snapshot(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
+        let checkpoint = record.checkpoint.get()?;
+        ensure_prunable(&config.link, &record, checkpoint.as_ref(), None)?;
+        let error_context = "cannot determine which keys are surplus";
+        let report = compare(pair, &config.scope, encryption, false, options.timeout, error_context).await?;
+        // The standby may have been promoted or paused during the comparison.
+        let record = read_snapshot(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
+        ensure_prunable(&config.link, &record, checkpoint.as_ref(), report.at.paused.as_deref())?;
+        let candidates = read_candidates(pair, encryption, &config.scope, &report).await?;
+        let at = PlannedAt {
+            link: config.link.clone(),
+            primary_revision: report.at.primary_revision,
+            standby_revision: report.at.standby_revision,
+            surplus: report.surplus.count,
+            now_s: i64::try_from(unix_time().as_secs()).unwrap_or(i64::MAX),
+        };
+        Ok((candidates, at))
+    }
+
+    fn decide(&self, (candidates, at): &Self::Facts) -> Result<PruneReport> {
+        let plan = Plan::new(candidates.clone(), &self.options.selection(), &self.config.scope, at.clone());
+        Ok(PruneReport { plan, done: None, saved_in: None })
+    }
+
+    fn plan_text(&self, report: &PruneReport) -> String {
+        report.plan.text(self.options.limit)
+    }
+
+    async fn question(&self, report: &PruneReport) -> Result<Option<Question>> {
+        let count = report.plan.count();
+        may_delete(count, self.options.deletion_limit, self.options.accept_deletions).or_else(refuse)?;
+        if !self.options.confirm.dry_run {
+            self.backup().check_terminal()?;
+        }
+        Ok((count > 0).then(|| Question::for_keys(count, "delete them")))
+    }
+
+    async fn execute(&self, _: Self::Facts, report: &mut PruneReport) -> Result<Outcome> {
+        let done = report.done.insert(Done::default());
+        let backup = self.backup();
+        let saved = self.save(&backup, &report.plan, done).await?;
+        if !saved.is_empty() {
+            let location = report.saved_in.insert(backup.location());
+            delete_all(&self.pair, self.config, saved, location, done).await?;
+        }
+        Ok(Outcome::success_if(done.is_complete()))
+    }
+}
+
+impl Prune<'_> {
+    fn backup(&self) -> Backup {
+        Backup::new(SavedBy::Prune, &self.config.link, self.options.backup.clone(), self.options.in_pod)
+    }
+
+    /// Saves the keys that are unchanged since the plan, and returns them with their revisions.
+    async fn save(&self, backup: &Backup, plan: &Plan, done: &mut Done) -> Result<Vec<(Bytes, Revision)>> {
+        let pair = &self.pair;
+        let mut file = backup.begin_for(&pair.standby, plan.count()).await?;
+        let planned = plan.selected.iter().map(|row| &row.candidate);
+        let values = pair.standby.get_many(planned.clone().map(|planned| planned.key.clone()), 0);
+        let mut reads = iter(planned).zip(values);
+        let mut saved = Vec::new();
+        while let Some((planned, read)) = reads.next().await {
+            match read.context("a key cannot be read: nothing was deleted")? {
+                None => done.add(&planned.key, PruneResult::Gone),
+                Some(kv) if kv.mod_revision != planned.mod_revision => done.add(&planned.key, PruneResult::Changed),
+                Some(kv) => {
+                    file.add(&kv, Reason::Pruned)?;
+                    saved.push((planned.key.clone(), kv.mod_revision));
+                }
+            }
+        }
+        backup.finish(file, pair, &is_standby(&pair.keys)).await?;
+        Ok(saved)
+    }
 }
 
 struct PruneReport {
@@ -86,39 +160,16 @@ impl Report for PruneReport {
     }
 }
 
-/// Confirms the plan, saves its keys, and deletes them.
-async fn prune(pair: &Pair, config: &Config, options: &PruneArgs, report: &mut PruneReport) -> Result<Outcome> {
-    let plan = &report.plan;
-    confirm_deletion(options, plan.count()).on_refusal("nothing was deleted")?;
-    if options.confirm.dry_run || plan.count() == 0 {
-        return Ok(Outcome::Success);
-    }
-    let done = report.done.insert(Done::default());
-    let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
-    let place = SaveTo::new(options.backup.clone(), options.in_pod, || file_name(SavedBy::Prune, &config.link, &now));
-    let location = place.location(&place.path);
-    let saved = save(pair, &config.link, &place, now, plan, done).await?;
-    if !saved.is_empty() {
-        let location = report.saved_in.insert(location);
-        delete_all(pair, config, saved, location, done).await?;
-    }
-    Ok(Outcome::success_if(done.is_complete()))
-}
-
 /// Refuses unless the standby can be pruned. `paused` is the reason for a pause that the comparison observed.
-fn ensure_prunable(link: &str, record: &Record, checkpoint: Option<&Checkpoint>, paused: Option<&str>) -> Result<()> {
-    let role = record.role.as_ref().map(|role| &role.value[..]);
+fn ensure_prunable(
+    link: &str,
+    record: &ClusterSnapshot,
+    checkpoint: Option<&Checkpoint>,
+    paused: Option<&str>,
+) -> Result<()> {
+    let role = record.role_value();
     let paused = paused.or(record.condition.as_ref().map(|condition| &condition.paused[..]));
     may_prune(link, role, paused, checkpoint.map(|checkpoint| checkpoint.phase)).or_else(refuse)
-}
-
-/// Checks the deletion limit, and asks for confirmation.
-fn confirm_deletion(options: &PruneArgs, count: u64) -> Result<()> {
-    may_delete(count, options.deletion_limit, options.accept_deletions).or_else(refuse)?;
-    if options.confirm.dry_run || count == 0 {
-        return Ok(());
-    }
-    options.confirm.ask_count(count, "delete them")?.or_refuse()
 }
 
 /// Reads the surplus keys, and keeps only the headers of their values.
@@ -194,47 +245,6 @@ async fn delete_all(
         location.describe()
     );
     Err(error.context(message))
-}
-
-/// Saves the keys that are unchanged since the plan, and returns them with their revisions.
-async fn save(
-    pair: &Pair,
-    link: &str,
-    place: &SaveTo,
-    at: String,
-    plan: &Plan,
-    done: &mut Done,
-) -> Result<Vec<(Bytes, Revision)>> {
-    let identity = pair.standby.identity().await?;
-    let head = FileHeader {
-        etcd_sync_saved_keys: FORMAT,
-        what: SavedBy::Prune,
-        link: link.to_owned(),
-        cluster: cluster_id_text(identity.cluster_id),
-        revision: identity.revision,
-        at,
-        keys: plan.count(),
-    };
-    let mut file = SavedFileWriter::create(&place.path, &head)?;
-    let planned = plan.selected.iter().map(|row| &row.candidate);
-    let values = pair.standby.get_many(planned.clone().map(|planned| planned.key.clone()), 0);
-    let mut reads = iter(planned).zip(values);
-    let mut saved = Vec::new();
-    while let Some((planned, read)) = reads.next().await {
-        match read.context("a key cannot be read: nothing was deleted")? {
-            None => done.add(&planned.key, PruneResult::Gone),
-            Some(kv) if kv.mod_revision != planned.mod_revision => done.add(&planned.key, PruneResult::Changed),
-            Some(kv) => {
-                file.add(&kv, head.what.reason())?;
-                saved.push((planned.key.clone(), kv.mod_revision));
-            }
-        }
-    }
-    if !saved.is_empty() {
-        file.finish()?;
-        place.persist(&place.path, pair, &is_standby(&pair.keys), Refusal::InPod).await?;
-    }
-    Ok(saved)
 }
 
 /// Deletes a key, unless it changed after it was saved or the primary has it now.

@@ -4,8 +4,6 @@
 //! `pair.primary` is the new primary, and `pair.standby` the old one. `etcd-sync discard` shares the steps that
 //! compare, save and copy, with the promoted cluster in place of the old primary.
 
-use std::time::SystemTime;
-
 use anyhow::{Context, Result};
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
@@ -13,12 +11,12 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::rejoin::DisplayNames;
-use etcd_sync_state::journal::Command;
-use etcd_sync_state::saved::{SavedBy, file_name};
+use etcd_sync_state::journal::{Command, Run, Step};
+use etcd_sync_state::saved::SavedBy;
 
 use super::flags::RejoinArgs;
+use crate::executor::backup::Backup;
 use crate::executor::procedure::Executor;
-use crate::executor::save_to::SaveTo;
 
 /// The configuration and clients that all steps share.
 pub struct Rejoin<'a> {
@@ -66,11 +64,10 @@ impl<'a> Rejoin<'a> {
         if self.command == Command::Discard { SavedBy::Discard } else { SavedBy::Rejoin }
     }
 
-    /// Where to save the values, and the current time for the file's header.
-    pub fn save_destination(&self) -> (SaveTo, String) {
-        let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
-        let default_file_name = || file_name(self.file_kind(), &self.config.link, &now);
-        (SaveTo::new(self.options.backup.clone(), self.options.in_pod, default_file_name), now)
+    /// The destination of the values that this attempt saves. `open` is the run that it resumes.
+    pub fn backup(&self, open: Option<&Run>) -> Backup {
+        let backup = Backup::new(self.file_kind(), &self.config.link, self.options.backup.clone(), self.options.in_pod);
+        if open.is_some_and(|run| run.last(Step::Save).is_some()) { backup.with_unused_file() } else { backup }
     }
 
     /// The newest revision of the cluster that rejoins.

@@ -12,7 +12,7 @@ use etcd_sync_core::link::state::Phase;
 use etcd_sync_daemon::Health;
 use etcd_sync_daemon::flags::{RewindConfig, RunConfig};
 use etcd_sync_inspect::comparison::compare;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::rejoin::FinalComparison;
 use etcd_sync_session::{BrakeLimits, DeletionGuard};
 use tokio::task::JoinHandle;
@@ -36,17 +36,15 @@ const COMPARISON_INTERVAL: Duration = Duration::from_secs(5);
 pub struct Synchronizer {
     task: JoinHandle<Result<()>>,
     shutdown_guard: ShutdownGuard,
-    holder: String,
 }
 
 impl Synchronizer {
     pub fn start(rejoin: &Rejoin, stop: &Shutdown) -> Result<Synchronizer> {
-        let holder = rejoin.options.holder.clone();
         let run = RunConfig {
             state_format: format::NEWEST,
             rewind: RewindConfig::DEFAULT,
             listen: ([127, 0, 0, 1], 0).into(),
-            holder: holder.clone(),
+            holder: rejoin.options.holder.clone(),
             console: None,
             lease: None,
             leader_ttl: Duration::from_secs(10),
@@ -65,7 +63,7 @@ impl Synchronizer {
         let (shutdown_guard, stop) = stop.child();
         let health = Arc::new(Health::new(run.ready_lag));
         let task = tokio::spawn(etcd_sync_daemon::run_embedded(rejoin.config, run, health, stop)?);
-        Ok(Synchronizer { task, shutdown_guard, holder })
+        Ok(Synchronizer { task, shutdown_guard })
     }
 
     /// Stops the synchronizer, and releases its leadership.
@@ -84,7 +82,7 @@ impl Rejoin<'_> {
         let deadline = Instant::now() + self.options.timeout;
         let mut paused: Option<(String, Instant)> = None;
         loop {
-            let record = (|| Record::read(&self.pair.standby, &self.pair.keys))
+            let record = (|| read_snapshot(&self.pair.standby, &self.pair.keys))
                 .retry(retry::constant(POLL_INTERVAL))
                 .when(|error| error.is_transient() && Instant::now() < deadline && !synchronizer.task.is_finished())
                 .notify(|error, _| info!(%error, "the standby does not respond; retrying"))
@@ -93,8 +91,8 @@ impl Rejoin<'_> {
                 bail!("the embedded synchronizer stopped. Run this command again to continue");
             }
             let record = record.context("the standby cannot be read (run this command again to continue)")?;
-            let others = record.candidates.iter().any(|candidate| candidate.holder != synchronizer.holder);
-            if let Some(checkpoint) = record.checkpoint()?
+            let others = record.candidates.iter().any(|candidate| candidate.holder != self.options.holder);
+            if let Some(checkpoint) = record.checkpoint.get()?
                 && checkpoint.phase == Phase::Streaming
                 && checkpoint.revision >= target
                 && checkpoint.offset == 0
@@ -124,7 +122,7 @@ impl Rejoin<'_> {
     /// Lists the other candidates in the election.
     pub async fn other_candidates(&self) -> Result<Vec<String>> {
         let record =
-            Record::read(&self.pair.standby, &self.pair.keys).await.context("cannot list the other synchronizers")?;
+            read_snapshot(&self.pair.standby, &self.pair.keys).await.context("cannot list the other synchronizers")?;
         let holders = record.candidates.into_iter().map(|candidate| candidate.holder);
         Ok(holders.filter(|holder| *holder != self.options.holder).collect())
     }

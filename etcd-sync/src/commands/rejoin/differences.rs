@@ -18,15 +18,14 @@ use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
 use etcd_sync_pair::link::record::{local_keys, waiting_values};
 use etcd_sync_pair::link::workload_clusters;
-use etcd_sync_planner::rejoin::{self, Divergence, KeyClass, Origin, Plan, Refusal, ReplicatedKeys, may_be_superseded};
-use etcd_sync_state::saved::{FORMAT, FileHeader, SavedBy};
+use etcd_sync_planner::rejoin::{self, Divergence, KeyClass, Origin, Plan, ReplicatedKeys, may_be_superseded};
+use etcd_sync_state::saved::{Location, SavedBy};
 use futures_util::TryStreamExt;
 
 use super::context::Rejoin;
 use super::late_writes::WriteRecorder;
 use super::state::RejoinState;
-use crate::executor::save_to::SaveTo;
-use crate::executor::saved_file::SavedFileWriter;
+use crate::executor::backup::Backup;
 
 /// Keys read from the new primary at once, without values.
 const KEYS_PAGE: i64 = 5_000;
@@ -94,8 +93,8 @@ impl Rejoin<'_> {
         plan.compared_revision = self.pair.standby.identity().await?.revision;
         plan.now_ms = now_ms();
         plan.endpoints = [&self.config.standby, &self.config.primary].map(|cluster| cluster.endpoints().join(", "));
-        plan.has_handed_over = matches!(Role::of_key(state.role.as_ref()), Role::Demoted { .. } | Role::Standby)
-            || self.options.loser.is_some();
+        plan.has_handed_over =
+            matches!(state.old.role(), Role::Demoted { .. } | Role::Standby) || self.options.loser.is_some();
         Ok(plan)
     }
 
@@ -116,28 +115,17 @@ impl Rejoin<'_> {
         &self,
         state: &RejoinState,
         divergence: Divergence,
-        place: &SaveTo,
-        at: String,
+        backup: &Backup,
         to_save: u64,
         mut observe: impl FnMut(&ClassifiedKey),
     ) -> Result<SaveResult> {
         let classifier = self.load_classifier(state, divergence).await?;
         let identity = self.pair.standby.identity().await?;
         let from = identity.revision;
-        let head = FileHeader {
-            etcd_sync_saved_keys: FORMAT,
-            what: self.file_kind(),
-            link: self.config.link.clone(),
-            cluster: state.clusters[0].clone(),
-            revision: from,
-            at,
-            keys: to_save,
-        };
-        let mut file = SavedFileWriter::create(&place.path, &head)?;
+        let mut file = backup.begin(&state.clusters[0], from, to_save)?;
         // Start the watch before the first page, so that no later write is missed.
-        let recorder = self.record_writes(&place.path, &state.clusters[0], from + 1);
+        let recorder = self.record_writes(backup, &state.clusters[0], from + 1);
         let mut kept_local_keys = Vec::new();
-        let mut keys = 0;
         let walked = self.walk(state, &classifier, async |classified| {
             classified.iter().for_each(&mut observe);
             let origins = self.origins(&classified, divergence).await?;
@@ -147,12 +135,11 @@ impl Rejoin<'_> {
                 match old {
                     _ if is_superseded => {}
                     Some(kv) if found.is_lost() => {
-                        let reason = match head.what {
+                        let reason = match self.file_kind() {
                             SavedBy::Rejoin => found.reason_to_save(origin, &divergence),
                             other => other.reason(),
                         };
                         file.add(&kv, reason)?;
-                        keys += 1;
                     }
                     _ if found == KeyClass::KeptLocal => kept_local_keys.push(Bytes::copy_from_slice(&key)),
                     _ => {}
@@ -165,15 +152,9 @@ impl Rejoin<'_> {
             Ok(())
         });
         walked.await.context("the keys cannot be saved, so nothing was changed")?;
-        let file = match keys {
-            0 => None,
-            _ => {
-                file.finish()?;
-                let role = role_unchanged(&self.pair.keys, state.role.as_ref());
-                let location = place.persist(&place.path, &self.pair, &role, Refusal::InPod).await?;
-                Some(location.name().to_owned())
-            }
-        };
+        let keys = file.keys();
+        let role = role_unchanged(&self.pair.keys, state.old.role_entry.as_ref());
+        let file = backup.finish(file, &self.pair, &role).await?.map(|location| location.name().to_owned());
         Ok(SaveResult { from, file, keys, kept_local_keys, recorder })
     }
 
@@ -192,7 +173,7 @@ impl Rejoin<'_> {
             Ok(())
         })
         .await?;
-        let drops_superseded = divergence.is_known() && self.save_destination().0.is_in_etcd();
+        let drops_superseded = divergence.is_known() && self.backup(None).location() == Location::Etcd;
         Ok(Classifier {
             scope: self.config.scope.with_passive(state.is_passive),
             divergence,

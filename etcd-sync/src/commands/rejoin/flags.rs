@@ -10,7 +10,7 @@ use etcd_sync_config::environment::{operator_name, service_host};
 use etcd_sync_daemon::flags::holder;
 
 use crate::flags::confirm::ConfirmArgs;
-use crate::flags::output::limit;
+use crate::flags::output::{FileOrStdout, file_or_stdout, limit};
 use crate::flags::procedure::journal_folder;
 
 /// `etcd-sync rejoin`.
@@ -21,10 +21,11 @@ pub struct RejoinArgs {
     ///
     /// The file must not exist, and is written before anything is changed. It holds everything that the old primary
     /// loses. Writes that the old primary receives during the rejoin go to a second file, whose name ends in .later.
-    /// Default: `etcd-sync-rejoin-<link>-<time>.jsonl` in the current directory. In a pod, the default is to save the
-    /// values in etcd (see `restore --saved`), because the pod's files do not last.
-    #[arg(long, value_name = "FILE")]
-    pub backup: Option<PathBuf>,
+    /// With `-`, the values go to stdout and all other output to stderr, which suits `kubectl exec`. The later writes
+    /// then go to the default place. Default: `etcd-sync-rejoin-<link>-<time>.jsonl` in the current directory. In a
+    /// pod, the default is to save the values in etcd (see `restore --saved`), because the pod's files do not last.
+    #[arg(long, value_name = "FILE|-", value_parser = file_or_stdout)]
+    pub backup: Option<FileOrStdout>,
 
     /// Continue although the history differs.
     ///

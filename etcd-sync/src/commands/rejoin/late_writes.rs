@@ -1,7 +1,6 @@
 //! Saves the values that clients write to the old primary during the rejoin. A watch sees all of them, even those that
 //! the copy overwrites at once.
 
-use std::path::{Path, PathBuf};
 use std::pin::pin;
 
 use anyhow::{Context, Result, bail};
@@ -12,13 +11,14 @@ use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_planner::rejoin::DisplayNames;
-use etcd_sync_state::saved::{FORMAT, FileHeader, SavedBy};
+use etcd_sync_state::saved::SavedBy;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, interval, timeout};
 use tracing::warn;
 
 use super::context::Rejoin;
+use crate::executor::backup::Backup;
 use crate::executor::saved_file::SavedFileWriter;
 
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -29,14 +29,11 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause between two syncs of the file. With a sync for each revision, the watch would fall behind a busy cluster.
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The maximum number of `.later` files with the same base name.
-const FILES_MAX: u32 = 99;
-
 /// The writes of other clients during the command.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct LateWrites {
-    /// `None` if no value was written.
-    pub file: Option<PathBuf>,
+    /// The destination of the values, which are in its file. `None` if no value was written.
+    pub backup: Option<Backup>,
     pub written: u64,
     pub deleted: u64,
     /// The revisions that were compacted before the watch could read them.
@@ -77,23 +74,17 @@ impl WriteRecorder {
 }
 
 impl Rejoin<'_> {
-    /// Starts saving the old primary's writes from the revision `from`. The file is named after `path`.
-    pub fn record_writes(&self, path: &Path, cluster: &str, from: Revision) -> WriteRecorder {
+    /// Starts saving the old primary's writes from the revision `from`. They are saved beside `backup`.
+    pub fn record_writes(&self, backup: &Backup, cluster: &str, from: Revision) -> WriteRecorder {
         let (until, receiver) = watch::channel(Revision::MAX);
         let work = RecorderTask {
             etcd: self.pair.standby.clone(),
             scope: std::sync::Arc::clone(&self.config.scope),
             keys: self.pair.keys.clone(),
-            path: path.to_owned(),
-            head: FileHeader {
-                etcd_sync_saved_keys: FORMAT,
-                what: self.file_kind(),
-                link: self.config.link.clone(),
-                cluster: cluster.to_owned(),
-                revision: from,
-                at: humantime::format_rfc3339_millis(std::time::SystemTime::now()).to_string(),
-                keys: 0,
-            },
+            backup: backup.clone(),
+            cluster: cluster.to_owned(),
+            from,
+            reason: if self.file_kind() == SavedBy::Discard { Reason::Discarded } else { Reason::WrittenMeanwhile },
             file: None,
             revision_events: Vec::new(),
             is_own_revision: false,
@@ -108,8 +99,10 @@ struct RecorderTask {
     etcd: Etcd,
     scope: std::sync::Arc<Scope>,
     keys: StateKeys,
-    path: PathBuf,
-    head: FileHeader,
+    backup: Backup,
+    cluster: String,
+    from: Revision,
+    reason: Reason,
     file: Option<SavedFileWriter>,
     /// The events of the current revision.
     revision_events: Vec<Event>,
@@ -216,26 +209,12 @@ impl RecorderTask {
         let file = match &mut self.file {
             Some(file) => file,
             none => {
-                let (path, file) = create_later_file(&self.path, &self.head)?;
-                self.writes.file = Some(path);
+                let backup = self.backup.for_later_values()?;
+                let file = backup.begin(&self.cluster, self.from, 0)?.keep_on_drop();
+                self.writes.backup = Some(backup);
                 none.insert(file)
             }
         };
-        file.add(kv, if self.head.what == SavedBy::Discard { Reason::Discarded } else { Reason::WrittenMeanwhile })
+        file.add(kv, self.reason)
     }
-}
-
-/// Creates the first free file of `<path>.later`, `<path>.later2` and so on.
-fn create_later_file(path: &Path, head: &FileHeader) -> Result<(PathBuf, SavedFileWriter)> {
-    let mut created = None;
-    for number in 1..=FILES_MAX {
-        let mut name = path.as_os_str().to_owned();
-        name.push(if number == 1 { ".later".to_owned() } else { format!(".later{number}") });
-        let name = PathBuf::from(name);
-        if !name.exists() {
-            created = Some((name.clone(), SavedFileWriter::create(&name, head)?.keep_on_drop()));
-            break;
-        }
-    }
-    created.with_context(|| format!("{FILES_MAX} files named {}.later* already exist", path.display()))
 }

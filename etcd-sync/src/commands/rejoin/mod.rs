@@ -13,8 +13,6 @@ pub(super) mod steps;
 mod superseded;
 mod switched;
 
-use std::path::PathBuf;
-
 use anyhow::{Context, Result};
 use common_runtime::Shutdown;
 use common_text::wrap;
@@ -36,9 +34,6 @@ use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::{AttemptResult, Executor, PreparedRun};
 use crate::executor::volumes;
 use crate::output::{self, Confirmation, Ending, OnRefusal, Outcome, Unconfirmed, is_refusal, palette, refuse, show};
-
-/// The maximum number of files from interrupted attempts.
-const FILES_MAX: u32 = 99;
 
 /// Saves the old primary's differing values, makes it a standby, copies the new primary's data, and compares both.
 /// Exits with code 1 after a refusal, or if the result is incomplete.
@@ -108,12 +103,11 @@ impl Command<'_> {
         let open = self.executor.open().await?;
         let plan = self.rejoin.plan(state, divergence).await?;
         report.plan = Some(plan.clone());
-        let (mut place, now) = self.rejoin.save_destination();
+        let backup = self.rejoin.backup(open.as_ref().map(Journal::run));
         if let Some(journal) = &open {
-            place.path = unused_save_path(journal.run(), place.path);
             show(&format!("{}\n", run_report::history_text(journal.run(), palette())));
         }
-        let mut prepared = self.executor.prepare(open, plan.steps(&place.name(&place.path)))?;
+        let mut prepared = self.executor.prepare(open, plan.steps(backup.location().name()))?;
         // This cluster is not a standby, so repeat the role change even if an earlier attempt recorded it.
         prepared.run.repeat(Step::TakeRole);
         show(&format!("{}\n{}", plan.text(self.options.limit, palette()), run_report::plan_text(&prepared.run)));
@@ -121,14 +115,15 @@ impl Command<'_> {
             report.run = Some(prepared.run);
             return Ok(Outcome::Success);
         }
+        backup.check_terminal()?;
         let action = match plan.to_save() {
             0 => "make the old primary the standby",
             _ => "save them, then delete or replace them and rejoin",
         };
         self.options.confirm.ask_count(plan.to_save(), action)?.or_refuse()?;
         let stop = Shutdown::on_signals().context("cannot listen for signals")?;
-        let from = EntryPoint::Plan { plan: &plan, now };
-        let steps = RejoinSteps::new(self.rejoin, state, &stop, from, place);
+        let from = EntryPoint::Plan(&plan);
+        let steps = RejoinSteps::new(self.rejoin, state, &stop, from, backup);
         self.carry_out(prepared, steps, report).await
     }
 
@@ -152,8 +147,7 @@ impl Command<'_> {
             return Ok(Outcome::Success);
         }
         let stop = Shutdown::on_signals().context("cannot listen for signals")?;
-        let steps =
-            RejoinSteps::new(self.rejoin, state, &stop, EntryPoint::Role(rejoining), self.rejoin.save_destination().0);
+        let steps = RejoinSteps::new(self.rejoin, state, &stop, EntryPoint::Role(rejoining), self.rejoin.backup(None));
         self.carry_out(prepared, steps, report).await
     }
 
@@ -209,20 +203,10 @@ impl Command<'_> {
     async fn record_end(&self, state: &RejoinState, prepared: PreparedRun, why: &str) -> Result<Run> {
         show("An earlier run was interrupted before it recorded its end. Recording it now.\n");
         let stop = Shutdown::on_signals().context("cannot listen for signals")?;
-        let mut steps =
-            RejoinSteps::new(self.rejoin, state, &stop, EntryPoint::End(why), self.rejoin.save_destination().0);
+        let mut steps = RejoinSteps::new(self.rejoin, state, &stop, EntryPoint::End(why), self.rejoin.backup(None));
         let AttemptResult { run, error } = Box::pin(self.executor.execute(prepared, &mut steps)).await?;
         show(&self.executor.journal_copy(&run).text());
         show("\n");
         error.map_or(Ok(run), Err)
     }
-}
-
-/// Appends a number to the path if an interrupted attempt has left a file there.
-pub(super) fn unused_save_path(run: &Run, path: PathBuf) -> PathBuf {
-    if run.last(Step::Save).is_none() || !path.exists() {
-        return path;
-    }
-    let numbered = (2..=FILES_MAX).map(|number| PathBuf::from(format!("{}.{number}", path.display())));
-    numbered.into_iter().find(|free| !free.exists()).unwrap_or(path)
 }

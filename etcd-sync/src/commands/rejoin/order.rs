@@ -2,14 +2,14 @@
 
 use anyhow::{Context, Result};
 use common_etcd::Etcd;
-use etcd_sync_core::etcd::kv::{KeyValue, printable};
+use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
-use etcd_sync_pair::link::role::reclaim;
-use etcd_sync_planner::rejoin::{Divergence, PromotionOrder, Refusal, WritesOfBoth};
+use etcd_sync_pair::link::snapshot::read_snapshot;
+use etcd_sync_planner::rejoin::{Divergence, PromotionOrder, WritesOfBoth};
 use etcd_sync_state::direction::ClusterRecord;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use super::context::Rejoin;
 use super::state::RejoinState;
@@ -22,9 +22,8 @@ impl Rejoin<'_> {
         let (old, old_record) = read(standby, keys).await.context("the old primary's record cannot be read")?;
         Ok(PromotionOrder {
             new_open_run: new_record.open_run.as_ref().map(|run| printable(&run.value)),
-            new_promotion: new_record.promotion()?,
-            old_promotion: old_record.promotion,
-            old_reclaim: reclaim(standby).await.context("the old primary's record cannot be read")?,
+            new_promotion: new_record.promotion.get()?,
+            old_reclaim: old_record.stored_reclaim().context("the old primary's record cannot be read")?,
             old,
             new,
         })
@@ -42,21 +41,17 @@ impl Rejoin<'_> {
         compared.await?;
         Ok(writes)
     }
-
-    /// Reads the order, and returns it if it allows the old primary to become the standby.
-    pub async fn checked_order(&self) -> Result<Result<PromotionOrder, Refusal>> {
-        let order = self.read_order().await?;
-        Ok(order.check(self.options.loser.is_some()).map(|()| order))
-    }
 }
 
-async fn read(etcd: &Etcd, keys: &StateKeys) -> Result<(ClusterRecord, Record)> {
-    let (identity, record) = tokio::try_join!(etcd.identity(), Record::read(etcd, keys))?;
-    let role = Role::of_key(record.role.as_ref());
-    // Only a primary's promotion can be the last one. If its records cannot be decoded, the order is not known.
-    let (checkpoint, promotion): (_, Option<&KeyValue>) = match role {
-        Role::Primary => (record.checkpoint()?, record.promotion()?.and(record.promotion.as_ref())),
-        _ => (None, None),
+async fn read(etcd: &Etcd, keys: &StateKeys) -> Result<(ClusterRecord, ClusterSnapshot)> {
+    let (identity, record) = tokio::try_join!(etcd.identity(), read_snapshot(etcd, keys))?;
+    // Only a primary's promotion can be the last one.
+    let cluster = match record.role() {
+        Role::Primary => ClusterRecord::of(identity.cluster_id, &record),
+        role => ClusterRecord::new(identity.cluster_id, role, None, None),
     };
-    Ok((ClusterRecord::new(identity.cluster_id, role, checkpoint.as_ref(), promotion), record))
+    match cluster.unreadable {
+        Some(problem) => Err(problem.into()),
+        None => Ok((cluster, record)),
+    }
 }

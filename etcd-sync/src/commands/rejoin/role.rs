@@ -5,19 +5,22 @@ use bytes::Bytes;
 use common_etcd::WriteError;
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::etcd::request::{Compare, Op, Txn};
+use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::is_standby;
-use etcd_sync_core::link::rejoining::{Rejoining, become_standby, ledger_changes};
+use etcd_sync_core::link::rejoining::{Rejoining, ledger_changes};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_inspect::links::others;
 use etcd_sync_pair::link::record::local_keys;
-use etcd_sync_pair::link::role::{migrate, stored_roles};
+use etcd_sync_pair::link::role_change::Committed;
 use etcd_sync_planner::rejoin::Refusal;
+use etcd_sync_state::role_change::RoleChange;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use super::context::Rejoin;
 use super::differences::SaveResult;
 use super::state::RejoinState;
+use crate::executor::role::BecomeStandby;
 
 impl SaveResult {
     /// Builds the rejoin record that is stored with the role change.
@@ -43,57 +46,45 @@ impl Rejoin<'_> {
         deletions: u64,
         run: &str,
     ) -> Result<Result<Rejoining, Refusal>> {
-        let role = self.migrated_role(state).await?;
-        self.prepare_ledger(role.as_ref(), &saved.kept_local_keys).await?;
+        let old = self.become_standby(state).prepare(&state.old).await?;
+        self.prepare_ledger(old.role_entry.as_ref(), &saved.kept_local_keys).await?;
         let rejoining = saved.record(state);
-        let resync = state.resync(&self.config.scope, deletions);
         let keys = &self.pair.keys;
+        let mut change = RoleChange::rejoin(keys, run, &rejoining, &state.resync(&self.config.scope, deletions));
         // Reset the other links' state, unless one of them has already rejoined and made this cluster a standby.
-        let others = match Role::of_key(state.role.as_ref()) {
-            Role::Standby => vec![],
-            _ => others(&self.pair.standby, keys).await.context("the links of this cluster cannot be read")?,
-        };
-        let others: Vec<StateKeys> = others.iter().map(|link| StateKeys::new(&link.name)).collect();
-        let mut txn = become_standby(keys, &others, role.as_ref(), &rejoining, &resync);
-        // An abandoned run must not change the role.
-        txn.compares.push(Compare::Value { key: keys.open_run.clone(), value: run.to_owned().into_bytes().into() });
-        match self.checked_order().await? {
-            Ok(order) => order.guard(keys, &mut txn),
-            Err(refusal) => return Ok(Err(refusal)),
+        if old.role() != Role::Standby {
+            for other in others(&self.pair.standby, keys).await.context("the links of this cluster cannot be read")? {
+                change = change.with_reset_of(&StateKeys::new(&other.name));
+            }
         }
-        self.commit_role(txn, rejoining).await.map(Ok)
+        // The transaction cannot compare the new primary's keys, so read them as late as possible.
+        if let Err(refusal) = self.read_order().await?.check(self.options.loser.is_some()) {
+            return Ok(Err(refusal));
+        }
+        self.commit_role(state, &old, &change).await?;
+        Ok(Ok(rejoining))
     }
 
-    /// Sends the transaction that changes the role and writes `rejoining`.
-    pub async fn commit_role(&self, txn: Txn, rejoining: Rejoining) -> Result<Rejoining> {
-        match self.pair.standby.txn(txn).await {
-            Ok(reply) if reply.succeeded => return Ok(rejoining),
-            Ok(_) => {}
-            Err(WriteError::NotApplied(error)) => return Err(error).context("the role could not be changed"),
-            // Read the outcome below instead of retrying.
-            Err(WriteError::Unknown(error)) => tracing::warn!(%error, "the role change may not have been applied"),
-        }
-        let (found, _) =
-            self.pair.standby.get(&self.pair.keys.rejoin).await.context("the role change may not have been applied")?;
-        match found.and_then(|kv| Rejoining::decode(&kv.value).ok()) {
-            Some(found) if found == rejoining => Ok(rejoining),
-            _ => bail!(
+    /// The operation that makes the cluster a standby.
+    pub fn become_standby(&self, state: &RejoinState) -> BecomeStandby<'_> {
+        let Rejoin { config, pair, encryption, .. } = self;
+        BecomeStandby { config, pair, encryption, is_passive: state.is_passive }
+    }
+
+    /// Changes the role. Fails if the cluster is no longer as in `prepared`.
+    pub async fn commit_role(
+        &self,
+        state: &RejoinState,
+        prepared: &ClusterSnapshot,
+        change: &RoleChange,
+    ) -> Result<()> {
+        match self.become_standby(state).commit(prepared, change).await? {
+            Committed::Applied(_) => Ok(()),
+            Committed::Outdated => bail!(
                 "the role was not changed, because another client changed it first or the run was abandoned. Check \
                  `etcd-sync status`, then run this command again"
             ),
         }
-    }
-
-    /// Migrates the role of an earlier release, and returns the key that the change of role must compare.
-    pub async fn migrated_role(&self, state: &RejoinState) -> Result<Option<KeyValue>> {
-        if !migrate(&self.pair.standby).await? {
-            return Ok(state.role.clone());
-        }
-        let role = stored_roles(&self.pair.standby, 0).await?.cluster_role;
-        if Role::of_key(role.as_ref()) != Role::of_key(state.role.as_ref()) {
-            bail!("another client changed this cluster's role");
-        }
-        Ok(role)
     }
 
     /// Replaces the ledger of local keys with `kept_local_keys`. The ledger has no effect until the role changes.

@@ -6,20 +6,21 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::history::unchanged_keys;
 use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::passive::{is_passive, wants_passive};
-use etcd_sync_core::link::rejoining::{Rejoining, Resync};
+use etcd_sync_core::link::rejoining::Resync;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_pair::link::holds::Holds;
-use etcd_sync_pair::link::record::{Record, read_recorded_keys, verify_witness};
+use etcd_sync_pair::link::record::{read_recorded_keys, verify_witness};
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::discard::LocalKeys;
 use etcd_sync_planner::rejoin::{Facts, Refusal, StartingPoint, decide_start};
 use etcd_sync_preflight::{Clients, before_copy};
 use etcd_sync_state::findings::refusal;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use super::context::Rejoin;
-use crate::executor::holds;
 use crate::output::refuse;
 
 /// Values read at once in the search for a key to synchronize.
@@ -33,8 +34,8 @@ pub struct RejoinState {
     pub clusters: [String; 2],
     /// The new primary's promotion. Always set if the clusters have diverged.
     pub promotion: Option<Promotion>,
-    /// The old primary's role as it was read.
-    pub role: Option<KeyValue>,
+    /// The old primary as it was read. It guards the role change.
+    pub old: ClusterSnapshot,
     /// The write counter of the old primary's checkpoint.
     pub writes: u64,
     /// Whether the cluster becomes a passive standby.
@@ -65,27 +66,22 @@ impl Rejoin<'_> {
         let new = &self.pair.primary;
         let keys = &self.pair.keys;
         let new_identity = new.identity().await.context("the new primary cannot be read")?;
-        let new_record = Record::read(new, keys).await.context("the new primary's record cannot be read")?;
+        let new_record = read_snapshot(new, keys).await.context("the new primary's record cannot be read")?;
         let old_identity = old.identity().await.context("the old primary cannot be read")?;
-        let old_record = Record::read(old, keys).await.context("the old primary's record cannot be read")?;
-        let rejoining = old.get(&keys.rejoin).await.context("the old primary's record cannot be read")?.0;
-        let new_checkpoint = new_record.checkpoint().context("the new primary's record cannot be used")?;
-        // Ignore an unreadable checkpoint, which may be left from an earlier period as a standby.
-        let old_checkpoint = old_record.checkpoint().ok().flatten();
-        let promotion = match &new_record.promotion {
-            Some(kv) => {
-                let promotion = Promotion::decode(&kv.value)?;
-                let of_link = new_checkpoint.as_ref().map(|checkpoint| promotion.clone().of_link(checkpoint));
-                Some((of_link.unwrap_or(promotion), Promotion::promoted_at(kv)))
-            }
-            None => None,
+        let old_record = read_snapshot(old, keys).await.context("the old primary's record cannot be read")?;
+        let new_checkpoint = new_record.checkpoint.get().context("the new primary's record cannot be used")?;
+        // The checkpoint of a cluster that is no standby is left from an earlier period, and is replaced unread.
+        let old_checkpoint = match old_record.role() {
+            Role::Standby => old_record.checkpoint.get().context("the standby's record cannot be used")?,
+            _ => old_record.checkpoint.known(),
         };
+        let promotion = new_record.link_promotion()?;
         let witness = new_checkpoint.as_ref().and_then(|checkpoint| checkpoint.witness.as_ref());
         let witness_recognized = match witness {
             Some(witness) => verify_witness(old, witness).await.context("the old primary cannot be read")?,
             None => None,
         };
-        let recorded = new_record.history().ok().flatten();
+        let recorded = new_record.history.known();
         let keys_recognized = match &recorded {
             Some(history) => {
                 let sightings = read_recorded_keys(old, history).await.context("the old primary cannot be read")?;
@@ -96,17 +92,17 @@ impl Rejoin<'_> {
         };
         let scope = &self.config.scope;
         let same_scope = new_checkpoint.as_ref().is_none_or(|checkpoint| scope.matches(&checkpoint.scope));
-        let old_is_empty = old_record.role.is_none()
+        let old_is_empty = old_record.role_entry.is_none()
             && !keys_recognized
             && self.is_empty().await.context("the old primary cannot be read")?;
         let facts = Facts {
             old_cluster: old_identity.cluster_id,
             new_cluster: new_identity.cluster_id,
             old_revision: old_identity.revision,
-            old_role: Role::of_key(old_record.role.as_ref()),
-            new_role: Role::of_key(new_record.role.as_ref()),
+            old_role: old_record.role(),
+            new_role: new_record.role(),
             old_checkpoint,
-            rejoining: rejoining.and_then(|kv| Rejoining::decode(&kv.value).ok()),
+            rejoining: old_record.rejoin.known(),
             promotion,
             new_checkpoint,
             witness_recognized,
@@ -126,7 +122,10 @@ impl Rejoin<'_> {
         }
         // After the rejoin, no command would look for holds on the new primary.
         if matches!(start, StartingPoint::Diverged(_)) {
-            let holds = holds::names(Holds { etcd: new, keys, encryption: &self.encryption }).await?;
+            let holds = Holds { etcd: new, keys, encryption: &self.encryption }
+                .names()
+                .await
+                .context("the holds cannot be read")?;
             if !holds.is_empty() {
                 return refuse(Refusal::HoldsLeft { holds });
             }
@@ -145,7 +144,7 @@ impl Rejoin<'_> {
             is_passive,
             clusters: [facts.old_cluster, facts.new_cluster].map(cluster_id_text),
             promotion: facts.promotion.map(|(promotion, _)| promotion),
-            role: old_record.role,
+            old: old_record,
             writes: facts.old_checkpoint.map_or(0, |checkpoint| checkpoint.writes),
             new_last_write: new_record.last_write(),
             new_checkpoint: facts.new_checkpoint,
@@ -176,9 +175,9 @@ impl Rejoin<'_> {
 
     /// Whether the old primary is a complete standby without a running synchronizer.
     pub async fn is_idle_standby(&self) -> Result<bool> {
-        let record = Record::read(&self.pair.standby, &self.pair.keys).await;
+        let record = read_snapshot(&self.pair.standby, &self.pair.keys).await;
         let record = record.context("the standby's record cannot be read")?;
-        let streams = record.checkpoint()?.is_some_and(|checkpoint| checkpoint.phase == Phase::Streaming);
+        let streams = record.checkpoint.get()?.is_some_and(|checkpoint| checkpoint.phase == Phase::Streaming);
         Ok(streams && record.candidates.is_empty())
     }
 

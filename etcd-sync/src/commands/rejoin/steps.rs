@@ -4,7 +4,7 @@ use anyhow::{Context, Result, bail};
 use common_runtime::Shutdown;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::rejoining::Rejoining;
-use etcd_sync_planner::rejoin::{Outcome as Done, Plan, Refusal, recovered_outcome};
+use etcd_sync_planner::rejoin::{Outcome as Done, Plan, recovered_outcome};
 use etcd_sync_state::journal::{Details, Outcome as Ended, Step};
 use etcd_sync_state::switch_steps;
 use serde_json::json;
@@ -14,19 +14,14 @@ use super::converge::Synchronizer;
 use super::differences::SaveResult;
 use super::late_writes::WriteRecorder;
 use super::state::RejoinState;
-use crate::executor::holds::hold_former_primary;
+use crate::executor::backup::Backup;
 use crate::executor::procedure::Steps;
 use crate::executor::procedure::journal::Journal;
-use crate::executor::save_to::SaveTo;
 
 /// The point at which an attempt starts.
 pub enum EntryPoint<'a> {
     /// At the first step.
-    Plan {
-        plan: &'a Plan,
-        /// The time for the header of the saved file.
-        now: String,
-    },
+    Plan(&'a Plan),
     /// At the first step, for `discard`. The caller saves the values, changes the role, and then calls
     /// [`RejoinSteps::role_changed`].
     Caller,
@@ -42,7 +37,7 @@ pub struct RejoinSteps<'a> {
     stop: &'a Shutdown,
     from: EntryPoint<'a>,
     /// The destination of the saved values.
-    place: SaveTo,
+    backup: Backup,
     saved: Option<SaveResult>,
     recorder: Option<WriteRecorder>,
     rejoining: Option<Rejoining>,
@@ -56,11 +51,11 @@ impl<'a> RejoinSteps<'a> {
         state: &'a RejoinState,
         stop: &'a Shutdown,
         from: EntryPoint<'a>,
-        place: SaveTo,
+        backup: Backup,
     ) -> Self {
         let rejoining = match &from {
             EntryPoint::Role(rejoining) => Some((*rejoining).clone()),
-            EntryPoint::Plan { .. } | EntryPoint::Caller | EntryPoint::End(_) => None,
+            EntryPoint::Plan(_) | EntryPoint::Caller | EntryPoint::End(_) => None,
         };
         let mut done = Done { display_names: rejoin.display_names(), ..Done::default() };
         if let Some(rejoining) = &rejoining {
@@ -72,7 +67,7 @@ impl<'a> RejoinSteps<'a> {
             state,
             stop,
             from,
-            place,
+            backup,
             saved: None,
             recorder: None,
             rejoining,
@@ -89,9 +84,8 @@ impl<'a> RejoinSteps<'a> {
     }
 
     async fn save(&mut self) -> Result<Ended> {
-        let EntryPoint::Plan { plan, now } = &self.from else { bail!("this run is already past the save step") };
-        let saved =
-            self.rejoin.save(self.state, plan.divergence, &self.place, now.clone(), plan.to_save(), |_| ()).await?;
+        let EntryPoint::Plan(plan) = &self.from else { bail!("this run is already past the save step") };
+        let saved = self.rejoin.save(self.state, plan.divergence, &self.backup, plan.to_save(), |_| ()).await?;
         self.done.file = saved.file.clone();
         self.done.saved = saved.keys;
         self.saved = Some(saved);
@@ -99,7 +93,7 @@ impl<'a> RejoinSteps<'a> {
     }
 
     async fn take_role(&mut self, run: &str) -> Result<Ended> {
-        let EntryPoint::Plan { plan, .. } = &self.from else { bail!("this run has already changed the role") };
+        let EntryPoint::Plan(plan) = &self.from else { bail!("this run has already changed the role") };
         let saved = self.saved.take().context("the values were not saved yet")?;
         let rejoining = match self.rejoin.take_role(self.state, &saved, plan.deletions(), run).await? {
             Ok(rejoining) => rejoining,
@@ -117,12 +111,11 @@ impl<'a> RejoinSteps<'a> {
         let rejoining = self.rejoining.as_ref().context("the role was not changed yet")?;
         let recorder = match self.recorder.take() {
             Some(recorder) => recorder,
-            None => rejoin.record_writes(&self.place.path, &self.state.clusters[0], rejoining.from + 1),
+            None => rejoin.record_writes(&self.backup, &self.state.clusters[0], rejoining.from + 1),
         };
         let mut synchronizer = None;
         let hold_and_copy = async {
-            let Rejoin { config, pair, encryption, .. } = rejoin;
-            hold_former_primary(config, pair, encryption, is_standby(&pair.keys), self.state.is_passive).await?;
+            rejoin.become_standby(self.state).stop_controllers(is_standby(&rejoin.pair.keys)).await?;
             rejoin.converge(synchronizer.insert(Synchronizer::start(rejoin, stop)?)).await
         };
         let copy = unless_interrupted(stop, Box::pin(hold_and_copy));
@@ -145,13 +138,11 @@ impl<'a> RejoinSteps<'a> {
             }
         };
         let done = &mut self.done;
-        if let Some(file) = &late_writes.file {
-            let persisted =
-                self.place.persist(file, &rejoin.pair, &is_standby(&rejoin.pair.keys), Refusal::InPod).await;
+        if let Some(backup) = &late_writes.backup {
+            let stored = backup.store(&rejoin.pair, &is_standby(&rejoin.pair.keys)).await;
             // If the values could not be moved into etcd, they are lost with the pod.
-            done.is_later_file_ephemeral = persisted.is_err();
-            done.later_file =
-                Some(persisted.map_or_else(|_| file.display().to_string(), |location| location.name().to_owned()));
+            done.is_later_file_ephemeral = stored.is_err();
+            done.later_file = Some(stored.unwrap_or_else(|_| backup.unstored_location()).name().to_owned());
         }
         done.later_saved = late_writes.written;
         done.later_deleted = late_writes.deleted;
@@ -184,7 +175,7 @@ impl Steps for RejoinSteps<'_> {
 
     async fn recover_outcome(&mut self, step: Step, journal: &mut Journal) -> Result<Option<Ended>> {
         Ok(match &self.from {
-            EntryPoint::Plan { .. } | EntryPoint::Caller => None,
+            EntryPoint::Plan(_) | EntryPoint::Caller => None,
             EntryPoint::Role(rejoining) => recovered_outcome(rejoining, step),
             EntryPoint::End(_) if step == Step::Prove => {
                 let stored_note = journal.run().note(step).cloned().and_then(|note| serde_json::from_value(note).ok());
@@ -199,7 +190,7 @@ impl Steps for RejoinSteps<'_> {
         let stop = self.stop;
         let run = journal.run().id.clone();
         match (step, &self.from) {
-            (Step::FindDivergence, EntryPoint::Plan { plan, .. }) => Ok(plan.divergence_outcome()),
+            (Step::FindDivergence, EntryPoint::Plan(plan)) => Ok(plan.divergence_outcome()),
             (Step::Save, _) => unless_interrupted(stop, Box::pin(self.save())).await,
             (Step::TakeRole, _) => unless_interrupted(stop, Box::pin(self.take_role(&run))).await,
             (Step::Converge, _) => Box::pin(self.converge(journal)).await,

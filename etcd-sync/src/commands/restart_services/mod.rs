@@ -9,8 +9,9 @@ use etcd_sync_planner::restart::{RestartPlan, RestartReport};
 use serde_json::{Value, json};
 
 use self::flags::RestartServicesConfig;
+use crate::commands::change::{self, Change};
 use crate::flags::restart::RestartConfig;
-use crate::output::{Ending, OnRefusal, Outcome, Report, show};
+use crate::output::{Ending, Outcome, Question, Report};
 
 const NO_API_SERVER: &str = "no API server is configured for the standby: pass --standby-kubeconfig FILE, or \
     --standby-api-server and --standby-api-token-file, or run this command in a pod on the standby";
@@ -18,27 +19,54 @@ const NO_API_SERVER: &str = "no API server is configured for the standby: pass -
 /// Restarts the pods. Exits with code 1 if refused, or if pods are not ready in time. An unreachable cluster is an
 /// error, but the others are still restarted.
 pub async fn run(config: Config, options: RestartServicesConfig) -> Result<Ending> {
-    let RestartConfig { labels, workload_labels, workload_kubeconfigs, timeout, namespace, .. } = &options.restart;
-    let mut search = Search::new(namespace.as_deref());
-    if !labels.is_empty() {
-        search.add(&config.api_servers.standby_cluster().await?.context(NO_API_SERVER)?, labels);
-    }
-    search.add_workloads(workload_kubeconfigs, workload_labels).await;
-    let plan = search.plan().await;
-    let count = plan.count();
-    show(&plan.text());
-    let mut report = ServicesReport { plan, result: None };
-    if !options.confirm.dry_run && count > 0 {
-        let prompt = format!("Type the number of pods ({count}) to restart them, anything else to cancel: ");
-        let confirmed = options.confirm.ask(&prompt, &count.to_string())?.or_refuse();
-        if let Err(refusal) = confirmed.on_refusal("nothing was restarted") {
-            return Ok(Ending::new(report, Err(refusal)));
+    change::run(&RestartServices { config: &config, restart: &options.restart }, options.confirm).await
+}
+
+struct RestartServices<'a> {
+    config: &'a Config,
+    restart: &'a RestartConfig,
+}
+
+impl Change for RestartServices<'_> {
+    type Facts = (Search, RestartPlan);
+    type Plan = ServicesReport;
+
+    const ON_REFUSAL: Option<&'static str> = Some("nothing was restarted");
+
+    async fn read(&self) -> Result<Self::Facts> {
+        let RestartConfig { labels, workload_labels, workload_kubeconfigs, namespace, .. } = self.restart;
+        let mut search = Search::new(namespace.as_deref());
+        if !labels.is_empty() {
+            search.add(&self.config.api_servers.standby_cluster().await?.context(NO_API_SERVER)?, labels);
         }
-        report.result =
-            Some(restart::execute(&search.clusters(), &report.plan, *timeout, &|step| tracing::info!("{step}")).await?);
+        search.add_workloads(workload_kubeconfigs, workload_labels).await;
+        let plan = search.plan().await;
+        Ok((search, plan))
     }
-    let result = outcome(&report.plan, report.result.as_ref());
-    Ok(Ending::new(report, result))
+
+    fn decide(&self, (_, plan): &Self::Facts) -> Result<ServicesReport> {
+        Ok(ServicesReport { plan: plan.clone(), result: None })
+    }
+
+    fn plan_text(&self, report: &ServicesReport) -> String {
+        report.plan.text()
+    }
+
+    async fn question(&self, report: &ServicesReport) -> Result<Option<Question>> {
+        let count = report.plan.count();
+        let prompt = format!("Type the number of pods ({count}) to restart them, anything else to cancel: ");
+        Ok((count > 0).then(|| Question { prompt, expected: count.to_string() }))
+    }
+
+    async fn execute(&self, (search, plan): Self::Facts, report: &mut ServicesReport) -> Result<Outcome> {
+        let result =
+            restart::execute(&search.clusters(), &plan, self.restart.timeout, &|step| tracing::info!("{step}")).await?;
+        outcome(&plan, Some(report.result.insert(result)))
+    }
+
+    fn outcome_of_plan(&self, report: &ServicesReport) -> Result<Outcome> {
+        outcome(&report.plan, None)
+    }
 }
 
 struct ServicesReport {

@@ -14,8 +14,8 @@ use etcd_sync_core::link::fence::ensure_standby;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_pair::link::compare::CheckError;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::{Record, applied_scope};
 use etcd_sync_pair::link::role::{keys_for_writes, role};
+use etcd_sync_pair::link::snapshot::{applied_scope, read_snapshot};
 use etcd_sync_planner::restore::{Item, Refusal, State};
 use etcd_sync_planner::write_back::plan::NO_ADMISSION;
 use etcd_sync_state::saved::FileHeader;
@@ -52,6 +52,7 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Ending> {
         encryption: &encryption,
         values: &source.values,
         items: &source.items,
+        superseded: &source.superseded,
         markers: &source.markers,
         allow_unproved_encryption: options.allow_unproved_encryption,
         states: Default::default(),
@@ -159,13 +160,13 @@ async fn check_standby(
     head: Option<&FileHeader>,
     accept_other_cluster: bool,
 ) -> Result<Checkpoint> {
-    let record = Record::read(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
-    ensure_standby(record.role.as_ref().map(|role| &role.value[..])).or_else(refuse)?;
+    let record = read_snapshot(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
+    ensure_standby(record.role_value()).or_else(refuse)?;
     let found = cluster_id_text(pair.standby.identity().await?.cluster_id);
     if let Some(head) = head.filter(|head| head.cluster != found && !accept_other_cluster) {
         return refuse(Refusal::OtherCluster { saved: head.cluster.clone(), found });
     }
-    let Some(checkpoint) = record.checkpoint()? else {
+    let Some(checkpoint) = record.checkpoint.get()? else {
         return refuse(Refusal::NeverSynchronized { link: config.link.clone() });
     };
     match checkpoint.phase {

@@ -37,6 +37,8 @@ pub(super) struct Restorer<'a> {
     pub encryption: &'a Encryption,
     pub values: &'a SavedValues,
     pub items: &'a [Item],
+    /// Whether another saved value of the same key is chosen instead, for each item.
+    pub superseded: &'a [bool],
     pub markers: &'a HashMap<Bytes, Marker>,
     pub allow_unproved_encryption: bool,
     /// The planned action or the result for each item.
@@ -114,7 +116,7 @@ impl Restorer<'_> {
     fn state_for(&self, index: usize, found: Option<&KeyValue>, on_primary: bool) -> State {
         let item = &self.items[index];
         match (item.state(self.scope, found, on_primary), self.markers.get(&item.key).zip(found)) {
-            (State::Absent | State::Differs, _) if self.values.is_older(index) => State::Older,
+            (State::Absent | State::Differs, _) if self.superseded[index] => State::Older,
             (State::Absent, _) if item.waits && !self.is_primary => State::Waits,
             (State::Differs, Some(_)) if !self.is_primary => State::AwaitsPromotion,
             (State::Differs, Some((marker, found))) if marker.matches(self.scope.profiles(), &found.value) => {

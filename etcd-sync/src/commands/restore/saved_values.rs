@@ -9,7 +9,6 @@ use etcd_sync_pair::link::reverted::saved_data_keys;
 use etcd_sync_pair::link::saved::{SavedValue, all_saved, count_saved, count_saved_by_runs};
 use etcd_sync_planner::restore::origins::Origins;
 
-use super::reverted::markers;
 use crate::executor::saved_entries::delete_entries;
 use crate::executor::saved_file::{LineSpan, SavedFile};
 
@@ -21,25 +20,16 @@ pub enum SavedValues {
         /// The position of each key in the file.
         places: Vec<LineSpan>,
     },
-    /// Read from etcd, where they are few enough to fit in memory. Of the values of one key, the one to restore is first.
+    /// Read from etcd, where they are few enough to fit in memory.
     Etcd(Vec<SavedValue>),
 }
 
 impl SavedValues {
-    /// Reads the values in the standby of `pair`. A reverted edit takes precedence, and otherwise the newest value.
+    /// Reads the values in the standby of `pair`, by key and newest first.
     pub async fn in_etcd(pair: &Pair) -> Result<Vec<SavedValue>> {
         let mut values = all_saved(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
-        let markers = markers(pair).await?;
-        values.sort_by_cached_key(|SavedValue { kv, origin, .. }| {
-            let is_reverted_edit = origin.is_none() && markers.contains_key(&kv.key);
-            (kv.key.clone(), !is_reverted_edit, Reverse(kv.mod_revision))
-        });
+        values.sort_by_cached_key(|SavedValue { kv, .. }| (kv.key.clone(), Reverse(kv.mod_revision)));
         Ok(values)
-    }
-
-    /// Whether another saved value of the same key takes precedence.
-    pub fn is_older(&self, number: usize) -> bool {
-        matches!(self, SavedValues::Etcd(values) if number > 0 && values[number - 1].kv.key == values[number].kv.key)
     }
 
     /// The runs that saved the values in etcd.

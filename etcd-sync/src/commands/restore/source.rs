@@ -14,18 +14,22 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Decoded};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::restore::Item;
+use etcd_sync_planner::restore::precedence::{Precedence, superseded};
 use etcd_sync_recovery::families;
 use etcd_sync_state::saved::{FileHeader, SavedBy};
 
 use super::flags::RestoreSource;
 use super::reverted;
 use super::saved_values::{SavedValues, are_in_other_cluster};
+use crate::executor::saved_entries::precedence;
 use crate::executor::saved_file::SavedFile;
 
 pub(super) struct Source {
     pub values: SavedValues,
     pub items: Vec<Item>,
     pub order: Vec<families::Item>,
+    /// Whether another saved value of the same key is chosen instead, for each item.
+    pub superseded: Vec<bool>,
     /// The header, if the source is a file.
     pub head: Option<FileHeader>,
     /// The pair whose standby stores the values, unless they are in a file.
@@ -48,15 +52,17 @@ impl Source {
         let is_primary = *role == Role::Primary;
         let mut items = Vec::new();
         let mut order = Vec::new();
-        let mut add = async |kv: &KeyValue| {
+        let mut precedences = Vec::new();
+        let mut add = async |kv: &KeyValue, precedence: Precedence| {
+            precedences.push((kv.key.clone(), precedence));
             items.push(item(scope, encryption, kv).await);
             order.push(families::Item::new(scope, &encryption.keyring, kv));
         };
         match source {
             RestoreSource::File(path) => {
                 let mut places = Vec::new();
-                let (file, head) = SavedFile::open(path, async |kv, _, place| {
-                    add(&kv).await;
+                let (file, head) = SavedFile::open(path, async |kv, reason, place| {
+                    add(&kv, Precedence::in_file(places.len(), reason)).await;
                     places.push(place);
                 })
                 .await?;
@@ -64,6 +70,7 @@ impl Source {
                     values: SavedValues::File { file, places },
                     items,
                     order,
+                    superseded: superseded(&precedences),
                     // The values that a rewind has removed belong to the cluster that it promoted.
                     is_for_primary: is_primary && head.what == SavedBy::Rewind,
                     head: Some(head),
@@ -78,10 +85,19 @@ impl Source {
                 let place = if reads_other_cluster { pair.reversed() } else { pair.clone() };
                 let values = SavedValues::in_etcd(&place).await?;
                 for value in &values {
-                    add(&value.kv).await;
+                    add(&value.kv, precedence(0, value)).await;
                 }
                 let values = SavedValues::Etcd(values);
-                Ok(Source { values, items, order, head: None, place, markers, is_for_primary: is_primary })
+                Ok(Source {
+                    values,
+                    items,
+                    order,
+                    superseded: superseded(&precedences),
+                    head: None,
+                    place,
+                    markers,
+                    is_for_primary: is_primary,
+                })
             }
         }
     }

@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use common_runtime::config::Environment;
 use common_runtime::flags::Switch;
 
-use crate::flags::output::{BackupDestination, TableOutput, backup_destination};
+use crate::flags::output::{FileOrStdout, TableOutput, file_or_stdout};
 use crate::flags::procedure::journal_folder;
 
 /// `etcd-sync revisions`.
@@ -22,8 +22,8 @@ pub struct RevisionsArgs {
     ///
     /// The script raises the revisions on the standby's etcd hosts. An existing file is replaced. Default:
     /// etcd-sync/raise-revisions.sh in the state directory of the user (`$XDG_STATE_HOME` or ~/.local/state).
-    #[arg(long, value_name = "FILE", value_parser = backup_destination)]
-    pub script: Option<BackupDestination>,
+    #[arg(long, value_name = "FILE", value_parser = file_or_stdout)]
+    pub script: Option<FileOrStdout>,
 
     /// How the standby's etcd runs: kubeadm, k3s or systemd.
     ///

@@ -14,7 +14,7 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_inspect::links::links;
 use etcd_sync_inspect::roles::directed;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::revisions::{
     Layout, Member, Refusal, Revisions, SCRIPT_NAME, Script, ScriptOutput, Step, announce_restore_txn, steps,
 };
@@ -23,7 +23,7 @@ use etcd_sync_state::direction::Purpose;
 
 use self::flags::{EtcdLayout, RevisionsArgs};
 use crate::executor::private_file;
-use crate::flags::output::BackupDestination;
+use crate::flags::output::FileOrStdout;
 use crate::output::{Ending, Outcome, Report, print, refuse};
 
 /// Reports both clusters' revisions. Exits with code 1 if the standby's is too low.
@@ -32,16 +32,16 @@ pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
     let config = Box::pin(directed(config, Purpose::NextStandby)).await?;
     let pair = Pair::new(&config)?;
     let primary = pair.primary.identity().await.context("the primary's revision cannot be read")?;
-    let record = Record::read(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
+    let record = read_snapshot(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let revisions = Revisions { primary: primary.revision, standby: record.revision };
     if revisions.watches_can_resume() {
         let report = RevisionsReport { revisions, steps: Vec::new(), is_announced: false, script: None };
         return Ok(Ending::new(report, Ok(Outcome::Success)));
     }
-    if !matches!(Role::of_key(record.role.as_ref()), Role::None | Role::Standby) {
+    if !matches!(record.role(), Role::None | Role::Standby) {
         return refuse(Refusal::NotAStandby);
     }
-    let marker = record.revision_bump_marker().ok().flatten();
+    let marker = record.revision_bump_marker.known();
     let is_announced =
         options.prepare || marker.is_some_and(|mark| mark.is_valid_at(now_ms()) && mark.bump == revisions.bump());
     let members = pair.standby.members().await.context("the members of the standby's etcd cannot be read")?;
@@ -53,7 +53,7 @@ pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
     if options.prepare {
         let cluster_id = pair.standby.identity().await.context("the standby's cluster ID cannot be read")?.cluster_id;
         let role_revision =
-            record.role.as_ref().filter(|role| role.key == pair.keys.role).map(|role| role.mod_revision);
+            record.role_entry.as_ref().filter(|role| role.key == pair.keys.role).map(|role| role.mod_revision);
         announce_restore_to_links(&pair.standby, &revisions).await?;
         let script = Script { layout, members: &members, revisions, cluster_id, role_revision };
         report.script = Some(write_script(&script.text(), &options)?);
@@ -67,11 +67,11 @@ fn write_script(text: &str, options: &RevisionsArgs) -> Result<ScriptOutput> {
         private_file::replace(path, text.as_bytes()).map(|()| ScriptOutput::File(path.display().to_string()))
     };
     match (&options.script, &options.state_folder) {
-        (Some(BackupDestination::Stdout), _) => {
+        (Some(FileOrStdout::Stdout), _) => {
             print(text);
             Ok(ScriptOutput::Stdout)
         }
-        (Some(BackupDestination::File(path)), _) => {
+        (Some(FileOrStdout::File(path)), _) => {
             let is_special = path.symlink_metadata().is_ok_and(|metadata| !metadata.is_file());
             ensure!(!is_special, "--script must name a regular file, or be - for stdout");
             write(path).with_context(|| format!("cannot write {}. Choose another --script", path.display()))

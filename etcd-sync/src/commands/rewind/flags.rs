@@ -12,7 +12,7 @@ use etcd_sync_planner::rewind::time::When;
 use etcd_sync_planner::write_back::Selection;
 
 use crate::flags::confirm::ConfirmArgs;
-use crate::flags::output::{BackupDestination, TableOutput, backup_destination, limit};
+use crate::flags::output::{FileOrStdout, TableOutput, file_or_stdout, limit};
 use crate::flags::values::key;
 
 const SELECTION: &str = "Selection (a key must match every flag, and one entry of each list)";
@@ -184,8 +184,8 @@ pub struct RestoreArgs {
     ///
     /// The file must not exist; `-` is stdout. Default: `etcd-sync-rewind-<link>-<time>.jsonl` in the current directory. In
     /// a pod, whose files do not last, the default is etcd (see `rewind restore --from saved`).
-    #[arg(long, value_name = "FILE|-", value_parser = backup_destination, help_heading = "Guards")]
-    pub backup: Option<BackupDestination>,
+    #[arg(long, value_name = "FILE|-", value_parser = file_or_stdout, help_heading = "Guards")]
+    pub backup: Option<FileOrStdout>,
 
     #[command(flatten)]
     pub confirm: ConfirmArgs,

@@ -8,12 +8,13 @@ use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::object::encryption::Keyring;
-use etcd_sync_pair::link::record::{Record, verify_witness};
+use etcd_sync_pair::link::record::verify_witness;
 use etcd_sync_planner::rewind::time::When;
 use etcd_sync_planner::write_back::Selection;
 use etcd_sync_planner::write_back::plan::{AtUntil, Candidate};
 use etcd_sync_recovery::brake::{UnrelatedDeletions, before_deletions_since, uninstalled_releases};
 use etcd_sync_session::BRAKE_WINDOW_MS;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 use etcd_sync_undo_log::{EarlierValue, Ending, Moment, Replayed, Target as Asked, Unreachable};
 
 use super::changes::{Changes, Values};
@@ -59,18 +60,18 @@ pub(super) async fn read(config: &Config, target: &Target, options: &SourceArgs,
 }
 
 /// The copies of the keys whose changes have not reached the standby. Empty unless the record is a streaming standby's.
-async fn unapplied(changes: Changes<'_>, record: &Record, has_same_history: bool) -> Result<Values> {
-    match record.checkpoint()?.filter(|checkpoint| is_standby(record) && checkpoint.phase == Phase::Streaming) {
+async fn unapplied(changes: Changes<'_>, record: &ClusterSnapshot, has_same_history: bool) -> Result<Values> {
+    match record.checkpoint.get()?.filter(|checkpoint| is_standby(record) && checkpoint.phase == Phase::Streaming) {
         Some(checkpoint) => changes.unapplied(checkpoint.applied(), record.revision, has_same_history).await,
         None => Ok(Values::new()),
     }
 }
 
 /// Whether neither a pending approval nor the primary itself contradicts the standby's checkpoint.
-async fn has_same_history(changes: Changes<'_>, record: &Record) -> Result<bool> {
-    let Some(checkpoint) = record.checkpoint()?.filter(|_| is_standby(record)) else { return Ok(false) };
+async fn has_same_history(changes: Changes<'_>, record: &ClusterSnapshot) -> Result<bool> {
+    let Some(checkpoint) = record.checkpoint.get()?.filter(|_| is_standby(record)) else { return Ok(false) };
     let primary = &changes.pair.primary;
-    if record.approval_request()?.is_some_and(|request| request.topic != Topic::Brake)
+    if record.approval_request.get()?.is_some_and(|request| request.topic != Topic::Brake)
         || primary.identity().await?.revision < checkpoint.revision
     {
         return Ok(false);
@@ -126,7 +127,7 @@ impl Reader<'_> {
     /// Offers the objects that the brake has counted, each with its last value.
     fn after_brake(&self, options: &SourceArgs, is_unattended: bool, keyring: &Keyring) -> Result<Offer> {
         let Some(request) = brake(&self.logs.record) else { return refuse(Refusal::NoMoment) };
-        let checkpoint = self.logs.record.checkpoint()?.context("the standby has no checkpoint")?;
+        let checkpoint = self.logs.record.checkpoint.get()?.context("the standby has no checkpoint")?;
         let mut moment = Moment { revision: checkpoint.applied(), at_ms: checkpoint.at_ms };
         let mut offer = Offer::default();
         let mut values = Values::new();
@@ -227,7 +228,7 @@ impl Reader<'_> {
 
     async fn in_primary_history(&self, stored: &StoredHistory, revision: Revision) -> Result<Option<Replayed>> {
         let is_followed =
-            stored.record.checkpoint()?.is_some_and(|found| found.primary == stored.history.last().primary);
+            stored.record.checkpoint.get()?.is_some_and(|found| found.primary == stored.history.last().primary);
         if !(stored.is_current() && is_followed && self.has_same_history) {
             return Ok(None);
         }
@@ -237,8 +238,8 @@ impl Reader<'_> {
 
 /// The target's revision of the promotion that has ended a history.
 fn promoted_at(stored: &StoredHistory) -> Option<Revision> {
-    let is_target = stored.is_last && Role::of_key(stored.record.role.as_ref()) == Role::Primary;
-    stored.record.promotion.as_ref().filter(|_| is_target).map(Promotion::promoted_at)
+    let is_target = stored.is_last && stored.record.role() == Role::Primary;
+    stored.record.promotion.entry().filter(|_| is_target).map(Promotion::promoted_at)
 }
 
 /// Adds the values from before `newer` changes. A copy that the standby's clients displaced counts only for such a key.

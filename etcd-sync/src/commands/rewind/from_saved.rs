@@ -12,13 +12,14 @@ use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::saved::{SavedValue, all_saved};
 use etcd_sync_planner::restore::delete_saved_txn;
+use etcd_sync_planner::restore::precedence::Precedence;
 use etcd_sync_planner::rewind::saved::SavedChoice;
 use etcd_sync_planner::write_back::Selection;
 use etcd_sync_planner::write_back::plan::{Plan, State};
 
 use super::source::Offer;
 use super::target::{Peer, Target};
-use crate::executor::saved_entries::delete_entries;
+use crate::executor::saved_entries::{delete_entries, precedence};
 use crate::executor::saved_file::SavedFile;
 use crate::output::refuse;
 
@@ -26,11 +27,14 @@ use crate::output::refuse;
 pub(super) async fn read_file(path: &Path, target: Option<&Target>, selection: &Selection) -> Result<Offer> {
     let mut all = SavedChoice::default();
     let mut below = SavedChoice::default();
+    let mut line = 0;
     let (_, head) = SavedFile::open(path, async |kv, reason, _| {
+        line += 1;
+        let precedence = Precedence::in_file(line, reason);
         if selection.below.is_empty() || selection.below.iter().any(|prefix| kv.key.starts_with(prefix)) {
-            below.add(kv.clone(), reason);
+            below.add(kv.clone(), precedence.clone());
         }
-        all.add(kv, reason);
+        all.add(kv, precedence);
     })
     .await
     .context("--from needs saved values, or a regular file with an etcd snapshot")?;
@@ -62,19 +66,12 @@ pub(super) async fn read_etcd(target: &Target) -> Result<Offer> {
         let values = all_saved(&place.standby, &place.keys).await.context("the saved values cannot be read")?;
         offer.entries.push((place, values));
     }
-    let mut all: Vec<&SavedValue> = offer.entries.iter().flat_map(|(_, values)| values).collect();
-    all.sort_by_key(|saved| (saved.origin.as_ref().and_then(|origin| run_time(&origin.run)), saved.kv.mod_revision));
     let mut choice = SavedChoice::default();
-    for SavedValue { kv, origin, .. } in all {
-        choice.add(kv.clone(), origin.as_ref().map(|origin| origin.reason));
+    for (store, (_, values)) in offer.entries.iter().enumerate() {
+        values.iter().for_each(|saved| choice.add(saved.kv.clone(), precedence(store, saved)));
     }
     offer.candidates = choice.finish().or_else(refuse)?;
     Ok(offer)
-}
-
-/// The end of a run's name, which sorts by time.
-fn run_time(run: &str) -> Option<&str> {
-    run.rsplit('-').next()
 }
 
 /// Deletes the entries whose values were written. Older values of those keys stay, but no longer count as lost writes.
@@ -86,7 +83,7 @@ pub(super) async fn delete_restored(entries: &[(Pair, Vec<SavedValue>)], plan: &
         let affected = values.iter().filter(|saved| written.contains_key(&saved.kv.key));
         let (restored, older): (Vec<&SavedValue>, Vec<_>) =
             affected.partition(|saved| *written[&saved.kv.key] == saved.kv.value);
-        for SavedValue { kv, entry, origin } in older {
+        for SavedValue { kv, entry, origin, .. } in older {
             let Some(origin) = origin.clone().filter(|origin| origin.reason.is_lost_write()) else { continue };
             let key = pair.keys.saved_run_entry(&Origin { reason: Reason::Replaced, ..origin }, &kv.key);
             let mut txn = delete_saved_txn(&pair.keys, entry, kv);

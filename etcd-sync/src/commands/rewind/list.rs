@@ -7,12 +7,12 @@ use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::rewind::bursts::Source;
 use etcd_sync_planner::rewind::list::Listing;
 use etcd_sync_planner::write_back::Selection;
 use etcd_sync_recovery::object::{is_crd, key_value};
 use etcd_sync_recovery::relations::is_release_record;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 use etcd_sync_undo_log::{EntryKind, Reach};
 use serde_json::{Value, json};
 
@@ -28,7 +28,7 @@ pub(super) struct ListReport {
     reach: Reach,
     /// The primary's last revision that the standby has applied.
     latest: Revision,
-    record: Record,
+    record: ClusterSnapshot,
     /// The changes that the listing cannot see.
     notes: Vec<String>,
 }
@@ -88,9 +88,9 @@ fn values_to_decode(logs: &Logs, scope: &Scope) -> Result<Vec<KeyValue>> {
     Ok(values)
 }
 
-fn unapplied_notes(record: &Record) -> Vec<String> {
+fn unapplied_notes(record: &ClusterSnapshot) -> Vec<String> {
     let cause = match record.condition {
-        _ if Role::of_key(record.role.as_ref()) != Role::Standby => None,
+        _ if record.role() != Role::Standby => None,
         _ if record.candidates.is_empty() => Some("No synchronizer runs"),
         Some(_) => Some("Replication is paused"),
         None => record.primary_contact.as_ref().filter(|contact| contact.stalled).map(|_| "Replication is stalled"),
@@ -113,7 +113,7 @@ impl Report for ListReport {
     }
 
     fn json(&self) -> Value {
-        let Record { condition, paused_kinds, .. } = &self.record;
+        let ClusterSnapshot { condition, paused_kinds, .. } = &self.record;
         let mut document = json!(self.listing);
         document["rewind"] = json!(Reach { paused_kinds: paused_kinds.resources(), ..self.reach.clone() });
         document["latestRevision"] = json!(self.latest);

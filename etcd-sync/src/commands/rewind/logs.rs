@@ -10,9 +10,10 @@ use etcd_sync_core::link::approval::{ApprovalRequest, Topic};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_pair::link::compare::CheckError;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_pair::link::undo_log::{AllSpans, LogError, load_all};
 use etcd_sync_planner::rewind::time::{When, revision_text};
+use etcd_sync_state::snapshot::ClusterSnapshot;
 use etcd_sync_undo_log::{History, Moment, Reach, Target, Unreachable};
 use tokio::time::timeout;
 
@@ -26,7 +27,7 @@ pub(super) struct Logs {
     /// Oldest first.
     pub histories: Vec<StoredHistory>,
     /// The link's record in the first cluster.
-    pub record: Record,
+    pub record: ClusterSnapshot,
     reach: Reach,
     pub notes: Vec<String>,
 }
@@ -34,7 +35,7 @@ pub(super) struct Logs {
 /// A history, with the state of the cluster that has recorded it.
 pub(super) struct StoredHistory {
     pub history: History,
-    pub record: Record,
+    pub record: ClusterSnapshot,
     pub reach: Reach,
     /// That cluster has recorded no other history since.
     pub is_last: bool,
@@ -45,14 +46,14 @@ impl Logs {
     pub(super) async fn read(config: &Config, first: &Etcd, second: Option<&Etcd>) -> Result<Logs> {
         let keys = StateKeys::new(&config.link);
         let spans = read_one(config, first).await?;
-        if spans.record.checkpoint()?.is_some_and(|checkpoint| !config.scope.matches(&checkpoint.scope)) {
+        if spans.record.checkpoint.get()?.is_some_and(|checkpoint| !config.scope.matches(&checkpoint.scope)) {
             return refuse(CheckError::OtherScope);
         }
         let mut logs =
             Logs { histories: Vec::new(), record: spans.record.clone(), reach: spans.reach.clone(), notes: Vec::new() };
         logs.add(spans);
         if let Some(second) = second
-            && (!is_standby(&logs.record) || first.get(&keys.rejoin).await?.0.is_some())
+            && (!is_standby(&logs.record) || read_snapshot(first, &keys).await?.rejoin.exists())
         {
             match timeout(ANSWER_TIMEOUT, second.identity()).await {
                 Ok(Ok(_)) => logs.add(read_one(config, second).await?),
@@ -141,12 +142,12 @@ impl StoredHistory {
 }
 
 /// The pending approval request, if it is the brake's.
-pub(super) fn brake(record: &Record) -> Option<ApprovalRequest> {
-    record.approval_request().ok().flatten().filter(|request| request.topic == Topic::Brake && is_standby(record))
+pub(super) fn brake(record: &ClusterSnapshot) -> Option<ApprovalRequest> {
+    record.approval_request.known().filter(|request| request.topic == Topic::Brake && is_standby(record))
 }
 
-pub(super) fn is_standby(record: &Record) -> bool {
-    Role::of_key(record.role.as_ref()) == Role::Standby
+pub(super) fn is_standby(record: &ClusterSnapshot) -> bool {
+    record.role() == Role::Standby
 }
 
 async fn read_one(config: &Config, etcd: &Etcd) -> Result<AllSpans> {

@@ -15,7 +15,7 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_planner::write_back::Selection;
 use etcd_sync_planner::write_back::plan::{NO_ADMISSION, Options, Plan, PrimaryFacts, Refusal as Harm, Section};
 use etcd_sync_recovery::object::key_value;
-use etcd_sync_state::saved::Location;
+use etcd_sync_state::saved::{Location, SavedBy};
 use etcd_sync_undo_log::Moment;
 use serde_json::{Value, json};
 
@@ -26,8 +26,8 @@ use super::source::{Offer, SnapshotFacts, resolve_kinds};
 use super::target::{Peer, Target};
 use super::write::write;
 use super::{from_saved, from_snapshot};
+use crate::executor::backup::Backup;
 use crate::executor::restore_target::Primary;
-use crate::executor::rewind_backup::RewindBackup;
 use crate::output::{Confirmation, Ending, OnRefusal, Outcome, Report, Unconfirmed, confirm, refuse, show};
 
 const UNREADABLE: &str = "the primary cannot be read";
@@ -258,11 +258,11 @@ async fn save_replaced(
         true => (target.pair.clone(), is_standby(&target.pair.keys)),
         false => (target.pair.reversed(), target.fence()),
     };
-    let backup = RewindBackup::new(&pair, &config.link, options.backup.clone(), options.in_pod);
-    backup.check_room(&replaced, plan.planned().map(|item| item.earlier.value.len() as u64).sum()).await?;
+    let backup = Backup::new(SavedBy::Rewind, &config.link, options.backup.clone(), options.in_pod);
+    backup.check_room(&pair, &replaced, plan.planned().map(|item| item.earlier.value.len() as u64).sum()).await?;
     // A second `--from saved` must not swap the values back.
     let reason = if options.source.from.is_some() { Reason::Replaced } else { Reason::Rewound };
-    let location = backup.save(&target.pair.primary, &replaced, reason, &role).await?;
+    let location = backup.save_all(&pair, &target.pair.primary, &replaced, reason, &role).await?;
     show(&wrap(&format!("The replaced values are saved in {}.", location.describe()), "", ""));
     Ok(Some(location))
 }

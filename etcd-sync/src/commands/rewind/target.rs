@@ -11,8 +11,7 @@ use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_inspect::roles::{FIRST_TIMEOUT, observe};
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
-use etcd_sync_pair::link::role::reclaim;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_state::direction::{NotServing, may_serve, serving_side};
 
 use crate::output::refuse;
@@ -82,9 +81,9 @@ impl Target {
         let pair = Pair { primary: etcd.clone(), standby: etcd, keys: StateKeys::new(&config.link) };
         let endpoints = config.primary.endpoints().join(",");
         // The fence uses the cluster's role key. The record also has the role that an earlier release stored for its link.
-        let role = pair.primary.get(&pair.keys.role).await.context("the primary cannot be read")?.0;
-        let record = Record::read(&pair.primary, &pair.keys).await.context("the primary cannot be read")?;
-        match may_serve(&Role::of_key(record.role.as_ref())) {
+        let record = read_snapshot(&pair.primary, &pair.keys).await.context("the primary cannot be read")?;
+        let role = record.role_entry.clone().filter(|role| role.key == pair.keys.role);
+        match may_serve(&record.role()) {
             Ok(()) => Ok(Target { pair, endpoints, role, other: Peer::NotConfigured }),
             Err(reason) => refuse(Refusal::NotServing { endpoints, reason }),
         }
@@ -118,9 +117,7 @@ impl Target {
 
 /// Whether `undo --reclaim` on the other cluster has overridden the promotion of the pair's primary.
 async fn is_overridden(pair: &Pair) -> Result<bool> {
-    let Some(stored) = reclaim(&pair.standby).await? else { return Ok(false) };
-    Ok(Record::read(&pair.primary, &pair.keys)
-        .await?
-        .promotion()?
-        .is_some_and(|promotion| stored.overrides(&promotion)))
+    let Some(stored) = read_snapshot(&pair.standby, &pair.keys).await?.stored_reclaim()? else { return Ok(false) };
+    let promotion = read_snapshot(&pair.primary, &pair.keys).await?.promotion.get()?;
+    Ok(promotion.is_some_and(|promotion| stored.overrides(&promotion)))
 }

@@ -8,8 +8,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Direction;
 use etcd_sync_inspect::roles::{DirectionError, command_direction};
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
-use etcd_sync_pair::link::role::reclaim;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_state::direction::Purpose;
 use tokio::time::timeout;
 use tracing::warn;
@@ -84,8 +83,9 @@ pub async fn choose(config: Config, options: &mut SwitchoverConfig) -> Result<(C
 
 /// Refuses to continue the unfinished `run` if the primary was reclaimed from it.
 pub async fn check_not_reclaimed(pair: &Pair, run: &str) -> Result<()> {
-    match timeout(PRIMARY_TIMEOUT, reclaim(&pair.primary)).await {
-        Ok(Ok(Some(stored))) if stored.reclaim.run == run => return refuse(Refusal::Reclaimed(run.to_owned())),
+    let read = async { anyhow::Ok(read_snapshot(&pair.primary, &pair.keys).await?.reclaim.get()?) };
+    match timeout(PRIMARY_TIMEOUT, read).await {
+        Ok(Ok(Some(reclaim))) if reclaim.run == run => return refuse(Refusal::Reclaimed(run.to_owned())),
         Ok(Ok(_)) => {}
         // The steps after the promotion must not depend on the old primary.
         Ok(Err(_)) | Err(_) => warn!("the old primary does not answer, so it is not known whether it was reclaimed"),
@@ -95,8 +95,8 @@ pub async fn check_not_reclaimed(pair: &Pair, run: &str) -> Result<()> {
 
 /// The addresses that the domain had before the run that promoted the configured standby. `None` if none are recorded.
 pub async fn addresses_before(Pair { standby, keys, .. }: &Pair) -> Result<Option<BTreeSet<IpAddr>>> {
-    let record = Record::read(standby, keys).await.context("the earlier addresses of the domain cannot be read")?;
-    let Some(promotion) = record.promotion()? else { return Ok(None) };
+    let record = read_snapshot(standby, keys).await.context("the earlier addresses of the domain cannot be read")?;
+    let Some(promotion) = record.promotion.get()? else { return Ok(None) };
     let run = Journal::all(standby, keys).await?.into_iter().find(|run| run.id == promotion.run);
     Ok(run.and_then(|run| run.previous_addresses()))
 }

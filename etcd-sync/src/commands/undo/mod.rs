@@ -7,34 +7,39 @@ mod old_primary;
 mod reclaim;
 mod report;
 
-use anyhow::{Context, Result};
-use common_etcd::{Etcd, WriteError};
+use anyhow::{Context, Error, Result};
+use common_kms::Encryption;
 use common_text::{moment, wrap};
 use etcd_sync_compat::{plans, records};
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::request::{Op, Txn};
+use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::fence::{is_standby, other_role};
-use etcd_sync_core::link::role::{Promotion, Role, revert_promotion};
+use etcd_sync_core::link::role::{Promotion, Role};
+use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_inspect::links::others;
 use etcd_sync_inspect::roles::{FIRST_TIMEOUT, observe};
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
-use etcd_sync_pair::link::role::{migrate, role, stored_roles};
+use etcd_sync_pair::link::role_change::Committed;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::procedure::ManualTask;
 use etcd_sync_planner::undo::{ChangedKey, Refusal, text};
-use etcd_sync_state::journal::State;
+use etcd_sync_state::journal::{Run, State};
+use etcd_sync_state::role_change::RoleChange;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use self::dns::{DnsRestore, restore_dns};
 use self::flags::UndoConfig;
 use self::history::HistorySincePromotion;
 use self::old_primary::{check_data, is_superseded, old_primary};
 use self::report::{UndoReport, Undone};
-use crate::executor::holds::hold_former_primary;
+use crate::commands::change::{self, Change};
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::lock::RunLock;
 use crate::executor::procedure::steps::clear_demoted;
+use crate::executor::role::BecomeStandby;
 use crate::executor::volumes;
-use crate::output::{Ending, Outcome, refuse, show};
+use crate::output::{Ending, Outcome, Question, refuse, show};
 
 /// The maximum number of keys that are listed.
 const SHOWN: usize = 20;
@@ -45,148 +50,168 @@ pub async fn run(config: Config, options: UndoConfig) -> Result<Ending> {
     if let Some(reclaim) = &options.reclaim {
         return Box::pin(reclaim::run(config, reclaim, options.confirm)).await;
     }
-    let mut report = UndoReport::default();
-    let result = Box::pin(undo(config, options, &mut report)).await;
-    Ok(Ending::new(report, result))
+    let command =
+        Undo { pair: Pair::new(&config)?, encryption: config.encryption()?, config: &config, options: &options };
+    change::run(&command, options.confirm).await
 }
 
-async fn undo(
-    config: Config,
-    UndoConfig { confirm: options, dns, .. }: UndoConfig,
-    report: &mut UndoReport,
-) -> Result<Outcome> {
-    let pair = Pair::new(&config)?;
-    let encryption = config.encryption()?;
-    let Pair { standby, keys, .. } = &pair;
-    let record = read_record(&config, &pair).await?;
-    let role = record.role.as_ref();
-    let found = record.checkpoint.as_ref();
-    let (Role::Primary, Some(role), Some(promotion), Some(found)) =
-        (Role::of_key(role), role, &record.promotion, found)
-    else {
-        return refuse(Refusal::NotPromoted(
-            other_role(role.map(|role| &role.value[..])).unwrap_or_else(|| "standby".into()),
-        ));
-    };
-    let promoted_by = record.promotion()?.context("the record is missing")?;
-    let checkpoint = record.checkpoint()?.context("the record is missing")?;
-    if old_primary(&pair, &promoted_by.primary).await? == Role::Primary && is_superseded(&pair, &record).await? {
-        return refuse(Refusal::Superseded);
-    }
-    let others = others(standby, keys).await.context("the links of this cluster cannot be read")?;
-    if !others.is_empty() {
-        let names: Vec<String> = others.into_iter().map(|link| link.name).collect();
-        return refuse(Refusal::OtherLinks(names.join(", ")));
-    }
-    Box::pin(check_data(&config, options)).await?;
-    let history = HistorySincePromotion {
-        config: &config,
-        pair: &pair,
-        encryption: &encryption,
-        promoted: Promotion::promoted_at(promotion),
-    };
-    let written = history.written().await?;
+struct Undo<'a> {
+    config: &'a Config,
+    options: &'a UndoConfig,
+    /// The standby of this pair is the promoted cluster.
+    pair: Pair,
+    encryption: Encryption,
+}
 
-    let when = format!(
-        "UNDO the promotion of {} (run {}): this cluster becomes the standby again.",
-        moment(promoted_by.at_ms),
-        promoted_by.run
-    );
-    show(&format!("{}\n{}\n", wrap(&when, "", ""), text(&written, SHOWN)));
-    report.plan = Some((promoted_by.run.clone(), written.clone()));
-    if options.dry_run {
-        return Ok(Outcome::Success);
+/// The promotion, and the writes since then.
+struct Promoted {
+    record: ClusterSnapshot,
+    promotion: Promotion,
+    /// The promoted cluster's revision at that moment.
+    revision: Revision,
+    checkpoint: Checkpoint,
+    written: Vec<ChangedKey>,
+}
+
+impl Change for Undo<'_> {
+    type Facts = Promoted;
+    type Plan = UndoReport;
+
+    async fn read(&self) -> Result<Promoted> {
+        let Undo { config, pair, .. } = self;
+        let record = read_record(config, pair).await?;
+        let promotion = record.promotion.get()?.zip(record.promoted_at());
+        let (Role::Primary, Some((promotion, revision)), Some(checkpoint)) =
+            (record.role(), promotion, record.checkpoint.get()?)
+        else {
+            return refuse(Refusal::NotPromoted(other_role(record.role_value()).unwrap_or_else(|| "standby".into())));
+        };
+        if old_primary(pair, &promotion.primary).await? == Role::Primary && is_superseded(pair, &record).await? {
+            return refuse(Refusal::Superseded);
+        }
+        let others = others(&pair.standby, &pair.keys).await.context("the links of this cluster cannot be read")?;
+        if !others.is_empty() {
+            let names: Vec<String> = others.into_iter().map(|link| link.name).collect();
+            return refuse(Refusal::OtherLinks(names.join(", ")));
+        }
+        Box::pin(check_data(config, self.options.confirm)).await?;
+        let written = self.history_since(revision).written().await?;
+        Ok(Promoted { record, promotion, revision, checkpoint, written })
     }
-    let prompt = "Type undo to continue, or press Enter to cancel: ";
-    options.ask(prompt, "undo")?.or_refuse()?;
-    let shown: Vec<&ChangedKey> = written.iter().filter(|one| !one.is_by_controller()).collect();
-    let run_lock = RunLock::acquire(standby, keys, "etcd-sync undo").await?;
-    let undo = async {
+
+    fn decide(&self, promoted: &Promoted) -> Result<UndoReport> {
+        Ok(UndoReport { plan: Some((promoted.promotion.clone(), promoted.written.clone())), undone: None })
+    }
+
+    fn plan_text(&self, report: &UndoReport) -> String {
+        let Some((Promotion { run, at_ms, .. }, written)) = &report.plan else { return String::new() };
+        let when =
+            format!("UNDO the promotion of {} (run {run}): this cluster becomes the standby again.", moment(*at_ms));
+        format!("{}\n{}\n", wrap(&when, "", ""), text(written, SHOWN))
+    }
+
+    async fn question(&self, _: &UndoReport) -> Result<Option<Question>> {
+        Ok(Some(Question::for_word("undo")))
+    }
+
+    async fn execute(&self, promoted: Promoted, report: &mut UndoReport) -> Result<Outcome> {
+        let Undo { config, pair, encryption, .. } = self;
+        let operation = BecomeStandby { config, pair, encryption, is_passive: promoted.checkpoint.mode.is_passive() };
+        let run_lock = RunLock::acquire(&pair.standby, &pair.keys, "etcd-sync undo").await?;
+        let reverted = run_lock.while_locked(self.revert(operation, &promoted)).await;
+        run_lock.release().await;
+        let (old_role, saved, run) = reverted?;
+        let mut tasks = Vec::new();
+        if let Err(error) = operation.stop_controllers(is_standby(&pair.keys)).await {
+            tasks.push(ManualTask::urgent(format!(
+                "Start the synchronizer, and wait for \"Start Sync update\" in its log. Until then, this cluster still \
+                 acts: {error:#}."
+            )));
+        }
+        tasks.extend(self.return_users(&old_role, run.as_ref()).await);
+        report.undone = Some(Undone { run: promoted.promotion.run, saved, tasks });
+        Ok(Outcome::ActionRequired)
+    }
+
+    fn ending_without_plan(error: Error) -> Ending {
+        Ending::new(UndoReport::default(), Err(error))
+    }
+}
+
+impl Undo<'_> {
+    fn history_since(&self, promoted: Revision) -> HistorySincePromotion<'_> {
+        HistorySincePromotion { config: self.config, pair: &self.pair, encryption: &self.encryption, promoted }
+    }
+
+    /// Saves the writes, and changes both roles. Returns the old primary's earlier role, the number of saved values,
+    /// and the promoting run.
+    async fn revert(&self, operation: BecomeStandby<'_>, promoted: &Promoted) -> Result<(Role, usize, Option<Run>)> {
+        let Pair { standby, keys, .. } = &self.pair;
         // Keep an unfinished run from changing the roles later.
         if let Some(mut journal) = Journal::open(standby, keys, None).await? {
             journal.abandon().await?;
         }
+        let history = self.history_since(promoted.revision);
         let written = history.written().await?;
-        if !written.iter().filter(|one| !one.is_by_controller()).eq(shown.iter().copied()) {
+        let is_by_user = |one: &&ChangedKey| !one.is_by_controller();
+        if !written.iter().filter(is_by_user).eq(promoted.written.iter().filter(is_by_user)) {
             return refuse(Refusal::WrittenMeanwhile);
         }
         // The old primary may have changed during the prompt.
-        if !options.yes {
-            Box::pin(check_data(&config, options)).await?;
+        if !self.options.confirm.yes {
+            Box::pin(check_data(self.config, self.options.confirm)).await?;
         }
-        let migrated = if migrate(standby).await? { stored_roles(standby, 0).await? } else { Default::default() };
-        let role = migrated.role().unwrap_or(role);
-        let promotion = migrated.promotion().unwrap_or(promotion);
+        let prepared = operation.prepare(&promoted.record).await?;
         let saved = history.save(&written).await?;
-        // Read the old primary's role again, because it may have changed during the prompt.
-        let old_role = old_primary(&pair, &promoted_by.primary).await?;
+        let old_role = old_primary(&self.pair, &promoted.promotion.primary).await?;
         if let Role::Demoted { token } = &old_role {
-            clear_demoted(&pair, token).await?;
+            clear_demoted(&self.pair, token).await?;
         }
-        let mut txn = revert_promotion(keys, role, promotion, found, &checkpoint);
-        let entry = keys.journal_entry(&promoted_by.run);
-        let run = standby.get(&entry).await.context("the journal cannot be read")?.0;
+        let key = keys.journal_entry(&promoted.promotion.run);
+        let entry = standby.get(&key).await.context("the journal cannot be read")?.0;
         // An entry that this release cannot decode stays as it is.
-        let mut run = run.and_then(|kv| records::run(&kv.value).ok());
-        if let Some(run) = &mut run {
-            run.state = State::Undone;
-            txn.success.push(Op::Put { key: entry, value: plans::encode(run), lease: 0 });
+        let run = entry.and_then(|kv| records::run(&kv.value).ok()).map(|run| Run { state: State::Undone, ..run });
+        let mark_undone = run.as_ref().map(|run| Op::Put { key, value: plans::encode(run), lease: 0 });
+        let change = RoleChange::revert_promotion(keys, &promoted.checkpoint).with_writes(mark_undone);
+        match operation.commit(&prepared, &change).await? {
+            Committed::Applied(_) => Ok((old_role, saved, run)),
+            Committed::Outdated => refuse(Refusal::Changed),
         }
-        change_role(standby, txn).await?;
-        Ok((old_role, saved, run))
-    };
-    let undone = run_lock.while_locked(undo).await;
-    run_lock.release().await;
-    let (old_role, saved, run) = undone?;
-    let mut tasks = Vec::new();
-    let is_passive = checkpoint.mode.is_passive();
-    if let Err(error) = hold_former_primary(&config, &pair, &encryption, is_standby(keys), is_passive).await {
-        tasks.push(ManualTask::urgent(format!(
-            "Start the synchronizer, and wait for \"Start Sync update\" in its log. Until then, this cluster still acts: \
-             {error:#}."
-        )));
     }
 
-    if matches!(old_role, Role::Demoted { .. }) {
-        tasks.push(ManualTask::urgent("Start the old primary's API servers if they were stopped."));
-    }
-    let stop_pods = volumes::new_standby_task(&config, &pair).await;
-    let uncordon = volumes::cordons(&config, &pair.primary).await.uncordon_task("the old primary");
-    tasks.extend(stop_pods.into_iter().chain(uncordon).map(ManualTask::into_urgent));
-    match restore_dns(dns, run.as_ref()).await {
-        DnsRestore::Restored(addresses) => {
-            show(&format!("\nThe domain points at the old primary again: {addresses}.\n"))
+    /// Points the domain at the old primary again, and returns the tasks that remain.
+    async fn return_users(&self, old_role: &Role, run: Option<&Run>) -> Vec<ManualTask> {
+        let Undo { config, pair, .. } = self;
+        let mut tasks = Vec::new();
+        if matches!(old_role, Role::Demoted { .. }) {
+            tasks.push(ManualTask::urgent("Start the old primary's API servers if they were stopped."));
         }
-        DnsRestore::Manual(what) => tasks.push(ManualTask::urgent(what)),
-    }
-    tasks.push(ManualTask::later(
-        "Restart the clients that connected to this cluster after the promotion. They may wait for revisions that \
+        let stop_pods = volumes::new_standby_task(config, pair).await;
+        let uncordon = volumes::cordons(config, &pair.primary).await.uncordon_task("the old primary");
+        tasks.extend(stop_pods.into_iter().chain(uncordon).map(ManualTask::into_urgent));
+        match restore_dns(self.options.dns.clone(), run).await {
+            DnsRestore::Restored(addresses) => {
+                show(&format!("\nThe domain points at the old primary again: {addresses}.\n"))
+            }
+            DnsRestore::Manual(what) => tasks.push(ManualTask::urgent(what)),
+        }
+        tasks.push(ManualTask::later(
+            "Restart the clients that connected to this cluster after the promotion. They may wait for revisions that \
          the old primary has not reached.",
-    ));
-    report.undone = Some(Undone { run: promoted_by.run, saved, tasks });
-    Ok(Outcome::ActionRequired)
+        ));
+        tasks
+    }
 }
 
 /// Reads the record of the promoted cluster. If that fails and the old primary is demoted, refuses, because a reclaim
 /// is then the way back.
-async fn read_record(config: &Config, Pair { standby, keys, .. }: &Pair) -> Result<Record> {
-    let error = match Record::read(standby, keys).await {
+async fn read_record(config: &Config, Pair { standby, keys, .. }: &Pair) -> Result<ClusterSnapshot> {
+    let error = match read_snapshot(standby, keys).await {
         Ok(record) => return Ok(record),
         Err(error) => error,
     };
     match observe(config, FIRST_TIMEOUT).await?.roles.stranded {
         Some(_) => refuse(Refusal::NewPrimaryUnavailable(error.to_string())),
         None => Err(error).context("this cluster's record cannot be read"),
-    }
-}
-
-/// Sends the transaction that makes this cluster the standby. If its outcome is unknown, the role shows it.
-async fn change_role(standby: &Etcd, txn: Txn) -> Result<()> {
-    let unknown = "the role change may not have been applied (check `etcd-sync status`)";
-    match standby.txn(txn).await {
-        Ok(reply) if reply.succeeded => Ok(()),
-        Ok(_) => refuse(Refusal::Changed),
-        Err(WriteError::Unknown(_)) if role(standby).await.context(unknown)? == Role::Standby => Ok(()),
-        Err(error) => Err(error).context(unknown),
     }
 }

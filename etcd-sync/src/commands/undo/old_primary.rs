@@ -8,13 +8,14 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::role::role;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::discard::check_kept;
 use etcd_sync_planner::rejoin::{Origin, StartingPoint};
 use etcd_sync_planner::undo::{Refusal, may_serve};
 use etcd_sync_state::direction::{ClusterRecord, is_promoted_later};
 use etcd_sync_state::journal::Command;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use crate::commands::discard::state::{Observed, State};
 use crate::commands::rejoin::context::Rejoin;
@@ -39,14 +40,12 @@ pub async fn old_primary(pair: &Pair, cluster: &str) -> Result<Role> {
 }
 
 /// Whether the other cluster was promoted after this one, whose record is `own`.
-pub async fn is_superseded(Pair { primary, standby, keys }: &Pair, own: &Record) -> Result<bool> {
+pub async fn is_superseded(Pair { primary, standby, keys }: &Pair, own: &ClusterSnapshot) -> Result<bool> {
     let (other, other_identity, own_identity) =
-        tokio::try_join!(Record::read(primary, keys), primary.identity(), standby.identity())
+        tokio::try_join!(read_snapshot(primary, keys), primary.identity(), standby.identity())
             .context("the order of the promotions cannot be read")?;
-    let summary = |id, record: &Record| {
-        anyhow::Ok(ClusterRecord::new(id, Role::Primary, record.checkpoint()?.as_ref(), record.promotion.as_ref()))
-    };
-    Ok(is_promoted_later(&summary(other_identity.cluster_id, &other)?, &summary(own_identity.cluster_id, own)?))
+    let other = ClusterRecord::of(other_identity.cluster_id, &other);
+    Ok(is_promoted_later(&other, &ClusterRecord::of(own_identity.cluster_id, own))?)
 }
 
 /// Compares both clusters as `discard` does, and refuses an old primary that was emptied, rebuilt or restored.

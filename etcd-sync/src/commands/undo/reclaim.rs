@@ -11,18 +11,21 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_inspect::roles::{FIRST_TIMEOUT, Observation, observe};
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::role::{migrate, reclaim, stored_roles};
+use etcd_sync_pair::link::role_change::Committed;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::procedure::liveness::{Alive, SERVES_NOTHING};
 use etcd_sync_planner::procedure::{Confirmation as Needed, decide};
 use etcd_sync_planner::reclaim::{Plan, Refusal};
+use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use super::flags::ReclaimArgs;
 use super::report::ReclaimReport;
 use crate::executor::procedure::liveness::PrimaryProbe;
 use crate::executor::procedure::partition::probe_workloads;
+use crate::executor::role::BecomePrimary;
 use crate::executor::volumes;
 use crate::flags::confirm::ConfirmArgs;
-use crate::output::{self, Confirmation, Ending, Outcome, palette, refuse, show};
+use crate::output::{self, Confirmation, Ending, Outcome, Question, palette, refuse, show};
 
 /// Checks that the promoted cluster is down, states the loss, and changes the role after a confirmation. Exits with 3,
 /// because manual tasks remain.
@@ -31,7 +34,7 @@ pub async fn run(config: Config, options: &ReclaimArgs, confirm: ConfirmArgs) ->
     let side = side_to_reclaim(&observed)?;
     let config = if side == Side::Primary { config.reversed() } else { config };
     let pair = Pair::new(&config)?;
-    let roles = stored_roles(&pair.standby, 0).await.context("the demoted cluster cannot be read")?;
+    let demoted = read_snapshot(&pair.standby, &pair.keys).await.context("the demoted cluster cannot be read")?;
     let cordons = volumes::cordons(&config, &pair.standby).await;
     let plan = |run: &str| Plan {
         cordons: cordons.clone(),
@@ -40,11 +43,11 @@ pub async fn run(config: Config, options: &ReclaimArgs, confirm: ConfirmArgs) ->
         run: run.to_owned(),
         reclaimed_at_ms: None,
     };
-    let Role::Demoted { token } = Role::of_key(roles.role()) else {
+    let Role::Demoted { token } = demoted.role() else {
         // An earlier attempt may have changed the role, and then lost the response.
-        return match reclaim(&pair.standby).await?.filter(|_| Role::of_key(roles.role()) == Role::Primary) {
-            Some(stored) => {
-                let plan = Plan { reclaimed_at_ms: Some(stored.reclaim.at_ms), ..plan(&stored.reclaim.run) };
+        return match demoted.reclaim.get()?.filter(|_| demoted.role() == Role::Primary) {
+            Some(reclaim) => {
+                let plan = Plan { reclaimed_at_ms: Some(reclaim.at_ms), ..plan(&reclaim.run) };
                 let outcome = if confirm.dry_run { Outcome::Success } else { Outcome::ActionRequired };
                 Ok(Ending::new(ReclaimReport { plan, is_done: true }, Ok(outcome)))
             }
@@ -58,26 +61,34 @@ pub async fn run(config: Config, options: &ReclaimArgs, confirm: ConfirmArgs) ->
         Some(_) => return refuse(Refusal::OtherAnswers { endpoints: plan.lost }),
     };
     let probe = PrimaryProbe::new(&config, &pair).await?;
-    let guard = Guard { probe, pair: &pair, options, confirm, is_replaced };
+    let guard = Guard { probe, options, confirm, is_replaced };
     show(&plan.text());
-    let result = check_and_reclaim(&guard, &token).await;
+    let encryption = config.encryption_or_none();
+    let result = check_and_reclaim(&guard, BecomePrimary::new(&config, &pair, &encryption), &demoted, &token).await;
     let is_done = matches!(result, Ok(Outcome::ActionRequired));
     Ok(Ending::new(ReclaimReport { plan, is_done }, result))
 }
 
 /// `run` is the run that demoted the cluster.
-async fn check_and_reclaim(guard: &Guard<'_>, run: &str) -> Result<Outcome> {
+async fn check_and_reclaim(
+    guard: &Guard<'_>,
+    operation: BecomePrimary<'_>,
+    demoted: &ClusterSnapshot,
+    run: &str,
+) -> Result<Outcome> {
     let accepted = guard.confirm_down().await?;
     if guard.confirm.dry_run {
         return Ok(Outcome::Success);
     }
-    guard.confirm.ask("Type reclaim to continue, or press Enter to cancel: ", "reclaim")?.or_refuse()?;
+    guard.confirm.ask_question(&Question::for_word("reclaim"))?.or_refuse()?;
     // The cluster may have returned during the prompt.
     if let Some(alive) = guard.probe_once().await.filter(|alive| Some(alive) != accepted.as_ref()) {
         guard.check(Some(&alive), true)?;
     }
-    change_role(guard.pair, &Reclaim::new(run, &guard.options.by, now_ms())).await?;
-    Ok(Outcome::ActionRequired)
+    match operation.reclaim(demoted, &Reclaim::new(run, &guard.options.by, now_ms())).await? {
+        Committed::Applied(_) => Ok(Outcome::ActionRequired),
+        Committed::Outdated => refuse(Refusal::Changed),
+    }
 }
 
 /// The demoted cluster or, if the command is repeated, the only one that answers.
@@ -95,7 +106,6 @@ fn side_to_reclaim(observed: &Observation) -> Result<Side> {
 /// The checks that the promoted cluster is down.
 struct Guard<'a> {
     probe: PrimaryProbe<'a>,
-    pair: &'a Pair,
     options: &'a ReclaimArgs,
     confirm: ConfirmArgs,
     /// A cluster without a role answers at the promoted cluster's endpoints.
@@ -143,14 +153,4 @@ impl Guard<'_> {
             (Err(refusal), None) => refuse(refusal),
         }
     }
-}
-
-async fn change_role(Pair { standby: demoted, keys, .. }: &Pair, record: &Reclaim) -> Result<()> {
-    migrate(demoted).await?;
-    let roles = stored_roles(demoted, 0).await.context("the demoted cluster cannot be read")?;
-    let is_same_mark = Role::of_key(roles.role()) == Role::Demoted { token: record.run.clone() };
-    let Some(mark) = roles.role().filter(|_| is_same_mark) else { return refuse(Refusal::Changed) };
-    let reply = demoted.txn(record.txn(keys, mark)).await;
-    let reply = reply.context("the role may not have been changed (run this command again)")?;
-    if reply.succeeded { Ok(()) } else { refuse(Refusal::Changed) }
 }

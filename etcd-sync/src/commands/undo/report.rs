@@ -1,5 +1,6 @@
 //! The reports of `undo`.
 
+use etcd_sync_core::link::role::Promotion;
 use etcd_sync_planner::procedure::ManualTask;
 use etcd_sync_planner::reclaim::Plan;
 use etcd_sync_planner::undo::{ChangedKey, plan_json};
@@ -9,8 +10,8 @@ use crate::output::{Report, palette};
 
 #[derive(Default)]
 pub(super) struct UndoReport {
-    /// The promoting run, and the writes since then.
-    pub plan: Option<(String, Vec<ChangedKey>)>,
+    /// The promotion, and the writes since then.
+    pub plan: Option<(Promotion, Vec<ChangedKey>)>,
     pub undone: Option<Undone>,
 }
 
@@ -35,7 +36,7 @@ impl Report for UndoReport {
     fn json(&self) -> Value {
         let undone = self.undone.as_ref();
         json!({
-            "plan": self.plan.as_ref().map(|(run, written)| plan_json(run, written)),
+            "plan": self.plan.as_ref().map(|(promotion, written)| plan_json(&promotion.run, written)),
             "undone": undone.map(|undone| &undone.run),
             "saved": undone.map_or(0, |undone| undone.saved),
             "leftToYou": undone.map_or(&[][..], |undone| &undone.tasks),

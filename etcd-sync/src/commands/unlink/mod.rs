@@ -1,28 +1,33 @@
 //! `etcd-sync unlink`: removes the record of a link that is not used any more.
 
 pub mod flags;
+mod plan;
 
 use anyhow::{Context, Result};
+use bytes::Bytes;
 use common_etcd::{Etcd, WriteError};
+use common_kms::Encryption;
 use common_runtime::clock::now_ms;
 use etcd_sync_compat::roles::link_role_key;
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::gate::REMOVE_COMMAND;
-use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_inspect::links::links;
+use etcd_sync_inspect::links::{Link, links};
 use etcd_sync_pair::link::gate::Gates;
 use etcd_sync_pair::link::holds::Holds;
-use etcd_sync_pair::link::record::{Record, waiting_keys};
-use etcd_sync_pair::link::role::migrate;
+use etcd_sync_pair::link::record::waiting_keys;
+use etcd_sync_pair::link::role_change::{Committed, commit, migrated};
 use etcd_sync_pair::link::saved::count_saved;
-use etcd_sync_planner::unlink::{Plan, Refusal, remove};
+use etcd_sync_pair::link::snapshot::read_snapshot;
+use etcd_sync_state::role_change::RoleChange;
 
 use self::flags::UnlinkArgs;
-use crate::executor::holds;
-use crate::output::{Ending, Outcome, Report, refuse, show};
+use self::plan::{Facts, Plan, Refusal};
+use crate::commands::change::{self, Change};
+use crate::executor::role::with_retries;
+use crate::output::{Ending, Outcome, Question, Report, refuse};
 
 /// Entries read at once.
 const ENTRIES_AT_ONCE: i64 = 120;
@@ -32,67 +37,100 @@ const FAILURES_MAX: usize = 5;
 
 /// Shows the record, and removes it after a confirmation. Exits with code 1 if refused or not confirmed.
 pub async fn run(config: Config, options: UnlinkArgs) -> Result<Ending> {
-    let standby = config.standby.etcd()?;
-    let link = options.name;
-    let keys = StateKeys::new(&link);
-    let range = KeyRange::prefix(&keys.root);
-    let known = links(&standby).await.context("the links of this cluster cannot be read")?;
-    let record = Record::read(&standby, &keys).await.context("the record of this link cannot be read")?;
-    let (scope, _) = standby.get(&keys.scope).await?;
-    let all = ReadRange { range: range.clone(), limit: 1, keys_only: true, revision: 0 };
-    // This key stays: it keeps replicas of an earlier release from starting the link again.
-    let marker = link_role_key(&keys);
-    let count =
-        standby.read(all).await?.count.unsigned_abs().saturating_sub(standby.get(&marker).await?.0.is_some().into());
-    if count == 0 {
-        let known: Vec<String> = known.iter().map(|link| link.text()).collect();
-        let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-        return refuse(Refusal::Unknown { link, known });
-    }
-    if let Some(leader) = record.candidates.first() {
-        return refuse(Refusal::SynchronizerRunning { link, holder: leader.holder.clone() });
-    }
-    if let Some(run) = &record.open_run {
-        return refuse(Refusal::OpenRun { link, run: printable(&run.value) });
-    }
-    let holds = Holds { etcd: &standby, keys: &keys, encryption: &config.encryption_or_none() };
-    let own = known.iter().find(|found| found.name == link);
-    let prefixes = own.and_then(|found| found.prefix_list()).unwrap_or_default();
-    let gates = Gates::of_recorded(&standby, &keys, holds.encryption, prefixes);
-    let plan = Plan {
-        has_gate: gates.exist().await.context("the gate cannot be read")?,
-        holds: holds::names(holds).await?,
-        prefixes: own.and_then(|found| found.prefixes()),
-        checkpoint: record.checkpoint().ok().flatten(),
-        role: Role::of_key(record.role.as_ref()),
-        others: known.iter().filter(|found| found.name != link).map(|found| found.name.clone()).collect(),
-        keys: count,
-        saved: count_saved(&standby, &keys).await?,
-        waiting: waiting_keys(&standby, &keys).await?.len() as u64,
-        now_ms: now_ms(),
-        link,
+    let command = Unlink {
+        standby: config.standby.etcd()?,
+        keys: StateKeys::new(&options.name),
+        encryption: config.encryption_or_none(),
+        link: options.name,
     };
-    show(&plan.text());
-    if options.confirm.dry_run {
-        return Ok(Ending::new(UnlinkReport { plan, is_removed: false }, Ok(Outcome::Success)));
+    change::run(&command, options.confirm).await
+}
+
+struct Unlink {
+    standby: Etcd,
+    keys: StateKeys,
+    encryption: Encryption,
+    link: String,
+}
+
+impl Change for Unlink {
+    type Facts = Facts;
+    type Plan = UnlinkReport;
+
+    async fn read(&self) -> Result<Facts> {
+        let Unlink { standby, keys, link, .. } = self;
+        let known = links(standby).await.context("the links of this cluster cannot be read")?;
+        let record = read_snapshot(standby, keys).await.context("the record of this link cannot be read")?;
+        let own = known.iter().find(|found| found.name == *link);
+        let prefixes = own.and_then(Link::prefix_list);
+        let (all_keys, _) = standby.count(&KeyRange::prefix(&keys.root)).await?;
+        let has_marker = standby.get(&self.marker()).await?.0.is_some();
+        Ok(Facts {
+            has_gate: self.gates(prefixes.clone()).exist().await.context("the gate cannot be read")?,
+            holds: self.holds().names().await.context("the holds cannot be read")?,
+            known: known.iter().map(|found| (found.name.clone(), found.text())).collect(),
+            scope: own.and_then(|found| found.scope.clone()),
+            prefixes,
+            keys: all_keys.unsigned_abs().saturating_sub(has_marker.into()),
+            saved: count_saved(standby, keys).await?,
+            waiting: waiting_keys(standby, keys).await?.len() as u64,
+            now_ms: now_ms(),
+            record,
+        })
     }
-    let prompt = format!("Type {} to remove this record, anything else to cancel: ", plan.link);
-    if let Err(refusal) = options.confirm.ask(&prompt, &plan.link)?.or_refuse() {
-        return Ok(Ending::new(UnlinkReport { plan, is_removed: false }, Err(refusal)));
+
+    fn decide(&self, facts: &Facts) -> Result<UnlinkReport> {
+        Ok(UnlinkReport { plan: Plan::new(&self.link, facts).or_else(refuse)?, is_removed: false })
     }
-    migrate(&standby).await?;
-    let txn = remove(&keys, scope.as_ref(), record.checkpoint.as_ref(), plan.ends_role());
-    let is_removed = commit(&standby, &keys, txn).await;
-    if !is_removed.context("cannot tell whether the record was removed; run the command again")? {
-        return refuse(Refusal::Changed { link: plan.link });
+
+    fn plan_text(&self, report: &UnlinkReport) -> String {
+        report.plan.text()
     }
-    let removal = holds::retry_gate(|| Box::pin(gates.remove(&[]))).await;
-    removal
-        .with_context(|| format!("the gate was not removed; run `{REMOVE_COMMAND}`, and then this command again"))?;
-    // The records name the holds, so release them first.
-    holds.release(&[]).await.context("the holds were not released; run the command again")?;
-    clear(&standby, range, &marker).await.context("part of the record was not removed; run the command again")?;
-    Ok(Ending::new(UnlinkReport { plan, is_removed: true }, Ok(Outcome::Success)))
+
+    async fn question(&self, _: &UnlinkReport) -> Result<Option<Question>> {
+        let prompt = format!("Type {} to remove this record, anything else to cancel: ", self.link);
+        Ok(Some(Question { prompt, expected: self.link.clone() }))
+    }
+
+    async fn execute(&self, facts: Facts, report: &mut UnlinkReport) -> Result<Outcome> {
+        let Unlink { standby, keys, link, .. } = self;
+        let change = RoleChange::unlink(keys, facts.scope.as_ref(), report.plan.ends_role());
+        let committed = match migrated(standby, keys, &facts.record).await? {
+            Some(decided) => commit(standby, &decided, &change).await,
+            None => Ok(Committed::Outdated),
+        };
+        if committed.context("cannot tell whether the record was removed; run the command again")?
+            == Committed::Outdated
+        {
+            return refuse(Refusal::Changed { link: link.clone() });
+        }
+        let gates = self.gates(facts.prefixes);
+        let removal = with_retries(|| Box::pin(gates.remove(&[]))).await;
+        removal.with_context(|| {
+            format!("the gate was not removed; run `{REMOVE_COMMAND}`, and then this command again")
+        })?;
+        // The records name the holds, so release them first.
+        self.holds().release(&[]).await.context("the holds were not released; run the command again")?;
+        let cleared = clear(standby, KeyRange::prefix(&keys.root), &self.marker()).await;
+        cleared.context("part of the record was not removed; run the command again")?;
+        report.is_removed = true;
+        Ok(Outcome::Success)
+    }
+}
+
+impl Unlink {
+    /// The one key that stays. It keeps replicas of an earlier release from starting the link again.
+    fn marker(&self) -> Bytes {
+        link_role_key(&self.keys)
+    }
+
+    fn holds(&self) -> Holds<'_> {
+        Holds { etcd: &self.standby, keys: &self.keys, encryption: &self.encryption }
+    }
+
+    fn gates(&self, prefixes: Option<Vec<String>>) -> Gates<'_> {
+        Gates::of_recorded(&self.standby, &self.keys, &self.encryption, prefixes.unwrap_or_default())
+    }
 }
 
 struct UnlinkReport {
@@ -108,17 +146,6 @@ impl Report for UnlinkReport {
     fn json(&self) -> serde_json::Value {
         self.plan.json(self.is_removed)
     }
-}
-
-/// Commits the removal, and returns whether it succeeded. Reads the result if the reply is lost.
-async fn commit(standby: &Etcd, keys: &StateKeys, txn: Txn) -> Result<bool> {
-    let error = match standby.txn(txn).await {
-        Ok(reply) => return Ok(reply.succeeded),
-        Err(error @ WriteError::NotApplied(_)) => return Err(error.into()),
-        Err(error @ WriteError::Unknown(_)) => error,
-    };
-    let ((scope, _), (checkpoint, _)) = tokio::try_join!(standby.get(&keys.scope), standby.get(&keys.checkpoint))?;
-    if scope.is_none() && checkpoint.is_none() { Ok(true) } else { Err(error.into()) }
 }
 
 /// Deletes all keys in `range` except `kept`, in batches.

@@ -37,15 +37,11 @@ pub async fn link_state(pair: &Pair, link: &str, account: &mut Account) -> LinkS
         let links = async { Ok(links(&pair.standby).await?) };
         let (record, ledgers, links) = tokio::try_join!(record(pair), read_ledgers(pair), links)?;
         let other_links = links.into_iter().map(|other| other.name).filter(|name| name != link).collect();
-        let checkpoint = record.checkpoint()?;
+        let checkpoint = record.checkpoint.get()?;
         let mut state = LinkState {
-            is_paused: record.condition.is_some() || record.approval_request.is_some(),
-            approval_request: record.approval_request().ok().flatten(),
-            last_check: CheckRecord::decode_if_current(
-                record.verdict.as_ref(),
-                record.role.as_ref(),
-                checkpoint.as_ref(),
-            ),
+            is_paused: record.condition.is_some() || record.approval_request.exists(),
+            approval_request: record.approval_request.known(),
+            last_check: record.current_verdict(),
             unexamined: 0,
             paused_kinds: record.paused_kinds,
             other_links,

@@ -14,15 +14,18 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::object::object_key::namespace_of;
 use etcd_sync_core::scope::content::{self, Decoded, NAMESPACES, decode};
+use etcd_sync_inspect::links::others;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::role::migrate;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::procedure::{Orphans, Refusal, decide};
 use etcd_sync_state::journal::Loss;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 use serde_json::Value;
 use tokio::time::timeout;
 
 use super::Context;
+use crate::executor::role::ensure_links_are_readable;
 use crate::output::refuse;
 
 /// How long the checkpoint must stay unchanged. A synchronizer may still be writing changes that it received before the
@@ -40,21 +43,24 @@ const CONTACT_WAIT: Duration = Duration::from_secs(8);
 /// The page size of the search for owners. It is halved if a response is too large.
 const PAGE: i64 = 500;
 
-pub async fn record(pair: &Pair) -> Result<Record> {
-    Record::read(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")
+pub async fn record(pair: &Pair) -> Result<ClusterSnapshot> {
+    read_snapshot(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")
 }
 
-/// Refuses to promote a cluster that is not a standby.
+/// Refuses to promote a cluster that is not a standby, or has a link whose state is unknown.
 pub async fn check_role(context: &Context<'_>) -> Result<()> {
     let record = context.record().await?;
-    let promoted_by = record.promotion().ok().flatten().map(|promotion| promotion.run);
-    let role = Role::of_key(record.role.as_ref());
+    let promoted_by = record.promotion.known().map(|promotion| promotion.run);
+    let role = record.role();
     if role == Role::Primary && !context.procedure.confirm.dry_run {
         // Migrate before refusing. An earlier release promoted one link at a time, so its replicas may still write on
         // the other links, and the migration stops them.
         migrate(&context.pair.standby).await?;
     }
-    decide::check_role(&role, promoted_by.as_deref()).or_else(refuse)
+    decide::check_role(&role, promoted_by.as_deref()).or_else(refuse)?;
+    // The command's own checkpoint is reported where it is first needed.
+    let others = others(&context.pair.standby, &context.pair.keys).await;
+    ensure_links_are_readable(&others.context("the links of this cluster cannot be read")?)
 }
 
 /// Refuses a switchover whose "standby" API server belongs to the primary, as in a pod of the primary. The switchover
@@ -114,10 +120,12 @@ pub async fn await_final_position(pair: &Pair) -> Result<FinalPosition> {
     Ok(FinalPosition { checkpoint, loss, receiving })
 }
 
-pub async fn record_with_checkpoint(pair: &Pair) -> Result<(Record, Checkpoint)> {
+pub async fn record_with_checkpoint(pair: &Pair) -> Result<(ClusterSnapshot, Checkpoint)> {
     let record = record(pair).await?;
-    let checkpoint =
-        record.checkpoint()?.context("this standby was never synchronized. Check --standby-endpoints and --link")?;
+    let checkpoint = record
+        .checkpoint
+        .get()?
+        .context("this standby was never synchronized. Check --standby-endpoints and --link")?;
     Ok((record, checkpoint))
 }
 

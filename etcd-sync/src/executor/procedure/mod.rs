@@ -23,12 +23,13 @@ use etcd_sync_config::Config;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::platform;
-use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::nslookup::PodRef;
 use etcd_sync_state::journal::{Command, SkipReason};
+use etcd_sync_state::snapshot::ClusterSnapshot;
 use tracing::warn;
 
 use crate::executor::dns::Dns;
+use crate::executor::role::BecomePrimary;
 use crate::flags::procedure::ProcedureConfig;
 
 pub use execute::{AttemptResult, Executor, PreparedRun, Steps, confirm_and_execute, prepare_switch};
@@ -123,7 +124,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    pub async fn record(&self) -> Result<Record> {
+    pub async fn record(&self) -> Result<ClusterSnapshot> {
         facts::record(&self.pair).await
     }
 }
@@ -138,5 +139,12 @@ fn optional_client<T>(
         Ok(client) => Ok(client.ok_or(if_unset)),
         Err(error) if skip_on_error => Ok(Err(SkipReason::Unusable(error.into().to_string()))),
         Err(error) => Err(error.into()),
+    }
+}
+
+impl Context<'_> {
+    /// The operation that makes the standby the primary.
+    pub fn become_primary(&self) -> BecomePrimary<'_> {
+        BecomePrimary::new(self.config, &self.pair, &self.encryption)
     }
 }

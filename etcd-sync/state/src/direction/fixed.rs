@@ -24,7 +24,7 @@ pub fn without_follow_roles(clusters: &Sides<Option<ClusterRecord>>, purpose: Pu
 fn has_replaced(cluster: &ClusterRecord, other: &ClusterRecord) -> bool {
     // A standby that began with a first sync replaces nothing. Users may have been switched to it by hand.
     let is_new_standby =
-        other.role == Role::Standby && other.checkpoint.is_some() && !other.has_rejoined && !follows(cluster, other);
+        other.role == Role::Standby && other.has_checkpoint() && !other.has_rejoined && !follows(cluster, other);
     // A role alone, as set by hand, does not show that the other cluster has stopped serving.
     let is_recorded = cluster.promotion.is_some() || other.has_rejoined;
     cluster.role == Role::Primary && is_recorded && !is_new_standby

@@ -9,10 +9,12 @@ mod serving;
 mod tests;
 mod text;
 
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
-use etcd_sync_core::link::role::{Promotion, Role};
+use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Direction, Side, Sides};
-use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
+use etcd_sync_core::link::state::{BadRecord, Checkpoint, Phase, cluster_id_text};
+
+use crate::snapshot::ClusterSnapshot;
 
 pub use self::fixed::without_follow_roles;
 pub use self::serving::{NotServing, may_serve, serving_side};
@@ -30,21 +32,43 @@ pub struct ClusterRecord {
     pub open_run: Option<OpenRun>,
     /// The cluster is a standby, and a `rejoin` or `discard` made it one.
     pub has_rejoined: bool,
+    /// The reason why the stored checkpoint or promotion is missing here, although it exists.
+    pub unreadable: Option<BadRecord>,
 }
 
 impl ClusterRecord {
-    /// Builds the record from the stored keys, without an open run or a rejoin.
-    pub fn new(id: u64, role: Role, checkpoint: Option<&Checkpoint>, promotion: Option<&KeyValue>) -> ClusterRecord {
-        let promotion = promotion.and_then(|stored| {
-            let at_ms = Promotion::decode(&stored.value).ok()?.at_ms;
-            Some(PromotedAt { revision: Promotion::promoted_at(stored), at_ms })
-        });
+    /// Summarizes a snapshot. The kind of its open run is in the journal, so the caller adds it.
+    pub fn of(id: u64, snapshot: &ClusterSnapshot) -> ClusterRecord {
+        let promotion = snapshot.promotion.known().zip(snapshot.promoted_at());
+        let promotion = promotion.map(|(promotion, revision)| PromotedAt { revision, at_ms: promotion.at_ms });
+        ClusterRecord {
+            has_rejoined: snapshot.role() == Role::Standby && snapshot.rejoin.exists(),
+            unreadable: snapshot.checkpoint.problem().or(snapshot.promotion.problem()),
+            ..ClusterRecord::new(id, snapshot.role(), snapshot.checkpoint.known().as_ref(), promotion)
+        }
+    }
+
+    /// Builds the record of a cluster without an open run or a rejoin.
+    pub fn new(id: u64, role: Role, checkpoint: Option<&Checkpoint>, promotion: Option<PromotedAt>) -> ClusterRecord {
         let checkpoint = checkpoint.map(|last| CheckpointSource {
             id: last.primary.clone(),
             revision: last.revision,
             is_complete: last.phase == Phase::Streaming,
         });
-        ClusterRecord { id: cluster_id_text(id), role, checkpoint, promotion, open_run: None, has_rejoined: false }
+        ClusterRecord {
+            id: cluster_id_text(id),
+            role,
+            checkpoint,
+            promotion,
+            open_run: None,
+            has_rejoined: false,
+            unreadable: None,
+        }
+    }
+
+    /// Whether the link has ever copied into this cluster. An unreadable record counts as a checkpoint.
+    pub fn has_checkpoint(&self) -> bool {
+        self.checkpoint.is_some() || self.unreadable.is_some()
     }
 }
 
@@ -198,7 +222,8 @@ fn direction(primary: Option<&ClusterRecord>, standby: Option<&ClusterRecord>) -
         (Some(primary), Some(standby)) => match (&primary.role, &standby.role) {
             (_, Role::Standby) => awaits_rejoin(standby, primary),
             (Role::Standby, _) => !awaits_rejoin(primary, standby),
-            (Role::Primary, Role::Primary) => is_promoted_later(primary, standby),
+            // Commands that depend on an unknown order fail when they read it.
+            (Role::Primary, Role::Primary) => is_promoted_later(primary, standby) == Ok(true),
             (_, Role::Primary) => false,
             (_, Role::Demoted { .. }) => true,
             _ => is_promoted_on_link(primary),
@@ -235,22 +260,28 @@ fn follows(cluster: &ClusterRecord, other: &ClusterRecord) -> bool {
 }
 
 fn is_promoted_on_link(cluster: &ClusterRecord) -> bool {
-    cluster.role == Role::Primary && cluster.checkpoint.is_some()
+    cluster.role == Role::Primary && cluster.has_checkpoint()
 }
 
 /// Whether another link has made `old` a standby of `promoted`, and this link has not rejoined yet.
 fn awaits_rejoin(old: &ClusterRecord, promoted: &ClusterRecord) -> bool {
-    old.checkpoint.is_none() && promoted.role == Role::Primary && follows(promoted, old)
+    !old.has_checkpoint() && promoted.role == Role::Primary && follows(promoted, old)
 }
 
 /// Whether `cluster` was promoted later than `other`. That is the case if its checkpoint has reached the revision of
 /// the other's promotion. Timestamps are compared only if the revisions are inconclusive, as after a restore.
-pub fn is_promoted_later(cluster: &ClusterRecord, other: &ClusterRecord) -> bool {
+///
+/// # Errors
+/// A checkpoint or a promotion is unreadable.
+pub fn is_promoted_later(cluster: &ClusterRecord, other: &ClusterRecord) -> Result<bool, BadRecord> {
+    if let Some(problem) = cluster.unreadable.as_ref().or(other.unreadable.as_ref()) {
+        return Err(problem.clone());
+    }
     let rank = |cluster: &ClusterRecord, other: &ClusterRecord| {
         let revisions = cluster.checkpoint.as_ref().zip(other.promotion);
         let has_copied = revisions.is_some_and(|(followed, promoted)| followed.revision >= promoted.revision);
         let follows = follows(cluster, other);
         (cluster.checkpoint.is_some(), follows && has_copied, cluster.promotion.map(|promoted| promoted.at_ms), follows)
     };
-    rank(cluster, other) > rank(other, cluster)
+    Ok(rank(cluster, other) > rank(other, cluster))
 }

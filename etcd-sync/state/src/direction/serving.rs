@@ -11,6 +11,8 @@ use super::{ClusterRecord, Purpose, follows, is_promoted_later};
 pub enum NotServing {
     #[error("cannot be read")]
     Unreadable,
+    #[error("is not known to be the primary, because a checkpoint or a promotion cannot be read")]
+    UnreadableRecord,
     #[error("is a standby, and no longer the primary")]
     Standby,
     #[error("was demoted, and is no longer the primary")]
@@ -49,8 +51,14 @@ fn check(target: Option<&ClusterRecord>, other: Option<&ClusterRecord>) -> Resul
     may_serve(&target.role)?;
     let Some(other) = other else { return Ok(()) };
     match other.role {
+        Role::Standby if other.unreadable.is_some() => Err(NotServing::UnreadableRecord),
         Role::Standby if other.checkpoint.is_some() && !follows(other, target) => Err(NotServing::OtherCluster),
-        Role::Primary if target.role == Role::None || !is_promoted_later(target, other) => Err(NotServing::Superseded),
+        Role::Primary if target.role == Role::None => Err(NotServing::Superseded),
+        Role::Primary => match is_promoted_later(target, other) {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(NotServing::Superseded),
+            Err(_) => Err(NotServing::UnreadableRecord),
+        },
         // The other cluster was demoted in favour of a promoted one.
         Role::Demoted { .. } if target.role == Role::None => Err(NotServing::OtherCluster),
         _ => Ok(()),

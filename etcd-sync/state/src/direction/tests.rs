@@ -4,7 +4,15 @@ use super::*;
 type Clusters = Sides<Option<ClusterRecord>>;
 
 fn cluster(id: &str, role: Role) -> ClusterRecord {
-    ClusterRecord { id: id.into(), role, checkpoint: None, promotion: None, open_run: None, has_rejoined: false }
+    ClusterRecord {
+        id: id.into(),
+        role,
+        checkpoint: None,
+        promotion: None,
+        open_run: None,
+        has_rejoined: false,
+        unreadable: None,
+    }
 }
 
 fn standby(id: &str, of: &str) -> ClusterRecord {
@@ -165,7 +173,7 @@ fn rejoin_never_targets_the_cluster_that_was_promoted_last() {
         }
         for direction in [without_follow_roles(&clusters, purpose).unwrap(), decide(&clusters).for_command(purpose)] {
             let [source, target] = [direction.source(), direction.target()].map(|side| clusters.get(side).as_ref());
-            assert!(!is_promoted_later(target.unwrap(), source.unwrap()), "{clusters:?}");
+            assert_eq!(is_promoted_later(target.unwrap(), source.unwrap()), Ok(false), "{clusters:?}");
         }
     }
 }

@@ -6,6 +6,7 @@ use anyhow::{Context, Result, ensure};
 use etcd_sync_core::etcd::kv::Event;
 use etcd_sync_core::link::foreign::{Damage, DamageKind};
 use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::{WAIT_TIMEOUT, single};
 use etcd_sync_harness::link::{Link, await_ready};
 use etcd_sync_harness::tools::EtcdVersion;
@@ -222,5 +223,30 @@ async fn repair_backs_off_from_object_repeatedly_rewritten_on_standby() -> Resul
         history.iter().filter(|event| matches!(event, Event::Put(kv) if kv.value == original)).count();
     ensure!(original_value_puts == 0, "the object was repaired {original_value_puts} more times");
     ensure!(daemon.terminate(WAIT_TIMEOUT).await?.success());
+    Ok(())
+}
+
+/// A custom resource in CBOR. `size` and `status` must be below 24.
+fn cbor_widget(size: u8, status: u8) -> Vec<u8> {
+    let head = b"\xd9\xd9\xf7\xa5\x4aapiVersion\x4aacme.io/v1\x44kind\x46Widget";
+    let metadata = b"\x48metadata\xa3\x44name\x41a\x49namespace\x44apps\x43uid\x41u";
+    [&head[..], metadata, b"\x44spec", &[size], b"\x46status", &[status]].concat()
+}
+
+#[tokio::test]
+async fn edit_of_an_object_in_cbor_is_repaired_but_its_status_is_not() -> Result<()> {
+    let [edited, updated] = ["/registry/acme.io/widgets/apps/a", "/registry/acme.io/widgets/apps/b"];
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    for key in [edited, updated] {
+        link.primary.put(key, cbor_widget(1, 1)).await?;
+    }
+    let daemon = link.daemon(&[])?;
+    daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
+    link.standby.put(updated, cbor_widget(1, 2)).await?;
+    link.standby.put(edited, cbor_widget(2, 1)).await?;
+    let value = async |key| anyhow::Ok(link.standby.get(key).await?.map(|kv| kv.value.to_vec()));
+    await_true("the edit is repaired", WAIT_TIMEOUT, || async { Ok(value(edited).await? == Some(cbor_widget(1, 1))) })
+        .await?;
+    ensure!(value(updated).await? == Some(cbor_widget(1, 2)));
     Ok(())
 }

@@ -18,7 +18,7 @@ use etcd_sync_harness::link::{Link, await_ready};
 use etcd_sync_harness::load::{Writer, WriterOptions, load};
 use etcd_sync_harness::soak::rounds;
 use etcd_sync_pair::Side;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use serde_json::{Value, json};
 
 /// Longest wait for a comparison while members die.
@@ -246,7 +246,7 @@ async fn stored_link_state_is_readable_during_compactions() -> Result<()> {
     loop {
         tokio::select! {
             compacted = &mut compactions => break compacted?,
-            record = Record::read(&etcd, &keys) => revisions.insert(record?.revision),
+            record = read_snapshot(&etcd, &keys) => revisions.insert(record?.revision),
         };
     }
     assert!(revisions.len() > 1, "the reads did not run beside the compactions: {revisions:?}");

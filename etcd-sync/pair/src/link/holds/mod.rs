@@ -31,12 +31,18 @@ const SAMPLES_MAX: i64 = 50;
 /// Attempts at writes that conflict with those of other clients.
 const TRIES: usize = 5;
 
+/// The reason why the holds or the gate were not changed.
 #[derive(Debug, thiserror::Error)]
 pub enum HoldError {
     #[error(transparent)]
     Etcd(#[from] Error),
     #[error(transparent)]
     Unencryptable(#[from] Unencryptable),
+    #[error(
+        "the standby's ConfigMaps are encrypted with an unknown key. Set --encryption-config to the API servers' \
+         current file"
+    )]
+    UnencryptableGate,
     /// The guard has failed.
     #[error("the role of this cluster or the leader of the link has changed")]
     Fenced,
@@ -66,6 +72,11 @@ impl Holds<'_> {
         let slots = self.read().await?.slots;
         let promoted_at = self.promoted_at(&slots).await?;
         Ok(slots.into_iter().filter(|(_, slot)| slot.is_hold(promoted_at)).map(|(key, _)| key).collect())
+    }
+
+    /// The names of the holds that are in place, as `NAMESPACE/LEASE`.
+    pub async fn names(&self) -> Result<Vec<String>, Error> {
+        Ok(self.list().await?.iter().map(|key| holds::name(key)).collect())
     }
 
     /// Deletes all holds and their records while `guard` is true. Returns the number of holds.

@@ -10,12 +10,13 @@ use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::scope::Scope;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 use etcd_sync_undo_log::{Damaged, Ending, GapReason, LogKeys, Moment, Reach, Recorder, SegmentInfo, UndoLog};
 use futures_util::TryStreamExt;
 
 use super::history::{is_compacted, record_since};
 use super::{LogError, StoredHead, read_head, segment_keys};
-use crate::link::record::Record;
+use crate::link::snapshot::read_snapshot;
 
 /// How long to wait for a running leader to write the changes that it has in memory. It does so every five seconds.
 pub(super) const LEADER_WAIT: Duration = Duration::from_secs(8);
@@ -25,7 +26,7 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(250);
 pub struct LoadedLog {
     pub log: UndoLog,
     /// The link's record at that revision.
-    pub record: Record,
+    pub record: ClusterSnapshot,
     pub head: StoredHead,
     /// The recorder after the last entry. It knows the standby's local keys.
     pub recorder: Recorder,
@@ -50,7 +51,7 @@ pub enum LogPart {
 pub async fn load(standby: &Etcd, keys: &StateKeys, scope: &Arc<Scope>, part: LogPart) -> Result<LoadedLog, LogError> {
     let deadline = Instant::now() + LEADER_WAIT;
     loop {
-        let record = Record::read(standby, keys).await?;
+        let record = read_snapshot(standby, keys).await?;
         let has_leader = is_recording(&record)?;
         match load_at(standby, keys, scope, record, part).await {
             Err(LogError::Unavailable(reach)) if reach.enabled && has_leader && Instant::now() < deadline => {}
@@ -62,23 +63,23 @@ pub async fn load(standby: &Etcd, keys: &StateKeys, scope: &Arc<Scope>, part: Lo
 }
 
 /// Whether a leader may have changes in memory that it stores soon.
-pub(super) fn is_recording(record: &Record) -> Result<bool, LogError> {
-    let is_streaming = record.checkpoint()?.is_some_and(|checkpoint| checkpoint.phase == Phase::Streaming);
-    Ok(is_streaming && !record.candidates.is_empty() && Role::of_key(record.role.as_ref()) == Role::Standby)
+pub(super) fn is_recording(record: &ClusterSnapshot) -> Result<bool, LogError> {
+    let is_streaming = record.checkpoint.get()?.is_some_and(|checkpoint| checkpoint.phase == Phase::Streaming);
+    Ok(is_streaming && !record.candidates.is_empty() && record.role() == Role::Standby)
 }
 
 async fn load_at(
     standby: &Etcd,
     keys: &StateKeys,
     scope: &Arc<Scope>,
-    record: Record,
+    record: ClusterSnapshot,
     part: LogPart,
 ) -> Result<LoadedLog, LogError> {
     let log_keys = LogKeys::new(keys);
     let stored = read_head(standby, &log_keys, record.revision).await?;
     let stored = stored.ok_or_else(|| LogError::Unavailable(Box::default()))?;
     let unavailable = |reason| LogError::Unavailable(Box::new(Reach::new(&stored.head, reason, now_ms())));
-    let (Some(span), Some(checkpoint)) = (stored.head.span, record.checkpoint()?) else {
+    let (Some(span), Some(checkpoint)) = (stored.head.span, record.checkpoint.get()?) else {
         return Err(unavailable(None));
     };
     let mut segments = Vec::new();
@@ -139,8 +140,8 @@ pub(super) async fn read_segments(
 }
 
 /// Finds the earliest moment that can be reached, without reading the segments.
-pub async fn reach(standby: &Etcd, keys: &StateKeys, record: &Record) -> Result<Reach, LogError> {
-    let checkpoint = record.checkpoint().ok().flatten();
+pub async fn reach(standby: &Etcd, keys: &StateKeys, record: &ClusterSnapshot) -> Result<Reach, LogError> {
+    let checkpoint = record.checkpoint.known();
     let checkpoint = checkpoint.as_ref();
     let Some(StoredHead { head, .. }) = read_head(standby, &LogKeys::new(keys), 0).await? else {
         return Ok(Reach::default());

@@ -9,26 +9,27 @@ use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 use etcd_sync_undo_log::{Ending, GapReason, History, LogKeys, Moment, Part, Reach, Retention, Span, UndoLog};
 
 use super::history::{first_readable, is_compacted, record_since, recorder_at};
 use super::read::{LEADER_WAIT, RETRY_PAUSE, check_size, ending_of, is_recording, read_segments};
 use super::{LogError, read_head, segment_keys};
-use crate::link::record::Record;
+use crate::link::snapshot::read_snapshot;
 
 /// The undo log of a cluster, which may be a standby or promoted.
 pub struct AllSpans {
     /// Oldest first. Empty if the cluster has recorded nothing.
     pub histories: Vec<History>,
     /// The link's record at the revision at which the log was read.
-    pub record: Record,
+    pub record: ClusterSnapshot,
     pub reach: Reach,
 }
 
 pub async fn load_all(etcd: &Etcd, keys: &StateKeys, scope: &Arc<Scope>) -> Result<AllSpans, LogError> {
     let deadline = Instant::now() + LEADER_WAIT;
     loop {
-        let record = Record::read(etcd, keys).await?;
+        let record = read_snapshot(etcd, keys).await?;
         let may_wait = Instant::now() < deadline;
         let reader = Reader { etcd, keys, log_keys: LogKeys::new(keys), scope, revision: record.revision };
         match reader.read(may_wait && is_recording(&record)?).await {

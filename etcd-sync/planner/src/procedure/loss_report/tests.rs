@@ -9,8 +9,8 @@ use etcd_sync_state::journal::account::*;
 use etcd_sync_state::journal::{Action, Command, Details, Loss, Outcome, PlannedStep, Run};
 use serde_json::json;
 
-use crate::fixture::checkpoint;
 use crate::procedure::{loss_report, run_report};
+use etcd_sync_state::fixture::checkpoint;
 
 fn caught_up() -> Account {
     Account::at(Loss::new(&checkpoint(), Some(PrimaryContact { revision: 1, at_ms: 0, stalled: false }), 0))

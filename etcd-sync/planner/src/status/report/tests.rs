@@ -1,7 +1,7 @@
 use etcd_sync_core::link::approval::{Evidence, Topic};
 
 use super::*;
-use crate::fixture::checkpoint;
+use etcd_sync_state::fixture::checkpoint;
 
 fn streaming() -> Status {
     Status {

@@ -10,12 +10,11 @@ use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::waiting_keys;
 use etcd_sync_state::journal::Outcome;
 
-use crate::executor::activate::Activation;
 use crate::executor::procedure::Context;
 
 pub async fn activate(context: &Context<'_>) -> Result<Outcome> {
-    let Context { pair, scope, encryption, .. } = context;
-    let done = Activation { etcd: &pair.standby, keys: &pair.keys, scope, encryption }.run().await?;
+    let Context { pair, encryption, .. } = context;
+    let done = context.become_primary().activate().await?;
     let left =
         other_links_to_activate(pair, encryption).await.context("the waiting objects of other links cannot be read")?;
     let details = done.details(left.clone());

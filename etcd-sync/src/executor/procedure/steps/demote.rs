@@ -5,12 +5,14 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use common_etcd::{Error, Etcd, WriteError};
 use common_runtime::retry::{self, Retryable};
-use etcd_sync_core::etcd::kv::{KeyValue, printable};
-use etcd_sync_core::etcd::request::Txn;
-use etcd_sync_core::link::role::{self, Role};
+use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::link::role::Role;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::role::stored_roles;
+use etcd_sync_pair::link::role_change::commit;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_state::journal::{Action, Details, Outcome, SkipReason};
+use etcd_sync_state::role_change::RoleChange;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use crate::executor::procedure::journal::Journal;
 use crate::flags::procedure::WriterFlags;
@@ -52,7 +54,7 @@ async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<Outcome>
     let mut found = read(pair).await?;
     let mut tries = 0;
     loop {
-        match Role::of_key(found.as_ref()) {
+        match found.role() {
             Role::Demoted { token: other } if other == token => {
                 return Ok(Outcome::done(Details::Demoted, "the primary is marked as demoted"));
             }
@@ -85,7 +87,7 @@ async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<Outcome>
         if open.is_none_or(|open| open.value != token) {
             return Ok(Outcome::failed(Details::Abandoned, "this run was abandoned"));
         }
-        match write(primary, role::mark_primary_demoted(keys, found.as_ref(), &token)).await? {
+        match write(primary, &found, &RoleChange::demote(keys, &token)).await? {
             WriteResult::Sent => {}
             WriteResult::Forbidden => {
                 let message = format!(
@@ -97,7 +99,7 @@ async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<Outcome>
             }
             // A primary that is out of space must not block the switchover. etcd still applies the first write that
             // exceeds its quota, so read the role to see whether the mark was written.
-            WriteResult::Full if read(pair).await? == found => {
+            WriteResult::Full if read(pair).await?.role_entry == found.role_entry => {
                 let message =
                     "the primary is not marked: its etcd is out of space (alarm NOSPACE) and accepts no writes";
                 return Ok(Outcome::warned(Details::NoSpace, message));
@@ -114,16 +116,13 @@ pub async fn clear_demoted(pair: &Pair, token: &str) -> Result<Role> {
     let keys = &pair.keys;
     for _ in 0..TRIES {
         let found = read(pair).await?;
-        match (&found, Role::of_key(found.as_ref())) {
-            (Some(found), Role::Demoted { token: other }) if other == token => {
-                if found.key != keys.role {
-                    let was_promoted = stored_roles(primary, 0).await?.promotion().is_some();
-                    let (verb, value) = if was_promoted { ("put", " primary") } else { ("del", "") };
-                    return Err(EarlierMark(format!("etcdctl {verb} {}{value}", printable(&found.key))).into());
+        match (&found.role_entry, found.role()) {
+            (Some(mark), Role::Demoted { token: other }) if other == token => {
+                if mark.key != keys.role {
+                    let (verb, value) = if found.promotion.exists() { ("put", " primary") } else { ("del", "") };
+                    return Err(EarlierMark(format!("etcdctl {verb} {}{value}", printable(&mark.key))).into());
                 }
-                // A cluster with a promotion record had the role primary before the mark. Others had no role.
-                let promoted = primary.get(&keys.promotion).await.context("the primary cannot be read")?.0.is_some();
-                match write(primary, role::clear_demoted(keys, found, promoted)).await? {
+                match write(primary, &found, &RoleChange::clear_demotion(keys, &found)).await? {
                     WriteResult::Sent => {}
                     WriteResult::Forbidden => anyhow::bail!(
                         "the primary's user may not write the role key. Grant it readwrite {} (docs/security.md)",
@@ -142,19 +141,19 @@ pub async fn clear_demoted(pair: &Pair, token: &str) -> Result<Role> {
 
 /// The run that marked the primary as demoted.
 pub async fn demoted_by(pair: &Pair) -> Result<Option<String>> {
-    match Role::of_key(read(pair).await?.as_ref()) {
+    match read(pair).await?.role() {
         Role::Demoted { token } => Ok(Some(token)),
         _ => Ok(None),
     }
 }
 
 /// Reads the primary's role. Retries a brief failure, because this read also confirms a write that was just made.
-async fn read(pair: &Pair) -> Result<Option<KeyValue>> {
-    let stored = (|| stored_roles(&pair.primary, 0))
+async fn read(pair: &Pair) -> Result<ClusterSnapshot> {
+    let stored = (|| read_snapshot(&pair.primary, &pair.keys))
         .retry(retry::constant(READ_PAUSE).with_max_times(READ_RETRIES))
         .when(|error| matches!(error, Error::Broken { .. } | Error::LostQuorum { .. }))
         .await;
-    Ok(stored.context("the primary's role cannot be read")?.role().cloned())
+    stored.context("the primary's role cannot be read")
 }
 
 enum WriteResult {
@@ -166,8 +165,8 @@ enum WriteResult {
     Full,
 }
 
-async fn write(etcd: &Etcd, txn: Txn) -> Result<WriteResult> {
-    match etcd.txn(txn).await {
+async fn write(etcd: &Etcd, decided: &ClusterSnapshot, change: &RoleChange) -> Result<WriteResult> {
+    match commit(etcd, decided, change).await {
         Err(WriteError::Unknown(Error::NoSpace { .. })) => Ok(WriteResult::Full),
         Ok(_) | Err(WriteError::Unknown(_)) => Ok(WriteResult::Sent),
         Err(WriteError::NotApplied(Error::PermissionDenied { .. })) => Ok(WriteResult::Forbidden),

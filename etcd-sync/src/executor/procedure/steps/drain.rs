@@ -9,8 +9,8 @@ use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_inspect::links::{from_same_primary, is_streaming};
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
 use etcd_sync_state::journal::{Details, Outcome};
+use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use crate::executor::procedure::Context;
 
@@ -31,7 +31,7 @@ pub async fn drain(context: &Context<'_>, streaming: &BTreeSet<String>, drain_ti
     let mut leader_seen_at = Instant::now();
     loop {
         let record = context.record().await?;
-        let checkpoint = record.checkpoint()?.context("this standby was never synchronized")?;
+        let checkpoint = record.checkpoint.get()?.context("this standby was never synchronized")?;
         if checkpoint.phase == Phase::Streaming && checkpoint.offset == 0 && checkpoint.revision >= head {
             let behind = await_other_links(pair, streaming.clone(), head, deadline).await?;
             if let Some(link) = behind.awaited {
@@ -88,8 +88,8 @@ async fn await_other_links(
     head: Revision,
     deadline: Instant,
 ) -> Result<LinksBehind> {
-    let is_behind = |record: &Record| {
-        record.checkpoint().ok().flatten().is_none_or(|at| at.phase != Phase::Streaming || at.applied() < head)
+    let is_behind = |record: &ClusterSnapshot| {
+        record.checkpoint.known().is_none_or(|at| at.phase != Phase::Streaming || at.applied() < head)
     };
     loop {
         let mut behind = LinksBehind::default();

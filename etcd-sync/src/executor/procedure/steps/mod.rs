@@ -32,7 +32,7 @@ use crate::flags::procedure::SwitchoverFlags;
 
 pub use demote::{EarlierMark, clear_demoted, demoted_by};
 pub use dns::await_lookup_in_pod;
-pub use promote::{commit_promotion, is_promoted};
+pub use promote::is_promoted;
 pub use rewind::{Planned, Released, RewindSteps, release_rewind};
 pub use since::changes_since;
 

@@ -11,7 +11,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::format;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 use tokio::sync::Notify;
 use tracing::{debug, warn};
 
@@ -39,8 +39,8 @@ impl<'a> Takeover<'a> {
     }
 
     /// Takes the leadership if the checkpoint keeps moving between attempts.
-    pub(super) async fn on_attempt(&mut self, record: &Record) {
-        let revision = record.checkpoint.as_ref().map_or(0, |kv| kv.mod_revision);
+    pub(super) async fn on_attempt(&mut self, record: &ClusterSnapshot) {
+        let revision = record.checkpoint.mod_revision();
         if self.checkpoint_revision.replace(revision).is_some_and(|previous| previous != revision) {
             self.conflicts += 1;
         }

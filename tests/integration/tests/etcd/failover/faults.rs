@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_pair::Side;
+use etcd_sync_planner::procedure::run_report;
 use etcd_sync_state::journal::State;
 
 use super::flags::DnsFixture;
@@ -108,7 +109,7 @@ async fn switchover_to_full_standby_stops_and_resumes() -> Result<()> {
     ensure!(output.is_complete(), "{output:?}");
     ensure!(role(&link.standby, &link).await? == "primary");
     let runs = journal(&link).await?;
-    ensure!(runs.len() == 1 && runs[0].state == State::Completed && runs[0].nothing_lost(), "{runs:?}");
+    ensure!(runs.len() == 1 && runs[0].state == State::Completed && run_report::nothing_lost(&runs[0]), "{runs:?}");
     let shown = run(&link, "journal", folder.path(), &[&runs[0].id]).await?;
     ensure!(shown.stdout.contains("interrupted") && shown.stdout.contains("resumed"), "{shown:?}");
     drop(daemon);
@@ -204,7 +205,7 @@ async fn run_stops_without_standby_quorum_and_resumes() -> Result<()> {
     ensure!(output.is_complete(), "{output:?}");
     ensure!(role(&link.standby, &link).await? == "primary");
     let runs = journal(&link).await?;
-    ensure!(runs.len() == 1 && runs[0].state == State::Completed && runs[0].nothing_lost(), "{runs:?}");
+    ensure!(runs.len() == 1 && runs[0].state == State::Completed && run_report::nothing_lost(&runs[0]), "{runs:?}");
     drop(daemon);
     Ok(())
 }

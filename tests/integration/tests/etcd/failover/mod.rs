@@ -1,6 +1,7 @@
 //! The failover commands on real etcds.
 
 mod account;
+mod backup;
 mod balancer;
 mod busy;
 mod conditions;
@@ -30,6 +31,7 @@ mod switch_back;
 mod switchover;
 mod transcripts;
 mod undo;
+mod unreadable;
 mod verdict;
 mod volumes;
 

@@ -1,6 +1,7 @@
 //! The new primary is lost after a switchover, and the demoted cluster is reclaimed.
 
 use anyhow::ensure;
+use etcd_sync_core::link::reclaim::{RECLAIM, Reclaim};
 use etcd_sync_harness::docs::{arguments, commands, page};
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_state::journal::State;
@@ -134,4 +135,17 @@ async fn cluster_can_be_reclaimed_after_the_lost_one_was_rebuilt() -> Result<()>
     let refused = link.run("undo", &["--reclaim", "--yes"]).await?;
     ensure!(refused.code == Some(1) && refused.contains_text("it serves nothing"), "{refused:?}");
     reclaim(&link, &["--despite-live-primary=it serves nothing"]).await
+}
+
+#[tokio::test]
+async fn abandoned_switchover_returns_the_role_of_a_reclaimed_cluster() -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let (link, _daemon) = start_caught_up_link().await?;
+    link.primary.put(&link.keys.role, "primary").await?;
+    link.primary.put(RECLAIM, Reclaim::new("earlier", "ada", 1).encode()).await?;
+    let stopped = run(&link, "switchover", folder.path(), &["--yes", "--stop-writers-command=false"]).await?;
+    ensure!(role(&link.primary, &link).await?.starts_with("demoted:"), "{stopped:?}");
+    let output = run(&link, "journal", folder.path(), &["--abandon"]).await?;
+    ensure!(output.code == Some(0) && role(&link.primary, &link).await? == "primary", "{output:?}");
+    Ok(())
 }

@@ -17,22 +17,22 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::mode::StandbyMode;
-use etcd_sync_core::link::rejoining::{Rejoining, Resync, become_standby};
-use etcd_sync_core::link::role::{Promotion, PromotionKind, promote};
+use etcd_sync_core::link::rejoining::{Rejoining, Resync};
+use etcd_sync_core::link::role::{Promotion, PromotionKind};
 use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_STANDBY, cluster_id_text};
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_harness::compare::{await_true, dump};
 use etcd_sync_harness::daemon::{Output, run_command, run_command_with};
-use etcd_sync_harness::data;
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::{WAIT_TIMEOUT, delete_all};
 use etcd_sync_harness::link::{Link, await_ready, config_keys, registry};
 use etcd_sync_harness::load::load;
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::saved_keys::read_saved_entries;
-use etcd_sync_harness::tools;
+use etcd_sync_harness::{data, tools};
 use etcd_sync_pair::Side;
 use etcd_sync_state::journal::{Command as Procedure, Outcome, Run, State, Step};
+use etcd_sync_state::role_change::RoleChange;
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
@@ -82,10 +82,8 @@ async fn promote_and_reverse(link: Link) -> Result<Link> {
     };
     let leaders: Vec<Bytes> = link.candidates().await?.into_iter().map(|kv| kv.key).collect();
     let client = link.standby.client();
-    // Simulate a completed run.
-    link.standby.put(&link.keys.open_run, &promotion.run).await?;
-    ensure!(client.txn(promote(&link.keys, &checkpoint, &leaders, &promotion)).await?.succeeded, "not promoted");
-    link.standby.delete(&link.keys.open_run).await?;
+    let success = RoleChange::promote(&link.keys, &promotion, Vec::new()).ops(&leaders);
+    client.txn(Txn { success, ..Txn::default() }).await?;
     let Link { primary, standby, keys } = link;
     Ok(Link { primary: standby, standby: primary, keys })
 }
@@ -290,10 +288,9 @@ async fn rejoin_applies_deletion_limit_to_deletions_beyond_those_confirmed() -> 
     let scope = Scope::new(&ScopeConfig::default())?.fingerprint();
     let before = dump_old_primary(&link).await?;
     for (accepted, fits) in [(299, false), (300, true)] {
-        let role = link.standby.get(&link.keys.role).await?;
         let resync = Resync { scope: scope.clone(), writes: 7, deletions: accepted, mode: StandbyMode::Acting };
-        let txn = become_standby(&link.keys, &[], role.as_ref(), &rejoining, &resync);
-        ensure!(link.standby.client().txn(txn).await?.succeeded, "the role was not taken");
+        let success = RoleChange::rejoin(&link.keys, "test", &rejoining, &resync).ops(&[]);
+        link.standby.client().txn(Txn { success, ..Txn::default() }).await?;
         let daemon = link.daemon(&[])?;
         if fits {
             // The limit allows 100 deletions beyond the confirmed ones.

@@ -1,6 +1,7 @@
 //! `rewind restore --from`, the target of a restore, and the values that a rewind saves.
 
 use etcd_sync_core::etcd::kv::KeyRange;
+use etcd_sync_core::link::saved::{Origin, Reason};
 use etcd_sync_harness::docs::{arguments, commands, page};
 use etcd_sync_harness::load::load;
 
@@ -52,6 +53,26 @@ async fn only_lost_writes_return_by_default_from_a_file() -> Result<()> {
 #[tokio::test]
 async fn only_lost_writes_return_by_default_from_etcd() -> Result<()> {
     recover_lost_writes(None).await
+}
+
+#[tokio::test]
+async fn both_commands_choose_the_same_saved_value() -> Result<()> {
+    let keys = config_maps("shop", 3);
+    let key = &keys[0];
+    let (link, daemon) = start_link(&keys[1..], &[]).await?;
+    fail_over(&link, Some(daemon)).await?;
+    link.primary.restart_all().await?;
+    for command in [&["restore", "--saved"][..], &["rewind", "restore", "--from=saved"]] {
+        for (run, reason) in [("rejoin-default-2026", Reason::NotReplicated), ("prune-default-2027", Reason::Pruned)] {
+            let entry = link.keys.saved_run_entry(&Origin { run: run.to_owned(), reason }, key.as_bytes());
+            link.standby.put(&entry, object(key, reason.name())).await?;
+        }
+        let output = run_in_pod(&link, command).await?;
+        let restored = link.standby.get(key).await?;
+        ensure!(restored.is_some_and(|kv| kv.value == object(key, "not-replicated")), "{output:?}");
+        link.standby.delete(key).await?;
+    }
+    Ok(())
 }
 
 #[tokio::test]

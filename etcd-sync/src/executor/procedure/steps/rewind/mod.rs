@@ -13,7 +13,7 @@ use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::role::PromotionKind;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::Checkpoint;
-use etcd_sync_pair::link::record::{Record, waiting_keys};
+use etcd_sync_pair::link::record::waiting_keys;
 use etcd_sync_pair::link::undo_log::{ForeignWatch, LoadedLog};
 use etcd_sync_planner::procedure::{Refusal, decide};
 use etcd_sync_planner::rewind::standby::{Facts, Plan, Stored};
@@ -22,10 +22,15 @@ use etcd_sync_state::journal::account::Cause;
 use etcd_sync_state::journal::{
     AcceptedRisks, Action, Details, Outcome, Place, PlannedStep, REWIND_STEPS, RewindTarget, SkipReason, Step,
 };
+use etcd_sync_state::saved::SavedBy;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 use etcd_sync_undo_log::{EarlierValue, Recorder, Target, Version};
 use etcd_sync_write_back::{ROUNDS_MAX, SETTLE_TIME};
 use futures_util::TryStreamExt;
 use serde_json::json;
+
+use crate::executor::backup::Backup;
+use crate::executor::role::PromotionRequest;
 
 pub use self::record::{Released, release_rewind};
 use self::write::StoppedStandby;
@@ -33,9 +38,8 @@ use super::{demote, promote, writers};
 use crate::executor::procedure::Context;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::liveness::probe_primary;
-use crate::executor::rewind_backup::RewindBackup;
 use crate::executor::undo_log;
-use crate::flags::output::BackupDestination;
+use crate::flags::output::FileOrStdout;
 use crate::flags::procedure::WriterFlags;
 use crate::output::refuse;
 
@@ -44,7 +48,7 @@ pub struct RewindSteps<'a> {
     pub target: RewindTarget,
     /// `None` if the primary is not stopped, because it is down.
     writers: Option<&'a WriterFlags>,
-    backup: Option<BackupDestination>,
+    backup: Option<FileOrStdout>,
     in_pod: bool,
     /// The plan whose values this attempt has saved.
     saved: Option<Planned>,
@@ -65,7 +69,7 @@ impl<'a> RewindSteps<'a> {
     pub fn new(
         target: RewindTarget,
         writers: Option<&'a WriterFlags>,
-        backup: Option<BackupDestination>,
+        backup: Option<FileOrStdout>,
         in_pod: bool,
     ) -> Self {
         RewindSteps { target, writers, backup, in_pod, saved: None }
@@ -148,11 +152,13 @@ impl<'a> RewindSteps<'a> {
     /// Refuses while nothing is changed if the newer values could not be saved.
     pub async fn check_room(&self, context: &Context<'_>, plan: &Plan, removed: &[&KeyValue]) -> Result<()> {
         let written = plan.changes.iter().filter_map(|change| change.wanted.as_ref());
-        self.backup(context).check_room(removed, written.map(|wanted| wanted.value.len() as u64).sum()).await
+        self.backup(context)
+            .check_room(&context.pair, removed, written.map(|wanted| wanted.value.len() as u64).sum())
+            .await
     }
 
-    fn backup<'c>(&self, context: &'c Context<'_>) -> RewindBackup<'c> {
-        RewindBackup::new(&context.pair, &context.config.link, self.backup.clone(), self.in_pod)
+    fn backup(&self, context: &Context<'_>) -> Backup {
+        Backup::new(SavedBy::Rewind, &context.config.link, self.backup.clone(), self.in_pod)
     }
 
     /// Demotes the primary or stops its writers, if it is up.
@@ -200,7 +206,8 @@ impl<'a> RewindSteps<'a> {
         } else {
             // A live primary may have written more since the first check.
             self.check_room(context, &planned.plan, &removed).await?;
-            let location = backup.save(&pair.standby, &removed, Reason::Rewound, &is_standby(&pair.keys)).await?;
+            let location =
+                backup.save_all(pair, &pair.standby, &removed, Reason::Rewound, &is_standby(&pair.keys)).await?;
             let values = removed.len() as u64;
             let message = format!("{} saved in {}", count(values, "value"), location.describe());
             Outcome::done(Details::Saved { values, place: Place::from_name(location.name()) }, message)
@@ -267,7 +274,7 @@ impl<'a> RewindSteps<'a> {
 
     pub(super) async fn promote(&self, context: &Context<'_>, journal: &mut Journal) -> Result<Outcome> {
         let AcceptedRisks { live_primary, serves_nothing, .. } = journal.run().accepted;
-        let validate = async |_: &Record, checkpoint: &Checkpoint| {
+        let validate = async |_: &ClusterSnapshot, checkpoint: &Checkpoint| {
             if !checkpoint.is_rewinding() {
                 return refuse(Refusal::RewindReleased);
             }
@@ -278,9 +285,11 @@ impl<'a> RewindSteps<'a> {
             decide::check_primary_still_down(alive, serves_nothing).or_else(refuse)
         };
         let run = journal.run().id.clone();
-        let target = Some(self.target.moment);
-        let outcome =
-            promote::commit_promotion_at(&context.pair, PromotionKind::Failover, &run, target, validate).await?;
+        let request = PromotionRequest {
+            rewound: Some(self.target.moment),
+            ..PromotionRequest::new(PromotionKind::Failover, &run)
+        };
+        let outcome = context.become_primary().promote(request, validate).await?;
         promote::record_final_loss(context, journal).await?;
         Ok(outcome)
     }

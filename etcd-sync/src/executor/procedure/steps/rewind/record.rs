@@ -49,13 +49,13 @@ async fn commit_stop(context: &Context<'_>, run: &str, target: Moment, takeover:
             (!log.segments.is_empty()).then(|| NewSegment::new(newest, record.revision, Moment::of(checkpoint)));
         let mut head = stored.head;
         head.extend(record.revision, segment.as_ref().map(|segment| &segment.info));
-        let found = record.checkpoint.as_ref().context("the standby has no checkpoint")?;
+        let found = record.checkpoint.entry().context("the standby has no checkpoint")?;
         let compares = vec![
             is_standby(keys),
             Compare::Value { key: keys.checkpoint.clone(), value: found.value.clone() },
             Compare::Value { key: keys.open_run.clone(), value: run.to_owned().into_bytes().into() },
         ];
-        let success = stop_ops(keys, checkpoint, record.history()?, target);
+        let success = stop_ops(keys, checkpoint, record.history.get()?, target);
         let txn = Txn { compares, success, failure: vec![] };
         let written = commit(standby, &LogKeys::new(keys), (&head, stored.revision), segment.as_ref(), txn).await;
         if written.context("replication may not have been stopped")?.is_some() {
@@ -79,8 +79,8 @@ pub enum Released {
 pub async fn release_rewind(pair: &Pair) -> Result<Option<Released>> {
     let record = facts::record(pair).await?;
     let keys = &pair.keys;
-    let stopped = record.checkpoint().ok().flatten().filter(|checkpoint| checkpoint.is_rewinding());
-    let Some((found, stopped)) = record.checkpoint.as_ref().zip(stopped) else { return Ok(None) };
+    let stopped = record.checkpoint.get()?.filter(|checkpoint| checkpoint.is_rewinding());
+    let Some((found, stopped)) = record.checkpoint.entry().zip(stopped) else { return Ok(None) };
     let mut compares = vec![Compare::Value { key: keys.checkpoint.clone(), value: found.value.clone() }];
     // Every transaction of the rewind writes this marker.
     let marked_at = pair.standby.get(&keys.copied).await?.0.map_or(0, |kv| kv.mod_revision);

@@ -31,7 +31,7 @@ impl<'a> StoppedStandby<'a> {
         let standby = &context.pair.standby;
         let keys = &context.pair.keys;
         let (record, checkpoint) = facts::record_with_checkpoint(&context.pair).await?;
-        let Some(stopped) = record.checkpoint.filter(|_| checkpoint.is_rewinding()) else {
+        let Some(stopped) = record.checkpoint.entry().cloned().filter(|_| checkpoint.is_rewinding()) else {
             return refuse(Refusal::RewindReleased);
         };
         let mut commit_log = commit_log(standby, keys).await.context("the standby's record cannot be read")?;

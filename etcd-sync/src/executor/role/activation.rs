@@ -1,4 +1,4 @@
-//! Activates the waiting objects of a promoted cluster, and then releases its holds. An interrupted activation can safely
+//! Activates the waiting objects of a promoted cluster. An interrupted activation can safely
 //! be repeated.
 
 use std::collections::BTreeMap;
@@ -17,8 +17,6 @@ use etcd_sync_core::link::waiting::{WaitUntil, kind_of, volume_of};
 use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
-use etcd_sync_pair::link::holds::Holds;
-use etcd_sync_pair::link::record::applied_scope;
 use etcd_sync_planner::activate::{
     ActivationDecision, Blocker, activation_txn, decide, is_bound_elsewhere, required_claim,
 };
@@ -30,8 +28,6 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::holds::{self, Released};
-
 /// Values read at once.
 const PAGE: i64 = 250;
 const READS_AT_ONCE: usize = 250;
@@ -40,12 +36,19 @@ const TRIES: usize = 5;
 /// The maximum number of keys listed for each reason.
 const NAMED_MAX: usize = 5;
 
+/// The guards that a promotion has lifted.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Released {
+    pub holds: u64,
+    pub had_gate: bool,
+}
+
 /// The result of an activation.
 #[derive(Debug, Default)]
 pub struct Activated {
     activated: u64,
     dropped: u64,
-    released: Released,
+    pub(super) released: Released,
     kept: BTreeMap<Blocker, (u64, Vec<String>)>,
 }
 
@@ -121,7 +124,7 @@ impl fmt::Display for Activated {
     }
 }
 
-pub struct Activation<'a> {
+pub(super) struct Activation<'a> {
     pub etcd: &'a Etcd,
     pub keys: &'a StateKeys,
     pub scope: &'a Scope,
@@ -129,19 +132,9 @@ pub struct Activation<'a> {
 }
 
 impl Activation<'_> {
-    /// Activates the waiting objects, and then lets the controllers start. Objects that must keep waiting do not keep
-    /// the holds, because the cluster could not serve without its controllers.
-    pub async fn run(&self) -> Result<Activated> {
-        let scope = &applied_scope(self.etcd, self.keys, self.scope).await.context("cannot read the link's record")?;
-        let holds = Holds { etcd: self.etcd, keys: self.keys, encryption: self.encryption };
-        let activation = Activation { scope, ..*self };
-        let (done, released) = holds::release_after(holds, scope, activation.activate_objects()).await?;
-        Ok(Activated { released, ..done })
-    }
-
     /// Activates claims, then volumes, then deferred objects, dependents and finished Jobs. Fails unless the cluster is
     /// a primary.
-    async fn activate_objects(&self) -> Result<Activated> {
+    pub async fn run(&self) -> Result<Activated> {
         let mut done = Activated::default();
         let mut remaining = Vec::new();
         for volumes in [false, true] {

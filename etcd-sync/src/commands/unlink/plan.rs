@@ -1,14 +1,12 @@
 //! Plans the removal of a link's record from a cluster. Synchronized keys are not changed.
 
 use common_text::{ago, count};
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
-use etcd_sync_core::etcd::request::{Compare, Op, Txn};
-use etcd_sync_core::link::fence::is_standby;
+use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::{Checkpoint, StateKeys};
+use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_planner::holds::listed;
+use etcd_sync_state::snapshot::ClusterSnapshot;
 use serde_json::{Value, json};
-
-use crate::holds::listed;
 
 /// The reason why nothing is removed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,6 +23,25 @@ pub enum Refusal {
     OpenRun { link: String, run: String },
     #[error("the record of the link {link} changed after it was shown, so nothing was removed; run the command again")]
     Changed { link: String },
+}
+
+/// The state of the cluster that has the link's record.
+pub struct Facts {
+    pub record: ClusterSnapshot,
+    /// The name and the description of each link of the cluster.
+    pub known: Vec<(String, String)>,
+    /// The link's stored scope, and the prefixes in it.
+    pub scope: Option<KeyValue>,
+    pub prefixes: Option<Vec<String>>,
+    /// The number of keys in the record, including saved and waiting values.
+    pub keys: u64,
+    pub saved: u64,
+    pub waiting: u64,
+    /// The names of the holds.
+    pub holds: Vec<String>,
+    pub has_gate: bool,
+    /// Now, in Unix milliseconds.
+    pub now_ms: u64,
 }
 
 /// The record that `unlink` would remove.
@@ -50,6 +67,35 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// Plans the removal, unless the link is unknown or in use.
+    pub fn new(link: &str, facts: &Facts) -> Result<Plan, Refusal> {
+        let link = link.to_owned();
+        if facts.keys == 0 {
+            let known: Vec<&str> = facts.known.iter().map(|(_, text)| text.as_str()).collect();
+            let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+            return Err(Refusal::Unknown { link, known });
+        }
+        if let Some(leader) = facts.record.candidates.first() {
+            return Err(Refusal::SynchronizerRunning { link, holder: leader.holder.clone() });
+        }
+        if let Some(run) = &facts.record.open_run {
+            return Err(Refusal::OpenRun { link, run: printable(&run.value) });
+        }
+        Ok(Plan {
+            prefixes: facts.prefixes.as_ref().map(|prefixes| prefixes.join(", ")),
+            checkpoint: facts.record.checkpoint.known(),
+            role: facts.record.role(),
+            others: facts.known.iter().map(|(name, _)| name.clone()).filter(|name| *name != link).collect(),
+            keys: facts.keys,
+            saved: facts.saved,
+            waiting: facts.waiting,
+            holds: facts.holds.clone(),
+            has_gate: facts.has_gate,
+            now_ms: facts.now_ms,
+            link,
+        })
+    }
+
     /// Whether the cluster loses the standby role, because this is its last link.
     pub fn ends_role(&self) -> bool {
         self.others.is_empty() && self.role == Role::Standby
@@ -136,27 +182,10 @@ impl Plan {
     }
 }
 
-/// Builds the transaction that deletes the link's scope and checkpoint, if they are unchanged. The caller deletes the
-/// ledgers afterwards.
-pub fn remove(keys: &StateKeys, scope: Option<&KeyValue>, checkpoint: Option<&KeyValue>, ends_role: bool) -> Txn {
-    let unchanged = |key: &bytes::Bytes, found: Option<&KeyValue>| {
-        let revision: Revision = found.map_or(0, |kv| kv.mod_revision);
-        Compare::ModRevision { key: key.clone(), revision }
-    };
-    let mut compares = vec![unchanged(&keys.scope, scope), unchanged(&keys.checkpoint, checkpoint)];
-    let mut gone = vec![&keys.scope, &keys.checkpoint];
-    if ends_role {
-        compares.push(is_standby(keys));
-        gone.push(&keys.role);
-    }
-    let success = gone.into_iter().map(|key| Op::Delete { key: key.clone() }).collect();
-    Txn { compares, success, failure: vec![] }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::checkpoint;
+    use etcd_sync_state::fixture::checkpoint;
 
     fn plan(role: Role, others: &[&str]) -> Plan {
         Plan {
@@ -196,16 +225,12 @@ mod tests {
 
     #[test]
     fn standby_role_is_removed_with_the_last_link() {
-        let keys = StateKeys::new("prod");
-        let role = Op::Delete { key: keys.role.clone() };
         for (plan, ends) in [
             (plan(Role::Standby, &[]), true),
             (plan(Role::Standby, &["default"]), false),
             (plan(Role::Primary, &[]), false),
         ] {
             assert_eq!(plan.ends_role(), ends);
-            let txn = remove(&keys, None, None, plan.ends_role());
-            assert_eq!((txn.success.contains(&role), txn.compares.contains(&is_standby(&keys))), (ends, ends));
         }
     }
 }

@@ -1,0 +1,128 @@
+//! The one view of a cluster: its role and its record of a link, at one revision.
+
+use bytes::Bytes;
+use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::link::approval::{Approval, ApprovalRequest};
+use etcd_sync_core::link::band::BandMark;
+use etcd_sync_core::link::history::HistoryRecord;
+use etcd_sync_core::link::paused::Paused;
+use etcd_sync_core::link::provenance::OriginBounds;
+use etcd_sync_core::link::read_back::ReadBack;
+use etcd_sync_core::link::reclaim::{Reclaim, StoredReclaim};
+use etcd_sync_core::link::rejoining::Rejoining;
+use etcd_sync_core::link::role::{Promotion, Role};
+use etcd_sync_core::link::state::{BadRecord, Checkpoint, Condition, PrimaryContact};
+use etcd_sync_core::scope::Scope;
+
+use crate::fact::Fact;
+use crate::verdict::CheckRecord;
+
+/// The role of a cluster and its record of one link. The default is a cluster that etcd-sync has never written to.
+#[derive(Clone, Debug, Default)]
+pub struct ClusterSnapshot {
+    /// The cluster's revision at which all fields were read.
+    pub revision: Revision,
+    /// The role key, whose `mod_revision` is that of the last role change. Before the migration, this is a link's key.
+    pub role_entry: Option<KeyValue>,
+    pub checkpoint: Fact<Checkpoint>,
+    /// The last promotion. It is deleted when the cluster becomes a standby again.
+    pub promotion: Fact<Promotion>,
+    /// The last `undo --reclaim`. It is deleted when the cluster becomes a standby again.
+    pub reclaim: Fact<Reclaim>,
+    /// The progress of the rejoin or discard that made this cluster a standby.
+    pub rejoin: Fact<Rejoining>,
+    /// The monitor's last result. It may be outdated; see [`ClusterSnapshot::current_verdict`].
+    pub verdict: Fact<CheckRecord>,
+    /// The evidence that identifies both clusters' histories.
+    pub history: Fact<HistoryRecord>,
+    /// The pending approval request.
+    pub approval_request: Fact<ApprovalRequest>,
+    /// The operator's approval.
+    pub approval: Fact<Approval>,
+    /// The marker of a restore that raised the revisions.
+    pub revision_bump_marker: Fact<BandMark>,
+    /// The progress marker of a running copy.
+    pub copied: Option<KeyValue>,
+    /// The reason why replication is paused.
+    pub condition: Option<Condition>,
+    /// The revision at which a leader stored the pause, or 0.
+    pub condition_revision: Revision,
+    /// The last contact with the primary that a leader recorded.
+    pub primary_contact: Option<PrimaryContact>,
+    /// The revision at which a leader stored that contact, or 0.
+    pub contact_revision: Revision,
+    /// The standby's revision up to which it was repaired while no session ran.
+    pub repaired_revision: Option<Revision>,
+    /// Whether the standby's API server can read what was copied; `None`: not known yet.
+    pub read_back: Option<ReadBack>,
+    pub paused_kinds: Paused,
+    /// The ID of the unfinished switchover, failover or rejoin.
+    pub open_run: Option<KeyValue>,
+    /// The leader and the candidates behind it, oldest first.
+    pub candidates: Vec<Candidate>,
+}
+
+/// A replica in the leader election.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Candidate {
+    pub key: Bytes,
+    /// The replica's name.
+    pub holder: String,
+    /// The epoch that the replica has as leader.
+    pub epoch: Revision,
+}
+
+impl ClusterSnapshot {
+    pub fn role(&self) -> Role {
+        Role::of_key(self.role_entry.as_ref())
+    }
+
+    /// The undecoded role.
+    pub fn role_value(&self) -> Option<&[u8]> {
+        self.role_entry.as_ref().map(|role| &role.value[..])
+    }
+
+    /// The monitor's last result, if it is about the current primary and no switch came after it. A copy deletes the
+    /// result when it starts.
+    pub fn current_verdict(&self) -> Option<CheckRecord> {
+        let role = self.role_entry.as_ref()?;
+        let checkpoint = self.checkpoint.known()?;
+        self.verdict.known().filter(|verdict| verdict.is_current(role, &checkpoint))
+    }
+
+    /// The last `undo --reclaim`, with its revision.
+    pub fn stored_reclaim(&self) -> Result<Option<StoredReclaim>, BadRecord> {
+        Ok(self.reclaim.get()?.map(|reclaim| StoredReclaim { reclaim, revision: self.reclaim.mod_revision() }))
+    }
+
+    /// The cluster's own revision at its promotion.
+    pub fn promoted_at(&self) -> Option<Revision> {
+        self.promotion.entry().map(Promotion::promoted_at)
+    }
+
+    /// The promotion with this link's point of divergence, and the cluster's own revision at that moment.
+    pub fn link_promotion(&self) -> Result<Option<(Promotion, Revision)>, BadRecord> {
+        let promotion = match (self.promotion.get()?, self.checkpoint.get()?) {
+            (Some(promotion), Some(checkpoint)) => Some(promotion.of_link(&checkpoint)),
+            (promotion, _) => promotion,
+        };
+        Ok(promotion.zip(self.promoted_at()))
+    }
+
+    /// The revisions that a new copy would use to distinguish replicated keys from local ones.
+    pub fn origin_bounds(&self, checkpoint: Option<&Checkpoint>, scope: &Scope) -> OriginBounds {
+        // After a change of scope, the ledger is incomplete for all earlier revisions.
+        let same_scope = checkpoint.filter(|checkpoint| scope.matches(&checkpoint.scope));
+        OriginBounds {
+            base: checkpoint.map_or(self.revision, |checkpoint| checkpoint.base),
+            seen: same_scope.map_or(0, |checkpoint| checkpoint.seen),
+            last_write: self.last_write(),
+            session_start: self.revision,
+        }
+    }
+
+    /// The latest write of any synchronizer of the link; 0 when there was none.
+    pub fn last_write(&self) -> Revision {
+        self.checkpoint.mod_revision().max(self.copied.as_ref().map_or(0, |kv| kv.mod_revision))
+    }
+}
