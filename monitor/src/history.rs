@@ -121,10 +121,8 @@ impl History {
 
     /// The ID, end time and report of the newest (or newest deep) comparison, unless it was invalidated.
     pub fn last(&self, deep: bool) -> Option<(u64, u64, Arc<Report>)> {
-        let (latest, ended_ms) = match deep {
-            true => (self.latest_deep(), self.latest_deep_ended_ms),
-            false => (self.latest(), self.latest_ended_ms),
-        };
+        let (latest, ended_ms) =
+            if deep { (self.latest_deep(), self.latest_deep_ended_ms) } else { (self.latest(), self.latest_ended_ms) };
         let latest = latest.filter(|(_, report)| report.at.standby_revision >= self.valid_from);
         latest.map(|(id, report)| (*id, ended_ms, Arc::clone(report)))
     }

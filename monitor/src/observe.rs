@@ -79,16 +79,18 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
         }
         // Check every cluster that is not a standby, because a primary has no role key before the first switch.
         let is_standby = seen.standby.role.as_deref() == Some("standby");
-        seen.is_reversed = match seen.primary.reachable && !is_standby {
-            true => with_timeout(is_replicating_in_reverse(&pair)).await.ok(),
-            false => Some(false),
+        seen.is_reversed = if seen.primary.reachable && !is_standby {
+            with_timeout(is_replicating_in_reverse(&pair)).await.ok()
+        } else {
+            Some(false)
         };
         if seen.is_reversed == Some(true) {
             seen.standby.role = Some("primary".to_owned());
         }
-        let source = match seen.primary.reachable && is_standby {
-            true => Some(with_timeout(source_role(&pair)).await.unwrap_or_else(SourceRole::Unknown)),
-            false => None,
+        let source = if seen.primary.reachable && is_standby {
+            Some(with_timeout(source_role(&pair)).await.unwrap_or_else(SourceRole::Unknown))
+        } else {
+            None
         };
         seen.update_source_role(source);
         seen.compacted = search.exchange(seen.streaming_revision);
@@ -263,10 +265,8 @@ impl ObserverState {
         let (revisions, left) = headroom.map(|(at, compacted)| self.lag.headroom(compacted, at)).unzip();
         let writes = self.primary_written_at.is_some_and(|at| now.saturating_sub(at) < WRITES_WITHIN);
         let old_role = self.old_role.as_ref().filter(|_| self.primary.reachable);
-        let old_primary_writes = match self.is_promoted() {
-            true => old_role.map(|role| writes && *role != Role::Standby),
-            false => Some(false),
-        };
+        let old_primary_writes =
+            if self.is_promoted() { old_role.map(|role| writes && *role != Role::Standby) } else { Some(false) };
         view::Observed {
             old_primary_writes,
             followed: self.is_reversed,

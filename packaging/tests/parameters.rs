@@ -150,10 +150,7 @@ fn catalog_page() -> String {
             if is_shared(group) && !shared.iter().any(|known| known.0 == group.0) {
                 shared.push(group);
             }
-            match shared.contains(&group) {
-                true => links.push(shared_link(group.0)),
-                false => own += &group.1,
-            }
+            if shared.contains(&group) { links.push(shared_link(group.0)) } else { own += &group.1 }
         }
         page += &command_text(&format!("etcd-sync-catalog {}", command.get_name()), command, &own, &links);
     }

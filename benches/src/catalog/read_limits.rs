@@ -87,9 +87,10 @@ async fn p99_under_load(etcd: &Cluster) -> Result<f64> {
     let requests = due.map(|number| async move {
         let key = format!("/load/{}", number / 2 % 1_000);
         let sent_at = Instant::now();
-        match number.is_multiple_of(2) {
-            true => drop(etcd.put(&key, [b'v'; 256]).await?),
-            false => drop(etcd.get(&key).await?),
+        if number.is_multiple_of(2) {
+            etcd.put(&key, [b'v'; 256]).await?;
+        } else {
+            etcd.get(&key).await?;
         }
         anyhow::Ok(sent_at.elapsed().as_secs_f64() * 1e3)
     });

@@ -54,10 +54,8 @@ impl Pace {
 
     /// Speeds up after a quick response, and slows down after a slow one.
     pub fn record_response(&mut self, is_slow: bool) {
-        self.speed = match is_slow {
-            true => (self.speed / 4.0).max(self.speed.min(1.0)),
-            false => (self.speed * 2.0).min(SPEED_MAX),
-        };
+        self.speed =
+            if is_slow { (self.speed / 4.0).max(self.speed.min(1.0)) } else { (self.speed * 2.0).min(SPEED_MAX) };
         // One quick response does not end a back-off, because a busy source has some too.
         self.is_backing_off = if self.is_backing_off { self.speed <= 4.0 } else { is_slow && self.speed <= 1.0 };
     }

@@ -172,9 +172,10 @@ impl World {
         }
         (self.request, self.response, self.delivered) = (None, None, self.expected.1);
         self.written.clear();
-        self.sequencer = match self.is_complete {
-            true => Sequencer::new(self.layout.clone(), self.position),
-            false => Sequencer::with_fill(self.layout.clone(), self.position, 500 + self.random.below(3_000)),
+        self.sequencer = if self.is_complete {
+            Sequencer::new(self.layout.clone(), self.position)
+        } else {
+            Sequencer::with_fill(self.layout.clone(), self.position, 500 + self.random.below(3_000))
         };
     }
 

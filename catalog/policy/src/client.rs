@@ -102,9 +102,10 @@ fn without_values(mut error: kube::Error) -> kube::Error {
     if let kube::Error::Api(status) = &mut error {
         let causes = status.details.iter().flat_map(|details| &details.causes);
         let fields = Vec::from_iter(causes.map(|cause| cause.field.as_str()).filter(|field| !field.is_empty()));
-        status.message = match fields.is_empty() {
-            true => format!("the API server answered {:?}", status.reason),
-            false => format!("missing or invalid: {}", common_text::first(&fields, fields.len() as u64, 5)),
+        status.message = if fields.is_empty() {
+            format!("the API server answered {:?}", status.reason)
+        } else {
+            format!("missing or invalid: {}", common_text::first(&fields, fields.len() as u64, 5))
         };
     }
     error

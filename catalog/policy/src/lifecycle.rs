@@ -216,9 +216,10 @@ fn identify(watch: &Watch, key: &Key) -> Value {
 fn not_found(index: usize, watch: &Watch, key: &Key) -> Problem {
     let kind = &watch.client.resource.kind;
     // Show the rendered name only if it is a valid DNS name. Anything else could be a credential from the wrong field.
-    let message = match is_dns_subdomain(&key.name) && (key.namespace.is_empty() || is_dns_subdomain(&key.namespace)) {
-        true => format!("waiting for the {kind} {key}"),
-        false => format!("the name of the {kind} is empty or invalid"),
+    let message = if is_dns_subdomain(&key.name) && (key.namespace.is_empty() || is_dns_subdomain(&key.namespace)) {
+        format!("waiting for the {kind} {key}")
+    } else {
+        format!("the name of the {kind} is empty or invalid")
     };
     Problem::new("ReferenceResourceNotFound", format!("spec.references[{index}]: {message}"))
 }

@@ -154,13 +154,15 @@ fn footer(
     let checkpoint = replication.applied.revision;
     let primary = &assessed[0];
     let objects = common_text::count(counts.values().sum(), "object");
-    let mut lines = vec![match replication.promoted {
-        true => format!("{standby} was promoted with the checkpoint at revision {checkpoint}."),
-        false => format!("The checkpoint in {standby} is at revision {checkpoint}."),
+    let mut lines = vec![if replication.promoted {
+        format!("{standby} was promoted with the checkpoint at revision {checkpoint}.")
+    } else {
+        format!("The checkpoint in {standby} is at revision {checkpoint}.")
     }];
-    lines.push(match is_complete {
-        true => format!("{objects} in scope changed between the checkpoint and revision {}.", primary.revision),
-        false => format!("The list is incomplete. It has {objects}."),
+    lines.push(if is_complete {
+        format!("{objects} in scope changed between the checkpoint and revision {}.", primary.revision)
+    } else {
+        format!("The list is incomplete. It has {objects}.")
     });
     lines.push(format!("Writes to {} after revision {} are unknown.", primary.cluster, primary.revision));
     lines.extend(replication.pause.iter().map(|reason| format!("Replication is paused: {reason}")));

@@ -98,9 +98,10 @@ mod tests {
                 let mut text = document.fields(&json!({"first": 1})).unwrap();
                 text.extend(items.iter().map(|item| document.item(item).unwrap()));
                 text += &(document.fields(&json!({"last": [2]})).unwrap() + &document.end());
-                let parsed: Value = match document.is_json {
-                    true => serde_json::from_str(&text).unwrap(),
-                    false => serde_saphyr::from_str(&text).unwrap(),
+                let parsed: Value = if document.is_json {
+                    serde_json::from_str(&text).unwrap()
+                } else {
+                    serde_saphyr::from_str(&text).unwrap()
                 };
                 assert_eq!(parsed, json!({"first": 1, "items": items, "last": [2]}), "{text}");
                 assert!(!text.contains(|c: char| c.is_control() && c != '\n'), "{text:?}");

@@ -75,9 +75,10 @@ impl Store {
         let mut excess = -i64::try_from(self.retention.bytes_max).unwrap_or(i64::MAX);
         for history in &histories {
             excess += history.bytes;
-            let before_ms = match self.retention.has_history() {
-                true => history.last_contact_ms - self.retention.age.as_millis() as i64,
-                false => i64::MAX,
+            let before_ms = if self.retention.has_history() {
+                history.last_contact_ms - self.retention.age.as_millis() as i64
+            } else {
+                i64::MAX
             };
             for removed in [false, true] {
                 if history.oldest_ms[usize::from(removed)].is_some_and(|oldest| oldest < before_ms) {

@@ -128,9 +128,10 @@ impl<'a> Scanner<'a> {
             self.rest = rest;
             output.push('|');
         }
-        Ok(match depth > 0 && !declaration.is_empty() {
-            true => format!("_ ({declaration}{output})"),
-            false => format!("{declaration}{output}"),
+        Ok(if depth > 0 && !declaration.is_empty() {
+            format!("_ ({declaration}{output})")
+        } else {
+            format!("{declaration}{output}")
         })
     }
 

@@ -132,9 +132,10 @@ impl<'a> Parser<'a> {
             b't' => b'\t',
             b'u' => {
                 let first = self.code_unit()?;
-                let second = match (0xd800..0xdc00).contains(&first) && self.consume_literal(b"\\u") {
-                    true => Some(self.code_unit()?),
-                    false => None,
+                let second = if (0xd800..0xdc00).contains(&first) && self.consume_literal(b"\\u") {
+                    Some(self.code_unit()?)
+                } else {
+                    None
                 };
                 match char::decode_utf16([first].into_iter().chain(second)).next()? {
                     Ok(character) => text.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes()),

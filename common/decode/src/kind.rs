@@ -26,10 +26,7 @@ impl GroupResource {
 /// Writes `deployments.apps` or `pods`.
 impl fmt::Display for GroupResource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.group.is_empty() {
-            true => f.write_str(&self.resource),
-            false => write!(f, "{}.{}", self.resource, self.group),
-        }
+        if self.group.is_empty() { f.write_str(&self.resource) } else { write!(f, "{}.{}", self.resource, self.group) }
     }
 }
 

@@ -41,10 +41,12 @@ pub(crate) fn locate<'a>(key: &ObjectKey<'a>, api_version: &str, kind: &str) -> 
             // also `oauth/clients/NAME` and `useridentities/NAME`.
             let singular = kind.to_lowercase();
             let plural = plural(kind, Spelling::English);
-            match kind.is_empty() || key.resource == plural || key.resource == singular {
-                true => (GroupResource::new(group, key.resource), namespace),
-                false if key.resource == "oauth" => (GroupResource::new(group, &plural), ""),
-                false => (GroupResource::new(group, &plural), namespace),
+            if kind.is_empty() || key.resource == plural || key.resource == singular {
+                (GroupResource::new(group, key.resource), namespace)
+            } else if key.resource == "oauth" {
+                (GroupResource::new(group, &plural), "")
+            } else {
+                (GroupResource::new(group, &plural), namespace)
             }
         }
     }

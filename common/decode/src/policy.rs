@@ -121,9 +121,10 @@ impl Policy {
     pub fn fingerprints(&self) -> BTreeMap<String, String> {
         let entry = |(resource, resource_rules): (&GroupResource, &ResourceRules)| {
             let text = |paths: &BTreeSet<Path>| paths.iter().map(Path::canonical).collect::<Vec<_>>().join(",");
-            let description = match resource_rules.excluded {
-                true => "excluded".to_owned(),
-                false => format!("{};{}", text(&resource_rules.paths), text(&resource_rules.token_paths)),
+            let description = if resource_rules.excluded {
+                "excluded".to_owned()
+            } else {
+                format!("{};{}", text(&resource_rules.paths), text(&resource_rules.token_paths))
             };
             (resource.to_string(), fingerprint(&description))
         };

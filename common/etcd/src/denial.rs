@@ -38,9 +38,10 @@ impl Error {
     /// Adds a transaction's key span to a permission error, because etcd does not name the denied key.
     pub(crate) fn with_denied_span(mut self, span: Option<KeySpan>) -> Error {
         if let (Error::PermissionDenied { keys, .. }, Some(KeySpan { first, last })) = (&mut self, span) {
-            *keys = match first == last {
-                true => format!(" on the key {}", printable(&first)),
-                false => format!(" on keys from {} to {}", printable(&first), printable(&last)),
+            *keys = if first == last {
+                format!(" on the key {}", printable(&first))
+            } else {
+                format!(" on keys from {} to {}", printable(&first), printable(&last))
             };
         }
         self

@@ -22,9 +22,12 @@ impl Etcd {
     pub async fn txn(&self, txn: Txn) -> Result<TxnReply, WriteError> {
         let keys = KeySpan::of(&txn);
         let sent = self.inner.call_once(TXN, convert::txn(txn)).await;
-        let response = sent.map_err(|fault| match fault.no_effect {
-            true => WriteError::NotApplied(fault.error.with_denied_span(keys)),
-            false => WriteError::Unknown(fault.error),
+        let response = sent.map_err(|fault| {
+            if fault.no_effect {
+                WriteError::NotApplied(fault.error.with_denied_span(keys))
+            } else {
+                WriteError::Unknown(fault.error)
+            }
         })?;
         Ok(self.reply(response))
     }

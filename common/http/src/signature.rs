@@ -36,9 +36,10 @@ pub fn verify_tls12(
 ) -> Verified {
     let leaf = parse(certificate).ok_or(CertificateError::BadEncoding)?;
     let mut schemes = supported.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
-    match schemes.any(|(_, algorithms)| has_signed(&leaf, algorithms, message, signed.signature())) {
-        true => Ok(HandshakeSignatureValid::assertion()),
-        false => Err(CertificateError::BadSignature.into()),
+    if schemes.any(|(_, algorithms)| has_signed(&leaf, algorithms, message, signed.signature())) {
+        Ok(HandshakeSignatureValid::assertion())
+    } else {
+        Err(CertificateError::BadSignature.into())
     }
 }
 

@@ -128,9 +128,10 @@ fn config(
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let proof = Arc::new(ProofOfKey(provider.signature_verification_algorithms));
     let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-    let builder = match handshake.client_certificates {
-        true => builder.with_client_cert_verifier(proof),
-        false => builder.with_no_client_auth(),
+    let builder = if handshake.client_certificates {
+        builder.with_client_cert_verifier(proof)
+    } else {
+        builder.with_no_client_auth()
     };
     let mut config = builder.with_cert_resolver(identity);
     config.alpn_protocols.extend(handshake.http2.then(|| b"h2".to_vec()));

@@ -131,9 +131,10 @@ pub fn identity(program: &str) -> String {
 impl Settings {
     /// Checks the order of the durations.
     pub fn validated(self) -> Result<Settings, TimingError> {
-        match self.retry_period < self.renew_deadline && self.renew_deadline < self.lease_duration {
-            true => Ok(self),
-            false => Err(TimingError(self.retry_period, self.renew_deadline, self.lease_duration)),
+        if self.retry_period < self.renew_deadline && self.renew_deadline < self.lease_duration {
+            Ok(self)
+        } else {
+            Err(TimingError(self.retry_period, self.renew_deadline, self.lease_duration))
         }
     }
 }

@@ -20,9 +20,8 @@ pub(super) fn bound_to(header: &Header, plain: &[u8]) -> String {
         }
         None => String::new(),
     };
-    let in_namespace = |namespace: String, name: String| match namespace.is_empty() && name.is_empty() {
-        true => name,
-        false => format!("{namespace}/{name}"),
+    let in_namespace = |namespace: String, name: String| {
+        if namespace.is_empty() && name.is_empty() { name } else { format!("{namespace}/{name}") }
     };
     let group = header.api_version.split_once('/').map_or("", |(group, _)| group);
     match (group, header.kind.as_str()) {

@@ -65,9 +65,10 @@ pub fn namespace_of(relative: &[u8]) -> Option<&[u8]> {
 /// `example.com/widgets`. Accepts any object name, and returns `None` for non-objects.
 pub fn resource_of(relative: &[u8]) -> Option<&[u8]> {
     let (first, rest) = split_first(relative);
-    let segments = match first == b"services" || first.contains(&b'.') {
-        true => first.len() + 1 + split_first(rest?).0.len(),
-        false => first.len(),
+    let segments = if first == b"services" || first.contains(&b'.') {
+        first.len() + 1 + split_first(rest?).0.len()
+    } else {
+        first.len()
     };
     let resource = &relative[..segments];
     (relative.len() > segments && !first.is_empty() && !NOT_OBJECTS.contains(&first)).then_some(resource)

@@ -137,9 +137,10 @@ impl Help {
         let mut headings: Vec<&str> = shared.iter().filter_map(|arg| arg.get_help_heading()).collect();
         headings.dedup();
         let shared = [&[globals], &headings[..]].concat().join(", ");
-        let pointer = match command.has_subcommands() {
-            true => format!("Run '{name} COMMAND -h' for its flags, or '{name} --help' for more."),
-            false => format!("Run '{name} --help' for more flags ({shared}), defaults and exit codes."),
+        let pointer = if command.has_subcommands() {
+            format!("Run '{name} COMMAND -h' for its flags, or '{name} --help' for more.")
+        } else {
+            format!("Run '{name} --help' for more flags ({shared}), defaults and exit codes.")
         };
         text + "\n" + &wrap(&pointer, "", "")
     }
@@ -212,9 +213,12 @@ fn synopsis(arg: &Arg) -> String {
 /// Names in a column of `width` characters, each followed by its wrapped text.
 fn columns(rows: &[(String, String)], width: usize) -> String {
     let indent = " ".repeat(width + 4);
-    let row = |(name, text): &(String, String)| match name.len() <= width {
-        true => wrap(text, &format!("  {name:width$}  "), &indent),
-        false => format!("  {name}\n{}", wrap(text, &indent, &indent)),
+    let row = |(name, text): &(String, String)| {
+        if name.len() <= width {
+            wrap(text, &format!("  {name:width$}  "), &indent)
+        } else {
+            format!("  {name}\n{}", wrap(text, &indent, &indent))
+        }
     };
     rows.iter().map(row).collect()
 }

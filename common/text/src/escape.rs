@@ -4,10 +4,7 @@
 pub fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
-        match is_unsafe(c) {
-            true => escaped.extend(c.escape_default()),
-            false => escaped.push(c),
-        }
+        if is_unsafe(c) { escaped.extend(c.escape_default()) } else { escaped.push(c) }
     }
     escaped
 }
@@ -16,10 +13,7 @@ pub fn escape(text: &str) -> String {
 pub fn escape_json(json: &str) -> String {
     let mut text = String::new();
     for c in json.chars() {
-        match c != '\n' && is_unsafe(c) {
-            true => text += &format!("\\u{:04x}", u32::from(c)),
-            false => text.push(c),
-        }
+        if c != '\n' && is_unsafe(c) { text += &format!("\\u{:04x}", u32::from(c)) } else { text.push(c) }
     }
     text
 }

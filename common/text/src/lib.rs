@@ -131,9 +131,10 @@ pub fn causes(error: &(dyn Error + 'static)) -> String {
 /// Quotes a word for a shell, if it needs that.
 pub fn quoted(word: &str) -> String {
     let is_shell_safe = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:@%+,".contains(&byte);
-    match !word.is_empty() && word.bytes().all(is_shell_safe) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', "'\\''")),
+    if !word.is_empty() && word.bytes().all(is_shell_safe) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', "'\\''"))
     }
 }
 

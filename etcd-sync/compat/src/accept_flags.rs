@@ -10,7 +10,7 @@ use clap::Args;
 use common_runtime::flags::{Switch, number};
 use etcd_sync_core::link::approval::{ApprovalRequest, is_same_request};
 use etcd_sync_core::link::state::{StateKeys, cluster_id_text};
-use etcd_sync_session::Refusal;
+use etcd_sync_session::SessionRefusal;
 
 /// Hidden flags that `etcd-sync accept` has replaced.
 #[derive(Clone, Debug, Args)]
@@ -63,13 +63,13 @@ impl AcceptFlag {
         }
     }
 
-    fn applies_to(&self, refusal: &Refusal, request: &ApprovalRequest) -> bool {
+    fn applies_to(&self, refusal: &SessionRefusal, request: &ApprovalRequest) -> bool {
         match (self, refusal) {
-            (AcceptFlag::NewPrimary(id), Refusal::OtherPrimary { .. } | Refusal::OtherHistory { .. }) => {
+            (AcceptFlag::NewPrimary(id), SessionRefusal::OtherPrimary { .. } | SessionRefusal::OtherHistory { .. }) => {
                 *id == request.primary
             }
-            (AcceptFlag::EmptyPrimary, Refusal::EmptyPrimary) => true,
-            (AcceptFlag::Deletions(count), Refusal::Deletions { losses, .. }) => losses.count() <= *count,
+            (AcceptFlag::EmptyPrimary, SessionRefusal::EmptyPrimary) => true,
+            (AcceptFlag::Deletions(count), SessionRefusal::Deletions { losses, .. }) => losses.count() <= *count,
             _ => false,
         }
     }
@@ -105,7 +105,7 @@ impl ConsumedFlags {
 
     /// Takes the flag that approves the request with which a session ended. Call it after every session; `streamed`
     /// says whether that session reached the streaming phase.
-    pub fn take(&mut self, pending: Option<(&Refusal, &ApprovalRequest)>, streamed: bool) -> Option<AcceptFlag> {
+    pub fn take(&mut self, pending: Option<(&SessionRefusal, &ApprovalRequest)>, streamed: bool) -> Option<AcceptFlag> {
         let is_next_session = std::mem::take(&mut self.covers_next_session);
         if streamed {
             self.flags.clear();
@@ -141,15 +141,15 @@ mod tests {
         Box::new(Losses { deletions, ..Losses::default() })
     }
 
-    fn deletions(count: u64) -> Refusal {
-        Refusal::Deletions { losses: losses(count), synchronized_keys: 500 }
+    fn deletions(count: u64) -> SessionRefusal {
+        SessionRefusal::Deletions { losses: losses(count), synchronized_keys: 500 }
     }
 
-    fn other_primary() -> Refusal {
-        Refusal::OtherPrimary { recorded: "a1".into(), found: "b2".into() }
+    fn other_primary() -> SessionRefusal {
+        SessionRefusal::OtherPrimary { recorded: "a1".into(), found: "b2".into() }
     }
 
-    fn request_for(refusal: &Refusal) -> ApprovalRequest {
+    fn request_for(refusal: &SessionRefusal) -> ApprovalRequest {
         refusal.approval_request("b2", 0, "leader").unwrap()
     }
 
@@ -157,21 +157,21 @@ mod tests {
         vec![AcceptFlag::NewPrimary("b2".into()), AcceptFlag::EmptyPrimary, AcceptFlag::Deletions(120)]
     }
 
-    fn approves(consumed: &mut ConsumedFlags, refusal: &Refusal) -> bool {
+    fn approves(consumed: &mut ConsumedFlags, refusal: &SessionRefusal) -> bool {
         consumed.take(Some((refusal, &request_for(refusal))), false).is_some()
     }
 
     #[test]
     fn accept_flag_approves_only_a_matching_refusal_within_its_limit() {
         let evidence = Evidence::Brake { trigger: BrakeTrigger::KeyCount { keys: 2, limit: 1 }, applied: None };
-        let brake = Refusal::Brake { evidence, losses: losses(1) };
+        let brake = SessionRefusal::Brake { evidence, losses: losses(1) };
         for (refusal, expected) in [
             (other_primary(), true),
-            (Refusal::EmptyPrimary, true),
+            (SessionRefusal::EmptyPrimary, true),
             (deletions(120), true),
             (deletions(121), false),
-            (Refusal::Swapped, false),
-            (Refusal::Unproved { losses: losses(1) }, false),
+            (SessionRefusal::Swapped, false),
+            (SessionRefusal::Unproved { losses: losses(1) }, false),
             (brake, false),
         ] {
             assert_eq!(approves(&mut ConsumedFlags::new(all_flags(), None), &refusal), expected, "{refusal}");
@@ -190,7 +190,7 @@ mod tests {
 
     #[test]
     fn after_failed_session_accept_flags_approve_only_the_stored_request() {
-        for (refusal, expected) in [(other_primary(), true), (Refusal::EmptyPrimary, false)] {
+        for (refusal, expected) in [(other_primary(), true), (SessionRefusal::EmptyPrimary, false)] {
             let mut consumed = ConsumedFlags::new(all_flags(), Some(request_for(&other_primary())));
             assert_eq!(consumed.take(None, false), None);
             assert_eq!(approves(&mut consumed, &refusal), expected, "{refusal}");

@@ -40,12 +40,11 @@ impl Connection {
     ) -> Result<Connection, ConfigError> {
         let flag = |name: &str| format!("{side}-{name}");
         if needed && flags.endpoints.is_empty() {
-            let hint = match environment.contains_key(ETCDCTL_ENDPOINTS) {
-                true => {
-                    "ETCDCTL_* variables are not read, because there are two clusters. Use the --primary-… and \
+            let hint = if environment.contains_key(ETCDCTL_ENDPOINTS) {
+                "ETCDCTL_* variables are not read, because there are two clusters. Use the --primary-… and \
                      --standby-… flags"
-                }
-                false => "the client URLs of the etcd members, like https://10.0.0.1:2379,https://10.0.0.2:2379",
+            } else {
+                "the client URLs of the etcd members, like https://10.0.0.1:2379,https://10.0.0.2:2379"
             };
             return Err(SOURCES.missing(&flag("endpoints"), hint));
         }

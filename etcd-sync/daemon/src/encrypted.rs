@@ -14,7 +14,7 @@ use etcd_sync_core::link::fence::{Fence, other_role};
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::scope::readable::check_readable;
-use etcd_sync_session::{Encrypted, Refusal};
+use etcd_sync_session::{Encrypted, SessionRefusal};
 use tokio::time::sleep;
 use tracing::info;
 
@@ -27,7 +27,7 @@ impl Daemon {
         &mut self,
         leadership: &Leadership,
         fence: &Fence,
-        refusal: &Refusal,
+        refusal: &SessionRefusal,
         encrypted: &Encrypted,
         phase: Option<Phase>,
     ) -> Option<TermEnd> {

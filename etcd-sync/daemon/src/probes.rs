@@ -13,7 +13,7 @@ use etcd_sync_pair::link::holds_usual_kubernetes;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::role;
 use etcd_sync_pair::link::skew::SkewReader;
-use etcd_sync_session::{Ended, Refusal};
+use etcd_sync_session::{Ended, SessionRefusal};
 use tracing::{debug, warn};
 
 use crate::health::Health;
@@ -67,5 +67,5 @@ async fn note_demotion(pair: &Pair, health: &Health) {
 async fn detect_replication_loop(primary: &Etcd) -> Option<Ended> {
     let links = standby_links(primary).await;
     let links = links.inspect_err(|error| debug!(%error, "cannot read the primary's role or links")).ok()?;
-    (!links.is_empty()).then(|| Ended::Refused(Refusal::PrimaryIsStandby { links: links.join(", ") }))
+    (!links.is_empty()).then(|| Ended::Refused(SessionRefusal::PrimaryIsStandby { links: links.join(", ") }))
 }

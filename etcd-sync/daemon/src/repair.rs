@@ -253,9 +253,10 @@ impl RepairState<'_> {
                     let found = self.history.compare(item.before.clone()).await?;
                     let found = found.map(|found| Damaged { existed_at: item.existed_at, ..found });
                     damaged.extend(found.map(|found| {
-                        match is_silent || found.current_revision >= self.next_revision {
-                            true => found,
-                            false => Damaged { edit: None, ..found },
+                        if is_silent || found.current_revision >= self.next_revision {
+                            found
+                        } else {
+                            Damaged { edit: None, ..found }
                         }
                     }));
                 }

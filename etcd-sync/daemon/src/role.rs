@@ -11,7 +11,7 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_inspect::links::{Link, others, overlap, standby_links};
 use etcd_sync_pair::link::identity;
 use etcd_sync_preflight::overlap_failure;
-use etcd_sync_session::{Ended, Refusal, init_role};
+use etcd_sync_session::{Ended, SessionRefusal, init_role};
 use tracing::info;
 
 use super::drive::Outcome;
@@ -52,7 +52,7 @@ pub(super) async fn record_role_and_scope(
     }
     let links = standby_links(primary).await.map_err(Outcome::Failed)?;
     if !links.is_empty() {
-        return Err(Outcome::Ended(Ended::Refused(Refusal::PrimaryIsStandby { links: links.join(", ") })));
+        return Err(Outcome::Ended(Ended::Refused(SessionRefusal::PrimaryIsStandby { links: links.join(", ") })));
     }
     refuse_overlap(standby, keys, scope).await
 }

@@ -20,7 +20,7 @@ use etcd_sync_inspect::start::gather;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::skew::SkewReader;
 use etcd_sync_pair::link::workload_clusters;
-use etcd_sync_session::{Ended, Overwrites, Refusal, Session, Start, decide_start};
+use etcd_sync_session::{Ended, Overwrites, Session, SessionRefusal, Start, decide_start};
 use etcd_sync_undo_log::LogKeys;
 use futures_util::future::try_join;
 use tokio::task::JoinSet;
@@ -49,7 +49,7 @@ impl Daemon {
         let session = match self.begin(leadership, fence, force_copy).await {
             Ok(begun) => begun,
             // Counting overwrites can take as long as a copy, so use a copy's retry interval.
-            Err(outcome @ Outcome::Ended(Ended::Refused(Refusal::Overwrites { .. }))) => {
+            Err(outcome @ Outcome::Ended(Ended::Refused(SessionRefusal::Overwrites { .. }))) => {
                 return (outcome, Some(Phase::FirstSync));
             }
             Err(outcome) => return (outcome, None),
@@ -117,11 +117,11 @@ impl Daemon {
         match (role, served) {
             (Ok((Some(role), _)), _) => {
                 if let Some(found) = other_role(Some(&role.value)) {
-                    return Err(Outcome::Ended(Ended::Refused(Refusal::Promoted { found })));
+                    return Err(Outcome::Ended(Ended::Refused(SessionRefusal::Promoted { found })));
                 }
             }
             (_, Ok((Some(mark), _))) => {
-                return Err(Outcome::Ended(Ended::Refused(Refusal::ServedUsers { key: printable(&mark.key) })));
+                return Err(Outcome::Ended(Ended::Refused(SessionRefusal::ServedUsers { key: printable(&mark.key) })));
             }
             (_, Err(error)) => return Err(Outcome::Failed(error)),
             _ => {}

@@ -10,7 +10,7 @@ use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::fence::{Fence, Fenced};
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_session::{CarryOver, Ended, Refusal};
+use etcd_sync_session::{CarryOver, Ended, SessionRefusal};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::{info, warn};
@@ -87,7 +87,7 @@ impl Daemon {
                     self.pause(&fence, PauseReason::Promoted, &fenced.to_string(), None).await;
                     paused
                 }
-                Outcome::Ended(Ended::Refused(ref refusal @ Refusal::Undecryptable { ref encrypted, .. })) => {
+                Outcome::Ended(Ended::Refused(ref refusal @ SessionRefusal::Undecryptable { ref encrypted, .. })) => {
                     match self.await_key(leadership, &fence, refusal, encrypted, phase).await {
                         Some(over) => return over,
                         None => RETRY_FIRST,

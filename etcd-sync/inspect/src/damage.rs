@@ -299,10 +299,7 @@ impl<'a> History<'a> {
             let checks: Vec<_> = damaged.iter().map(|one| self.was_garbage_collected(one, &uids).boxed()).collect();
             let collected: Vec<bool> = iter(checks).buffered(READS_AT_ONCE).try_collect().await?;
             for (one, collected) in damaged.into_iter().zip(collected) {
-                match collected {
-                    true => tracker.forget(&one.before.key),
-                    false => kept.push(one),
-                }
+                if collected { tracker.forget(&one.before.key) } else { kept.push(one) }
             }
             damaged = kept;
             if damaged.len() == all {

@@ -27,7 +27,7 @@ use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_pair::link::waiting::{has_live_volume_copies, has_removable_copies, waiting};
 use etcd_sync_pair::link::{history, identity, sample};
 use etcd_sync_session::{
-    CarryOver, CatchUp, Diverged, Now, Overwrites, RESYNC_BACKLOG_MIN, Refusal, Start, decide_start,
+    CarryOver, CatchUp, Diverged, Now, Overwrites, RESYNC_BACKLOG_MIN, SessionRefusal, Start, decide_start,
 };
 use tokio::time::timeout;
 
@@ -95,10 +95,8 @@ pub async fn gather(
     if behind >= PROBE_BACKLOG_MIN && carried.catch_up.changes(behind) < backlog_min {
         carried.catch_up = estimate_changes(primary, scope, source.revision, carried.catch_up).await;
     }
-    let standby_keys = match carried.catch_up.changes(behind) >= backlog_min {
-        true => Some(count(standby, scope).await?),
-        false => None,
-    };
+    let standby_keys =
+        if carried.catch_up.changes(behind) >= backlog_min { Some(count(standby, scope).await?) } else { None };
     let standby_revision = record.revision;
     let target = standby.identity().await?;
     let format = record.candidates.iter().map(|replica| format::read_by(&replica.key)).fold(format::NEWEST, u32::min);
@@ -143,7 +141,7 @@ pub async fn gather(
 }
 
 /// The reason why `run` would pause immediately, if any.
-pub async fn refusal(pair: &Pair, scope: &Scope) -> Result<Option<Refusal>, Error> {
+pub async fn refusal(pair: &Pair, scope: &Scope) -> Result<Option<SessionRefusal>, Error> {
     Ok(decide_start(&preview(pair, scope).await?, &scope.fingerprint()).err())
 }
 

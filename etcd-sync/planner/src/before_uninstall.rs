@@ -7,7 +7,7 @@ use etcd_sync_core::link::state::Phase;
 
 use crate::holds::listed;
 use crate::procedure::liveness::{Alive, SERVES_NOTHING};
-use crate::procedure::{Refusal as Unfit, decide};
+use crate::procedure::{SwitchRefusal, decide};
 
 /// The link's state, as recorded in the standby.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ pub enum SkipReason {
 
 /// The reason why the synchronizer must not be uninstalled now.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum UninstallRefusal {
     #[error(
         "{} for the promotion of this standby, but {alive}. Nothing was changed. Choose one:\n  \
          - To make this cluster the primary, run `etcd-sync switchover`{}, then uninstall again.\n  \
@@ -76,7 +76,7 @@ pub enum Refusal {
          uninstall again. Alternatively, {SKIP_HOOK_HINT}",
         pending.text()
     )]
-    Unfit { pending: Pending, unfit: Unfit },
+    Unfit { pending: Pending, unfit: SwitchRefusal },
     #[error(
         "some objects could not be activated: {done}. Fix the cause, then uninstall again. Alternatively, {SKIP_HOOK_HINT}"
     )]
@@ -143,14 +143,13 @@ impl Pending {
 
 /// Suggests a failover if the primary answers but may serve no users.
 fn failover_hint(alive: &Alive) -> String {
-    match alive.serves() {
-        true => String::new(),
-        false => {
-            format!(
-                " (or, if the primary serves no users, `etcd-sync failover --despite-live-primary \
+    if alive.serves() {
+        String::new()
+    } else {
+        format!(
+            " (or, if the primary serves no users, `etcd-sync failover --despite-live-primary \
                  \"{SERVES_NOTHING}\"`)"
-            )
-        }
+        )
     }
 }
 
@@ -183,18 +182,25 @@ impl WaitingState {
     }
 
     /// Refuses if the primary is alive, or may be.
-    pub fn ensure_primary_down(&self, alive: Option<Alive>) -> Result<(), Refusal> {
-        let refusal = |alive| Refusal::Alive { link: self.link.clone(), pending: self.pending(), alive };
+    pub fn ensure_primary_down(&self, alive: Option<Alive>) -> Result<(), UninstallRefusal> {
+        let refusal = |alive| UninstallRefusal::Alive { link: self.link.clone(), pending: self.pending(), alive };
         alive.map_or(Ok(()), |alive| Err(refusal(alive)))
     }
 
     /// Refuses the promotion during a copy or an unfinished run, or while another link still receives from its primary.
-    pub fn may_promote(&self, phase: Phase, open_run: Option<String>, other: Option<String>) -> Result<(), Refusal> {
+    pub fn may_promote(
+        &self,
+        phase: Phase,
+        open_run: Option<String>,
+        other: Option<String>,
+    ) -> Result<(), UninstallRefusal> {
         let pending = self.pending();
         match (open_run, other) {
-            (Some(run), _) => Err(Refusal::OpenRun { pending, run }),
-            (None, Some(other)) => Err(Refusal::OtherLink { link: self.link.clone(), pending, other }),
-            (None, None) => decide::check_phase(phase, false).map_err(|unfit| Refusal::Unfit { pending, unfit }),
+            (Some(run), _) => Err(UninstallRefusal::OpenRun { pending, run }),
+            (None, Some(other)) => Err(UninstallRefusal::OtherLink { link: self.link.clone(), pending, other }),
+            (None, None) => {
+                decide::check_phase(phase, false).map_err(|unfit| UninstallRefusal::Unfit { pending, unfit })
+            }
         }
     }
 }

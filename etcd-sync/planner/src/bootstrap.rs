@@ -10,7 +10,7 @@ pub const OVERRIDE_HINT: &str =
 
 /// The reason why the installation is not changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum BootstrapRefusal {
     #[error(
         "the running synchronizer is connected to the primary, but this Job cannot connect, so these values would \
          stop replication. If the primary has just gone down, try again in a minute. Cause: {error}"
@@ -75,10 +75,10 @@ impl Link {
     }
 
     /// Refuses to point a running synchronizer at a cluster (`found`) other than its recorded primary.
-    pub fn ensure_same_primary(&self, found: &str, now_ms: u64) -> Result<(), Refusal> {
+    pub fn ensure_same_primary(&self, found: &str, now_ms: u64) -> Result<(), BootstrapRefusal> {
         match &self.checkpoint {
             Some(Checkpoint { primary, .. }) if self.is_receiving(now_ms) && primary != found => {
-                Err(Refusal::OtherPrimary { connected: primary.clone(), found: found.to_owned() })
+                Err(BootstrapRefusal::OtherPrimary { connected: primary.clone(), found: found.to_owned() })
             }
             _ => Ok(()),
         }
@@ -101,12 +101,18 @@ pub enum PreflightDecision {
 }
 
 /// Decides whether the preflight blocks the installation. `why` is its failure, or `None` if it passed.
-pub fn evaluate_preflight(why: Option<String>, link: &Link, now_ms: u64) -> Result<PreflightDecision, Refusal> {
+pub fn evaluate_preflight(
+    why: Option<String>,
+    link: &Link,
+    now_ms: u64,
+) -> Result<PreflightDecision, BootstrapRefusal> {
     match why {
         None => Ok(PreflightDecision::Passed),
-        Some(why) if link.needs_no_copy() && link.is_receiving(now_ms) => Err(Refusal::FailsWhileReceiving { why }),
+        Some(why) if link.needs_no_copy() && link.is_receiving(now_ms) => {
+            Err(BootstrapRefusal::FailsWhileReceiving { why })
+        }
         Some(_) if link.needs_no_copy() => Ok(PreflightDecision::FailureIgnored),
-        Some(why) => Err(Refusal::Fails(why)),
+        Some(why) => Err(BootstrapRefusal::Fails(why)),
     }
 }
 
@@ -141,7 +147,10 @@ mod tests {
         let fails = || Some("it fails".to_owned());
         let running = link(Role::Standby, Phase::Streaming, Some(NOW_MS));
         assert_eq!(evaluate_preflight(None, &running, NOW_MS), Ok(PreflightDecision::Passed));
-        assert!(matches!(evaluate_preflight(fails(), &running, NOW_MS), Err(Refusal::FailsWhileReceiving { .. })));
+        assert!(matches!(
+            evaluate_preflight(fails(), &running, NOW_MS),
+            Err(BootstrapRefusal::FailsWhileReceiving { .. })
+        ));
         let silent = link(Role::Standby, Phase::Streaming, None);
         assert_eq!(evaluate_preflight(fails(), &silent, NOW_MS), Ok(PreflightDecision::FailureIgnored));
         assert_eq!(
@@ -149,7 +158,7 @@ mod tests {
             Ok(PreflightDecision::FailureIgnored)
         );
         let copying = link(Role::Standby, Phase::FirstSync, None);
-        assert_eq!(evaluate_preflight(fails(), &copying, NOW_MS), Err(Refusal::Fails("it fails".into())));
+        assert_eq!(evaluate_preflight(fails(), &copying, NOW_MS), Err(BootstrapRefusal::Fails("it fails".into())));
         let new = Link { role: Role::None, checkpoint: None, contact: None, has_synchronizer: false };
         assert!(new.is_new() && !new.needs_no_copy());
     }

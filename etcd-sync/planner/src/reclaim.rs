@@ -25,7 +25,7 @@ pub struct Plan {
 
 /// The reason why nothing is reclaimed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum ReclaimRefusal {
     #[error("no cluster that answers is demoted, so there is nothing to reclaim. See `etcd-sync status`")]
     NotDemoted,
     #[error("{endpoints} answers, so it is not lost. `etcd-sync status` shows how to go back without a reclaim")]

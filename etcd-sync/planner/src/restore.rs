@@ -21,7 +21,7 @@ use crate::write_back::plan;
 
 /// The reason why nothing is restored.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum RestoreRefusal {
     #[error(transparent)]
     Role(#[from] NotStandby),
     #[error("another client changed this cluster's role; run the command again")]
@@ -173,12 +173,11 @@ pub fn delete_saved_txn(keys: &StateKeys, entry: &Bytes, saved: &KeyValue) -> Tx
 }
 
 /// Fails if the cluster's role has changed since the plan.
-pub fn check_role(into_primary: bool, role: Option<&KeyValue>) -> Result<(), Refusal> {
-    match into_primary {
-        true if Role::of_key(role) != Role::Primary => Err(Refusal::RoleChanged),
-        true => Ok(()),
-        false => Ok(ensure_standby(role.map(|role| &role.value[..]))?),
+pub fn check_role(into_primary: bool, role: Option<&KeyValue>) -> Result<(), RestoreRefusal> {
+    if !into_primary {
+        return Ok(ensure_standby(role.map(|role| &role.value[..]))?);
     }
+    if Role::of_key(role) == Role::Primary { Ok(()) } else { Err(RestoreRefusal::RoleChanged) }
 }
 
 /// The saved keys, grouped by state.

@@ -9,9 +9,10 @@ use serde_json::json;
 /// when pasted.
 pub fn command_text(command: &str, indent: &str) -> String {
     // kubectl accepts a line break inside a label selector, so the command may also be split after `in`.
-    let broken = match indent.len() + command.len() > WIDTH {
-        true => command.replace(" && ", " &&\n").replace(" in (", " in\n("),
-        false => command.to_owned(),
+    let broken = if indent.len() + command.len() > WIDTH {
+        command.replace(" && ", " &&\n").replace(" in (", " in\n(")
+    } else {
+        command.to_owned()
     };
     broken.lines().map(|line| format!("{indent}{line}\n")).collect()
 }

@@ -54,7 +54,7 @@ impl ChangedKey {
 
 /// The reason why a promotion cannot be undone. The command adds advice for the state of the pair.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum UndoRefusal {
     #[error("this cluster was not promoted (its role is {0}), so there is nothing to undo")]
     NotPromoted(String),
     /// The old primary is unavailable, so an undo could leave the pair without a primary.
@@ -68,7 +68,7 @@ pub enum Refusal {
     NewPrimaryUnavailable(String),
     /// The old primary has lost its data or its history.
     #[error("{}", changed_text(.0))]
-    OldPrimaryChanged(discard::Refusal),
+    OldPrimaryChanged(discard::DiscardRefusal),
     #[error("the cluster at --primary-endpoints is not this cluster's old primary, or it is already a standby")]
     OtherPrimary,
     #[error(
@@ -96,24 +96,26 @@ pub enum Refusal {
     Changed,
 }
 
-impl Refusal {
+impl UndoRefusal {
     /// The obstacle that selects the advice.
     pub fn obstacle(&self) -> Obstacle {
         match self {
-            Refusal::OtherLinks(_) | Refusal::Compacted | Refusal::TooMany(_) => Obstacle::NoUndo,
-            Refusal::NotPromoted(_) | Refusal::PrimaryUnavailable(_) | Refusal::Superseded => Obstacle::Roles,
-            Refusal::NewPrimaryUnavailable(_) => Obstacle::Roles,
-            Refusal::OldPrimaryChanged(discard::Refusal::OtherHistory { .. }) => Obstacle::NoUndo,
-            Refusal::OtherPrimary | Refusal::OldPrimaryChanged(_) => Obstacle::OldPrimaryReplaced,
-            Refusal::WrittenMeanwhile | Refusal::Changed => Obstacle::Unspecified,
+            UndoRefusal::OtherLinks(_) | UndoRefusal::Compacted | UndoRefusal::TooMany(_) => Obstacle::NoUndo,
+            UndoRefusal::NotPromoted(_) | UndoRefusal::PrimaryUnavailable(_) | UndoRefusal::Superseded => {
+                Obstacle::Roles
+            }
+            UndoRefusal::NewPrimaryUnavailable(_) => Obstacle::Roles,
+            UndoRefusal::OldPrimaryChanged(discard::DiscardRefusal::OtherHistory { .. }) => Obstacle::NoUndo,
+            UndoRefusal::OtherPrimary | UndoRefusal::OldPrimaryChanged(_) => Obstacle::OldPrimaryReplaced,
+            UndoRefusal::WrittenMeanwhile | UndoRefusal::Changed => Obstacle::Unspecified,
         }
     }
 }
 
 /// The text of a refusal of `discard`, without its advice to pass a flag that `undo` lacks.
-fn changed_text(refusal: &discard::Refusal) -> String {
+fn changed_text(refusal: &discard::DiscardRefusal) -> String {
     match refusal {
-        discard::Refusal::OtherHistory { kept, evidence } => {
+        discard::DiscardRefusal::OtherHistory { kept, evidence } => {
             format!("the history of {kept} is not the one that was synchronized ({evidence})")
         }
         other => other.to_string(),

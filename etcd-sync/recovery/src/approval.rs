@@ -68,10 +68,8 @@ impl Grant<'_> {
 /// false until the cluster's first session starts.
 pub fn approval_txn(keys: &StateKeys, has_role: bool, request_revision: Revision, value: Bytes) -> Txn {
     let absent = |key: &Bytes| Compare::CreateRevision { key: key.clone(), revision: 0 };
-    let mut compares = match has_role {
-        true => vec![is_standby(keys)],
-        false => vec![absent(&keys.role), absent(&keys.checkpoint)],
-    };
+    let mut compares =
+        if has_role { vec![is_standby(keys)] } else { vec![absent(&keys.role), absent(&keys.checkpoint)] };
     compares.push(Compare::ModRevision { key: keys.approval_request.clone(), revision: request_revision });
     let gets = [&keys.role, &keys.approval_request, &keys.checkpoint];
     Txn {

@@ -63,9 +63,10 @@ impl Installer {
             "set --passive-standby, or keep it local with the rule `exclude {resource} namespace={namespace} name={name}` \
              (config.rule in the chart)"
         );
-        match is_failure {
-            true => Finding::fail(Check::Rules, evidence, fix),
-            false => Finding::warn(Check::Rules, WarningId::Installer.about(&[&subject]), evidence, fix),
+        if is_failure {
+            Finding::fail(Check::Rules, evidence, fix)
+        } else {
+            Finding::warn(Check::Rules, WarningId::Installer.about(&[&subject]), evidence, fix)
         }
     }
 }

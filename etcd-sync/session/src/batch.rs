@@ -291,10 +291,11 @@ impl Batcher {
                 }
                 let (ops_before, bytes_before) = before.map_or((0, 0), |b| (cost(b), b.size_bytes()));
                 ops = ops + cost(write) - ops_before;
-                bytes = match self.lists_changes {
+                bytes = if self.lists_changes {
                     // The list repeats each key, and keeps the values that later changes replace.
-                    true => bytes + write.size_bytes() + write.key().len(),
-                    false => bytes + write.size_bytes() - bytes_before,
+                    bytes + write.size_bytes() + write.key().len()
+                } else {
+                    bytes + write.size_bytes() - bytes_before
                 };
                 if position > 0 && (ops > limits.ops || bytes > limits.bytes) {
                     return (position, whole);

@@ -20,7 +20,7 @@ use super::context::Context;
 use super::output::Output;
 use super::schema::Schema;
 use super::standby::StandbyState;
-use super::{Encrypted, Ended, Note, ReadFailure, Refusal};
+use super::{Encrypted, Ended, Note, ReadFailure, SessionRefusal};
 use crate::families::Member;
 
 /// How to treat one value of the primary.
@@ -170,7 +170,7 @@ impl Classifier<'_> {
         let why = why.to_string();
         if is_container || is_transient || !can_record {
             let encrypted = Encrypted { key: Bytes::copy_from_slice(&kv.key), revision: kv.mod_revision };
-            return Err(Ended::Refused(Refusal::Undecryptable { key, why, encrypted }));
+            return Err(Ended::Refused(SessionRefusal::Undecryptable { key, why, encrypted }));
         }
         self.schema.pause_kind(self.out, &name.resource_name(), Pause::Unreadable { key, problem: why })?;
         self.skip_paused(&kv.key);

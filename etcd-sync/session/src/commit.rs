@@ -185,9 +185,10 @@ impl Committer<'_> {
         }
         self.skew.recorded = self.skew.paused.clone();
         let key = self.ctx.fence.keys.paused_kinds.clone();
-        let op = match self.skew.paused.is_empty() {
-            true => Op::Delete { key },
-            false => Op::Put { key, value: self.skew.paused.encode(), lease: 0 },
+        let op = if self.skew.paused.is_empty() {
+            Op::Delete { key }
+        } else {
+            Op::Put { key, value: self.skew.paused.encode(), lease: 0 }
         };
         self.commit(Changes { ops: vec![op], ..Changes::default() });
         true

@@ -28,7 +28,7 @@ use super::start::{CarryOver, SessionConfig, Start, StartMode, decide_start};
 use super::stream::{Brake, Streaming};
 use super::sweep::Sweeping;
 use super::transition::NextStage;
-use super::{Effect, Ended, Input, Note, Refusal, Stats, Trust};
+use super::{Effect, Ended, Input, Note, SessionRefusal, Stats, Trust};
 
 /// Limit on the damaged keys that are counted by namespace, because that runs ten times per second.
 const DAMAGED_COUNTED_MAX: usize = 10_000;
@@ -66,7 +66,7 @@ enum Stage {
 
 impl Session {
     /// Starts a session, unless the stored state or a guard forbids it.
-    pub fn begin(config: SessionConfig, scope: Arc<Scope>, mut start: Start) -> Result<Session, Refusal> {
+    pub fn begin(config: SessionConfig, scope: Arc<Scope>, mut start: Start) -> Result<Session, SessionRefusal> {
         start.overwrites.prefer_saving(config.deletion_guard, start.history.saved);
         let mode = decide_start(&start, &scope.fingerprint())?;
         start.overwrites.check(config.deletion_guard, start.history.saved)?;
@@ -396,11 +396,11 @@ impl Stage {
 
 /// Refuses to start a copy while a kind is undecryptable. The copy would stop halfway and leave the standby
 /// inconsistent.
-fn refuse_unreadable<'a>(pauses: impl Iterator<Item = &'a Pause>) -> Result<(), Refusal> {
+fn refuse_unreadable<'a>(pauses: impl Iterator<Item = &'a Pause>) -> Result<(), SessionRefusal> {
     for pause in pauses {
         if let Pause::Unreadable { key, problem } = pause {
             let encrypted = Encrypted { key: key.clone().into(), revision: 0 };
-            return Err(Refusal::Undecryptable { key: key.clone(), why: problem.clone(), encrypted });
+            return Err(SessionRefusal::Undecryptable { key: key.clone(), why: problem.clone(), encrypted });
         }
     }
     Ok(())

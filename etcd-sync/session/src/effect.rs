@@ -12,7 +12,7 @@ use etcd_sync_core::link::paused::Pause;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::tally::NamespaceCounts;
 
-use super::refusal::Refusal;
+use super::refusal::SessionRefusal;
 
 /// Matches a response to its request.
 pub type RequestId = u64;
@@ -126,7 +126,7 @@ pub enum Ended {
     /// A write was refused by its fence.
     Fenced(Fenced),
     /// Replication must pause.
-    Refused(Refusal),
+    Refused(SessionRefusal),
     /// The standby refused a transaction as too large. Restart with half the size limit.
     ShrinkTransactions,
     /// Restart from the state stored on the standby.

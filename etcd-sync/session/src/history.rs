@@ -9,7 +9,7 @@ use etcd_sync_core::link::state::{Checkpoint, Phase};
 
 use super::context::Context;
 use super::identity::Identity;
-use super::{Ended, Refusal, Start, Trust};
+use super::{Ended, SessionRefusal, Start, Trust};
 
 /// The evidence for both clusters' histories, and the extent to which the primary's is verified.
 #[derive(Debug)]
@@ -42,7 +42,7 @@ impl HistoryState {
         let Some(contradiction) = self.identity.observe(side, reading) else { return Ok(()) };
         let evidence = Evidence::PrimaryRaft { contradiction };
         Err(match side {
-            Side::Primary => Ended::Refused(Refusal::OtherHistory { evidence }),
+            Side::Primary => Ended::Refused(SessionRefusal::OtherHistory { evidence }),
             // Restart instead of refusing. The approval request needs the time of the restored checkpoint, which the
             // next session reads.
             Side::Standby => Ended::restart("the standby's Raft log does not match the recorded one"),

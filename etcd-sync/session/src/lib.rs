@@ -84,7 +84,7 @@ pub use facts::{HistoryFacts, RaftFacts, Trust};
 pub use overwrite_counter::OverwriteCounter;
 pub use overwrites::{NotNew, Overwrites, SAVED_BYTES_MAX, SAVED_KEYS_MAX, ValueCount};
 pub use pipeline::PIPELINE_FROM_MS;
-pub use refusal::{Encrypted, Refusal};
+pub use refusal::{Encrypted, SessionRefusal};
 pub use start::{CarryOver, Diverged, SessionConfig, Start, StartMode, decide_start, init_role, role_allows};
 
 /// Limits on the primary's changes that are queued in memory.

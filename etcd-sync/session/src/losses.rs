@@ -15,7 +15,7 @@ use super::history::HistoryState;
 use super::overwrites::{Overwrites, SAVED_BYTES_MAX, SAVED_KEYS_MAX, ValueCount, installed_at};
 use super::standby::StandbyState;
 use super::waiting_saves::WaitingSaves;
-use super::{Ended, ReadFailure, Refusal, Stats};
+use super::{Ended, ReadFailure, SessionRefusal, Stats};
 
 /// Losses of the current copy, and the values saved because of them.
 #[derive(Debug, Default)]
@@ -53,7 +53,7 @@ impl LossTally {
     pub(super) fn guard_saving(&self, keys: u64, bytes: u64, losses: &Losses) -> Result<(), Ended> {
         let (saved_keys, saved_bytes) = self.saved;
         if saved_keys + keys > SAVED_KEYS_MAX || saved_bytes + bytes > SAVED_BYTES_MAX {
-            return Err(Ended::Refused(Refusal::Unproved { losses: Box::new(losses.clone()) }));
+            return Err(Ended::Refused(SessionRefusal::Unproved { losses: Box::new(losses.clone()) }));
         }
         Ok(())
     }
@@ -136,7 +136,7 @@ impl LossPolicy<'_> {
             return Ok(());
         }
         let evidence = Evidence::ValueDiffers { key: printable(&primary.key), revision: primary.mod_revision };
-        Err(Ended::Refused(Refusal::OtherHistory { evidence }))
+        Err(Ended::Refused(SessionRefusal::OtherHistory { evidence }))
     }
 
     /// Whether an overwrite with older data counts as a loss. Repairing another client's edit does not.
@@ -168,7 +168,7 @@ impl LossPolicy<'_> {
         if unknown <= approved || guard.allows(unknown, scope) && !(is_final && guard.is_nearly_all(unknown, scope)) {
             return Ok(());
         }
-        Err(Ended::Refused(Refusal::Deletions { losses: Box::new(losses.clone()), synchronized_keys: scope }))
+        Err(Ended::Refused(SessionRefusal::Deletions { losses: Box::new(losses.clone()), synchronized_keys: scope }))
     }
 }
 
@@ -213,7 +213,7 @@ impl LossGuard<'_> {
         }
         if !overwrites.allows(ctx.config.deletion_guard, *saved, ValueCount::of(standby, primary)) {
             let replaced = saved.0 + 1;
-            return Err(Ended::Refused(Refusal::Overwrites { replaced, keys: overwrites.keys.max(replaced) }));
+            return Err(Ended::Refused(SessionRefusal::Overwrites { replaced, keys: overwrites.keys.max(replaced) }));
         }
         self.tally.has_replaced_user_data |= installed_at().is_none();
         self.save_with_write(standby)

@@ -20,7 +20,7 @@ pub struct Encrypted {
 
 /// The reason for a pause. The synchronizer writes no data and checks again later.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum SessionRefusal {
     /// The standby's role forbids writing.
     #[error(
         "the role of this standby is {found}, not \"standby\". It was promoted and serves users now, or it was \
@@ -192,56 +192,58 @@ pub enum Refusal {
     Checkpoint(#[from] BadRecord),
 }
 
-impl Refusal {
+impl SessionRefusal {
     pub fn reason(&self) -> PauseReason {
         match self {
-            Refusal::ServedUsers { .. } => PauseReason::ServedUsers,
-            Refusal::Rewinding => PauseReason::Rewinding,
-            Refusal::Promoted { .. } => PauseReason::Promoted,
-            Refusal::OldPrimary { .. } => PauseReason::OldPrimary,
-            Refusal::PromotionUnrecorded { .. } => PauseReason::PromotionUnrecorded,
-            Refusal::RoleMissing { .. } => PauseReason::RoleMissing,
-            Refusal::SameCluster { .. } => PauseReason::SameCluster,
-            Refusal::CopyOfStandby { .. } => PauseReason::CopyOfStandby,
-            Refusal::PrimaryIsStandby { .. } => PauseReason::PrimaryIsStandby,
-            Refusal::OtherPrimary { .. } => PauseReason::OtherPrimary,
-            Refusal::OtherHistory { .. } => PauseReason::OtherHistory,
-            Refusal::HistoryInDoubt { .. } => PauseReason::HistoryInDoubt,
-            Refusal::StandbyRestored { .. } => PauseReason::StandbyRestored,
-            Refusal::EmptyPrimary => PauseReason::EmptyPrimary,
-            Refusal::Swapped => PauseReason::Swapped,
-            Refusal::Overwrites { .. } => PauseReason::Overwrites,
-            Refusal::Deletions { .. } => PauseReason::DeletionGuard,
-            Refusal::Unproved { .. } => PauseReason::Unproved,
-            Refusal::Brake { .. } => PauseReason::Brake,
-            Refusal::Undecryptable { .. } => PauseReason::UndecryptableValue,
-            Refusal::TooManyLocalKeys { .. } => PauseReason::TooManyLocalKeys,
-            Refusal::TooManyWaiting { .. } => PauseReason::TooManyWaiting,
-            Refusal::OlderReplica { .. } => PauseReason::OlderReplica,
-            Refusal::Checkpoint(_) => PauseReason::BadCheckpoint,
+            SessionRefusal::ServedUsers { .. } => PauseReason::ServedUsers,
+            SessionRefusal::Rewinding => PauseReason::Rewinding,
+            SessionRefusal::Promoted { .. } => PauseReason::Promoted,
+            SessionRefusal::OldPrimary { .. } => PauseReason::OldPrimary,
+            SessionRefusal::PromotionUnrecorded { .. } => PauseReason::PromotionUnrecorded,
+            SessionRefusal::RoleMissing { .. } => PauseReason::RoleMissing,
+            SessionRefusal::SameCluster { .. } => PauseReason::SameCluster,
+            SessionRefusal::CopyOfStandby { .. } => PauseReason::CopyOfStandby,
+            SessionRefusal::PrimaryIsStandby { .. } => PauseReason::PrimaryIsStandby,
+            SessionRefusal::OtherPrimary { .. } => PauseReason::OtherPrimary,
+            SessionRefusal::OtherHistory { .. } => PauseReason::OtherHistory,
+            SessionRefusal::HistoryInDoubt { .. } => PauseReason::HistoryInDoubt,
+            SessionRefusal::StandbyRestored { .. } => PauseReason::StandbyRestored,
+            SessionRefusal::EmptyPrimary => PauseReason::EmptyPrimary,
+            SessionRefusal::Swapped => PauseReason::Swapped,
+            SessionRefusal::Overwrites { .. } => PauseReason::Overwrites,
+            SessionRefusal::Deletions { .. } => PauseReason::DeletionGuard,
+            SessionRefusal::Unproved { .. } => PauseReason::Unproved,
+            SessionRefusal::Brake { .. } => PauseReason::Brake,
+            SessionRefusal::Undecryptable { .. } => PauseReason::UndecryptableValue,
+            SessionRefusal::TooManyLocalKeys { .. } => PauseReason::TooManyLocalKeys,
+            SessionRefusal::TooManyWaiting { .. } => PauseReason::TooManyWaiting,
+            SessionRefusal::OlderReplica { .. } => PauseReason::OlderReplica,
+            SessionRefusal::Checkpoint(_) => PauseReason::BadCheckpoint,
         }
     }
 
     /// The contents of the approval request, or `None` if this refusal cannot be approved.
     fn topic(&self) -> Option<(Topic, Evidence, Option<Losses>)> {
         Some(match self {
-            Refusal::OtherPrimary { recorded, found } => {
+            SessionRefusal::OtherPrimary { recorded, found } => {
                 (Topic::OtherPrimary, Evidence::OtherCluster { recorded: recorded.clone(), found: found.clone() }, None)
             }
-            Refusal::OtherHistory { evidence } => (Topic::OtherHistory, evidence.clone(), None),
-            Refusal::StandbyRestored { contradiction, from } => (
+            SessionRefusal::OtherHistory { evidence } => (Topic::OtherHistory, evidence.clone(), None),
+            SessionRefusal::StandbyRestored { contradiction, from } => (
                 Topic::StandbyRestored,
                 Evidence::StandbyRaft { contradiction: *contradiction, from: from.clone() },
                 None,
             ),
-            Refusal::EmptyPrimary => (Topic::EmptyPrimary, Evidence::EmptyPrimary, None),
-            Refusal::Swapped => (Topic::EmptyPrimary, Evidence::SmallerPrimary, None),
+            SessionRefusal::EmptyPrimary => (Topic::EmptyPrimary, Evidence::EmptyPrimary, None),
+            SessionRefusal::Swapped => (Topic::EmptyPrimary, Evidence::SmallerPrimary, None),
             // Reuse the topic `Deletions`, because earlier releases cannot read a new topic. List no losses, because
             // their `accept` would approve the listed groups, and the values would not be saved.
-            Refusal::Overwrites { .. } => (Topic::Deletions, Evidence::OverwriteLimit, None),
-            Refusal::Deletions { losses, .. } => (Topic::Deletions, Evidence::DeletionLimit, Some((**losses).clone())),
-            Refusal::Unproved { losses } => (Topic::Unproved, Evidence::SaveLimit, Some((**losses).clone())),
-            Refusal::Brake { evidence, losses } => (Topic::Brake, evidence.clone(), Some((**losses).clone())),
+            SessionRefusal::Overwrites { .. } => (Topic::Deletions, Evidence::OverwriteLimit, None),
+            SessionRefusal::Deletions { losses, .. } => {
+                (Topic::Deletions, Evidence::DeletionLimit, Some((**losses).clone()))
+            }
+            SessionRefusal::Unproved { losses } => (Topic::Unproved, Evidence::SaveLimit, Some((**losses).clone())),
+            SessionRefusal::Brake { evidence, losses } => (Topic::Brake, evidence.clone(), Some((**losses).clone())),
             _ => return None,
         })
     }

@@ -9,7 +9,7 @@ use etcd_sync_core::scope::content::{self, Kinds};
 
 use super::context::Context;
 use super::output::{Output, ReadFor};
-use super::{Ended, Note, ReadFailure, Refusal};
+use super::{Ended, Note, ReadFailure, SessionRefusal};
 
 /// CRDs per read. A CRD can be large.
 const CRDS_PER_READ: i64 = 20;
@@ -72,7 +72,7 @@ impl Schema {
     pub(super) fn pause_kind(&mut self, out: &mut Output, resource: &str, pause: Pause) -> Result<(), Ended> {
         let reason_text = pause.line(resource);
         if self.skew.format < pause.format() {
-            return Err(Ended::Refused(Refusal::OlderReplica { why: reason_text }));
+            return Err(Ended::Refused(SessionRefusal::OlderReplica { why: reason_text }));
         }
         let pause = match self.skew.paused.0.get(resource) {
             Some(before @ Pause::Unreadable { .. }) => before.clone(),

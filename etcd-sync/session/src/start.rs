@@ -31,7 +31,7 @@ use super::clock::Now;
 use super::deletion_guard::DeletionGuard;
 use super::facts::{HistoryFacts, Trust};
 use super::overwrites::Overwrites;
-use super::refusal::Refusal;
+use super::refusal::SessionRefusal;
 use crate::batch::BatchLimits;
 
 #[derive(Clone, Debug)]
@@ -233,26 +233,28 @@ pub fn role_allows(
     ran: &[String],
     diverged: &Diverged,
     standby_cluster: u64,
-) -> Result<(), Refusal> {
+) -> Result<(), SessionRefusal> {
     let cluster = cluster_id_text(standby_cluster);
     let is_old_primary = diverged.old_primary.as_ref() == Some(&cluster);
     match role {
         // Each link must rejoin separately, although the first rejoin has already set the cluster's role.
         Some(role) if role == ROLE_STANDBY && (has_checkpoint || !is_old_primary || !diverged.on_this_link) => Ok(()),
-        Some(role) if role != ROLE_STANDBY => Err(Refusal::Promoted { found: format!("\"{}\"", printable(role)) }),
-        _ if is_old_primary => Err(Refusal::OldPrimary { cluster }),
-        _ if diverged.unrecorded => Err(Refusal::PromotionUnrecorded { key: printable(&keys.promotion) }),
+        Some(role) if role != ROLE_STANDBY => {
+            Err(SessionRefusal::Promoted { found: format!("\"{}\"", printable(role)) })
+        }
+        _ if is_old_primary => Err(SessionRefusal::OldPrimary { cluster }),
+        _ if diverged.unrecorded => Err(SessionRefusal::PromotionUnrecorded { key: printable(&keys.promotion) }),
         // `init_role` creates the role after all other checks have passed.
         _ if ran.is_empty() => Ok(()),
-        _ => Err(Refusal::RoleMissing { key: printable(&keys.role), links: ran.join(", ") }),
+        _ => Err(SessionRefusal::RoleMissing { key: printable(&keys.role), links: ran.join(", ") }),
     }
 }
 
 /// Decides whether the session resumes, copies or pauses.
-pub fn decide_start(start: &Start, scope_fingerprint: &str) -> Result<StartMode, Refusal> {
+pub fn decide_start(start: &Start, scope_fingerprint: &str) -> Result<StartMode, SessionRefusal> {
     let cluster = cluster_id_text(start.primary_cluster);
     if start.primary_cluster == start.standby_cluster {
-        return Err(Refusal::SameCluster { cluster });
+        return Err(SessionRefusal::SameCluster { cluster });
     }
     role_allows(
         &start.fence.keys,
@@ -263,14 +265,14 @@ pub fn decide_start(start: &Start, scope_fingerprint: &str) -> Result<StartMode,
         start.standby_cluster,
     )?;
     if let Some(identity) = &start.same_identity {
-        return Err(Refusal::CopyOfStandby { identity: identity.clone() });
+        return Err(SessionRefusal::CopyOfStandby { identity: identity.clone() });
     }
     if !start.primary_standby_links.is_empty() {
-        return Err(Refusal::PrimaryIsStandby { links: start.primary_standby_links.join(", ") });
+        return Err(SessionRefusal::PrimaryIsStandby { links: start.primary_standby_links.join(", ") });
     }
     let mut recorded = start.checkpoint.as_deref().map(Checkpoint::decode).transpose()?;
     if recorded.as_ref().is_some_and(Checkpoint::is_rewinding) {
-        return Err(Refusal::Rewinding);
+        return Err(SessionRefusal::Rewinding);
     }
     if let Some(recorded) = recorded.as_mut().filter(|_| start.is_narrowed) {
         scope_fingerprint.clone_into(&mut recorded.scope);
@@ -299,10 +301,10 @@ pub fn decide_start(start: &Start, scope_fingerprint: &str) -> Result<StartMode,
         backlog = Some(revisions);
     }
     if start.primary_is_empty && approval_for(Topic::EmptyPrimary).is_none() {
-        return Err(Refusal::EmptyPrimary);
+        return Err(SessionRefusal::EmptyPrimary);
     }
     if start.swapped && approval_for(Topic::EmptyPrimary).is_none() {
-        return Err(Refusal::Swapped);
+        return Err(SessionRefusal::Swapped);
     }
     let same_scope = start.is_upgrade || recorded.as_ref().is_some_and(|recorded| recorded.scope == scope_fingerprint);
     // A resync for a new scope resets `seen` to 0, so such a resync can be recognized after an interruption.

@@ -26,7 +26,7 @@ const JOURNAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Why a command cannot follow the roles.
 #[derive(Debug, thiserror::Error)]
-enum Refusal {
+enum FollowRolesRefusal {
     #[error(
         "the cluster at --primary-endpoints serves users, and the configured dns-address belongs to the other \
          cluster. Pass --dns-address on the command line"
@@ -44,7 +44,7 @@ enum Refusal {
 /// Applies `--follow-roles`, if it is set, and prints the observed roles on stderr.
 pub async fn apply_follow_roles(Invocation { config, mut command }: Invocation) -> Result<Invocation> {
     if config.follow_roles && matches!(command, CommandConfig::Bootstrap(_)) {
-        return refuse(Refusal::BoundToCluster);
+        return refuse(FollowRolesRefusal::BoundToCluster);
     }
     let Some(purpose) = command.purpose().filter(|_| config.follow_roles) else {
         return Ok(Invocation { config, command });
@@ -71,9 +71,9 @@ async fn observe(config: &Config, command: &CommandConfig) -> Result<Observation
     }
     match observed.errors() {
         Some(errors) if matches!(command, CommandConfig::Undo(_)) && observed.roles.stranded.is_some() => {
-            refuse(undo::Refusal::NewPrimaryUnavailable(errors))
+            refuse(undo::UndoRefusal::NewPrimaryUnavailable(errors))
         }
-        Some(errors) if needs_both => refuse(Refusal::NeedsBoth(errors)),
+        Some(errors) if needs_both => refuse(FollowRolesRefusal::NeedsBoth(errors)),
         _ => Ok(observed),
     }
 }
@@ -115,7 +115,7 @@ async fn reverse_settings(config: &Config, command: &mut CommandConfig) -> Resul
             notices.extend(reverse_dns(config, &mut undo.dns, &mut Vec::new()).await?);
             None
         }
-        CommandConfig::Dns(_) if !is_on_command_line("--dns-address") => return refuse(Refusal::DnsAddress),
+        CommandConfig::Dns(_) if !is_on_command_line("--dns-address") => return refuse(FollowRolesRefusal::DnsAddress),
         _ => None,
     };
     if let Some(procedure) = procedure {
@@ -133,13 +133,14 @@ async fn reverse_settings(config: &Config, command: &mut CommandConfig) -> Resul
 /// Swaps the domain's addresses before and after a switch. Without `--dns-from`, the journal may have the earlier ones.
 async fn reverse_dns(config: &Config, dns: &mut DnsConfig, from: &mut Vec<IpAddr>) -> Result<Option<&'static str>> {
     let Some(target) = &mut dns.target else { return Ok(None) };
-    let earlier = match from.is_empty() {
+    let earlier = if from.is_empty() {
         // The journal is in a cluster that may be down, which must not stop a failover.
-        true => match timeout(JOURNAL_TIMEOUT, addresses_before(&Pair::new(config)?)).await {
+        match timeout(JOURNAL_TIMEOUT, addresses_before(&Pair::new(config)?)).await {
             Ok(Ok(addresses)) => addresses,
             Ok(Err(_)) | Err(_) => None,
-        },
-        false => Some(from.iter().copied().collect()),
+        }
+    } else {
+        Some(from.iter().copied().collect())
     };
     let Some(earlier) = earlier else {
         dns.target = None;

@@ -89,10 +89,8 @@ pub fn reporter_without_config(args: impl IntoIterator<Item = OsString>, environ
 }
 
 fn accept_any_values(command: Command) -> Command {
-    let command = command.mut_args(|arg| match arg.get_action().takes_values() {
-        true => arg.value_parser(value_parser!(OsString)),
-        false => arg,
-    });
+    let command = command
+        .mut_args(|arg| if arg.get_action().takes_values() { arg.value_parser(value_parser!(OsString)) } else { arg });
     command.mut_subcommands(accept_any_values)
 }
 

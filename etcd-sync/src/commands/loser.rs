@@ -7,7 +7,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_inspect::roles::directed;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_planner::rejoin::Refusal;
+use etcd_sync_planner::rejoin::RejoinRefusal;
 use etcd_sync_state::direction::Purpose;
 
 use super::discard::flags::DiscardConfig;
@@ -41,9 +41,9 @@ async fn discard_instead(config: &Config, options: &RejoinArgs) -> Result<Option
         (true, false) => old.role == Role::Standby && new_record.reclaim.get().context(unreadable)?.is_some(),
         (false, true) => match old_record.stored_reclaim().context(unreadable)?.zip(new.promotion) {
             Some((reclaim, (promotion, _))) if reclaim.overrides(&promotion) => true,
-            _ => return refuse(Refusal::WrongLoser { name: name.clone(), old: old.name() }),
+            _ => return refuse(RejoinRefusal::WrongLoser { name: name.clone(), old: old.name() }),
         },
-        _ => return refuse(Refusal::WrongLoser { name: name.clone(), old: old.name() }),
+        _ => return refuse(RejoinRefusal::WrongLoser { name: name.clone(), old: old.name() }),
     };
     Ok(discards.then(|| DiscardConfig {
         cluster: Some(name.clone()),

@@ -119,9 +119,10 @@ struct Repaired {
 impl Report for RepairReport {
     fn text(&self) -> String {
         let Some(Repaired { left, edits }) = &self.repaired else { return String::new() };
-        let mut report = match left.is_empty() {
-            true => "All keys were repaired.\n".to_owned(),
-            false => format!("Some keys were not repaired. {}", text(left, KEYS_SHOWN)),
+        let mut report = if left.is_empty() {
+            "All keys were repaired.\n".to_owned()
+        } else {
+            format!("Some keys were not repaired. {}", text(left, KEYS_SHOWN))
         };
         for (name, row) in reverted::rows(edits) {
             report += &common_text::wrap(&format!("{name}: {row}."), "", "  ");

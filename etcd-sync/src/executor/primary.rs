@@ -24,6 +24,18 @@ pub async fn on_primary(primary: &Etcd, scope: &Scope, key: &Bytes) -> Result<bo
         .any(|kv| scope.decide_kv(kv) == Decision::InScope))
 }
 
+/// The reason why keys cannot be looked up on the primary.
+#[derive(Debug, thiserror::Error)]
+pub enum LookupRefusal {
+    #[error(transparent)]
+    OtherPrimary(#[from] CheckError),
+    #[error(
+        "the primary cannot be read ({0}). Check --primary-endpoints. If the primary is permanently lost, pass \
+         --without-primary"
+    )]
+    Unreadable(String),
+}
+
 /// Looks up keys on a primary that the operator may have declared lost.
 pub struct PrimaryLookup<'a> {
     etcd: &'a Etcd,
@@ -41,24 +53,22 @@ impl<'a> PrimaryLookup<'a> {
         scope: &'a Scope,
         recorded: &str,
         may_be_unreachable: bool,
-    ) -> Result<PrimaryLookup<'a>, String> {
+    ) -> Result<PrimaryLookup<'a>, LookupRefusal> {
         let primary = PrimaryLookup { etcd, scope, may_be_unreachable, is_unreachable: AtomicBool::new(false) };
         let silence = match tokio::time::timeout(TIMEOUT, etcd.identity()).await {
             Ok(Ok(identity)) => {
                 let found = cluster_id_text(identity.cluster_id);
-                return match found == recorded {
-                    true => Ok(primary),
-                    false => Err(CheckError::OtherPrimary { recorded: recorded.to_owned(), found }.to_string()),
+                return if found == recorded {
+                    Ok(primary)
+                } else {
+                    Err(CheckError::OtherPrimary { recorded: recorded.to_owned(), found }.into())
                 };
             }
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("no response within {TIMEOUT:?}"),
         };
         if !may_be_unreachable {
-            return Err(format!(
-                "the primary cannot be read ({silence}). Check --primary-endpoints. If the primary is permanently \
-                 lost, pass --without-primary"
-            ));
+            return Err(LookupRefusal::Unreadable(silence));
         }
         primary.mark_unreachable(&silence);
         Ok(primary)

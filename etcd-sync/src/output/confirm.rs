@@ -101,8 +101,9 @@ pub fn confirm(prompt: &str, expected: &str, yes: bool) -> Result<Confirmation> 
     if answer != expected && !["", "n", "no", "q"].contains(&&*answer) {
         answer = ask(&format!("That does not match. Type {expected} to continue, or press Enter to cancel: "))?;
     }
-    Ok(match answer == expected {
-        true => Confirmation::Yes,
-        false => Confirmation::No(Unconfirmed::OtherAnswer { expected: expected.to_owned() }),
+    Ok(if answer == expected {
+        Confirmation::Yes
+    } else {
+        Confirmation::No(Unconfirmed::OtherAnswer { expected: expected.to_owned() })
     })
 }

@@ -24,9 +24,9 @@ impl Refused {
     }
 
     pub(super) fn obstacle(&self) -> Obstacle {
-        (self.as_ref().map(discard::Refusal::obstacle))
-            .or(self.as_ref().map(rejoin::Refusal::obstacle))
-            .or(self.as_ref().map(undo::Refusal::obstacle))
+        (self.as_ref().map(discard::DiscardRefusal::obstacle))
+            .or(self.as_ref().map(rejoin::RejoinRefusal::obstacle))
+            .or(self.as_ref().map(undo::UndoRefusal::obstacle))
             .or(self.as_ref::<Unconfirmed>().map(|_| Obstacle::Unconfirmed))
             .unwrap_or(Obstacle::Unspecified)
     }

@@ -143,16 +143,12 @@ impl<'a> ChangeTracker<'a> {
             } else {
                 self.repaired.remove(&key);
             }
-            match self.is_own_revision {
-                true => {
-                    self.touched.remove(&key);
-                    self.changed.remove(&key);
-                }
-                false if self.revision <= self.baseline.classified_until && !self.baseline.damaged.contains(&key) => {}
-                false => {
-                    self.changed.insert(key.clone());
-                    self.touched.entry(key).or_insert(self.revision);
-                }
+            if self.is_own_revision {
+                self.touched.remove(&key);
+                self.changed.remove(&key);
+            } else if self.revision > self.baseline.classified_until || self.baseline.damaged.contains(&key) {
+                self.changed.insert(key.clone());
+                self.touched.entry(key).or_insert(self.revision);
             }
         }
         self.is_own_revision = false;

@@ -47,9 +47,10 @@ async fn reconcile(child: &Cluster, session: &Session, exported: &ExportedServic
     let mut exports = Vec::new();
     for export in service_exports {
         let (namespace, name) = export.metadata.key();
-        let slices = match is_dns_label(name) {
-            true => originals.list(Some(namespace), &format!("{SERVICE_LABEL}={name}")).await?,
-            false => Vec::new(),
+        let slices = if is_dns_label(name) {
+            originals.list(Some(namespace), &format!("{SERVICE_LABEL}={name}")).await?
+        } else {
+            Vec::new()
         };
         exports.push((export, slices));
     }

@@ -80,7 +80,7 @@ pub async fn run(args: Args, session: Session) -> Result<()> {
                 Instant::now() + unreachable_backoff.next_pause()
             }
             Err(error) => {
-                let status = error.downcast_ref::<Refusal>().map(|refusal| refusal.status);
+                let status = error.downcast_ref::<ParentRefusal>().map(|refusal| refusal.status);
                 if last_logged.replace(status) != Some(status) {
                     warn!(error = causes(error.as_ref()), "cannot open the tunnel; retrying");
                 }
@@ -107,19 +107,19 @@ impl Args {
 
 #[derive(Debug, thiserror::Error)]
 #[error("the parent answered {status}: {message}")]
-struct Refusal {
+struct ParentRefusal {
     status: StatusCode,
     message: String,
 }
 
-impl Refusal {
-    async fn read(response: Response<Body>) -> Refusal {
+impl ParentRefusal {
+    async fn read(response: Response<Body>) -> ParentRefusal {
         let status = response.status();
         let body = Limited::new(response.into_body(), REFUSAL_BYTES_MAX).collect().await;
         let body = body.map(|body| body.to_bytes()).unwrap_or_default();
         let object = serde_json::from_slice::<Value>(&body).unwrap_or_default();
         let text = String::from_utf8_lossy(&body);
-        Refusal { status, message: escape(object["message"].as_str().unwrap_or(text.trim())) }
+        ParentRefusal { status, message: escape(object["message"].as_str().unwrap_or(text.trim())) }
     }
 }
 
@@ -127,7 +127,7 @@ async fn open(session: &Session) -> Result<Upgraded> {
     let request = handshake::request(&session.cluster_id)?;
     let response = session.parent().send(request.clone().map(|()| Body::empty())).await?;
     if response.status() >= StatusCode::BAD_REQUEST {
-        return Err(Refusal::read(response).await.into());
+        return Err(ParentRefusal::read(response).await.into());
     }
     handshake::verify(&request, &response)?;
     Ok(hyper::upgrade::on(response).await?)

@@ -13,9 +13,10 @@ pub fn sum(quantities: &[String]) -> Option<String> {
     let whole = nanos / NANOS;
     let is_binary = quantities.iter().any(|text| text.ends_with('i'));
     let power = (whole.trailing_zeros() as usize / 10).min(BINARY.len());
-    Some(match is_binary && whole > 0 && power > 0 {
-        true => format!("{}{}", whole >> (10 * power), BINARY[power - 1]),
-        false => whole.to_string(),
+    Some(if is_binary && whole > 0 && power > 0 {
+        format!("{}{}", whole >> (10 * power), BINARY[power - 1])
+    } else {
+        whole.to_string()
     })
 }
 

@@ -41,14 +41,15 @@ pub async fn events(State(server): State<Arc<Server>>) -> Response {
     let events =
         stream::unfold((Arc::clone(&server), receiver, true, page), async |(server, mut receiver, first, page)| {
             let state_event = |server: &Server| Event { name: "state", data: server.board.state().into() };
-            let event = match first {
-                true => state_event(&server),
-                false => match receiver.recv().await {
+            let event = if first {
+                state_event(&server)
+            } else {
+                match receiver.recv().await {
                     Ok(event) => event,
                     // The client has missed events, so resend the full state.
                     Err(RecvError::Lagged(_)) => state_event(&server),
                     Err(RecvError::Closed) => return None,
-                },
+                }
             };
             Some((event, (server, receiver, false, page)))
         });

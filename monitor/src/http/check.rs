@@ -62,32 +62,31 @@ pub async fn check(
         return server.auth.challenge(&headers);
     }
     let url = url(caller.as_deref(), &headers);
-    let (id, ended_ms, report) = match request.last {
-        true => match server.board.history(|history| history.last(request.deep)) {
+    let (id, ended_ms, report) = if request.last {
+        match server.board.history(|history| history.last(request.deep)) {
             Some(last) => last,
             None => return unavailable(&request, NO_LAST_RESULT),
-        },
-        false => match server.checks.check(request.mode()).await {
+        }
+    } else {
+        match server.checks.check(request.mode()).await {
             Some(CompletedCheck { id, ended_ms, report: Ok(report) }) => (id, ended_ms, report),
             Some(CompletedCheck { report: Err(error), .. }) => {
                 return unavailable_with_last_result(&server, &request, &error, &url);
             }
             None => return unavailable(&request, "the monitor is shutting down: try again in a moment"),
-        },
+        }
     };
-    let status = match request.fail && !report.consistent() {
-        true => StatusCode::CONFLICT,
-        false => StatusCode::OK,
-    };
+    let status = if request.fail && !report.consistent() { StatusCode::CONFLICT } else { StatusCode::OK };
     let limit = request.limit.unwrap_or(usize::MAX);
     let more = if request.json { String::new() } else { truncation_hint(&request, &report, &url) };
     let Observed { source_role: source, situation, .. } = server.board.last_observed().unwrap_or_default();
     // Drop the advice if a new comparison shows running replication, because the advice is then outdated.
     let situation = situation.filter(|_| request.last || report.replication() != Replication::Running);
     let scope = &server.config.shared.scope;
-    let render = || match request.json {
-        true => server.board.report_json(&report, scope, limit, ended_ms, source.as_ref(), situation.as_ref()),
-        false => {
+    let render = || {
+        if request.json {
+            server.board.report_json(&report, scope, limit, ended_ms, source.as_ref(), situation.as_ref())
+        } else {
             let advice = situation.as_ref().map(situation::Report::comments).unwrap_or_default();
             let console = if report.is_paused() { console(&server) } else { String::new() };
             let text =
@@ -148,9 +147,10 @@ impl CheckRequest {
 
 fn unavailable(request: &CheckRequest, reason: &str) -> Response {
     let status = StatusCode::SERVICE_UNAVAILABLE;
-    match request.json {
-        true => json(status, format!("{}\n", json!({ "error": reason }))),
-        false => text(status, format!("CANNOT TELL: {reason}\n")),
+    if request.json {
+        json(status, format!("{}\n", json!({ "error": reason })))
+    } else {
+        text(status, format!("CANNOT TELL: {reason}\n"))
     }
 }
 

@@ -4,6 +4,7 @@
 pub mod addresses;
 pub mod bind;
 pub mod browser;
+#[cfg(feature = "catalog")]
 pub mod catalog;
 pub mod certs;
 pub mod client;

@@ -92,10 +92,9 @@ impl Drop for Network {
 fn ip(args: &[&str]) -> Result<()> {
     let output = Command::new("ip").args(args).stdin(Stdio::null()).output();
     let output = output.context("run `ip`: install the package iproute2")?;
-    match output.status.success() {
-        true => Ok(()),
-        false => {
-            bail!("ip {}: {} (it takes CAP_NET_ADMIN)", args.join(" "), String::from_utf8_lossy(&output.stderr).trim())
-        }
+    if output.status.success() {
+        Ok(())
+    } else {
+        bail!("ip {}: {} (it takes CAP_NET_ADMIN)", args.join(" "), String::from_utf8_lossy(&output.stderr).trim())
     }
 }

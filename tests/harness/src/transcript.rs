@@ -80,10 +80,10 @@ fn words(text: &str) -> Vec<String> {
             .is_some_and(|(day, _)| day.trim_start_matches(|c: char| !c.is_ascii_digit()).len() == 8);
         let mut normalized = String::new();
         for character in word.chars().take_while(|character| !run || *character != '-') {
-            match character.is_ascii_digit() {
-                true if normalized.ends_with('#') => {}
-                true => normalized.push('#'),
-                false => normalized.push(character),
+            if !character.is_ascii_digit() {
+                normalized.push(character);
+            } else if !normalized.ends_with('#') {
+                normalized.push('#');
             }
         }
         words.push(normalized);

@@ -138,9 +138,10 @@ impl Check<'_> {
     }
 
     async fn is_allowed(&self, permission: &Permission) -> Result<bool> {
-        match self.wanted.has_many_resources() {
-            true => self.context.is_allowed_using_rules(permission).await,
-            false => self.context.is_allowed(permission).await,
+        if self.wanted.has_many_resources() {
+            self.context.is_allowed_using_rules(permission).await
+        } else {
+            self.context.is_allowed(permission).await
         }
     }
 }

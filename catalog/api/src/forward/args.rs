@@ -49,9 +49,10 @@ impl ForwardArgs {
 fn subresource(text: &str) -> Result<String, String> {
     // Clusterpedia accepts this spelling from its early releases.
     let entry = text.trim().replace("portfowrd", "portforward");
-    match SUBRESOURCES.iter().any(|path| selects(&entry, path)) {
-        true => Ok(entry),
-        false => Err(format!("expected one of {}", SUBRESOURCES.join(", "))),
+    if SUBRESOURCES.iter().any(|path| selects(&entry, path)) {
+        Ok(entry)
+    } else {
+        Err(format!("expected one of {}", SUBRESOURCES.join(", ")))
     }
 }
 

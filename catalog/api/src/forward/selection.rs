@@ -70,9 +70,10 @@ pub fn select(args: &ForwardArgs, head: &Parts) -> Result<Option<Selection>> {
 }
 
 fn require(is_enabled: bool, flag: &str) -> Result<()> {
-    match is_enabled {
-        true => Ok(()),
-        false => Err(Status::forbidden(format!("this form of forwarding is off; start the catalog with {flag}"))),
+    if is_enabled {
+        Ok(())
+    } else {
+        Err(Status::forbidden(format!("this form of forwarding is off; start the catalog with {flag}")))
     }
 }
 

@@ -23,9 +23,10 @@ impl Source {
     /// Creates a search source. Empty cluster or resource lists match nothing here, whereas the store treats them as
     /// "all".
     pub fn query(query: Query) -> Source {
-        match query.clusters.is_empty() || query.resources.is_empty() {
-            true => Source::Nothing,
-            false => Source::Query(Box::new(query)),
+        if query.clusters.is_empty() || query.resources.is_empty() {
+            Source::Nothing
+        } else {
+            Source::Query(Box::new(query))
         }
     }
 

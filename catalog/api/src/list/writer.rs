@@ -245,9 +245,12 @@ impl Writer {
 fn history_annotations(stored: &StoredRow) -> Vec<(&'static str, String)> {
     // The milliseconds are kept, so that these times select the right version as values of `at`.
     let time = |time_ms| format!("{:.3}", jiff::Timestamp::from_millisecond(time_ms).unwrap_or_default());
-    let end = stored.ended.map(|ended| match ended.deleted {
-        true => ("catalog.etcd-sync.io/deleted-at", time(ended.time_ms)),
-        false => ("catalog.etcd-sync.io/replaced-at", time(ended.time_ms)),
+    let end = stored.ended.map(|ended| {
+        if ended.deleted {
+            ("catalog.etcd-sync.io/deleted-at", time(ended.time_ms))
+        } else {
+            ("catalog.etcd-sync.io/replaced-at", time(ended.time_ms))
+        }
     });
     let start = [
         ("catalog.etcd-sync.io/timeline", stored.timeline.to_string()),

@@ -130,11 +130,15 @@ impl Scope {
             }
             Content::Alias | Content::Forgotten => SegmentAction::Ignore,
             _ if segment.resource.as_ref().is_some_and(|resource| resource != self.resource()) => SegmentAction::Ignore,
-            _ if !self.known.contains(cluster) => match is_checked {
-                false if is_named || has_alias => SegmentAction::Check,
-                true if is_named => SegmentAction::Expire(DELETED),
-                _ => SegmentAction::Ignore,
-            },
+            _ if !self.known.contains(cluster) => {
+                if !is_checked && (is_named || has_alias) {
+                    SegmentAction::Check
+                } else if is_checked && is_named {
+                    SegmentAction::Expire(DELETED)
+                } else {
+                    SegmentAction::Ignore
+                }
+            }
             _ if !self.covers(cluster) => SegmentAction::Ignore,
             Content::Changes(_) => SegmentAction::Report,
             Content::Skipped => SegmentAction::Read,

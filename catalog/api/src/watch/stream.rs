@@ -149,9 +149,10 @@ impl Watch {
     }
 
     fn bookmark(&self) -> String {
-        match self.options.bookmarks && !matches!(self.phase, Phase::Listing(_)) {
-            true => self.scope.events.bookmark(self.position, false),
-            false => String::new(),
+        if self.options.bookmarks && !matches!(self.phase, Phase::Listing(_)) {
+            self.scope.events.bookmark(self.position, false)
+        } else {
+            String::new()
         }
     }
 

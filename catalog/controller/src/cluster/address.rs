@@ -6,7 +6,7 @@ use common_apiserver::proxy::Target;
 use kube::Api;
 use kube::api::DynamicObject;
 
-use super::settings::{self, Failure, Refusal, Secrets};
+use super::settings::{self, Failure, InvalidCluster, Secrets};
 use super::spec::{DesiredCluster, pedia_clusters};
 use crate::args::Gates;
 
@@ -58,7 +58,7 @@ impl PediaClusters {
         match settings::endpoint(&Secrets { local, namespace }, *gates, &spec).await {
             Ok(endpoint) if endpoint.is_behind_hub() => Ok(Address::Hub(endpoint.url().to_owned())),
             Ok(endpoint) => Ok(Address::Direct(Box::new(endpoint.target().map_err(AddressError::UnusableTarget)?))),
-            Err(Failure::Refused(Refusal { message, .. })) => {
+            Err(Failure::Refused(InvalidCluster { message, .. })) => {
                 Err(AddressError::Invalid { name: name.to_owned(), message })
             }
             Err(Failure::Transient(message)) => Err(AddressError::Transient { name: name.to_owned(), message }),

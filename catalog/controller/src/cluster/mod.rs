@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 pub use self::address::{Address, AddressError, PediaClusters};
-use self::settings::{Refusal, Settings};
+use self::settings::{InvalidCluster, Settings};
 pub use self::spec::{DesiredCluster, cluster_sync_resources, pedia_clusters};
 use self::status::{StatusWriter, Validation};
 use crate::args::Gates;
@@ -117,7 +117,7 @@ async fn validate(
     shared: &Shared,
     name: &str,
     input: &mut watch::Receiver<Option<DesiredCluster>>,
-) -> (Option<i64>, Result<Settings, Refusal>) {
+) -> (Option<i64>, Result<Settings, InvalidCluster>) {
     let mut backoff = Backoff::exponential(Duration::from_secs(1), VALIDATE_INTERVAL);
     loop {
         let Some(desired) = input.borrow_and_update().clone() else { return pending().await };

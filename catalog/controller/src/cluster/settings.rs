@@ -20,7 +20,7 @@ pub struct Settings {
 
 /// The reason and message of the condition `Validated` for an invalid PediaCluster.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Refusal {
+pub struct InvalidCluster {
     pub reason: &'static str,
     pub message: String,
 }
@@ -33,7 +33,7 @@ pub struct Secrets<'a> {
 
 /// The reason why a PediaCluster has no settings.
 pub enum Failure {
-    Refused(Refusal),
+    Refused(InvalidCluster),
     /// The local API server or the database failed.
     Transient(String),
 }
@@ -43,14 +43,14 @@ pub async fn resolve(
     shared: &Shared,
     name: &str,
     desired: &DesiredCluster,
-) -> Result<Result<Settings, Refusal>, String> {
+) -> Result<Result<Settings, InvalidCluster>, String> {
     let settings = async {
         check_name(shared, name).await?;
         let spec = desired.spec().ok_or_else(|| invalid("the spec does not match the schema of the CRD"))?;
         let secrets = Secrets { local: &shared.local, namespace: &shared.namespace };
         let endpoint = endpoint(&secrets, shared.gates, &spec).await?;
         let selection = selection(shared.gates, spec, desired)
-            .map_err(|message| Failure::Refused(Refusal { reason: "InvalidSyncResources", message }))?;
+            .map_err(|message| Failure::Refused(InvalidCluster { reason: "InvalidSyncResources", message }))?;
         Ok(Settings { endpoint, selection })
     };
     match settings.await {
@@ -65,9 +65,10 @@ async fn check_name(shared: &Shared, name: &str) -> Result<(), Failure> {
     let is_taken = [Alias::Primary, Alias::Standby].iter().any(|alias| alias.name() == name)
         || shared.pair_names.iter().any(|pair_name| pair_name == name)
         || feeds.iter().any(|feed| feed.cluster == name && feed.source != Source::Kubernetes);
-    match is_taken {
-        true => Err(invalid(format!("the name {name:?} belongs to a cluster of the pair. Choose another name"))),
-        false => Ok(()),
+    if is_taken {
+        Err(invalid(format!("the name {name:?} belongs to a cluster of the pair. Choose another name")))
+    } else {
+        Ok(())
     }
 }
 
@@ -153,5 +154,5 @@ fn needs_gate(subject: &str, gate: &str) -> String {
 }
 
 fn invalid(message: impl Into<String>) -> Failure {
-    Failure::Refused(Refusal { reason: "InvalidConfig", message: message.into() })
+    Failure::Refused(InvalidCluster { reason: "InvalidConfig", message: message.into() })
 }

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::warn;
 
-use super::settings::{Refusal, Settings};
+use super::settings::{InvalidCluster, Settings};
 use super::spec::{DesiredCluster, pedia_clusters};
 use crate::feed::{Health, Phase, Progress, State};
 
@@ -27,7 +27,7 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug)]
 pub struct Validation {
     generation: Option<i64>,
-    result: Result<Server, Refusal>,
+    result: Result<Server, InvalidCluster>,
 }
 
 #[derive(Clone, Debug)]
@@ -47,12 +47,12 @@ pub struct StatusWriter {
 type Condition = (&'static str, &'static str, String);
 
 impl Validation {
-    pub fn new(generation: Option<i64>, result: &Result<Settings, Refusal>) -> Validation {
+    pub fn new(generation: Option<i64>, result: &Result<Settings, InvalidCluster>) -> Validation {
         let server = |settings: &Settings| Server {
             url: settings.endpoint.url().to_owned(),
             is_verified: settings.endpoint.is_verified(),
         };
-        Validation { generation, result: result.as_ref().map(server).map_err(Refusal::clone) }
+        Validation { generation, result: result.as_ref().map(server).map_err(InvalidCluster::clone) }
     }
 }
 

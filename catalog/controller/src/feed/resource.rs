@@ -148,12 +148,11 @@ async fn store(
         })
     };
     context.writer.push(listed, decode).await?;
-    match is_key_valid {
-        true => Ok(()),
-        false => {
-            let problem = format!("an object's name has a NUL character, or its key exceeds {KEY_BYTES_MAX} bytes");
-            Err(remote::Error::Response(problem).into())
-        }
+    if is_key_valid {
+        Ok(())
+    } else {
+        let problem = format!("an object's name has a NUL character, or its key exceeds {KEY_BYTES_MAX} bytes");
+        Err(remote::Error::Response(problem).into())
     }
 }
 

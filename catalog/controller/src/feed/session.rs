@@ -132,9 +132,10 @@ async fn apply<'a>(
         tasks.drive(context.writer.kinds()).await?.into_iter().partition(|kind| discovery_plan.keeps(&kind.resource));
     let mut removed_resources = Vec::new();
     for kind in unplanned {
-        match selection.selects(&kind) && !context.shared.decoder.excludes(&kind.resource) {
-            true => removed_resources.push(kind.resource),
-            false => tasks.drive(context.writer.forget(&kind.resource)).await??,
+        if selection.selects(&kind) && !context.shared.decoder.excludes(&kind.resource) {
+            removed_resources.push(kind.resource)
+        } else {
+            tasks.drive(context.writer.forget(&kind.resource)).await??
         }
     }
     tasks.drive(retired.update(context, removed_resources)).await??;

@@ -74,9 +74,10 @@ impl Target {
     /// The URL path of the objects in all namespaces.
     pub fn path(&self) -> String {
         let GroupResource { group, resource } = &self.kind.resource;
-        match group.is_empty() {
-            true => format!("/api/{}/{resource}", self.version),
-            false => format!("/apis/{group}/{}/{resource}", self.version),
+        if group.is_empty() {
+            format!("/api/{}/{resource}", self.version)
+        } else {
+            format!("/apis/{group}/{}/{resource}", self.version)
         }
     }
 

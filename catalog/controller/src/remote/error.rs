@@ -22,10 +22,7 @@ impl Error {
         let text = common_text::causes(error);
         let text = text.trim_start_matches("ServiceError: ").chars().filter(|c| !c.is_control()).take(300);
         let text: String = text.collect();
-        match text.to_lowercase().contains("certificate") {
-            true => Error::Certificate(text),
-            false => Error::Unreachable(text),
-        }
+        if text.to_lowercase().contains("certificate") { Error::Certificate(text) } else { Error::Unreachable(text) }
     }
 
     /// The error for a response that is not the expected JSON.

@@ -135,9 +135,10 @@ impl<'a> Joiner<'a> {
     pub fn push(&mut self, stored: StoredRow) -> Option<RowPair> {
         let is_next = self.current.rows().any(|known| identity(&known.row) != identity(&stored.row));
         let completed_pair = is_next.then(|| std::mem::take(&mut self.current));
-        let (feed, side) = match stored.cluster == self.left.cluster {
-            true => (self.left, &mut self.current.left),
-            false => (self.right, &mut self.current.right),
+        let (feed, side) = if stored.cluster == self.left.cluster {
+            (self.left, &mut self.current.left)
+        } else {
+            (self.right, &mut self.current.right)
         };
         // A standby can have its own live object and a waiting object with the same name. Prefer the waiting one,
         // because it is the replicated copy.

@@ -168,9 +168,8 @@ fn integer(text: &str) -> Option<i64> {
 }
 
 fn compare(query: &Query, a: &StoredRow, b: &StoredRow) -> Ordering {
-    let requested = query.order.iter().map(|order| match order.descending {
-        true => compare_column(order.column, b, a),
-        false => compare_column(order.column, a, b),
+    let requested = query.order.iter().map(|order| {
+        if order.descending { compare_column(order.column, b, a) } else { compare_column(order.column, a, b) }
     });
     let default = [Column::Namespace, Column::Name, Column::Cluster].map(|column| compare_column(column, a, b));
     requested.chain(default).fold(Ordering::Equal, Ordering::then).then_with(|| a.row.key.cmp(&b.row.key))

@@ -47,9 +47,10 @@ fn split_qualifier<'q>(kind: &Kind, qualifier: &'q str) -> Option<(&'q str, Opti
     let is_group = |group: &str| {
         group == kind.resource.group || (group == EVENTS_GROUP && kind.resource == GroupResource::new("", "events"))
     };
-    match is_group(qualifier) {
-        true => Some((qualifier, None)),
-        false => (is_group(rest) && is_served_version(kind, version)).then_some((rest, Some(version))),
+    if is_group(qualifier) {
+        Some((qualifier, None))
+    } else {
+        (is_group(rest) && is_served_version(kind, version)).then_some((rest, Some(version)))
     }
 }
 

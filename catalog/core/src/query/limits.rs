@@ -17,9 +17,10 @@ pub const SENIORITY_MAX: u8 = 16;
 /// Refuses a text that is too long or has a NUL character, which PostgreSQL rejects.
 pub fn check_text(subject: &str, text: &str) -> Result<(), QueryError> {
     check_size(&format!("the length of {subject} in bytes"), text.len(), TEXT_BYTES_MAX)?;
-    match text.contains('\0') {
-        true => Err(QueryError::Invalid(format!("{subject} must not contain a NUL character"))),
-        false => Ok(()),
+    if text.contains('\0') {
+        Err(QueryError::Invalid(format!("{subject} must not contain a NUL character")))
+    } else {
+        Ok(())
     }
 }
 
@@ -37,9 +38,10 @@ impl Query {
 }
 
 pub(super) fn check_size(subject: &str, size: usize, limit: usize) -> Result<(), QueryError> {
-    match size > limit {
-        true => Err(QueryError::TooLarge { subject: subject.to_owned(), size: size as u64, limit: limit as u64 }),
-        false => Ok(()),
+    if size > limit {
+        Err(QueryError::TooLarge { subject: subject.to_owned(), size: size as u64, limit: limit as u64 })
+    } else {
+        Ok(())
     }
 }
 

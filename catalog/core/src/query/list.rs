@@ -70,9 +70,10 @@ pub fn parse_list(url: &[(String, String)]) -> Result<ListOptions, QueryError> {
 impl ListOptions {
     /// Refuses a search by owner unless the request selects exactly one cluster.
     pub fn check_owner(&self, selected_clusters: usize) -> Result<(), QueryError> {
-        match self.query.owner.is_some() && selected_clusters != 1 {
-            true => Err(QueryError::Invalid("a search by owner needs exactly one cluster".to_owned())),
-            false => Ok(()),
+        if self.query.owner.is_some() && selected_clusters != 1 {
+            Err(QueryError::Invalid("a search by owner needs exactly one cluster".to_owned()))
+        } else {
+            Ok(())
         }
     }
 

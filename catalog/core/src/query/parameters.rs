@@ -125,9 +125,10 @@ impl<'a> Parameters<'a> {
         let Some((_, name)) = LABELS.iter().find(|(label, _)| *label == requirement.key) else {
             return invalid("no search parameter has this name");
         };
-        match *self.from_labels.entry(name).or_insert_with(|| values.clone()) == values {
-            true => Ok(()),
-            false => invalid("it occurs twice; write several values as in (a,b)"),
+        if *self.from_labels.entry(name).or_insert_with(|| values.clone()) == values {
+            Ok(())
+        } else {
+            invalid("it occurs twice; write several values as in (a,b)")
         }
     }
 }

@@ -57,10 +57,7 @@ fn key(text: &str) -> Parsed<'_, PathStep> {
         Some(quote @ ('\'' | '"')) => text[1..].split_once(quote).ok_or("a closing quote is missing")?,
         _ => text.split_at(text.find(['.', '[', ']', '\'', '"']).unwrap_or(text.len())),
     };
-    match name.is_empty() {
-        true => Err("the name of a field is empty"),
-        false => Ok((PathStep::Key(name.to_owned()), rest)),
-    }
+    if name.is_empty() { Err("the name of a field is empty") } else { Ok((PathStep::Key(name.to_owned()), rest)) }
 }
 
 #[cfg(test)]

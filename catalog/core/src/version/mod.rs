@@ -113,9 +113,10 @@ impl View {
     /// Whether this view returns the row. An object can be stored in several API versions, of which at most one is
     /// selected.
     pub fn selects(&self, stored: &StoredRow) -> bool {
-        let is_source = match self.clusters_with_copies.contains(&stored.cluster) {
-            true => stored.row.key.starts_with(&copy_key(&self.version, "")),
-            false => !is_copy(&stored.row.key),
+        let is_source = if self.clusters_with_copies.contains(&stored.cluster) {
+            stored.row.key.starts_with(&copy_key(&self.version, ""))
+        } else {
+            !is_copy(&stored.row.key)
         };
         is_source
             && match self.inconvertible {

@@ -68,9 +68,10 @@ pub(super) async fn readers(path: &Path) -> Result<[SqlitePool; 2], Error> {
         {
             let mut log = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned()).into_os_string();
             log.push("-wal");
-            options = match fs::metadata(PathBuf::from(log)).is_ok_and(|log| log.len() > 0) {
-                true => options.vfs("unix-none").pragma("locking_mode", "EXCLUSIVE"),
-                false => options.immutable(true),
+            options = if fs::metadata(PathBuf::from(log)).is_ok_and(|log| log.len() > 0) {
+                options.vfs("unix-none").pragma("locking_mode", "EXCLUSIVE")
+            } else {
+                options.immutable(true)
             };
             probe(&options).await?;
         }

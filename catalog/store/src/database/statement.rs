@@ -74,9 +74,10 @@ impl<'a> Parameters<'a> {
             Value::Texts(texts) => texts.iter().any(|text| text.contains('\0')),
             _ => false,
         };
-        match self.values.iter().any(has_nul) {
-            true => Err(Error::BadQuery("the query contains a NUL character: remove it".to_owned())),
-            false => Ok(()),
+        if self.values.iter().any(has_nul) {
+            Err(Error::BadQuery("the query contains a NUL character: remove it".to_owned()))
+        } else {
+            Ok(())
         }
     }
 

@@ -40,11 +40,14 @@ fn selectable_text<'a>(field: &'a SelectableField, parameters: &mut Parameters<'
 /// The unnegated condition on the JSON at a requirement's path.
 fn path_condition<'a>(field: &'a Requirement<FieldPath>, parameters: &mut Parameters<'a>) -> String {
     let JsonPathSql { lists, guards, kind, text } = json_path(&field.key, parameters);
-    let any = |test: String| match lists.is_empty() {
-        true => test,
-        // `= TRUE` keeps the query planner from turning the subquery into a join. SQLite allows only 64 tables in a
-        // join.
-        false => format!("EXISTS (SELECT 1 FROM {} WHERE {guards}{test}) = TRUE", lists.join(" CROSS JOIN ")),
+    let any = |test: String| {
+        if lists.is_empty() {
+            test
+        } else {
+            // `= TRUE` keeps the query planner from turning the subquery into a join. SQLite allows only 64 tables in a
+            // join.
+            format!("EXISTS (SELECT 1 FROM {} WHERE {guards}{test}) = TRUE", lists.join(" CROSS JOIN "))
+        }
     };
     let exists = any(format!("{kind} <> 'null'"));
     match &field.operator {

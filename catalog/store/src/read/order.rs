@@ -94,11 +94,10 @@ impl SortKey {
             let columns = run.iter().map(|term| term.1).collect::<Vec<_>>().join(", ");
             let values = run.iter().map(|term| term.2.as_str()).collect::<Vec<_>>().join(", ");
             let beyond = if run[0].0 { "<" } else { ">" };
-            condition = match condition.is_empty() {
-                true => format!("({columns}) {beyond} ({values})"),
-                false => {
-                    format!("({columns}) {beyond}= ({values}) AND (({columns}) {beyond} ({values}) OR {condition})")
-                }
+            condition = if condition.is_empty() {
+                format!("({columns}) {beyond} ({values})")
+            } else {
+                format!("({columns}) {beyond}= ({values}) AND (({columns}) {beyond} ({values}) OR {condition})")
             };
         }
         Ok(condition)

@@ -25,9 +25,10 @@ pub struct Page {
 impl Store {
     /// Reads at most `limit` rows. Dropping the future cancels the statement.
     pub async fn page(&self, query: &Query, start: &Start, limit: u32) -> Result<Page, Error> {
-        match query.converted_fields.is_empty() {
-            true => self.stored_page(query, start, limit).await,
-            false => self.converted_page(query, start, limit).await,
+        if query.converted_fields.is_empty() {
+            self.stored_page(query, start, limit).await
+        } else {
+            self.converted_page(query, start, limit).await
         }
     }
 

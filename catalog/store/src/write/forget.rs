@@ -139,8 +139,9 @@ impl Store {
 
 /// Stops a deletion once a feed has begun to fill the cluster again, because it would delete the new rows too.
 fn require_position(ledger: &Ledger, cluster: &str, position: Position) -> Result<(), Error> {
-    match ledger.position == position {
-        true => Ok(()),
-        false => Err(unavailable(format!("another process is writing {cluster:?}: stop its feed, then try again"))),
+    if ledger.position == position {
+        Ok(())
+    } else {
+        Err(unavailable(format!("another process is writing {cluster:?}: stop its feed, then try again")))
     }
 }

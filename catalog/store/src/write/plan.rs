@@ -117,9 +117,10 @@ pub(super) fn plan<'a>(
             (Some(old), _) if old.position(timeline).timeline < timeline || !is_omitted(retention, old, next) => {
                 let deleted = next.is_none_or(|new| is_another_object(old, &new.row));
                 let ended = Ended { position, time_ms: now_ms, deleted };
-                match retention.has_history() {
-                    true => plan.history.push((old, ended)),
-                    false => plan.unrecorded_changes.push(ended),
+                if retention.has_history() {
+                    plan.history.push((old, ended))
+                } else {
+                    plan.unrecorded_changes.push(ended)
                 }
             }
             _ => {}

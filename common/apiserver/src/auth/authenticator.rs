@@ -30,9 +30,10 @@ impl Authenticator {
 
     /// Returns the user, or the 401 response.
     pub async fn authenticate(&self, peer: &Peer, headers: &HeaderMap) -> Result<User> {
-        let by_certificate = match peer.certificates.is_empty() {
-            true => Err(unauthorized("send a bearer token or a client certificate")),
-            false => self.authenticate_certificate(peer, headers).await,
+        let by_certificate = if peer.certificates.is_empty() {
+            Err(unauthorized("send a bearer token or a client certificate"))
+        } else {
+            self.authenticate_certificate(peer, headers).await
         };
         let user = match (by_certificate, bearer_token(headers)) {
             (Ok(user), _) => user,

@@ -107,9 +107,10 @@ impl Permission {
             Permission::Resource { verb, group, resource, subresource, namespace, name } => {
                 let path = format!("{resource}/{subresource}");
                 let name = if name.is_empty() { String::new() } else { format!(" named {}", quoted(name)) };
-                let scope = match namespace.is_empty() {
-                    true => "at the cluster scope".to_owned(),
-                    false => format!("in the namespace {}", quoted(namespace)),
+                let scope = if namespace.is_empty() {
+                    "at the cluster scope".to_owned()
+                } else {
+                    format!("in the namespace {}", quoted(namespace))
                 };
                 let path = quoted(path.trim_end_matches('/'));
                 let group = quoted(group);

@@ -140,9 +140,10 @@ impl Sources {
             let arg = arg.aliases(aliases);
             let Some(flag) = flag(&arg) else { return arg };
             let variables: Vec<String> = names(&arg).map(|name| self.variable(name)).collect();
-            let note = match self.confirmations.contains(&flag) {
-                true => "command line only".to_owned(),
-                false => format!("env: {}", variables.join(", ")),
+            let note = if self.confirmations.contains(&flag) {
+                "command line only".to_owned()
+            } else {
+                format!("env: {}", variables.join(", "))
             };
             let help = arg.get_long_help().or(arg.get_help()).map(ToString::to_string).unwrap_or_default();
             // The summary and the details become one paragraph, which keeps the long help shorter.

@@ -85,11 +85,14 @@ impl Difference {
 
 impl Finding {
     pub fn reason(&self) -> &'static str {
-        match self.undecryptable {
-            _ if self.too_large.is_some() => too_large::REASON,
-            _ if self.is_expected => "expected: each cluster creates and removes such objects for itself",
-            true => "its value cannot be decrypted here, so it may be out of scope",
-            false => self.difference.reason(),
+        if self.too_large.is_some() {
+            too_large::REASON
+        } else if self.is_expected {
+            "expected: each cluster creates and removes such objects for itself"
+        } else if self.undecryptable {
+            "its value cannot be decrypted here, so it may be out of scope"
+        } else {
+            self.difference.reason()
         }
     }
 

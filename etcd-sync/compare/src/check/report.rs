@@ -218,9 +218,12 @@ impl Report {
             Some(bytes) => format!("{}  ({bytes} bytes: {})", finding.key, finding.reason()),
             None => format!("{}  ({})", finding.key, finding.reason()),
         };
-        let plain = |finding: &Finding| match finding.undecryptable || finding.too_large.is_some() {
-            true => with_reason(finding),
-            false => finding.key.to_string(),
+        let plain = |finding: &Finding| {
+            if finding.undecryptable || finding.too_large.is_some() {
+                with_reason(finding)
+            } else {
+                finding.key.to_string()
+            }
         };
         add_section(Section::Missed, "missed keys", &self.missed, &plain);
         if self.deleting.count > 0 {

@@ -176,9 +176,10 @@ impl Conflicts {
         if let Some(primary) = primary.filter(|_| action == KeyAction::Written) {
             self.add_synchronized_object(scope, key, prefix, &name, primary);
             if let Some(standby) = standby.filter(|standby| standby.header.uid != primary.header.uid) {
-                match kind_of(scope, key).is_some_and(|kind| kind.until == WaitUntil::Promotion) {
-                    true => self.volumes.add_name_collision(key),
-                    false => self.identities.add_replaced(key, &standby.header.uid),
+                if kind_of(scope, key).is_some_and(|kind| kind.until == WaitUntil::Promotion) {
+                    self.volumes.add_name_collision(key)
+                } else {
+                    self.identities.add_replaced(key, &standby.header.uid)
                 }
             }
         }

@@ -249,10 +249,11 @@ impl<'a> ClusterReading<'a> {
     }
 
     fn divergence_revision(&self, peer: Option<&ClusterReading<'_>>) -> Option<Revision> {
-        match self.role == Role::Standby || self.is_promoted_last(peer) {
+        if self.role == Role::Standby || self.is_promoted_last(peer) {
             // `last_write` includes the activation of waiting objects, which must not count as users' writes.
-            true => self.record.as_ref().map(ClusterSnapshot::last_write),
-            false => peer?.checkpoint.as_ref().map(Checkpoint::applied),
+            self.record.as_ref().map(ClusterSnapshot::last_write)
+        } else {
+            peer?.checkpoint.as_ref().map(Checkpoint::applied)
         }
     }
 }

@@ -241,10 +241,12 @@ impl<'a> KeyClassifier<'a> {
         let refused = value.filter(|value| self.metadata.too_large.get(key).is_some_and(|one| one.refuses(value)));
         if let (Difference::Missed, Some(header)) = (found, &header) {
             let finished = self.metadata.finished.get(key);
-            found = match finished.is_some_and(|finished| finished.finished_uid == header.uid) {
-                true => Difference::Finished,
-                false if header.deleting => Difference::Deleting,
-                false => Difference::Missed,
+            found = if finished.is_some_and(|finished| finished.finished_uid == header.uid) {
+                Difference::Finished
+            } else if header.deleting {
+                Difference::Deleting
+            } else {
+                Difference::Missed
             };
         }
         let object = header.as_ref().map(Object::new);

@@ -193,12 +193,11 @@ impl ComparisonRun<'_> {
                     .into_iter()
                     .chain(orphans)
                 {
-                    match suspects.len() < SUSPECTS_MAX {
-                        true => suspects.push((suspect, self.revision_pairs)),
-                        false => {
-                            comparison.add_unverified(&suspect, scope);
-                            self.has_overflowed = true;
-                        }
+                    if suspects.len() < SUSPECTS_MAX {
+                        suspects.push((suspect, self.revision_pairs))
+                    } else {
+                        comparison.add_unverified(&suspect, scope);
+                        self.has_overflowed = true;
                     }
                 }
                 progress(done, boundaries.keys().max(total));
@@ -289,9 +288,10 @@ impl ComparisonRun<'_> {
             let mut reads = self.classifier().read(keys);
             for (suspect, seen_at) in batch {
                 if Instant::now() >= self.check_until {
-                    match *seen_at == self.revision_pairs {
-                        true => comparison.add_unverified(suspect, scope),
-                        false => comparison.add_outdated(),
+                    if *seen_at == self.revision_pairs {
+                        comparison.add_unverified(suspect, scope)
+                    } else {
+                        comparison.add_outdated()
                     }
                     continue;
                 }

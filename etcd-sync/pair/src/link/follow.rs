@@ -198,9 +198,10 @@ impl Follower {
         let Baseline { incremental, revisions, metadata, .. } = &mut self.base;
         for (key, is_same) in self.changes.drain_until(Sides { primary: revisions.primary, standby: revisions.standby })
         {
-            match is_same && !metadata.waiting.contains(&key) {
-                true => incremental.set(key, None),
-                false => drop(self.to_recheck.insert(key)),
+            if is_same && !metadata.waiting.contains(&key) {
+                incremental.set(key, None)
+            } else {
+                self.to_recheck.insert(key);
             }
         }
         inconclusive_if(
@@ -311,14 +312,15 @@ impl Follower {
                         .tracked_keys()
                         .filter(|other| namespace_key(&self.scope, other).as_ref() == Some(&key));
                     self.to_recheck.extend(namespace_keys.cloned());
-                    match exists {
-                        true => metadata.namespaces.add(key.clone()),
-                        false => self.to_recheck.extend(
+                    if exists {
+                        metadata.namespaces.add(key.clone())
+                    } else {
+                        self.to_recheck.extend(
                             metadata
                                 .namespaces
                                 .remove(&self.pair.standby, &self.scope, &key, revisions.standby)
                                 .await?,
-                        ),
+                        )
                     }
                 }
                 MetadataUpdate::Local(true) => drop(metadata.local.insert(key.clone())),

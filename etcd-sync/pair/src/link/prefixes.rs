@@ -55,9 +55,10 @@ pub async fn other_prefixes(etcd: &Etcd, known: &[&str]) -> Result<Vec<String>, 
         let marks = children.iter().map(kube_system_key).collect();
         let marked = etcd.exist(marks).await?;
         for (child, is_marked) in children.into_iter().zip(marked) {
-            match is_marked {
-                true => found.push(String::from_utf8_lossy(child).into_owned()),
-                false => folders.push(child.to_vec()),
+            if is_marked {
+                found.push(String::from_utf8_lossy(child).into_owned())
+            } else {
+                folders.push(child.to_vec())
             }
         }
     }

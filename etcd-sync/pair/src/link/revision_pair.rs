@@ -135,9 +135,10 @@ impl Pair {
                 if readable && self.readable(Side::Standby, scope, promoted).await? {
                     return Ok(revision_pair(Basis::Promotion, checkpoint.revision, promoted));
                 }
-                return Err(match is_consistent {
-                    true => CheckError::Promoted { promoted, revision: checkpoint.revision },
-                    false => not_comparable(&checkpoint),
+                return Err(if is_consistent {
+                    CheckError::Promoted { promoted, revision: checkpoint.revision }
+                } else {
+                    not_comparable(&checkpoint)
                 });
             }
             // Replication is stopped, so compare at the current revisions.

@@ -18,7 +18,7 @@ pub use text::{AcceptResult, AfterApproval, name};
 
 /// The reason why `accept` approved nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum AcceptRefusal {
     #[error(transparent)]
     Role(#[from] NotStandby),
     #[error(
@@ -149,19 +149,19 @@ pub fn txn_outcome(
     reply: &TxnReply,
     shown: &ApprovalRequest,
     decode: fn(&[u8]) -> Result<ApprovalRequest, BadRecord>,
-) -> Result<TxnOutcome, Refusal> {
+) -> Result<TxnOutcome, AcceptRefusal> {
     if reply.succeeded {
         return Ok(TxnOutcome::Stored);
     }
     let get = |index: usize| reply.gets.get(index).and_then(Option::as_ref);
     let role = get(0).map(|role| &role.value[..]);
     check_role(role, get(2).is_some())?;
-    let Some(found) = get(1) else { return Err(Refusal::Withdrawn) };
+    let Some(found) = get(1) else { return Err(AcceptRefusal::Withdrawn) };
     match decode(&found.value) {
         Ok(now) if is_same_request(&now, shown) => {
             Ok(TxnOutcome::RequestedAgain { revision: found.mod_revision, has_role: role.is_some() })
         }
-        _ => Err(Refusal::RequestChanged),
+        _ => Err(AcceptRefusal::RequestChanged),
     }
 }
 

@@ -278,10 +278,10 @@ fn approval_is_refused_if_the_request_or_role_changed() {
         Ok(TxnOutcome::RequestedAgain { revision: 8, has_role: true })
     );
     let other = ApprovalRequest { evidence: Evidence::DeletionLimit, ..again };
-    assert_eq!(outcome(reply(Some(&role), Some(&other))), Err(Refusal::RequestChanged));
-    assert_eq!(outcome(reply(Some(&role), None)), Err(Refusal::Withdrawn));
+    assert_eq!(outcome(reply(Some(&role), Some(&other))), Err(AcceptRefusal::RequestChanged));
+    assert_eq!(outcome(reply(Some(&role), None)), Err(AcceptRefusal::Withdrawn));
     let promoted = outcome(reply(Some(&kv("role", "primary", (1, 1))), None));
-    assert!(matches!(promoted, Err(Refusal::Role(_))), "{promoted:?}");
+    assert!(matches!(promoted, Err(AcceptRefusal::Role(_))), "{promoted:?}");
     assert!(check_role(None, false).is_ok() && check_role(None, true).is_err());
     let approval = plan.approval(None, None, "me");
     assert_eq!(approval_txn(&keys, true, 8, approval.encode()).compares.len(), 2);

@@ -53,7 +53,7 @@ pub struct Source {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum ConfigRefusal {
     #[error(
         "the namespace {namespace} has no Deployment etcd-sync-console or etcd-sync. Set --namespace to the namespace \
          of the chart. Without the chart, write the file by hand (docs/install.md)"
@@ -112,7 +112,7 @@ impl Source {
 
 impl Files {
     /// Collects the files of the mounts. Fails if a key is missing that a pod needs to start.
-    pub fn new(sources: &[Source], contents: &BTreeMap<Object, Content>) -> Result<Files, Refusal> {
+    pub fn new(sources: &[Source], contents: &BTreeMap<Object, Content>) -> Result<Files, ConfigRefusal> {
         let mut files = Files::default();
         let nothing = Content::new();
         for Source { object, folder, items, optional } in sources {
@@ -123,7 +123,7 @@ impl Files {
                 match content.get(&key) {
                     Some(bytes) => drop(files.present.insert(path, bytes.clone())),
                     None if *optional => drop(files.missing.insert(path, format!("the {object} has no key {key}"))),
-                    None => return Err(Refusal::Missing { object: object.clone(), key }),
+                    None => return Err(ConfigRefusal::Missing { object: object.clone(), key }),
                 }
             }
         }

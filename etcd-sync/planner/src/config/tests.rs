@@ -71,7 +71,7 @@ fn missing_required_secret_is_refused() {
     let mut contents = all_mounted_contents();
     contents.remove(&secret("etcd"));
     let refusal = Files::new(&sources(&template()), &contents).err();
-    assert_eq!(refusal, Some(Refusal::Missing { object: secret("etcd"), key: "tls.crt".into() }));
+    assert_eq!(refusal, Some(ConfigRefusal::Missing { object: secret("etcd"), key: "tls.crt".into() }));
 }
 
 #[test]

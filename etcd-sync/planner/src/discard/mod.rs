@@ -13,7 +13,7 @@ mod text;
 
 pub use self::local::LocalKeys;
 pub use self::plan::{Plan, WritesSincePromotion, planned_after_role_change};
-pub use self::refusal::Refusal;
+pub use self::refusal::DiscardRefusal;
 pub use self::role::{SavedLink, return_to_waiting};
 pub use self::text::{dns_reminder, status_text};
 
@@ -99,28 +99,28 @@ impl Cluster {
 }
 
 /// Finds the configured cluster that `--cluster` names. Fails unless exactly one matches.
-pub fn select(name: Option<&str>, clusters: Sides<&Cluster>) -> Result<Side, Refusal> {
+pub fn select(name: Option<&str>, clusters: Sides<&Cluster>) -> Result<Side, DiscardRefusal> {
     let Sides { primary, standby } = clusters;
     if primary.id == standby.id {
-        return Err(Refusal::SameCluster { cluster: cluster_id_text(primary.id) });
+        return Err(DiscardRefusal::SameCluster { cluster: cluster_id_text(primary.id) });
     }
-    let name = name.ok_or(Refusal::NotNamed)?;
+    let name = name.ok_or(DiscardRefusal::NotNamed)?;
     let describe = |cluster: &Cluster| format!("{} (ID {})", cluster.endpoints.join(", "), cluster_id_text(cluster.id));
     match (primary.is_named(name), standby.is_named(name)) {
         (true, false) => Ok(Side::Primary),
         (false, true) => Ok(Side::Standby),
-        _ => Err(Refusal::UnknownName { name: name.to_owned(), clusters: [primary, standby].map(describe) }),
+        _ => Err(DiscardRefusal::UnknownName { name: name.to_owned(), clusters: [primary, standby].map(describe) }),
     }
 }
 
 /// Decides where the discard starts, or refuses.
-pub fn decide(facts: Facts<'_>) -> Result<StartingPoint, Refusal> {
+pub fn decide(facts: Facts<'_>) -> Result<StartingPoint, DiscardRefusal> {
     let Facts { discarded, kept, .. } = facts;
     let kept_id = cluster_id_text(kept.id);
     if discarded.role == Role::Standby {
         return match (&discarded.rejoining, &discarded.checkpoint) {
             (_, Some(checkpoint)) if checkpoint.primary != kept_id => {
-                Err(Refusal::OtherPrimary { recorded: checkpoint.primary.clone(), found: kept_id })
+                Err(DiscardRefusal::OtherPrimary { recorded: checkpoint.primary.clone(), found: kept_id })
             }
             (Some(rejoining), _) if rejoining.primary == kept_id && !rejoining.done => {
                 Ok(StartingPoint::RoleChanged(rejoining.clone()))
@@ -131,22 +131,22 @@ pub fn decide(facts: Facts<'_>) -> Result<StartingPoint, Refusal> {
         };
     }
     if !discarded.is_last_promoted(kept) {
-        return Err(Refusal::NotPromoted { named: discarded.name() });
+        return Err(DiscardRefusal::NotPromoted { named: discarded.name() });
     }
     match &kept.role {
-        Role::Standby => return Err(Refusal::KeptIsStandby { kept: kept.name() }),
+        Role::Standby => return Err(DiscardRefusal::KeptIsStandby { kept: kept.name() }),
         Role::Demoted { token } if !facts.is_own_demotion => {
-            return Err(Refusal::KeptWasReplaced { kept: kept.name(), run: token.clone() });
+            return Err(DiscardRefusal::KeptWasReplaced { kept: kept.name(), run: token.clone() });
         }
-        Role::Other(role) => return Err(Refusal::UnknownRole { kept: kept.name(), role: role.clone() }),
+        Role::Other(role) => return Err(DiscardRefusal::UnknownRole { kept: kept.name(), role: role.clone() }),
         Role::None | Role::Primary | Role::Demoted { .. } => {}
     }
     if discarded.checkpoint.is_none() {
-        return Err(Refusal::OtherLink);
+        return Err(DiscardRefusal::OtherLink);
     }
-    let Some((promotion, promoted_at)) = &discarded.promotion else { return Err(Refusal::NoPromotion) };
+    let Some((promotion, promoted_at)) = &discarded.promotion else { return Err(DiscardRefusal::NoPromotion) };
     if !facts.same_scope {
-        return Err(Refusal::OtherScope);
+        return Err(DiscardRefusal::OtherScope);
     }
     Ok(StartingPoint::Diverged(Divergence { revision: *promoted_at, offset: 0, promoted: promotion.revision }))
 }
@@ -181,10 +181,14 @@ pub fn classify_history(
 ///
 /// # Errors
 /// It is empty or rebuilt, or its history differs and the operator has not accepted that.
-pub fn check_kept(history: &History, differences: &rejoin::Plan, accept_other_history: bool) -> Result<(), Refusal> {
+pub fn check_kept(
+    history: &History,
+    differences: &rejoin::Plan,
+    accept_other_history: bool,
+) -> Result<(), DiscardRefusal> {
     let kept = differences.endpoints[1].clone();
     if differences.same + differences.overwrites() + differences.creations() == 0 {
-        return Err(Refusal::KeptIsEmpty { kept });
+        return Err(DiscardRefusal::KeptIsEmpty { kept });
     }
     let shares_values = differences.same > 0;
     let evidence = match history {
@@ -192,9 +196,9 @@ pub fn check_kept(history: &History, differences: &rejoin::Plan, accept_other_hi
         History::Unknown if shares_values => return Ok(()),
         History::Unknown => "it has none of the recorded keys, and no value is equal on both clusters".to_owned(),
         History::Other { evidence, has_recorded_keys: false } if !shares_values => {
-            return Err(Refusal::KeptWasRebuilt { kept, evidence: evidence.clone() });
+            return Err(DiscardRefusal::KeptWasRebuilt { kept, evidence: evidence.clone() });
         }
         History::Other { evidence, .. } => evidence.clone(),
     };
-    if accept_other_history { Ok(()) } else { Err(Refusal::OtherHistory { kept, evidence }) }
+    if accept_other_history { Ok(()) } else { Err(DiscardRefusal::OtherHistory { kept, evidence }) }
 }

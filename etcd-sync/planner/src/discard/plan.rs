@@ -80,9 +80,10 @@ impl Plan {
     pub fn steps(&self, file: &str, stop_command: Option<&str>) -> Vec<PlannedStep> {
         let Plan { differences, .. } = self;
         let [discarded, kept] = &differences.endpoints;
-        let demotion = match self.original_primary_is_demoted {
-            true => Action::ClearDemotion { endpoints: Some(kept.clone()) },
-            false => SkipReason::NotDemoted.into(),
+        let demotion = if self.original_primary_is_demoted {
+            Action::ClearDemotion { endpoints: Some(kept.clone()) }
+        } else {
+            SkipReason::NotDemoted.into()
         };
         planned([
             Action::StopDiscardedWriters { endpoints: discarded.clone(), command: stop_command.map(str::to_owned) },

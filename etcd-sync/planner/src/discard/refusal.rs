@@ -2,7 +2,7 @@ use etcd_sync_state::situation::Obstacle;
 
 /// The reason why nothing is discarded. The command prints advice for the pair's state after it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum DiscardRefusal {
     #[error("both sides are the same etcd cluster (ID {cluster}). Check --primary-endpoints and --standby-endpoints")]
     SameCluster { cluster: String },
     #[error(
@@ -83,24 +83,24 @@ pub enum Refusal {
     Preflight(String),
 }
 
-impl Refusal {
+impl DiscardRefusal {
     /// Classifies the refusal, to select the advice that follows it.
     pub fn obstacle(&self) -> Obstacle {
         match self {
-            Refusal::KeptIsEmpty { .. } | Refusal::KeptWasRebuilt { .. } => Obstacle::OldPrimaryReplaced,
-            Refusal::NotNamed
-            | Refusal::UnknownName { .. }
-            | Refusal::NotPromoted { .. }
-            | Refusal::KeptIsStandby { .. }
-            | Refusal::OtherHistory { .. } => Obstacle::Roles,
-            Refusal::SameCluster { .. }
-            | Refusal::OtherPrimary { .. }
-            | Refusal::KeptWasReplaced { .. }
-            | Refusal::UnknownRole { .. }
-            | Refusal::OtherLink
-            | Refusal::NoPromotion
-            | Refusal::OtherScope
-            | Refusal::Preflight(_) => Obstacle::Unspecified,
+            DiscardRefusal::KeptIsEmpty { .. } | DiscardRefusal::KeptWasRebuilt { .. } => Obstacle::OldPrimaryReplaced,
+            DiscardRefusal::NotNamed
+            | DiscardRefusal::UnknownName { .. }
+            | DiscardRefusal::NotPromoted { .. }
+            | DiscardRefusal::KeptIsStandby { .. }
+            | DiscardRefusal::OtherHistory { .. } => Obstacle::Roles,
+            DiscardRefusal::SameCluster { .. }
+            | DiscardRefusal::OtherPrimary { .. }
+            | DiscardRefusal::KeptWasReplaced { .. }
+            | DiscardRefusal::UnknownRole { .. }
+            | DiscardRefusal::OtherLink
+            | DiscardRefusal::NoPromotion
+            | DiscardRefusal::OtherScope
+            | DiscardRefusal::Preflight(_) => Obstacle::Unspecified,
         }
     }
 }

@@ -51,7 +51,7 @@ fn rejoining() -> Rejoining {
     Rejoining { format, primary, from: 60, file: String::new(), saved: 0, at_ms: 1, done: false }
 }
 
-fn decided(discarded: &Cluster, kept: &Cluster) -> Result<StartingPoint, Refusal> {
+fn decided(discarded: &Cluster, kept: &Cluster) -> Result<StartingPoint, DiscardRefusal> {
     decide(Facts { discarded, kept, is_own_demotion: false, same_scope: true })
 }
 
@@ -71,38 +71,38 @@ fn cluster_to_discard_is_selected_by_endpoint_or_id() {
     }
     assert_eq!(select_by_name(Some("https://a1:2379, https://a2:2379")), Ok(Side::Primary));
     for name in ["b1", "a1:2379,b1:2379", ","] {
-        assert!(matches!(select_by_name(Some(name)), Err(Refusal::UnknownName { .. })), "{name}");
+        assert!(matches!(select_by_name(Some(name)), Err(DiscardRefusal::UnknownName { .. })), "{name}");
     }
-    assert_eq!(select_by_name(None), Err(Refusal::NotNamed));
+    assert_eq!(select_by_name(None), Err(DiscardRefusal::NotNamed));
     // Through a tunnel, both clusters can have the same address, so an endpoint can be ambiguous.
     let tunnelled = Cluster { endpoints: standby.endpoints.clone(), ..original() };
     let ambiguous = select(Some("b1:2379"), Sides { primary: &tunnelled, standby: &standby });
-    assert!(matches!(ambiguous, Err(Refusal::UnknownName { .. })));
+    assert!(matches!(ambiguous, Err(DiscardRefusal::UnknownName { .. })));
 }
 
 #[test]
 fn only_the_last_promotion_is_discarded_despite_clock_skew() {
     assert_eq!(decided(&promoted(), &original()), Ok(StartingPoint::Diverged(DIVERGENCE)));
-    assert!(matches!(decided(&original(), &promoted()), Err(Refusal::NotPromoted { .. })));
+    assert!(matches!(decided(&original(), &promoted()), Err(DiscardRefusal::NotPromoted { .. })));
     for at_ms in [1, 9_000] {
         let checkpoint = Some(Checkpoint { primary: cluster_id_text(B), revision: 20, ..fixture::checkpoint() });
         let promotion = Some((promotion(B, 20, at_ms), 70));
         let earlier = Cluster { role: Role::Primary, promotion, checkpoint, ..original() };
         assert_eq!(decided(&promoted(), &earlier), Ok(StartingPoint::Diverged(DIVERGENCE)));
-        assert!(matches!(decided(&earlier, &promoted()), Err(Refusal::NotPromoted { .. })));
+        assert!(matches!(decided(&earlier, &promoted()), Err(DiscardRefusal::NotPromoted { .. })));
     }
 }
 
 #[test]
 fn discard_is_refused_if_the_kept_cluster_has_the_wrong_role_or_scope() {
     let kept = |role| Cluster { role, ..original() };
-    assert!(matches!(decided(&promoted(), &kept(Role::Standby)), Err(Refusal::KeptIsStandby { .. })));
-    assert!(matches!(decided(&promoted(), &kept(Role::Other("x".into()))), Err(Refusal::UnknownRole { .. })));
+    assert!(matches!(decided(&promoted(), &kept(Role::Standby)), Err(DiscardRefusal::KeptIsStandby { .. })));
+    assert!(matches!(decided(&promoted(), &kept(Role::Other("x".into()))), Err(DiscardRefusal::UnknownRole { .. })));
     let demoted = kept(Role::Demoted { token: "r1".into() });
-    assert!(matches!(decided(&promoted(), &demoted), Err(Refusal::KeptWasReplaced { .. })));
+    assert!(matches!(decided(&promoted(), &demoted), Err(DiscardRefusal::KeptWasReplaced { .. })));
     let own = Facts { discarded: &promoted(), kept: &demoted, is_own_demotion: true, same_scope: true };
     assert_eq!(decide(own), Ok(StartingPoint::Diverged(DIVERGENCE)));
-    assert_eq!(decide(Facts { same_scope: false, ..own }), Err(Refusal::OtherScope));
+    assert_eq!(decide(Facts { same_scope: false, ..own }), Err(DiscardRefusal::OtherScope));
 }
 
 #[test]
@@ -111,7 +111,10 @@ fn discard_after_role_change_resumes_if_unfinished_and_is_otherwise_a_no_op() {
     assert_eq!(decided(&standby(Some(rejoining())), &original()), Ok(StartingPoint::RoleChanged(rejoining())));
     let finished = standby(Some(Rejoining { done: true, ..rejoining() }));
     assert_eq!(decided(&finished, &original()), Ok(StartingPoint::Standby(Phase::Streaming)));
-    assert!(matches!(decided(&finished, &Cluster { id: 0xc3, ..original() }), Err(Refusal::OtherPrimary { .. })));
+    assert!(matches!(
+        decided(&finished, &Cluster { id: 0xc3, ..original() }),
+        Err(DiscardRefusal::OtherPrimary { .. })
+    ));
 }
 
 #[test]
@@ -124,20 +127,20 @@ fn discard_needs_a_flag_if_primary_was_restored_and_is_refused_if_rebuilt() {
     let unrelated = [KeyClass::OnlyOld, KeyClass::New];
     let same = history(&original(), None, true);
     assert_eq!(check(&same, &unrelated, false), Ok(()));
-    assert!(matches!(check(&same, &[KeyClass::OnlyOld], true), Err(Refusal::KeptIsEmpty { .. })));
+    assert!(matches!(check(&same, &[KeyClass::OnlyOld], true), Err(DiscardRefusal::KeptIsEmpty { .. })));
 
     let unknown = history(&original(), None, false);
     assert_eq!(check(&unknown, &shared, false), Ok(()));
-    assert!(matches!(check(&unknown, &unrelated, false), Err(Refusal::OtherHistory { .. })));
+    assert!(matches!(check(&unknown, &unrelated, false), Err(DiscardRefusal::OtherHistory { .. })));
 
     let older = Cluster { revision: 99, ..original() };
     let other_id = Cluster { id: 0xc3, ..original() };
     for other in
         [history(&older, None, false), history(&other_id, None, false), history(&original(), Some(false), false)]
     {
-        assert!(matches!(check(&other, &shared, false), Err(Refusal::OtherHistory { .. })));
+        assert!(matches!(check(&other, &shared, false), Err(DiscardRefusal::OtherHistory { .. })));
         assert_eq!(check(&other, &shared, true), Ok(()));
-        assert!(matches!(check(&other, &unrelated, true), Err(Refusal::KeptWasRebuilt { .. })));
+        assert!(matches!(check(&other, &unrelated, true), Err(DiscardRefusal::KeptWasRebuilt { .. })));
     }
 }
 

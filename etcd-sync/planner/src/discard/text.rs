@@ -82,19 +82,16 @@ pub fn dns_reminder(promotion: &Run) -> Option<String> {
 /// The last lines of a discard: the status and the next step. `failed` is whether the command ends with an error.
 pub fn status_text(done: &Outcome, discarded: &str, run: Option<&Run>, failed: bool) -> String {
     let id = run.map(|run| format!(" (run {})", run.id)).unwrap_or_default();
-    let restart = match done.synchronizer {
-        true => "Start the standby's API servers, if you stopped any. Its synchronizer is running.",
-        false => {
-            "Start the standby's API servers, if you stopped any. It receives changes only while its synchronizer \
+    let restart = if done.synchronizer {
+        "Start the standby's API servers, if you stopped any. Its synchronizer is running."
+    } else {
+        "Start the standby's API servers, if you stopped any. It receives changes only while its synchronizer \
              runs, so start that too, with the same configuration as before."
-        }
     };
     let (status, next) = match &done.final_comparison {
         Some(FinalComparison::Complete { revision, compared }) if !failed => {
-            let (ended, first) = match done.is_good() {
-                true => ("is complete", ""),
-                false => ("ended with a warning", "Read the warning above. "),
-            };
+            let (ended, first) =
+                if done.is_good() { ("is complete", "") } else { ("ended with a warning", "Read the warning above. ") };
             let status = format!(
                 "The discard {ended}{id}. {discarded} is the standby again, and matches revision {revision} of the \
                  primary ({}).",

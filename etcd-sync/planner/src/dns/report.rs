@@ -69,15 +69,10 @@ impl Report<'_> {
                 let kinds = [ServerKind::Authoritative, ServerKind::Resolver].into_iter();
                 let kinds = kinds.filter(|kind| self.target.are_all_silent(self.answers, *kind));
                 let kinds: Vec<&str> = kinds.map(ServerKind::name).collect();
-                match kinds.is_empty() {
-                    true => {
-                        format!(
-                            "Cannot tell where {name} points: every server returned an alias without its addresses."
-                        )
-                    }
-                    false => {
-                        format!("Cannot tell where {name} points: no {} server answered.", kinds.join(" and no "))
-                    }
+                if kinds.is_empty() {
+                    format!("Cannot tell where {name} points: every server returned an alias without its addresses.")
+                } else {
+                    format!("Cannot tell where {name} points: no {} server answered.", kinds.join(" and no "))
                 }
             }
         }

@@ -83,9 +83,10 @@ fn rules_table(plan: &Plan, scope: &Scope) -> String {
         format!("{keys:>9}  {rule}{idle}\n")
     };
     let rows: String = plan.rules(scope).map(row).collect();
-    let hint = match plan.rules(scope).zip(scope.rules()).any(|((_, keys), rule)| keys == 0 && rule.includes()) {
-        true => "If a cluster-local key stays filtered, --explain KEY names the rule that includes it.\n",
-        false => "",
+    let hint = if plan.rules(scope).zip(scope.rules()).any(|((_, keys), rule)| keys == 0 && rule.includes()) {
+        "If a cluster-local key stays filtered, --explain KEY names the rule that includes it.\n"
+    } else {
+        ""
     };
     format!("\nRules, with the number of the primary's keys that each one matches first:\n{rows}{hint}")
 }

@@ -33,9 +33,10 @@ impl FirstSync {
             let values = count(*keys, "value");
             sentences.push(format!("The first sync would replace {replaced} of the standby's {values}."));
             sentences.extend(not_new.map(|reason| format!("The standby does not look newly installed: {reason}.")));
-            let next = match self.needs_approval {
-                true => "It would pause first and ask for an approval (`etcd-sync accept`).",
-                false => "It saves them first (`etcd-sync restore --saved`).",
+            let next = if self.needs_approval {
+                "It would pause first and ask for an approval (`etcd-sync accept`)."
+            } else {
+                "It saves them first (`etcd-sync restore --saved`)."
             };
             sentences.push(format!("{next} Check that the endpoints are not swapped."));
         } else if replaced.keys > 0 {

@@ -9,7 +9,7 @@ use etcd_sync_state::journal::{Details, Outcome};
 use etcd_sync_state::verdict::is_old;
 
 use super::liveness::{Alive, LOSE_ITS_WRITES, SERVES_NOTHING};
-use super::refusal::{Refusal, UncheckedReason};
+use super::refusal::{SwitchRefusal, UncheckedReason};
 use super::{MissingKeys, MissingKeysRefusal};
 
 /// Whether the operator must confirm at a prompt before the run starts.
@@ -20,51 +20,55 @@ pub enum Confirmation {
 }
 
 /// Refuses to promote a cluster that is not a standby. `promoted_by` is the run of the recorded promotion.
-pub fn check_role(role: &Role, promoted_by: Option<&str>) -> Result<(), Refusal> {
+pub fn check_role(role: &Role, promoted_by: Option<&str>) -> Result<(), SwitchRefusal> {
     match role {
         Role::Standby => Ok(()),
-        Role::None => Err(Refusal::NeverSynchronized),
-        Role::Primary => Err(Refusal::IsPrimary { run: promoted_by.map(str::to_owned) }),
-        Role::Demoted { token } => Err(Refusal::IsDemoted { run: token.clone() }),
-        Role::Other(found) => Err(Refusal::UnknownRole { found: found.clone() }),
+        Role::None => Err(SwitchRefusal::NeverSynchronized),
+        Role::Primary => Err(SwitchRefusal::IsPrimary { run: promoted_by.map(str::to_owned) }),
+        Role::Demoted { token } => Err(SwitchRefusal::IsDemoted { run: token.clone() }),
+        Role::Other(found) => Err(SwitchRefusal::UnknownRole { found: found.clone() }),
     }
 }
 
 /// Refuses a failover during the first sync, and during a resync without `--accept-unchecked`.
-pub fn check_phase(phase: Phase, accept_unchecked: bool) -> Result<(), Refusal> {
+pub fn check_phase(phase: Phase, accept_unchecked: bool) -> Result<(), SwitchRefusal> {
     match phase {
-        Phase::FirstSync => Err(Refusal::FirstSync),
-        Phase::Resync if !accept_unchecked => Err(Refusal::Resync),
+        Phase::FirstSync => Err(SwitchRefusal::FirstSync),
+        Phase::Resync if !accept_unchecked => Err(SwitchRefusal::Resync),
         Phase::Resync | Phase::Streaming => Ok(()),
     }
 }
 
 /// Refuses a failover if the primary serves, or if it may serve and `--yes` rules out a prompt. `phrase` is the value
 /// of `--despite-live-primary`.
-pub fn check_primary_down(alive: Option<&Alive>, phrase: Option<&str>, yes: bool) -> Result<Confirmation, Refusal> {
+pub fn check_primary_down(
+    alive: Option<&Alive>,
+    phrase: Option<&str>,
+    yes: bool,
+) -> Result<Confirmation, SwitchRefusal> {
     match alive {
         None => Ok(Confirmation::NotNeeded),
         Some(_) if phrase == Some(LOSE_ITS_WRITES) => Ok(Confirmation::NotNeeded),
-        Some(alive) if alive.serves() => Err(Refusal::Alive { alive: alive.clone() }),
+        Some(alive) if alive.serves() => Err(SwitchRefusal::Alive { alive: alive.clone() }),
         Some(_) if phrase == Some(SERVES_NOTHING) => Ok(Confirmation::NotNeeded),
-        Some(alive) if yes => Err(Refusal::PerhapsAlive { alive: alive.clone() }),
+        Some(alive) if yes => Err(SwitchRefusal::PerhapsAlive { alive: alive.clone() }),
         Some(_) => Ok(Confirmation::Needed),
     }
 }
 
 /// Refuses the promotion if the primary has returned. `accepted` means that the operator confirmed that the responding
 /// primary serves no users.
-pub fn check_primary_still_down(alive: Option<Alive>, accepted: bool) -> Result<(), Refusal> {
+pub fn check_primary_still_down(alive: Option<Alive>, accepted: bool) -> Result<(), SwitchRefusal> {
     match alive {
-        Some(alive) if alive.serves() || !accepted => Err(Refusal::AliveAgain { alive }),
+        Some(alive) if alive.serves() || !accepted => Err(SwitchRefusal::AliveAgain { alive }),
         _ => Ok(()),
     }
 }
 
 /// Refuses the promotion unless the standby still streams and has applied the compared revision.
-pub fn check_drained(checkpoint: &Checkpoint, compared: Revision) -> Result<(), Refusal> {
+pub fn check_drained(checkpoint: &Checkpoint, compared: Revision) -> Result<(), SwitchRefusal> {
     let drained = checkpoint.phase == Phase::Streaming && checkpoint.offset == 0 && checkpoint.revision >= compared;
-    if drained { Ok(()) } else { Err(Refusal::ResyncStarted) }
+    if drained { Ok(()) } else { Err(SwitchRefusal::ResyncStarted) }
 }
 
 /// The newest comparison, from this command or from the monitor.
@@ -93,9 +97,9 @@ pub fn confirm_unchecked(
     unknown: Option<&UncheckedReason>,
     accepted: bool,
     yes: bool,
-) -> Result<Confirmation, Refusal> {
+) -> Result<Confirmation, SwitchRefusal> {
     match unknown {
-        Some(unknown) if !accepted && yes => Err(Refusal::Unchecked { unknown: unknown.clone() }),
+        Some(unknown) if !accepted && yes => Err(SwitchRefusal::Unchecked { unknown: unknown.clone() }),
         Some(_) if !accepted => Ok(Confirmation::Needed),
         _ => Ok(Confirmation::NotNeeded),
     }
@@ -108,7 +112,7 @@ pub fn confirm_missing(
     accepted: Option<u64>,
     checks: &[String],
     yes: bool,
-) -> Result<Confirmation, Refusal> {
+) -> Result<Confirmation, SwitchRefusal> {
     let reason_text = match accepted {
         Some(accepted) if accepted == missing.missed => return Ok(Confirmation::NotNeeded),
         Some(accepted) => MissingKeysRefusal::OtherNumber(accepted),
@@ -118,14 +122,14 @@ pub fn confirm_missing(
         None if yes => MissingKeysRefusal::NotAccepted,
         None => return Ok(Confirmation::Needed),
     };
-    Err(Refusal::Missed { missing: Box::new(missing.clone()), why: reason_text })
+    Err(SwitchRefusal::Missed { missing: Box::new(missing.clone()), why: reason_text })
 }
 
 /// Refuses the run if a check failed that `accepted` does not name. [`confirm_missing`] handles missing keys.
-pub fn check_findings(findings: &[Finding], accepted: &[String]) -> Result<(), Refusal> {
+pub fn check_findings(findings: &[Finding], accepted: &[String]) -> Result<(), SwitchRefusal> {
     if let Some(unknown) = accepted.iter().find(|name| Check::ALL.iter().all(|check| check.name() != *name)) {
         let known: Vec<&str> = Check::ALL.iter().map(|check| check.name()).collect();
-        return Err(Refusal::UnknownCheck { name: unknown.clone(), known: known.join(", ") });
+        return Err(SwitchRefusal::UnknownCheck { name: unknown.clone(), known: known.join(", ") });
     }
     let failed = findings.iter().filter(|finding| finding.level == Level::Fail && finding.check != Check::Comparison);
     let mut failed: Vec<&'static str> = failed.map(|finding| finding.check.name()).collect();
@@ -133,7 +137,7 @@ pub fn check_findings(findings: &[Finding], accepted: &[String]) -> Result<(), R
     failed.retain(|name| *name == Check::Role.name() || !accepted.iter().any(|accepted| accepted == name));
     failed.dedup();
     let acceptable = !failed.contains(&Check::Role.name());
-    if failed.is_empty() { Ok(()) } else { Err(Refusal::Preflight { failed, acceptable }) }
+    if failed.is_empty() { Ok(()) } else { Err(SwitchRefusal::Preflight { failed, acceptable }) }
 }
 
 /// Whether `accepted`, the number given with `--accept-mismatched`, is the number of values that differ.
@@ -143,11 +147,11 @@ pub fn accepts_mismatched(compared: &Compared, accepted: Option<u64>) -> bool {
 
 /// Like [`check_findings`]. If values differ, the refusal quotes that finding, because its text tells the operator
 /// about `--accept-mismatched`.
-pub fn check_failover_findings(findings: &[Finding], accepted: &[String]) -> Result<(), Refusal> {
+pub fn check_failover_findings(findings: &[Finding], accepted: &[String]) -> Result<(), SwitchRefusal> {
     let values = findings.iter().find(|finding| finding.check == Check::Values && finding.level == Level::Fail);
     match (check_findings(findings, accepted), values) {
-        (Err(Refusal::Preflight { failed, .. }), Some(finding)) if failed.contains(&Check::Values.name()) => {
-            Err(Refusal::Comparison { finding: finding.text() })
+        (Err(SwitchRefusal::Preflight { failed, .. }), Some(finding)) if failed.contains(&Check::Values.name()) => {
+            Err(SwitchRefusal::Comparison { finding: finding.text() })
         }
         (decision, _) => decision,
     }
@@ -155,10 +159,10 @@ pub fn check_failover_findings(findings: &[Finding], accepted: &[String]) -> Res
 
 /// Like [`check_findings`], but also refuses missing keys and different values. The caller removes the findings that
 /// `--accept-mismatched` covers.
-pub fn check_switchover_findings(findings: &[Finding], accepted: &[String]) -> Result<(), Refusal> {
+pub fn check_switchover_findings(findings: &[Finding], accepted: &[String]) -> Result<(), SwitchRefusal> {
     let is_compared = |finding: &&Finding| matches!(finding.check, Check::Comparison | Check::Values);
     if let Some(finding) = findings.iter().filter(is_compared).find(|finding| finding.level == Level::Fail) {
-        return Err(Refusal::Comparison { finding: finding.text() });
+        return Err(SwitchRefusal::Comparison { finding: finding.text() });
     }
     check_findings(findings, accepted)
 }
@@ -207,25 +211,25 @@ mod tests {
     #[test]
     fn only_a_standby_may_be_promoted() {
         assert_eq!(check_role(&Role::Standby, None), Ok(()));
-        assert_eq!(check_role(&Role::None, None), Err(Refusal::NeverSynchronized));
+        assert_eq!(check_role(&Role::None, None), Err(SwitchRefusal::NeverSynchronized));
         let primary = check_role(&Role::Primary, Some("r1")).unwrap_err().to_string();
         assert!(primary.contains("(run r1)"), "{primary}");
         assert_eq!(
             check_role(&Role::Demoted { token: "r1".into() }, None),
-            Err(Refusal::IsDemoted { run: "r1".into() })
+            Err(SwitchRefusal::IsDemoted { run: "r1".into() })
         );
-        assert!(matches!(check_role(&Role::Other("x".into()), None), Err(Refusal::UnknownRole { .. })));
+        assert!(matches!(check_role(&Role::Other("x".into()), None), Err(SwitchRefusal::UnknownRole { .. })));
     }
 
     #[test]
     fn first_sync_blocks_promotion_and_resync_needs_a_flag() {
         for accepted in [false, true] {
-            assert_eq!(check_phase(Phase::FirstSync, accepted), Err(Refusal::FirstSync));
+            assert_eq!(check_phase(Phase::FirstSync, accepted), Err(SwitchRefusal::FirstSync));
             assert_eq!(check_phase(Phase::Streaming, accepted), Ok(()));
         }
         assert_eq!(
             (check_phase(Phase::Resync, false), check_phase(Phase::Resync, true)),
-            (Err(Refusal::Resync), Ok(()))
+            (Err(SwitchRefusal::Resync), Ok(()))
         );
     }
 
@@ -281,7 +285,7 @@ mod tests {
         assert_eq!(confirm_unchecked(Some(&UncheckedReason::TooOld), false, false), Ok(Confirmation::Needed));
         assert!(matches!(
             confirm_unchecked(Some(&UncheckedReason::TooOld), false, true),
-            Err(Refusal::Unchecked { .. })
+            Err(SwitchRefusal::Unchecked { .. })
         ));
     }
 
@@ -310,7 +314,7 @@ mod tests {
         let text = check_findings(&findings, &[]).unwrap_err().to_string();
         assert!(text.contains("Fix the cause first. To accept the risk, pass --accept"), "{text}");
         assert_eq!(check_findings(&findings, &[Check::Lag.name().to_owned()]), Ok(()));
-        assert!(matches!(check_findings(&findings, &["nothing".into()]), Err(Refusal::UnknownCheck { .. })));
+        assert!(matches!(check_findings(&findings, &["nothing".into()]), Err(SwitchRefusal::UnknownCheck { .. })));
         let role = [finding(Check::Role, Level::Fail)];
         let text = check_findings(&role, &[Check::Role.name().to_owned()]).unwrap_err().to_string();
         assert!(!text.contains("--accept"), "{text}");

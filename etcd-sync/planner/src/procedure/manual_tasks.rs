@@ -47,13 +47,13 @@ pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
     if run.accepted.stale_clients {
         let description = "Restart the external clients that watch this cluster. Otherwise they miss changes and report \
              no error.";
-        tasks.push(match run.without_platform {
-            _ if run.without_kubernetes => {
-                ManualTask::urgent("Restart clients that watch keys, or they will silently miss changes.")
-            }
-            true => ManualTask::urgent(description),
-            false => ManualTask::urgent(format!("{description} In each workload cluster, run:"))
-                .with_command("kubectl -n cpaas-system rollout restart deployments"),
+        tasks.push(if run.without_kubernetes {
+            ManualTask::urgent("Restart clients that watch keys, or they will silently miss changes.")
+        } else if run.without_platform {
+            ManualTask::urgent(description)
+        } else {
+            ManualTask::urgent(format!("{description} In each workload cluster, run:"))
+                .with_command("kubectl -n cpaas-system rollout restart deployments")
         });
     }
     for description in [Step::RestartServices, Step::Activate].into_iter().filter_map(warned) {
@@ -79,13 +79,14 @@ pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
     if run.status(Step::StopWriters) != Some(StepStatus::Done) {
         tasks.extend(volumes::fencing_task(&run.volume_pods));
     }
-    tasks.push(match run.without_kubernetes {
-        true => ManualTask::later("Keep clients from writing to the old primary."),
-        false => ManualTask::later(
+    tasks.push(if run.without_kubernetes {
+        ManualTask::later("Keep clients from writing to the old primary.")
+    } else {
+        ManualTask::later(
             "When the old primary is available, stop its API servers before anyone uses it. On each of its \
              control plane nodes, run:",
         )
-        .with_command(STOP_API_SERVER),
+        .with_command(STOP_API_SERVER)
     });
     tasks.push(ManualTask::later("Then run `etcd-sync rejoin` here. Until then, this cluster has no standby."));
     if !run.without_platform {

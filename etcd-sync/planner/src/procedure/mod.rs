@@ -26,6 +26,6 @@ pub use orphans::Orphans;
 pub use outage::Outage;
 pub use partition::WorkloadReachability;
 pub use readiness::readiness_text;
-pub use refusal::{MissingKeysRefusal, Refusal, UncheckedReason};
+pub use refusal::{MissingKeysRefusal, SwitchRefusal, UncheckedReason};
 pub use restarting::RestartNote;
 pub use verdict::{HistoryCheck, Verdict, add_failover_findings};

@@ -8,7 +8,7 @@ use super::MissingKeys;
 use super::liveness::{Alive, LOSE_ITS_WRITES, SERVES_NOTHING};
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum SwitchRefusal {
     #[error(
         "a promotion applies to all links, and the state of the link {link} is unknown: {problem}. If that link is no \
          longer used, remove it with `etcd-sync unlink {link}`"

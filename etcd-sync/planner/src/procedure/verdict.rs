@@ -37,10 +37,12 @@ impl Verdict {
         let failures = relevant().filter(|finding| effective_level(finding, accepted) == Level::Fail);
         let mut failed: Vec<&str> = failures.map(|finding| finding.check.name()).collect();
         failed.dedup();
-        match failed.is_empty() {
-            false => Verdict::NotReady(failed),
-            true if relevant().any(leaves_keys_unchecked) => Verdict::Unchecked,
-            true => Verdict::Ready,
+        if !failed.is_empty() {
+            Verdict::NotReady(failed)
+        } else if relevant().any(leaves_keys_unchecked) {
+            Verdict::Unchecked
+        } else {
+            Verdict::Ready
         }
     }
 

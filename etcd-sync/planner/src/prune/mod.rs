@@ -193,7 +193,7 @@ impl PruneResult {
 
 /// The reason why nothing is pruned.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum PruneRefusal {
     #[error("link {link} has never synchronized into this standby: check --standby-endpoints and --link")]
     NeverSynchronized { link: String },
     #[error(transparent)]
@@ -213,19 +213,24 @@ pub enum Refusal {
 }
 
 /// Checks that the cluster is a standby whose first sync is complete, and that replication is not paused.
-pub fn may_prune(link: &str, role: Option<&[u8]>, paused: Option<&str>, phase: Option<Phase>) -> Result<(), Refusal> {
-    let Some(phase) = phase else { return Err(Refusal::NeverSynchronized { link: link.to_owned() }) };
+pub fn may_prune(
+    link: &str,
+    role: Option<&[u8]>,
+    paused: Option<&str>,
+    phase: Option<Phase>,
+) -> Result<(), PruneRefusal> {
+    let Some(phase) = phase else { return Err(PruneRefusal::NeverSynchronized { link: link.to_owned() }) };
     ensure_standby(role)?;
     match paused {
-        Some(why) => Err(Refusal::Paused { why: why.to_owned() }),
-        None if phase == Phase::FirstSync => Err(Refusal::FirstSync),
+        Some(why) => Err(PruneRefusal::Paused { why: why.to_owned() }),
+        None if phase == Phase::FirstSync => Err(PruneRefusal::FirstSync),
         None => Ok(()),
     }
 }
 
 /// Checks the deletion limit. `accepted` is the value of `--accept-deletions`.
-pub fn may_delete(count: u64, limit: u64, accepted: Option<u64>) -> Result<(), Refusal> {
-    if count > limit.max(accepted.unwrap_or(0)) { Err(Refusal::TooMany { count, limit }) } else { Ok(()) }
+pub fn may_delete(count: u64, limit: u64, accepted: Option<u64>) -> Result<(), PruneRefusal> {
+    if count > limit.max(accepted.unwrap_or(0)) { Err(PruneRefusal::TooMany { count, limit }) } else { Ok(()) }
 }
 
 impl Row {

@@ -59,9 +59,10 @@ impl Selection {
 
     /// The keys given with `--key` that are not among `candidates`.
     pub(super) fn unmatched_keys(&self, candidates: &[Candidate]) -> Vec<String> {
-        let found: HashSet<&Bytes> = match self.keys.is_empty() {
-            true => HashSet::new(),
-            false => candidates.iter().map(|candidate| &candidate.key).collect(),
+        let found: HashSet<&Bytes> = if self.keys.is_empty() {
+            HashSet::new()
+        } else {
+            candidates.iter().map(|candidate| &candidate.key).collect()
         };
         self.keys.iter().filter(|key| !found.contains(key)).map(|key| printable(key)).collect()
     }

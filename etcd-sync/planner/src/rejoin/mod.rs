@@ -119,7 +119,7 @@ impl std::fmt::Display for ManualSwitch {
 
 /// The reason why a rejoin is refused. The command prints advice for the pair's state after it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum RejoinRefusal {
     #[error(
         "both sides are the same etcd cluster (id {cluster}). Set --primary-endpoints to the new primary and \
          --standby-endpoints to the old primary"
@@ -193,40 +193,40 @@ pub enum Refusal {
     Preflight(String),
 }
 
-impl Refusal {
+impl RejoinRefusal {
     /// Classifies the refusal, to select the advice that follows it.
     pub fn obstacle(&self) -> Obstacle {
         match self {
-            Refusal::OtherCluster { .. } => Obstacle::OldPrimaryReplaced,
-            Refusal::NotPromoted { .. }
-            | Refusal::UnfinishedRun { .. }
-            | Refusal::PromotedLast
-            | Refusal::LoserNotNamed { .. }
-            | Refusal::WrongLoser { .. } => Obstacle::Roles,
-            Refusal::SameCluster { .. }
-            | Refusal::StillSynchronized { .. }
-            | Refusal::NotSwitched { .. }
-            | Refusal::NoPromotion { .. }
-            | Refusal::HoldsLeft { .. }
-            | Refusal::OtherLink
-            | Refusal::OtherPrimary { .. }
-            | Refusal::UnknownRole { .. }
-            | Refusal::OtherScope
-            | Refusal::OtherHistory { .. }
-            | Refusal::Preflight(_) => Obstacle::Unspecified,
+            RejoinRefusal::OtherCluster { .. } => Obstacle::OldPrimaryReplaced,
+            RejoinRefusal::NotPromoted { .. }
+            | RejoinRefusal::UnfinishedRun { .. }
+            | RejoinRefusal::PromotedLast
+            | RejoinRefusal::LoserNotNamed { .. }
+            | RejoinRefusal::WrongLoser { .. } => Obstacle::Roles,
+            RejoinRefusal::SameCluster { .. }
+            | RejoinRefusal::StillSynchronized { .. }
+            | RejoinRefusal::NotSwitched { .. }
+            | RejoinRefusal::NoPromotion { .. }
+            | RejoinRefusal::HoldsLeft { .. }
+            | RejoinRefusal::OtherLink
+            | RejoinRefusal::OtherPrimary { .. }
+            | RejoinRefusal::UnknownRole { .. }
+            | RejoinRefusal::OtherScope
+            | RejoinRefusal::OtherHistory { .. }
+            | RejoinRefusal::Preflight(_) => Obstacle::Unspecified,
         }
     }
 }
 
 /// Decides where the rejoin starts, or refuses. `role_key` and `promotion_key` are only for messages.
-pub fn decide_start(facts: &Facts, role_key: &str, promotion_key: &str) -> Result<StartingPoint, Refusal> {
+pub fn decide_start(facts: &Facts, role_key: &str, promotion_key: &str) -> Result<StartingPoint, RejoinRefusal> {
     let old = cluster_id_text(facts.old_cluster);
     let new = cluster_id_text(facts.new_cluster);
     if old == new {
-        return Err(Refusal::SameCluster { cluster: old });
+        return Err(RejoinRefusal::SameCluster { cluster: old });
     }
     if facts.new_role != Role::Primary {
-        return Err(Refusal::NotPromoted { found: role_text(&facts.new_role) });
+        return Err(RejoinRefusal::NotPromoted { found: role_text(&facts.new_role) });
     }
     // Each link rejoins separately, and the first one changes the cluster's role. A later link must therefore still
     // rejoin although the cluster is already a standby.
@@ -240,26 +240,26 @@ pub fn decide_start(facts: &Facts, role_key: &str, promotion_key: &str) -> Resul
             }
             (_, Some(checkpoint)) if checkpoint.primary == new => Ok(StartingPoint::Standby(checkpoint.phase)),
             (_, Some(checkpoint)) => {
-                Err(Refusal::OtherPrimary { recorded: checkpoint.primary.clone(), found: new.clone() })
+                Err(RejoinRefusal::OtherPrimary { recorded: checkpoint.primary.clone(), found: new.clone() })
             }
             // Nothing was copied yet, so `etcd-sync run` starts the first sync.
             (_, None) => Ok(StartingPoint::Standby(Phase::FirstSync)),
         };
     }
     if let Role::Other(found) = &facts.old_role {
-        return Err(Refusal::UnknownRole { found: found.clone(), key: role_key.to_owned() });
+        return Err(RejoinRefusal::UnknownRole { found: found.clone(), key: role_key.to_owned() });
     }
     let Some((promotion, promoted)) = &facts.promotion else {
-        return Err(Refusal::NoPromotion { key: promotion_key.to_owned() });
+        return Err(RejoinRefusal::NoPromotion { key: promotion_key.to_owned() });
     };
     if facts.new_checkpoint.is_none() {
-        return Err(Refusal::OtherLink);
+        return Err(RejoinRefusal::OtherLink);
     }
     if promotion.primary != old && !facts.keys_recognized && !facts.old_is_empty && !facts.accept_other_cluster {
-        return Err(Refusal::OtherCluster { recorded: promotion.primary.clone(), found: old });
+        return Err(RejoinRefusal::OtherCluster { recorded: promotion.primary.clone(), found: old });
     }
     if !facts.same_scope {
-        return Err(Refusal::OtherScope);
+        return Err(RejoinRefusal::OtherScope);
     }
     let divergence = Divergence { revision: promotion.revision, offset: promotion.offset, promoted: *promoted };
     match other_history(facts, promotion) {
@@ -269,7 +269,7 @@ pub fn decide_start(facts: &Facts, role_key: &str, promotion_key: &str) -> Resul
         Some(_) if facts.accept_other_history || facts.accept_other_cluster || facts.old_is_empty => {
             Ok(StartingPoint::Diverged(Divergence { revision: 0, offset: 0, ..divergence }))
         }
-        Some(evidence) => Err(Refusal::OtherHistory { evidence }),
+        Some(evidence) => Err(RejoinRefusal::OtherHistory { evidence }),
     }
 }
 

@@ -4,7 +4,7 @@ use etcd_sync_core::link::reclaim::StoredReclaim;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_state::direction::{ClusterRecord, is_promoted_later};
 
-use super::{Refusal, role_text};
+use super::{RejoinRefusal, role_text};
 
 /// The records that show which cluster became the primary last. `old` is the cluster that would become the standby.
 #[derive(Clone, Debug)]
@@ -25,18 +25,19 @@ impl PromotionOrder {
     }
 
     /// Refuses unless `new` is the primary, and became it last. After a reclaim, the operator decides instead.
-    pub fn check(&self, is_loser_named: bool) -> Result<(), Refusal> {
+    pub fn check(&self, is_loser_named: bool) -> Result<(), RejoinRefusal> {
         if self.new.role != Role::Primary {
-            return Err(Refusal::NotPromoted { found: role_text(&self.new.role) });
+            return Err(RejoinRefusal::NotPromoted { found: role_text(&self.new.role) });
         }
         if let Some(run) = &self.new_open_run {
-            return Err(Refusal::UnfinishedRun { run: run.clone() });
+            return Err(RejoinRefusal::UnfinishedRun { run: run.clone() });
         }
-        let is_old_later = match self.is_reclaimed() {
-            true => !is_loser_named,
-            false => self.old.promotion.is_some() && is_promoted_later(&self.old, &self.new) != Ok(false),
+        let is_old_later = if self.is_reclaimed() {
+            !is_loser_named
+        } else {
+            self.old.promotion.is_some() && is_promoted_later(&self.old, &self.new) != Ok(false)
         };
-        if is_old_later { Err(Refusal::PromotedLast) } else { Ok(()) }
+        if is_old_later { Err(RejoinRefusal::PromotedLast) } else { Ok(()) }
     }
 }
 
@@ -78,7 +79,7 @@ mod tests {
         let second = promoted(2, 60, 90);
         for is_loser_named in [false, true] {
             assert_eq!(order(first.clone(), second.clone()).check(is_loser_named), Ok(()));
-            assert_eq!(order(second.clone(), first.clone()).check(is_loser_named), Err(Refusal::PromotedLast));
+            assert_eq!(order(second.clone(), first.clone()).check(is_loser_named), Err(RejoinRefusal::PromotedLast));
         }
     }
 
@@ -89,7 +90,7 @@ mod tests {
             ..order(promoted(1, 10, 50), promoted(2, 60, 90))
         };
         for order in [reclaimed("second", 61), reclaimed("abandoned", 61)] {
-            assert_eq!((order.check(false), order.check(true)), (Err(Refusal::PromotedLast), Ok(())));
+            assert_eq!((order.check(false), order.check(true)), (Err(RejoinRefusal::PromotedLast), Ok(())));
         }
         // The promoted cluster had copied the revision of this reclaim, so its promotion is the later event.
         assert_eq!(reclaimed("earlier", 55).check(false), Ok(()));

@@ -74,7 +74,7 @@ fn facts() -> Facts {
     }
 }
 
-fn decide(facts: Facts) -> Result<StartingPoint, Refusal> {
+fn decide(facts: Facts) -> Result<StartingPoint, RejoinRefusal> {
     decide_start(&facts, "/etcd-sync/role", "/etcd-sync/promotion")
 }
 
@@ -92,19 +92,19 @@ fn divergence_revision_is_read_from_the_promotion_record() {
 #[test]
 fn wrong_cluster_role_scope_or_link_is_refused() {
     let refused = |facts| decide(facts).unwrap_err();
-    assert!(matches!(refused(Facts { new_cluster: OLD, ..facts() }), Refusal::SameCluster { .. }));
+    assert!(matches!(refused(Facts { new_cluster: OLD, ..facts() }), RejoinRefusal::SameCluster { .. }));
     for new_role in [Role::None, Role::Standby, Role::Demoted { token: "r".into() }] {
-        assert!(matches!(refused(Facts { new_role, ..facts() }), Refusal::NotPromoted { .. }));
+        assert!(matches!(refused(Facts { new_role, ..facts() }), RejoinRefusal::NotPromoted { .. }));
     }
-    assert!(matches!(refused(Facts { promotion: None, ..facts() }), Refusal::NoPromotion { .. }));
+    assert!(matches!(refused(Facts { promotion: None, ..facts() }), RejoinRefusal::NoPromotion { .. }));
     let unrelated = Facts { old_cluster: 0xc3, keys_recognized: false, ..facts() };
-    assert!(matches!(refused(unrelated), Refusal::OtherCluster { .. }));
-    assert!(matches!(refused(Facts { same_scope: false, ..facts() }), Refusal::OtherScope));
+    assert!(matches!(refused(unrelated), RejoinRefusal::OtherCluster { .. }));
+    assert!(matches!(refused(Facts { same_scope: false, ..facts() }), RejoinRefusal::OtherScope));
     let unknown_role = Role::Other("PRIMARY".into());
-    assert!(matches!(refused(Facts { old_role: unknown_role, ..facts() }), Refusal::UnknownRole { .. }));
+    assert!(matches!(refused(Facts { old_role: unknown_role, ..facts() }), RejoinRefusal::UnknownRole { .. }));
     let standby_of_other_cluster = Facts { old_role: Role::Standby, old_checkpoint: Some(checkpoint(0xc3)), ..facts() };
-    assert!(matches!(refused(standby_of_other_cluster), Refusal::OtherPrimary { .. }));
-    assert!(matches!(refused(Facts { new_checkpoint: None, ..facts() }), Refusal::OtherLink));
+    assert!(matches!(refused(standby_of_other_cluster), RejoinRefusal::OtherPrimary { .. }));
+    assert!(matches!(refused(Facts { new_checkpoint: None, ..facts() }), RejoinRefusal::OtherLink));
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn restored_old_primary_needs_approval_and_has_no_known_divergence_revision() {
     let restored = Facts { old_cluster: 0xc3, ..facts() };
     for other in [Facts { old_revision: 99, ..facts() }, Facts { witness_recognized: Some(false), ..facts() }, restored]
     {
-        assert!(matches!(decide(other.clone()), Err(Refusal::OtherHistory { .. })));
+        assert!(matches!(decide(other.clone()), Err(RejoinRefusal::OtherHistory { .. })));
         let start = decide(Facts { accept_other_history: true, ..other });
         assert_eq!(start, Ok(StartingPoint::Diverged(Divergence { revision: 0, ..DIVERGENCE })));
     }
@@ -125,7 +125,7 @@ fn a_rebuilt_old_primary_rejoins_if_it_is_empty_or_accepted() {
     assert_eq!(decide(Facts { old_is_empty: true, ..rebuilt.clone() }), from_nothing);
     assert_eq!(decide(Facts { old_is_empty: true, old_cluster: OLD, ..rebuilt.clone() }), from_nothing);
     assert_eq!(decide(Facts { accept_other_cluster: true, ..rebuilt.clone() }), from_nothing);
-    assert!(matches!(decide(Facts { accept_other_history: true, ..rebuilt }), Err(Refusal::OtherCluster { .. })));
+    assert!(matches!(decide(Facts { accept_other_history: true, ..rebuilt }), Err(RejoinRefusal::OtherCluster { .. })));
 }
 
 #[test]

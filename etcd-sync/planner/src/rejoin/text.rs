@@ -220,9 +220,10 @@ impl Outcome {
         let id = run.map(|run| format!(" (run {})", run.id)).unwrap_or_default();
         let (status, next) = match &self.final_comparison {
             Some(FinalComparison::Complete { revision, compared }) if !failed => {
-                let (ended, first) = match self.is_good() {
-                    true => ("is complete", ""),
-                    false => ("ended with a warning", "Read the warning above. "),
+                let (ended, first) = if self.is_good() {
+                    ("is complete", "")
+                } else {
+                    ("ended with a warning", "Read the warning above. ")
                 };
                 let keys = count(*compared, "key");
                 (
@@ -259,12 +260,11 @@ impl Outcome {
     }
 
     fn start_standby(&self) -> &'static str {
-        match self.synchronizer {
-            true => "Start the standby's API servers, if you stopped any. A synchronizer is already running there.",
-            false => {
-                "Start the standby's API servers, if you stopped any. It receives changes only while a synchronizer \
+        if self.synchronizer {
+            "Start the standby's API servers, if you stopped any. A synchronizer is already running there."
+        } else {
+            "Start the standby's API servers, if you stopped any. It receives changes only while a synchronizer \
                  runs for the new direction (docs/runbook.md#rejoin)."
-            }
         }
     }
 

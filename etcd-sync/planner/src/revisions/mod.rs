@@ -16,7 +16,7 @@ pub use self::steps::{Layout, Member, Step, steps};
 use common_text::wrap;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum RevisionsRefusal {
     /// A member has not joined yet.
     #[error(
         "the member {0} of the standby's etcd is a learner, or has never started. Let it join or remove it, then run \
@@ -47,16 +47,13 @@ impl Revisions {
 
     pub fn line(&self) -> String {
         let Revisions { primary, standby } = self;
-        match self.watches_can_resume() {
-            true => format!(
-                "clients can resume their watches after a switch (standby revision {standby}, primary {primary})"
-            ),
-            false => {
-                format!(
-                    "clients with watches must be restarted after a switch. A resumed watch would get neither \
+        if self.watches_can_resume() {
+            format!("clients can resume their watches after a switch (standby revision {standby}, primary {primary})")
+        } else {
+            format!(
+                "clients with watches must be restarted after a switch. A resumed watch would get neither \
                      changes nor an error (standby revision {standby}, primary {primary})"
-                )
-            }
+            )
         }
     }
 

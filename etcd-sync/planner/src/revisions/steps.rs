@@ -4,7 +4,7 @@ use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::band::BAND;
 use serde::Serialize;
 
-use super::Refusal;
+use super::RevisionsRefusal;
 
 /// How the standby's etcd runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,10 +102,10 @@ pub fn steps(
     revision: Revision,
     bump: Revision,
     marked: bool,
-) -> Result<Vec<Step>, Refusal> {
+) -> Result<Vec<Step>, RevisionsRefusal> {
     if let Some(joining) = members.iter().find(|member| !member.votes || member.name.is_empty()) {
         let name = if joining.name.is_empty() { joining.peer_urls.join(",") } else { joining.name.clone() };
-        return Err(Refusal::Joining(name));
+        return Err(RevisionsRefusal::Joining(name));
     }
     let Host { data, stop, start, .. } = layout.host();
     let mut members: Vec<&Member> = members.iter().collect();
@@ -244,6 +244,6 @@ mod tests {
     fn revision_bump_is_refused_with_an_error_naming_the_learner_member() {
         let learner = Member { votes: false, ..member("cp-2") };
         let refused = steps(Layout::Kubeadm, &[member("cp-1"), learner], 203, BAND, true);
-        assert_eq!(refused, Err(Refusal::Joining("cp-2".into())));
+        assert_eq!(refused, Err(RevisionsRefusal::Joining("cp-2".into())));
     }
 }

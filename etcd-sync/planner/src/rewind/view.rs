@@ -79,9 +79,10 @@ impl Viewer<'_> {
         let [earlier, live] = both.map(|kv| self.document(kv));
         let differs =
             is_whole_equal || differs_unseen([&whole[0].content, &whole[1].content], [&earlier.content, &live.content]);
-        let is_known = match differs {
-            true => plaintexts.iter().all(Option::is_some),
-            false => whole.iter().all(|document| document.omission.is_none()),
+        let is_known = if differs {
+            plaintexts.iter().all(Option::is_some)
+        } else {
+            whole.iter().all(|document| document.omission.is_none())
         };
         let hidden_values_differ = is_known.then_some(differs);
         Some(Difference { earlier, live: Some(live), hidden_values_differ })

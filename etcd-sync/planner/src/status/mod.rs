@@ -10,24 +10,24 @@ use common_text::{moment, wrap};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::Checkpoint;
-use etcd_sync_session::Refusal;
+use etcd_sync_session::SessionRefusal;
 
 use crate::text::promotion_command;
 
 /// The notice at the top of a plan while replication is paused.
-pub fn paused(refusal: &Refusal, role: &Role, promotion: Option<&Promotion>, palette: Palette) -> String {
+pub fn paused(refusal: &SessionRefusal, role: &Role, promotion: Option<&Promotion>, palette: Palette) -> String {
     let reason = match (refusal, role) {
-        (Refusal::Promoted { .. }, Role::Primary) => {
+        (SessionRefusal::Promoted { .. }, Role::Primary) => {
             let run_suffix =
                 promotion.map(|promotion| format!(" (promoted by run {})", promotion.run)).unwrap_or_default();
             format!(
                 "this cluster has the role primary{run_suffix}, so nothing would be written; see `etcd-sync status`"
             )
         }
-        (Refusal::Promoted { .. }, Role::Demoted { token }) => {
+        (SessionRefusal::Promoted { .. }, Role::Demoted { token }) => {
             format!("this cluster was demoted by run {token}, so nothing would be written; see `etcd-sync status`")
         }
-        (Refusal::OldPrimary { .. }, _) => {
+        (SessionRefusal::OldPrimary { .. }, _) => {
             "this cluster is the old primary and the other one was promoted, so nothing would be written; see \
              `etcd-sync status`"
                 .to_owned()
@@ -95,7 +95,7 @@ mod tests {
     #[test]
     fn pause_notice_fits_the_terminal_and_names_a_remedy() {
         let demoted = Role::Demoted { token: "r1".into() };
-        let promoted = |found: &str| Refusal::Promoted { found: found.into() };
+        let promoted = |found: &str| SessionRefusal::Promoted { found: found.into() };
         for (refusal, role, expected) in [
             (
                 promoted("\"primary\""),
@@ -104,7 +104,7 @@ mod tests {
                  would",
             ),
             (promoted("\"demoted:r1\""), demoted, "this cluster was demoted by run r1, so nothing"),
-            (Refusal::OldPrimary { cluster: "c1".into() }, Role::None, "is the old primary"),
+            (SessionRefusal::OldPrimary { cluster: "c1".into() }, Role::None, "is the old primary"),
             (promoted("\"x\""), Role::Other("x".into()), "nothing would be written: the role of this standby is \"x\""),
         ] {
             let text = paused(&refusal, &role, Some(&promotion()), Palette::PLAIN);

@@ -20,17 +20,19 @@ pub fn primary_summary(found: &VolumePods) -> String {
 
 /// Describes the pods of a standby.
 pub fn standby_summary(found: &VolumePods) -> String {
-    match found.pods.is_empty() {
-        true => "the standby's pods could not all be read, so some may run with a waiting volume".to_owned(),
-        false => format!("pods run on the standby with a waiting volume, which the primary also uses: {found}"),
+    if found.pods.is_empty() {
+        "the standby's pods could not all be read, so some may run with a waiting volume".to_owned()
+    } else {
+        format!("pods run on the standby with a waiting volume, which the primary also uses: {found}")
     }
 }
 
 /// The remedy for [`standby_summary`].
 pub fn standby_remedy(found: &VolumePods) -> String {
-    match found.pods.is_empty() {
-        true => "check --encryption-config, and that the standby's etcd user may read pods".to_owned(),
-        false => format!("on the standby, run: {}", standby_command(found)),
+    if found.pods.is_empty() {
+        "check --encryption-config, and that the standby's etcd user may read pods".to_owned()
+    } else {
+        format!("on the standby, run: {}", standby_command(found))
     }
 }
 

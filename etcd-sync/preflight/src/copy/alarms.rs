@@ -37,9 +37,10 @@ pub fn decide(members: &Members) -> Vec<Finding> {
     } else {
         "run etcdctl alarm list, read etcd's log, and repair that cluster first"
     };
-    let evidence = match is_full {
-        true => "the standby etcd is out of space (alarm NOSPACE) and refuses writes".to_owned(),
-        false => format!("the standby's etcd has raised alarms ({})", alarms.join(", ")),
+    let evidence = if is_full {
+        "the standby etcd is out of space (alarm NOSPACE) and refuses writes".to_owned()
+    } else {
+        format!("the standby's etcd has raised alarms ({})", alarms.join(", "))
     };
     findings.push(Finding::fail(Check::Alarms, evidence, fix));
     findings

@@ -54,9 +54,10 @@ impl<'a> CopyContext<'a> {
 
     pub async fn samples(&self) -> &Sides<Vec<Sample>> {
         let read = async {
-            match self.has_primary {
-                true => Box::pin(samples::read(self.clients)).await,
-                false => Box::pin(samples::read_without_primary(self.clients)).await,
+            if self.has_primary {
+                Box::pin(samples::read(self.clients)).await
+            } else {
+                Box::pin(samples::read_without_primary(self.clients)).await
             }
         };
         self.samples.get_or_init(|| self.reads.run(&CHECKS_USING_SAMPLES, read)).await
@@ -64,9 +65,10 @@ impl<'a> CopyContext<'a> {
 
     pub async fn prefixes(&self) -> &(Vec<PrefixFact>, Vec<String>) {
         let read = async {
-            match self.has_primary {
-                true => Box::pin(prefixes::read(self.clients)).await,
-                false => Ok((Box::pin(prefixes::read_without_primary(self.clients)).await?, Vec::new())),
+            if self.has_primary {
+                Box::pin(prefixes::read(self.clients)).await
+            } else {
+                Ok((Box::pin(prefixes::read_without_primary(self.clients)).await?, Vec::new()))
             }
         };
         self.prefixes.get_or_init(|| self.reads.run(&[Check::Prefix], read)).await

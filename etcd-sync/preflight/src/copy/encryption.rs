@@ -106,19 +106,20 @@ fn with_config(input: &Input) -> Vec<Finding> {
     let undecryptable = first_of_each_resource(&input.standby_samples, |decrypts| matches!(decrypts, Decrypts::No(_)));
     for (sample, reason, more) in undecryptable {
         let evidence = format!("the standby's {} {}{more}", describe_sample(sample), describe_failure(sample, reason));
-        findings.push(match sample.is_written_locally {
-            true => Finding::fail(
+        findings.push(if sample.is_written_locally {
+            Finding::fail(
                 Check::Encryption,
                 format!("{evidence}. The standby's API server therefore uses a different configuration"),
                 SAME_CONFIG,
-            ),
+            )
+        } else {
             // This value was copied before the primary's keys changed.
-            false => Finding::warn(
+            Finding::warn(
                 Check::Encryption,
                 WarningId::UnreadableCopy.about(&[&describe_sample(sample), &describe_failure(sample, reason), &more]),
                 evidence,
                 "this value is an earlier copy from the primary. The synchronizer will write it again",
-            ),
+            )
         });
     }
     if findings.is_empty() {
@@ -243,20 +244,19 @@ fn without_config(input: &Input) -> Vec<Finding> {
 
 /// A missing proof is a failure, or a warning with `--allow-unproved-encryption`.
 fn fail_unless_allowed(input: &Input, mut warning: Warning, evidence: String, fix: &str) -> Finding {
-    match input.allow_unproved_encryption {
-        true => {
-            warning.subjects.push("--allow-unproved-encryption".to_owned());
-            let evidence = format!("{evidence} (accepted with --allow-unproved-encryption)");
-            Finding::warn(Check::Encryption, warning, evidence, fix)
-        }
-        false => Finding::fail(
+    if input.allow_unproved_encryption {
+        warning.subjects.push("--allow-unproved-encryption".to_owned());
+        let evidence = format!("{evidence} (accepted with --allow-unproved-encryption)");
+        Finding::warn(Check::Encryption, warning, evidence, fix)
+    } else {
+        Finding::fail(
             Check::Encryption,
             evidence,
             format!(
                 "{fix}. If you are sure that the standby's API server can read these values, pass \
                  --allow-unproved-encryption"
             ),
-        ),
+        )
     }
 }
 

@@ -22,8 +22,9 @@ pub fn decide(members: &Members) -> Vec<Finding> {
         let fix = "upgrade it to 3.5.32, 3.6.12 or later, where reading the status needs no root role";
         warned.push(Finding::warn(Check::EtcdVersions, warning, evidence, fix));
     }
-    match warned.is_empty() {
-        true => vec![Finding::pass(Check::EtcdVersions, "no member runs an unsupported version")],
-        false => warned,
+    if warned.is_empty() {
+        vec![Finding::pass(Check::EtcdVersions, "no member runs an unsupported version")]
+    } else {
+        warned
     }
 }

@@ -41,8 +41,15 @@ pub fn decide(input: &Input) -> Vec<Finding> {
     }
     for fact in input.prefixes.iter().filter(|fact| fact.primary && !fact.standby) {
         let prefix = &fact.prefix;
-        findings.push(match input.other_prefixes.is_empty() {
-            false => Finding::fail(
+        findings.push(if input.other_prefixes.is_empty() {
+            Finding::warn(
+                Check::Prefix,
+                WarningId::NoKubernetesData.about(&[&prefix]),
+                format!("the standby's etcd holds no Kubernetes data, but the primary's does (below {prefix})"),
+                "start the standby's API server first, or check --standby-endpoints",
+            )
+        } else {
+            Finding::fail(
                 Check::Prefix,
                 format!(
                     "the primary stores its Kubernetes data below {prefix}, but the standby below {}",
@@ -50,13 +57,7 @@ pub fn decide(input: &Input) -> Vec<Finding> {
                 ),
                 "the standby's API server would not see the copied objects. Rebuild the standby with the primary's \
                  --etcd-prefix, or check --standby-endpoints",
-            ),
-            true => Finding::warn(
-                Check::Prefix,
-                WarningId::NoKubernetesData.about(&[&prefix]),
-                format!("the standby's etcd holds no Kubernetes data, but the primary's does (below {prefix})"),
-                "start the standby's API server first, or check --standby-endpoints",
-            ),
+            )
         });
     }
     if findings.is_empty() {
@@ -64,9 +65,10 @@ pub fn decide(input: &Input) -> Vec<Finding> {
         let both: Vec<&str> = both.collect();
         findings.push(Finding::pass(
             Check::Prefix,
-            match both.is_empty() {
-                true => "the primary holds no Kubernetes data below the configured prefixes".to_owned(),
-                false => format!("both clusters store Kubernetes data below {}", both.join(", ")),
+            if both.is_empty() {
+                "the primary holds no Kubernetes data below the configured prefixes".to_owned()
+            } else {
+                format!("both clusters store Kubernetes data below {}", both.join(", "))
             },
         ));
     }

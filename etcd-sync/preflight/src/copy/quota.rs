@@ -23,9 +23,10 @@ pub struct Input {
 pub async fn gather(context: &CopyContext<'_>) -> Input {
     let Clients { standby, keys, is_first_sync, .. } = context.clients;
     let waiting = async {
-        match context.has_primary {
-            true => 0,
-            false => context.reads.run(&[Check::Quota], Box::pin(waiting_bytes(standby, keys))).await,
+        if context.has_primary {
+            0
+        } else {
+            context.reads.run(&[Check::Quota], Box::pin(waiting_bytes(standby, keys))).await
         }
     };
     let (members, waiting_bytes) = tokio::join!(context.members(), waiting);
@@ -70,20 +71,20 @@ pub fn decide(input: &Input) -> Vec<Finding> {
         size(quota)
     );
     let id = if reported.is_some() { WarningId::SmallQuota } else { WarningId::SmallDefaultQuota };
-    vec![match need > quota {
-        false => Finding::pass(Check::Quota, usage),
-        // A standby that cannot hold the primary's data cannot be filled or promoted. This is a failure only for a
-        // first sync, because later the standby already has most of that data.
-        true if reported.is_some() && input.is_first_sync && primary > quota => {
-            Finding::fail(Check::Quota, format!("the standby's quota is too small: {usage}"), fix)
-        }
-        true => Finding::warn(
-            Check::Quota,
-            id.about(&[&size(primary), &size(standby), &size(quota)]),
-            format!("the standby's quota may be too small: {usage}"),
-            fix,
-        ),
-    }]
+    if need <= quota {
+        return vec![Finding::pass(Check::Quota, usage)];
+    }
+    // A standby that cannot hold the primary's data cannot be filled or promoted. This is a failure only for a
+    // first sync, because later the standby already has most of that data.
+    if reported.is_some() && input.is_first_sync && primary > quota {
+        return vec![Finding::fail(Check::Quota, format!("the standby's quota is too small: {usage}"), fix)];
+    }
+    vec![Finding::warn(
+        Check::Quota,
+        id.about(&[&size(primary), &size(standby), &size(quota)]),
+        format!("the standby's quota may be too small: {usage}"),
+        fix,
+    )]
 }
 
 fn size(bytes: i64) -> String {

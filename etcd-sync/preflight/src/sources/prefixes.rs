@@ -25,9 +25,10 @@ pub async fn read(clients: Clients<'_>) -> Result<(Vec<PrefixFact>, Vec<String>)
             tokio::try_join!(holds_kubernetes(clients.primary, bytes), holds_kubernetes(clients.standby, bytes))?;
         facts.push(PrefixFact { prefix: (*prefix).to_owned(), primary, standby });
     }
-    let other = match facts.iter().any(|fact| fact.primary && !fact.standby) {
-        true => other_prefixes(clients.standby, &known).await?,
-        false => Vec::new(),
+    let other = if facts.iter().any(|fact| fact.primary && !fact.standby) {
+        other_prefixes(clients.standby, &known).await?
+    } else {
+        Vec::new()
     };
     Ok((facts, other))
 }

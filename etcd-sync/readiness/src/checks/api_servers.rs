@@ -96,9 +96,10 @@ pub fn decide(facts: &Facts, api_servers: Sides<ApiServerFact>) -> Vec<Finding> 
         ));
     }
     if findings.is_empty() {
-        let evidence = match ready.is_empty() {
-            true => "not checked: neither etcd holds Kubernetes data".to_owned(),
-            false => format!("ready: {}", ready.join(", ")),
+        let evidence = if ready.is_empty() {
+            "not checked: neither etcd holds Kubernetes data".to_owned()
+        } else {
+            format!("ready: {}", ready.join(", "))
         };
         findings.push(Finding::pass(check, evidence));
     }

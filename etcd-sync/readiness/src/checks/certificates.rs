@@ -67,15 +67,16 @@ fn validate(facts: &Facts, fact: &CertificateFact, now_s: i64) -> Option<Finding
     if certificate.not_after_s < now_s {
         let ago = age(Duration::from_secs((now_s - certificate.not_after_s).unsigned_abs()));
         let evidence = format!("{origin} expired on {} ({ago} ago; {subject})", date(certificate.not_after_s));
-        return Some(match leftover {
-            true => Finding::warn(
+        return Some(if leftover {
+            Finding::warn(
                 check,
                 WarningId::ExpiredCa.about(&[&origin, &date(certificate.not_after_s), &ago, &subject]),
                 evidence,
                 "other certificates in that file are valid. Remove this one when no certificate in use is signed by \
                  it",
-            ),
-            false => Finding::fail(check, evidence, renew),
+            )
+        } else {
+            Finding::fail(check, evidence, renew)
         });
     }
     if certificate.not_before_s > now_s {

@@ -32,9 +32,10 @@ pub fn decide(_: &Facts, clocks: Vec<ClockFact>) -> Vec<Finding> {
         let evidence = format!("the clock of {} is {time} {side} this machine's", clock.server);
         let fix = "synchronize the clocks of both machines (NTP, chrony). Signed DNS updates and certificates depend \
                    on them";
-        findings.push(match skew_ms > CLOCK_FAIL_MS {
-            true => Finding::fail(check, evidence, fix),
-            false => Finding::warn(check, WarningId::ClockSkew.about(&[&clock.server, &time, &side]), evidence, fix),
+        findings.push(if skew_ms > CLOCK_FAIL_MS {
+            Finding::fail(check, evidence, fix)
+        } else {
+            Finding::warn(check, WarningId::ClockSkew.about(&[&clock.server, &time, &side]), evidence, fix)
         });
     }
     if findings.is_empty() {

@@ -34,12 +34,13 @@ pub async fn gather(context: &SwitchContext<'_>) -> Option<Uncompacted> {
 
 pub fn decide(_: &Facts, uncompacted: Option<Uncompacted>) -> Vec<Finding> {
     let evidence = "the standby has never compacted its history";
-    let finding = |found: Uncompacted| match found.is_log_full {
-        true => {
+    let finding = |found: Uncompacted| {
+        if found.is_log_full {
             let evidence = format!("{evidence}, so its database only grows, and the undo log gets no more room");
             Finding::warn(Check::Quota, WarningId::NoCompaction.about(&[]), evidence, ADVICE)
+        } else {
+            Finding::pass(Check::Quota, format!("{evidence}; unless it is new, {ADVICE}"))
         }
-        false => Finding::pass(Check::Quota, format!("{evidence}; unless it is new, {ADVICE}")),
     };
     uncompacted.map(finding).into_iter().collect()
 }

@@ -60,9 +60,12 @@ fn findings_for_group(group: &Group, level: Level, named_max: usize) -> Vec<Find
     let label = group.kind.label();
     let name = group.kind.name();
     let is_harmless = level == Level::Pass;
-    let finding = |warning, evidence: String, fix: &str| match is_harmless {
-        true => Finding::pass(Check::Conflicts, evidence),
-        false => Finding::warn(Check::Conflicts, warning, evidence, as_remedy(fix)),
+    let finding = |warning, evidence: String, fix: &str| {
+        if is_harmless {
+            Finding::pass(Check::Conflicts, evidence)
+        } else {
+            Finding::warn(Check::Conflicts, warning, evidence, as_remedy(fix))
+        }
     };
     let describe = |Example { key, standby_keys, detail, .. }: &Example| {
         let warning = WarningId::Conflict.about(&[&label, detail, key, &standby_keys.join(", ")]);

@@ -61,15 +61,16 @@ pub fn decide(facts: &Facts) -> Vec<Finding> {
     let behind = count(lag.revisions, "revision");
     let Some(reached) = lag.caught_up_in.filter(|reached| *reached <= facts.limits.lag) else {
         let waited = age(lag.caught_up_in.unwrap_or(lag.waited));
-        let (warning, evidence) = match lag.waited.is_zero() {
-            true => (
+        let (warning, evidence) = if lag.waited.is_zero() {
+            (
                 WarningId::BehindWithoutLeader.about(&[&behind]),
                 format!("the standby is {behind} behind the primary, and no synchronizer is running"),
-            ),
-            false => (
+            )
+        } else {
+            (
                 WarningId::NotCaughtUp.about(&[&behind, &waited]),
                 format!("the standby is {behind} behind, and did not catch up within {waited}"),
-            ),
+            )
         };
         let fix = facts.remedy("check `etcd-sync status` and the synchronizer's log, or use a longer --max-lag");
         return vec![facts.fail_unless_failover(check, warning, evidence, fix)];

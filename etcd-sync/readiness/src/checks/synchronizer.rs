@@ -11,7 +11,7 @@ pub fn decide(facts: &Facts) -> Vec<Finding> {
     let Ok(standby) = &facts.standby else { return facts.standby_unreadable(check) };
     let mut findings = Vec::new();
     match &standby.checkpoint {
-        Err(why) => findings.push(Finding::fail(check, why.clone(), "run `etcd-sync status`")),
+        Err(why) => findings.push(Finding::fail(check, why.to_string(), "run `etcd-sync status`")),
         Ok(None) => findings.push(Finding::fail(
             check,
             format!("the link {} has never synchronized anything", facts.link),

@@ -6,7 +6,7 @@ use common_etcd::{Error, WatchError};
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact, cluster_id_text};
+use etcd_sync_core::link::state::{BadRecord, Checkpoint, Phase, PrimaryContact, cluster_id_text};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_inspect::links::{other_receiving_links, ranges_of_all_links, standby_links};
 use etcd_sync_inspect::reconnect::retry_broken;
@@ -41,7 +41,7 @@ pub struct StandbyFact {
     pub revision: Revision,
     pub role: Role,
     /// `Err` if the stored checkpoint cannot be decoded.
-    pub checkpoint: Result<Option<Checkpoint>, String>,
+    pub checkpoint: Result<Option<Checkpoint>, BadRecord>,
     /// The leader's name and epoch.
     pub leader: Option<(String, Revision)>,
     /// The replicas that wait to become the leader.
@@ -99,7 +99,7 @@ async fn standby(pair: &Pair) -> Result<StandbyFact, Error> {
         other_receiving_links(standby, keys),
         saved_data_keys(standby, keys)
     )?;
-    let checkpoint = record.checkpoint.get().map_err(|error| error.to_string());
+    let checkpoint = record.checkpoint.get();
     let at = checkpoint.as_ref().ok().and_then(Option::as_ref);
     let compared = recorded_comparison(&record);
     // Links from the same primary switch together, so only links from other primaries are listed.

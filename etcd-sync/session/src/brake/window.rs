@@ -9,7 +9,7 @@ use etcd_sync_core::object::object_key::resource_of;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, NAMESPACES};
 
-use crate::refusal::Refusal;
+use crate::refusal::SessionRefusal;
 
 pub const WINDOW_MS: u64 = 60_000;
 
@@ -27,7 +27,7 @@ const TERMINATING_MAX: usize = 10_000;
 pub struct BrakeState {
     pub window: Window,
     /// The reason why the brake engaged. Stays set until an approval.
-    pub stopped: Option<Refusal>,
+    pub stopped: Option<SessionRefusal>,
     /// Resource directories seen on the standby so far.
     pub resources: BTreeSet<Bytes>,
     /// Whether `resources` is complete.

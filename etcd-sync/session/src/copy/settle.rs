@@ -156,10 +156,10 @@ impl Copying {
     fn on_leaving_scope(&mut self, shared: &Shared, kv: KeyValue) -> Option<Write> {
         // A queued put will make the key a synchronized one. No page shows that put yet, so check the queue.
         let is_put = matches!(shared.feed.batcher.newest(&kv.key), Some(Write::Put { .. }));
-        match is_put {
-            true if kv.lease != 0 => return Some(Write::Delete { key: kv.key }),
-            true => {}
-            false => drop(self.findings.leaving_scope.insert(Bytes::copy_from_slice(&kv.key))),
+        if !is_put {
+            self.findings.leaving_scope.insert(Bytes::copy_from_slice(&kv.key));
+        } else if kv.lease != 0 {
+            return Some(Write::Delete { key: kv.key });
         }
         shared.standby.delete_waiting(&shared.ctx.scope, kv.key)
     }

@@ -19,7 +19,7 @@ pub(crate) use self::installation::{InstallationEvidence, installed_at};
 use crate::batch::BatchLimits;
 use crate::deletion_guard::DeletionGuard;
 pub use crate::deletion_guard::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
-use crate::refusal::Refusal;
+use crate::refusal::SessionRefusal;
 
 /// The values that a first sync would replace.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,12 +62,12 @@ impl Overwrites {
     }
 
     /// Refuses if the counted values exceed the limits. `saved` is the number and size of the values saved so far.
-    pub fn check(&self, guard: DeletionGuard, saved: (u64, u64)) -> Result<(), Refusal> {
+    pub fn check(&self, guard: DeletionGuard, saved: (u64, u64)) -> Result<(), SessionRefusal> {
         if self.replaced.keys == 0 {
             return Ok(());
         }
         if guard.is_nearly_all(saved.0 + self.replaced.keys, self.keys) || !self.allows(guard, saved, self.replaced) {
-            return Err(Refusal::Overwrites { replaced: self.replaced.keys, keys: self.keys });
+            return Err(SessionRefusal::Overwrites { replaced: self.replaced.keys, keys: self.keys });
         }
         Ok(())
     }

@@ -26,7 +26,7 @@ use etcd_sync_core::scope::{Scope, content};
 
 use super::context::Context;
 use super::damage::RepairQueue;
-use super::{Ended, Refusal, Start};
+use super::{Ended, SessionRefusal, Start};
 
 /// The checkpoint, the ledgers and the waiting values.
 #[derive(Debug)]
@@ -93,10 +93,10 @@ impl StandbyState {
     /// Ends the session if the standby has too many local keys or waiting values.
     pub(super) fn check_limits(&self) -> Result<(), Ended> {
         if self.ledger.len() > LOCAL_KEYS_MAX {
-            return Err(Ended::Refused(Refusal::TooManyLocalKeys { limit: LOCAL_KEYS_MAX }));
+            return Err(Ended::Refused(SessionRefusal::TooManyLocalKeys { limit: LOCAL_KEYS_MAX }));
         }
         if self.waiting.len() > WAITING_KEYS_MAX {
-            return Err(Ended::Refused(Refusal::TooManyWaiting { limit: WAITING_KEYS_MAX }));
+            return Err(Ended::Refused(SessionRefusal::TooManyWaiting { limit: WAITING_KEYS_MAX }));
         }
         Ok(())
     }

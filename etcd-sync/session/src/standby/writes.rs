@@ -100,11 +100,13 @@ impl StandbyState {
         match write {
             Write::Put { .. } => {
                 let entry = || ctx.fence.keys.edited_entry(key);
-                let damage =
-                    self.repairs.has_stored_entry(key, &self.edited).then(|| match self.repairs.stays_edited(key) {
-                        true => Op::Put { key: entry(), value: Bytes::new(), lease: 0 },
-                        false => Op::Delete { key: entry() },
-                    });
+                let damage = self.repairs.has_stored_entry(key, &self.edited).then(|| {
+                    if self.repairs.stays_edited(key) {
+                        Op::Put { key: entry(), value: Bytes::new(), lease: 0 }
+                    } else {
+                        Op::Delete { key: entry() }
+                    }
+                });
                 local.into_iter().chain(damage).collect()
             }
             // A deletion also removes the edited entry, because a later key of that name is a new object.

@@ -8,7 +8,7 @@ use etcd_sync_core::link::history::{Contradiction, HistoryComparison, compare_wi
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 
-use super::{Refusal, Start, Trust};
+use super::{SessionRefusal, Start, Trust};
 
 pub(super) struct VerifiedHistory {
     /// The primary's revisions can be compared with the record's.
@@ -17,7 +17,11 @@ pub(super) struct VerifiedHistory {
 }
 
 /// Compares both clusters' histories with the record. Refuses a different history unless it is approved.
-pub(super) fn verify_history(start: &Start, recorded: &Checkpoint, cluster: &str) -> Result<VerifiedHistory, Refusal> {
+pub(super) fn verify_history(
+    start: &Start,
+    recorded: &Checkpoint,
+    cluster: &str,
+) -> Result<VerifiedHistory, SessionRefusal> {
     let facts = &start.history;
     let approval_for = |topic| facts.approval_for(topic, cluster, start.now.unix_ms);
     if let Some(contradiction) = facts.standby.contradiction
@@ -25,15 +29,16 @@ pub(super) fn verify_history(start: &Start, recorded: &Checkpoint, cluster: &str
         && !facts.is_in_new_band(start.now.unix_ms)
     {
         let from = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(recorded.at_ms)).to_string();
-        return Err(match facts.standby.proved {
-            true => Refusal::StandbyRestored { contradiction, from },
-            false => Refusal::HistoryInDoubt { side: Side::Standby, contradiction },
+        return Err(if facts.standby.proved {
+            SessionRefusal::StandbyRestored { contradiction, from }
+        } else {
+            SessionRefusal::HistoryInDoubt { side: Side::Standby, contradiction }
         });
     }
     if recorded.primary != cluster {
         return match approval_for(Topic::OtherPrimary) {
             Some(_) => Ok(VerifiedHistory { is_comparable: false, trust: Trust::FULL }),
-            None => Err(Refusal::OtherPrimary { recorded: recorded.primary.clone(), found: cluster.to_owned() }),
+            None => Err(SessionRefusal::OtherPrimary { recorded: recorded.primary.clone(), found: cluster.to_owned() }),
         };
     }
     let by_keys = match &facts.record {
@@ -51,11 +56,11 @@ pub(super) fn verify_history(start: &Start, recorded: &Checkpoint, cluster: &str
             Some(approval) if approval.matches(Topic::OtherHistory, &evidence) => {
                 Ok(VerifiedHistory { is_comparable: false, trust: Trust::FULL })
             }
-            _ => Err(Refusal::OtherHistory { evidence }),
+            _ => Err(SessionRefusal::OtherHistory { evidence }),
         };
     }
     if let Some(contradiction) = facts.primary.contradiction {
-        return Err(Refusal::HistoryInDoubt { side: Side::Primary, contradiction });
+        return Err(SessionRefusal::HistoryInDoubt { side: Side::Primary, contradiction });
     }
     let floor = match (recorded.phase, &facts.record) {
         (Phase::Streaming, _) => recorded.applied(),

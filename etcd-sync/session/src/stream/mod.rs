@@ -33,7 +33,7 @@ use crate::foreign::RepairHandler;
 use crate::manifest::kind_of_put;
 use crate::shared::Shared;
 use crate::standby::{StandbyState, wait};
-use crate::{Ended, Note, QUEUED_EVENTS_MAX, Refusal, Stats};
+use crate::{Ended, Note, QUEUED_EVENTS_MAX, SessionRefusal, Stats};
 
 /// State of the streaming stage, which watches both clusters.
 #[derive(Debug)]
@@ -306,7 +306,7 @@ impl Streaming {
         match (self.witness_is_last, event) {
             (true, _) => {
                 let evidence = Evidence::UnappliedChange { key, revision };
-                Err(Ended::Refused(Refusal::OtherHistory { evidence }))
+                Err(Ended::Refused(SessionRefusal::OtherHistory { evidence }))
             }
             // The witness of a copy can be older than a deletion, which pages do not show. A put may have been filtered
             // by content, so it causes only a resync.

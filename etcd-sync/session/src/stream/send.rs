@@ -65,13 +65,14 @@ impl Streaming {
 
     /// Commits the next ledger entries or batch of changes. Returns whether a transaction was sent.
     fn try_commit_batch(&mut self, shared: &mut Shared) -> bool {
-        let seen = match self.name_conflicts.is_clearing() {
+        let seen = if self.name_conflicts.is_clearing() {
             // Skip the ledger, so that the batch directly follows the deletion of conflicting objects.
-            true => shared.standby.checkpoint.seen,
-            false => match shared.committer().try_commit_ledger(self.tracker.seen()) {
+            shared.standby.checkpoint.seen
+        } else {
+            match shared.committer().try_commit_ledger(self.tracker.seen()) {
                 Some(seen) => seen,
                 None => return true,
-            },
+            }
         };
         let is_pipelined = !shared.pipeline.in_flight.is_empty();
         let Shared { standby, feed, .. } = &*shared;

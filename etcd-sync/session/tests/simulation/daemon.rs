@@ -21,8 +21,8 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_session::batch::BatchLimits;
 use etcd_sync_session::{
     BUFFERED_BYTES_MAX, BrakeLimits, CarryOver, DeletionGuard, Diverged, Effect, Ended, HistoryFacts, Input, Note, Now,
-    OverwriteCounter, Overwrites, PART_KEYS_MAX, RESYNC_BACKLOG_MIN, RaftFacts, ReadFailure, Refusal, RequestId,
-    Session, SessionConfig, Start, init_role,
+    OverwriteCounter, Overwrites, PART_KEYS_MAX, RESYNC_BACKLOG_MIN, RaftFacts, ReadFailure, RequestId, Session,
+    SessionConfig, SessionRefusal, Start, init_role,
 };
 
 use crate::model::Model;
@@ -107,7 +107,7 @@ pub struct Daemon {
     pub watches: Sides<Option<Watch>>,
     /// The primary does not respond to this session.
     pub is_primary_silent: bool,
-    pub refused: Option<Refusal>,
+    pub refused: Option<SessionRefusal>,
     pub unknown_origin: u64,
     /// The generation of the primary that the session reads.
     pub generation: usize,

@@ -14,7 +14,7 @@ use etcd_sync_core::link::history::{HistoryRecord, RaftMark};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_core::scope::{Scope, ScopeConfig};
-use etcd_sync_session::{CarryOver, Input, ReadFailure, Refusal, RequestId};
+use etcd_sync_session::{CarryOver, Input, ReadFailure, RequestId, SessionRefusal};
 
 use crate::daemon::{BACKLOGS, Commit, Daemon, Read, Sent};
 use crate::digest;
@@ -641,7 +641,7 @@ impl Histories {
         self.drop_session();
         let cluster = cluster_id_text(self.primary().cluster);
         let Some(request) = refusal.approval_request(&cluster, self.now_ms, "sim") else {
-            assert!(matches!(refusal, Refusal::HistoryInDoubt { .. }), "{refusal}");
+            assert!(matches!(refusal, SessionRefusal::HistoryInDoubt { .. }), "{refusal}");
             return;
         };
         // Count each kind of evidence, so that the coverage check fails if one is no longer detected. No other check

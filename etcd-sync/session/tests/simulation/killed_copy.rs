@@ -9,7 +9,7 @@ use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Group};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::scope::ScopeConfig;
-use etcd_sync_session::{CarryOver, DeletionGuard, Input, Refusal};
+use etcd_sync_session::{CarryOver, DeletionGuard, Input, SessionRefusal};
 
 use crate::daemon::Commit;
 use crate::model::Model;
@@ -104,7 +104,7 @@ fn overwrites(seed: u64) -> Counts {
         run.counts.hit("saved");
         assert_eq!(value(&keys.saved_entry(key.as_bytes())).as_ref(), Some(*own), "{key}");
     }
-    let is_paused = matches!(run.pair.daemon.refused, Some(Refusal::Overwrites { .. }));
+    let is_paused = matches!(run.pair.daemon.refused, Some(SessionRefusal::Overwrites { .. }));
     assert_eq!(is_paused, newer.len() as u64 > LIMIT, "{:?}", run.pair.daemon.refused);
     if is_paused {
         run.counts.hit(if replaced.is_empty() { "paused" } else { "paused midway" });
@@ -127,7 +127,11 @@ fn overwrite_limit_applies_to_standby_edits_made_during_the_copy() {
     run.begin();
     (0..KEYS).for_each(|number| run.pair.standby.write(vec![put(&name(number), "production")]));
     run.pair.run();
-    assert!(matches!(run.pair.daemon.refused, Some(Refusal::Overwrites { .. })), "{:?}", run.pair.daemon.refused);
+    assert!(
+        matches!(run.pair.daemon.refused, Some(SessionRefusal::Overwrites { .. })),
+        "{:?}",
+        run.pair.daemon.refused
+    );
     assert!(values(&run.pair.standby).values().all(|value| value == "production"));
 }
 

@@ -10,7 +10,7 @@ use etcd_sync_core::link::role::{Promotion, PromotionKind};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::scope::{Scope, ScopeConfig};
-use etcd_sync_session::{Input, Now, ReadFailure, Refusal};
+use etcd_sync_session::{Input, Now, ReadFailure, SessionRefusal};
 use etcd_sync_state::role_change::RoleChange;
 
 use crate::daemon::{Commit, Daemon, Read, Sent};
@@ -178,7 +178,7 @@ impl Links {
         if daemon.session.is_none() {
             daemon.begin(&self.primary, &mut self.standby, self.now, 2);
             if let Some(refusal) = daemon.refused.take() {
-                assert!(self.promoted && matches!(refusal, Refusal::Promoted { .. }), "{refusal}");
+                assert!(self.promoted && matches!(refusal, SessionRefusal::Promoted { .. }), "{refusal}");
                 self.counts.hit("session refused after the promotion");
             }
             return;

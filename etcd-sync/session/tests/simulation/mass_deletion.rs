@@ -5,7 +5,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Topic};
 use etcd_sync_core::link::state::{Phase, cluster_id_text};
-use etcd_sync_session::{BrakeLimits, Refusal};
+use etcd_sync_session::{BrakeLimits, SessionRefusal};
 
 use crate::world::World;
 
@@ -169,7 +169,7 @@ impl World {
     /// Asserts that a refusal comes from the brake and is justified, and stores its approval request.
     pub fn on_refused(&mut self, index: usize) {
         let Some(refusal) = self.daemons[index].refused.take() else { return };
-        let Refusal::Brake { evidence, .. } = &refusal else { panic!("refused: {refusal}") };
+        let SessionRefusal::Brake { evidence, .. } = &refusal else { panic!("refused: {refusal}") };
         let is_due = self.mass.deletion.is_some_and(|deletion| deletion != Deletion::Marked);
         assert!(is_due, "stopped without a reason: {evidence}");
         self.counts.hit("stopped by the brake");

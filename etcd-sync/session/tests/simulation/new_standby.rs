@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::scope::ScopeConfig;
-use etcd_sync_session::{DeletionGuard, Refusal};
+use etcd_sync_session::{DeletionGuard, SessionRefusal};
 use serde_json::{Value, json};
 
 use crate::model::Model;
@@ -221,7 +221,10 @@ fn assert_paused(mut pair: Pair, count: u64, case: &str) {
     let before = pair.standby.revision;
     pair.run();
     let refused = &pair.daemon.refused;
-    assert!(matches!(refused, Some(Refusal::Overwrites { replaced, .. }) if *replaced == count), "{case}: {refused:?}");
+    assert!(
+        matches!(refused, Some(SessionRefusal::Overwrites { replaced, .. }) if *replaced == count),
+        "{case}: {refused:?}"
+    );
     let mut written = pair.standby.history().filter(|event| event.revision() > before);
     assert!(written.all(|event| event.key().starts_with(&pair.keys().root)), "{case}");
 }

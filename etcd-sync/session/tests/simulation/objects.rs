@@ -71,18 +71,20 @@ pub fn value(kind: &str, name: &str, uid: &str, owner: Option<(&str, &str, &str)
 /// Adds a deletion mark or changes a label.
 pub fn edited(value: &[u8], marked: bool, serial: u64) -> Bytes {
     let mut object: serde_json::Value = serde_json::from_slice(value).expect("an object is JSON");
-    match marked {
-        true => object["metadata"]["deletionTimestamp"] = "2026-01-02T03:04:05Z".into(),
-        false => object["metadata"]["labels"] = serde_json::json!({ "edit": serial.to_string() }),
+    if marked {
+        object["metadata"]["deletionTimestamp"] = "2026-01-02T03:04:05Z".into()
+    } else {
+        object["metadata"]["labels"] = serde_json::json!({ "edit": serial.to_string() })
     }
     object.to_string().into()
 }
 
 /// A PersistentVolumeClaim in JSON.
 pub fn claim(name: &str, bound: bool, serial: u64) -> Bytes {
-    let (volume, annotations) = match bound {
-        true => ("pv", serde_json::json!({ "pv.kubernetes.io/bind-completed": "yes" })),
-        false => ("", serde_json::json!({})),
+    let (volume, annotations) = if bound {
+        ("pv", serde_json::json!({ "pv.kubernetes.io/bind-completed": "yes" }))
+    } else {
+        ("", serde_json::json!({}))
     };
     let metadata = serde_json::json!({ "name": name, "uid": format!("{CLAIM}{name}"), "annotations": annotations });
     serde_json::json!({ "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": { "volumeName": volume }, "serial": serial })

@@ -9,7 +9,7 @@ use etcd_sync_core::link::approval::Losses;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{StateKeys, cluster_id_text};
 use etcd_sync_core::scope::{Scope, ScopeConfig};
-use etcd_sync_session::{BrakeLimits, CarryOver, Input, ReadFailure, Refusal, RequestId};
+use etcd_sync_session::{BrakeLimits, CarryOver, Input, ReadFailure, RequestId, SessionRefusal};
 
 use crate::daemon::{Commit, Daemon, Read, Watch};
 use crate::mass_deletion::brake_approval;
@@ -151,10 +151,7 @@ impl Pair {
         let Some(Watch { range, next, opened, rest }) = self.daemon.watches.get_mut(side) else { return false };
         let input = if !*opened {
             *opened = true;
-            match *next <= model.compacted {
-                true => Input::WatchCompacted { side },
-                false => Input::Opened { side },
-            }
+            if *next <= model.compacted { Input::WatchCompacted { side } } else { Input::Opened { side } }
         } else if !needs_events {
             return false;
         } else if !rest.is_empty() {
@@ -187,7 +184,7 @@ impl Pair {
     /// Asserts that the brake is engaged, and returns its evidence and losses.
     pub fn expect_brake(&self) -> (String, Losses) {
         match &self.daemon.refused {
-            Some(Refusal::Brake { evidence, losses }) => (evidence.to_string(), (**losses).clone()),
+            Some(SessionRefusal::Brake { evidence, losses }) => (evidence.to_string(), (**losses).clone()),
             other => panic!("the brake did not stop it: {other:?}"),
         }
     }

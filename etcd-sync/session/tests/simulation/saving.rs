@@ -5,7 +5,7 @@ use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::fence::mark;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
-use etcd_sync_session::{BrakeLimits, Refusal, SAVED_KEYS_MAX};
+use etcd_sync_session::{BrakeLimits, SAVED_KEYS_MAX, SessionRefusal};
 
 use crate::objects;
 use crate::pair::{Pair, delete, put};
@@ -81,7 +81,7 @@ fn resync_pauses_before_writing_if_deferred_values_exceed_the_backup_limit() {
     let waiting = KeyRange::prefix(&pair.keys().waiting_prefix);
     let before = pair.standby.state(&waiting, Revision::MAX);
     pair.run();
-    assert!(matches!(pair.daemon.refused, Some(Refusal::Unproved { .. })), "{:?}", pair.daemon.refused);
+    assert!(matches!(pair.daemon.refused, Some(SessionRefusal::Unproved { .. })), "{:?}", pair.daemon.refused);
     assert!(pair.standby.state(&waiting, Revision::MAX) == before);
 }
 

@@ -1077,12 +1077,11 @@ impl World {
                 ops.insert(key.clone(), Op::Delete { key });
             }
             self.serial += 1;
-            let value = match key.starts_with(CLAIMS.as_bytes()) {
-                true => {
-                    let name = String::from_utf8_lossy(&key[CLAIMS.len()..]).into_owned();
-                    objects::claim(&name, self.random.below(2) == 0, self.serial)
-                }
-                false => format!("{:0width$}", self.serial, width = 8 + self.random.below(60) as usize).into(),
+            let value = if key.starts_with(CLAIMS.as_bytes()) {
+                let name = String::from_utf8_lossy(&key[CLAIMS.len()..]).into_owned();
+                objects::claim(&name, self.random.below(2) == 0, self.serial)
+            } else {
+                format!("{:0width$}", self.serial, width = 8 + self.random.below(60) as usize).into()
             };
             let op = match self.random.below(10) {
                 0..6 => Op::Put { key: key.clone(), value, lease: 0 },

@@ -19,7 +19,9 @@ use etcd_sync_core::link::state::{Phase, cluster_id_text};
 use etcd_sync_inspect::losses::LossScan;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_planner::accept::{AcceptResult, AfterApproval, Plan, Refusal, TxnOutcome, check_role, txn_outcome};
+use etcd_sync_planner::accept::{
+    AcceptRefusal, AcceptResult, AfterApproval, Plan, TxnOutcome, check_role, txn_outcome,
+};
 use etcd_sync_recovery::approval::approval_txn;
 use etcd_sync_state::saved::SavedBy;
 use etcd_sync_state::snapshot::ClusterSnapshot;
@@ -185,7 +187,7 @@ impl Accept<'_> {
         let identity = primary.identity().await.context("the primary cannot be read")?;
         let found = cluster_id_text(identity.cluster_id);
         if found != request.primary {
-            return refuse(Refusal::OtherPrimary { asked: request.primary, found });
+            return refuse(AcceptRefusal::OtherPrimary { asked: request.primary, found });
         }
         Ok(Some(PendingRequest { record, request, mod_revision, mark: reading.as_ref().map(RaftMark::of) }))
     }

@@ -22,7 +22,7 @@ use etcd_sync_pair::link::gate::Gates;
 use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_planner::before_uninstall::{Refusal, Task, WaitingState};
+use etcd_sync_planner::before_uninstall::{Task, UninstallRefusal, WaitingState};
 use etcd_sync_planner::gate;
 use etcd_sync_planner::procedure::{self, loss_report};
 use etcd_sync_state::findings::comparison::Comparison;
@@ -67,7 +67,7 @@ pub async fn run(config: Config, options: BeforeUninstallArgs) -> Result<Outcome
 
 async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_for: Duration) -> Result<HookResult> {
     if waiting.is_rewinding {
-        return refuse(procedure::Refusal::Rewinding { link: waiting.link });
+        return refuse(procedure::SwitchRefusal::Rewinding { link: waiting.link });
     }
     let task = waiting.task();
     if let Task::Nothing(reason) = task {
@@ -99,7 +99,7 @@ async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_f
     let done = operation.activate_and_finish().await?;
     print(done.gate_text());
     if !done.is_complete() {
-        return refuse(Refusal::NotActivated { done: done.to_string() });
+        return refuse(UninstallRefusal::NotActivated { done: done.to_string() });
     }
     print(&format!("{done}. The synchronizer can be uninstalled.\n"));
     Ok(HookResult::Activated)

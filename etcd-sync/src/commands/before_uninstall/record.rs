@@ -7,7 +7,7 @@ use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_planner::before_uninstall::Refusal;
+use etcd_sync_planner::before_uninstall::UninstallRefusal;
 use etcd_sync_state::hook_record::{HookRecord, HookResult};
 
 use crate::output::Refused;
@@ -24,7 +24,9 @@ pub async fn store(config: &Config, ended: &Result<HookResult>) -> Result<()> {
         && record.promotion.get()?.is_some_and(|promotion| promotion.run == Promotion::BY_UNINSTALLATION);
     let result = match ended.as_ref().map_err(|error| error.downcast_ref::<Refused>()) {
         Ok(result) => *result,
-        Err(Some(refused)) if matches!(refused.as_ref(), Some(Refusal::Alive { .. })) => HookResult::PrimaryNotDown,
+        Err(Some(refused)) if matches!(refused.as_ref(), Some(UninstallRefusal::Alive { .. })) => {
+            HookResult::PrimaryNotDown
+        }
         Err(Some(_)) => HookResult::Refused,
         Err(None) => HookResult::Failed,
     };

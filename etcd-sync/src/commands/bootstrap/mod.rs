@@ -15,7 +15,7 @@ use etcd_sync_core::link::state::{StateKeys, cluster_id_text};
 use etcd_sync_inspect::links;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_planner::bootstrap::{self, Link, PreflightDecision, Refusal};
+use etcd_sync_planner::bootstrap::{self, BootstrapRefusal, Link, PreflightDecision};
 use etcd_sync_planner::findings_report::text;
 use etcd_sync_planner::procedure::liveness::{Liveness, Server};
 use etcd_sync_preflight::{Clients, before_copy};
@@ -38,13 +38,10 @@ pub async fn run(mut config: Config, options: BootstrapArgs) -> Result<Outcome> 
     }
     pod_commands::validate(&options.pod_command).await?;
     if options.required_token_file.as_ref().is_some_and(|file| !file.exists()) {
-        return refuse(Refusal::NoMonitorToken);
+        return refuse(BootstrapRefusal::NoMonitorToken);
     }
     node_files::validate(&mut config, &options).await?;
-    let link = match options.skip_preflight {
-        true => None,
-        false => Some(link_of(&record(&config).await?)?),
-    };
+    let link = if options.skip_preflight { None } else { Some(link_of(&record(&config).await?)?) };
     if options.renew {
         return renew(config, &options, link.as_ref()).await;
     }
@@ -61,9 +58,10 @@ pub async fn run(mut config: Config, options: BootstrapArgs) -> Result<Outcome> 
 async fn renew(mut config: Config, options: &BootstrapArgs, link: Option<&Link>) -> Result<Outcome> {
     let unmanaged = node_files::store(&config, options).await?;
     credentials::prepare(&mut config, options, link).await?.store(&config, options).await?;
-    match unmanaged.is_empty() {
-        true => Ok(Outcome::Success),
-        false => refuse(Refusal::UnmanagedSecrets(unmanaged.join(", "))),
+    if unmanaged.is_empty() {
+        Ok(Outcome::Success)
+    } else {
+        refuse(BootstrapRefusal::UnmanagedSecrets(unmanaged.join(", ")))
     }
 }
 
@@ -76,14 +74,14 @@ async fn check(config: &Config, options: &BootstrapArgs) -> Result<()> {
     if link.is_new()
         && let Some(link) = other_link(&pair).await?
     {
-        return refuse(Refusal::OtherLink { link });
+        return refuse(BootstrapRefusal::OtherLink { link });
     }
     let clients = Clients::new(config, &pair, &encryption, !record.checkpoint.exists());
     let findings = match before_copy(clients, options.allow_unproved_encryption).await {
         Ok(report) => report.findings,
         Err(error) if !link.needs_no_copy() => return Err(Error::new(error).context("the preflight is incomplete")),
         Err(error) if link.is_receiving(now_ms()) => {
-            return refuse(Refusal::Disconnects { error: error.to_string() });
+            return refuse(BootstrapRefusal::Disconnects { error: error.to_string() });
         }
         Err(error) => {
             if link.role == Role::Standby {
@@ -113,7 +111,7 @@ async fn check_address(config: &Config, pair: &Pair) -> Result<()> {
     };
     let configured = config.primary.endpoints().join(", ");
     if let Liveness::Serving(Server::RecordedEtcd(recorded)) = probe_addresses(config, &addresses).await {
-        return refuse(Refusal::WrongAddress { configured, recorded });
+        return refuse(BootstrapRefusal::WrongAddress { configured, recorded });
     }
     let recorded = addresses.endpoints.join(", ");
     print_warning(&format!("check the address {configured}: the primary was last reached at {recorded}\n"));

@@ -5,7 +5,7 @@ use std::process::Stdio;
 
 use anyhow::{Context, Result};
 use etcd_sync_config::environment::CHECK_CONFIG;
-use etcd_sync_planner::bootstrap::Refusal;
+use etcd_sync_planner::bootstrap::BootstrapRefusal;
 use serde::Deserialize;
 use tokio::process::Command;
 
@@ -34,7 +34,7 @@ pub async fn validate(commands: &[PodCommand]) -> Result<()> {
             // The first paragraph has the error, and the rest is usage.
             let error = stderr.split_once("error: ").map_or(&*stderr, |(_, error)| error);
             let error = error.split("\n\n").next().unwrap_or_default().trim().to_owned();
-            return refuse(Refusal::InvalidSettings { command: name, error });
+            return refuse(BootstrapRefusal::InvalidSettings { command: name, error });
         }
     }
     Ok(())

@@ -18,7 +18,7 @@ use common_text::moment;
 use etcd_sync_config::{Config, certificates};
 use etcd_sync_kube_api::installed;
 use etcd_sync_planner::config::{
-    FileStatus, Files, Object, Omitted, Refusal, Report, Settings, environment, sources, yaml,
+    ConfigRefusal, FileStatus, Files, Object, Omitted, Report, Settings, environment, sources, yaml,
 };
 use serde_json::Value;
 
@@ -76,7 +76,7 @@ impl Pod {
                 break;
             }
         }
-        let Some((deployment, template)) = found else { return refuse(Refusal::NotInstalled { namespace }) };
+        let Some((deployment, template)) = found else { return refuse(ConfigRefusal::NotInstalled { namespace }) };
         let mut sources = sources(&template);
         let mut contents = BTreeMap::new();
         for source in &mut sources {

@@ -18,7 +18,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_planner::discard::{Plan, Refusal, check_kept, dns_reminder, planned_after_role_change, select};
+use etcd_sync_planner::discard::{DiscardRefusal, Plan, check_kept, dns_reminder, planned_after_role_change, select};
 use etcd_sync_planner::procedure::{ManualTask, run_report};
 use etcd_sync_planner::rejoin::{Divergence, StartingPoint};
 use etcd_sync_state::journal::redact::redacted_command;
@@ -130,7 +130,7 @@ impl Discard<'_> {
         let mut plan = builder.plan;
         check_kept(history, &plan.differences, self.options.shared.accept_other_history).or_else(refuse)?;
         if let Some(reason) = self.shared.preflight().await? {
-            return refuse(Refusal::Preflight(reason));
+            return refuse(DiscardRefusal::Preflight(reason));
         }
         plan.original_primary_is_demoted = matches!(kept.role, Role::Demoted { .. });
         plan.abandoned_runs = runs::unfinished(&self.shared.pair).await?;

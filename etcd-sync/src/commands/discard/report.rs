@@ -32,9 +32,10 @@ pub(super) struct Attempt {
 impl Report for DiscardReport {
     fn text(&self) -> String {
         if let Some(reason) = &self.skipped {
-            let next = match self.run.as_ref().is_some_and(run_report::has_warnings) {
-                true => "The last discard ended with a warning. Read it with `etcd-sync journal`.",
-                false => "Check replication with `etcd-sync status`.",
+            let next = if self.run.as_ref().is_some_and(run_report::has_warnings) {
+                "The last discard ended with a warning. Read it with `etcd-sync journal`."
+            } else {
+                "Check replication with `etcd-sync status`."
             };
             return wrap(&format!("Nothing to do: {reason}."), "", "") + &wrap(next, "Next: ", "      ");
         }

@@ -86,9 +86,10 @@ async fn rehearse(context: &Context<'_>, scratch: &Dns, before: Records, began: 
     let began = Instant::now();
     let (verified, answers) = verify(scratch).await;
     parts.push(part(PartName::DnsVerify, began, vec![verified]));
-    parts.push(match scratch.points_at_target(&answers) {
-        true => look_up_in_pod(context, scratch).await,
-        false => Part::skipped(PartName::DnsInside, "some name servers do not return the name"),
+    parts.push(if scratch.points_at_target(&answers) {
+        look_up_in_pod(context, scratch).await
+    } else {
+        Part::skipped(PartName::DnsInside, "some name servers do not return the name")
     });
     parts
 }

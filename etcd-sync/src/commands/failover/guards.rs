@@ -10,8 +10,8 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_inspect::damage::{DamageScan, Scanner};
 use etcd_sync_planner::procedure::liveness::{Alive, SERVES_NOTHING};
 use etcd_sync_planner::procedure::{
-    HistoryCheck, MissingKeys, MissingKeysRefusal, Refusal, UncheckedReason, WorkloadReachability, decide, loss_report,
-    readiness_text,
+    HistoryCheck, MissingKeys, MissingKeysRefusal, SwitchRefusal, UncheckedReason, WorkloadReachability, decide,
+    loss_report, readiness_text,
 };
 use etcd_sync_readiness::{Purpose, Readiness};
 use etcd_sync_state::damage::{Damaged, text};
@@ -176,7 +176,7 @@ impl Guards<'_> {
                 wrap(&format!("WARNING: {alive}."), "", "")
             );
             if let Confirmation::No(why) = confirm(&prompt, SERVES_NOTHING, procedure.confirm.dry_run)? {
-                return refuse(Refusal::PerhapsAliveDeclined { alive, why: why.to_string() });
+                return refuse(SwitchRefusal::PerhapsAliveDeclined { alive, why: why.to_string() });
             }
         }
         Ok((position, workloads))
@@ -201,7 +201,7 @@ impl Guards<'_> {
             + "Type unchecked to continue anyway, or press Enter to cancel: ";
         match confirm(&prompt, "unchecked", procedure.confirm.dry_run)? {
             Confirmation::Yes => run.accepted.unchecked = true,
-            Confirmation::No(why) => return refuse(Refusal::UncheckedDeclined { unknown, why: why.to_string() }),
+            Confirmation::No(why) => return refuse(SwitchRefusal::UncheckedDeclined { unknown, why: why.to_string() }),
         }
         Ok(())
     }
@@ -238,7 +238,7 @@ impl Guards<'_> {
         let prompt = format!("Type the number of missing keys ({missed}) to continue WITHOUT them, or Enter to stop: ");
         match confirm(&prompt, &missed.to_string(), false)? {
             Confirmation::Yes => Ok(()),
-            Confirmation::No(why) => refuse(Refusal::Missed {
+            Confirmation::No(why) => refuse(SwitchRefusal::Missed {
                 missing: Box::new(missing),
                 why: MissingKeysRefusal::Declined(why.to_string()),
             }),

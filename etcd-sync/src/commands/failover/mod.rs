@@ -35,14 +35,13 @@ pub async fn run(config: Config, FailoverConfig { procedure, flags, rewind }: Fa
     let is_promoted = steps::is_promoted(&context, &prepared.run).await?;
     let Context { pair, scope, encryption, .. } = &context;
     let mut scanner = Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope, encryption });
-    let findings = match is_promoted {
-        true => None,
-        false => {
-            let guards = Guards { context: &context, flags: &flags, executor: &executor };
-            match guards.run(&mut prepared.run, &mut scanner, None).await {
-                Ok(preflight) => Some(preflight.findings),
-                Err(error) => return Ok(report::stopped(prepared, error)),
-            }
+    let findings = if is_promoted {
+        None
+    } else {
+        let guards = Guards { context: &context, flags: &flags, executor: &executor };
+        match guards.run(&mut prepared.run, &mut scanner, None).await {
+            Ok(preflight) => Some(preflight.findings),
+            Err(error) => return Ok(report::stopped(prepared, error)),
         }
     };
     let kind = SwitchKind::Failover { scanner: Box::new(scanner) };

@@ -1,7 +1,7 @@
 //! The report of a failover that a check has stopped.
 
 use anyhow::Error;
-use etcd_sync_planner::procedure::{MissingKeys, MissingKeysRefusal, Refusal, loss_report};
+use etcd_sync_planner::procedure::{MissingKeys, MissingKeysRefusal, SwitchRefusal, loss_report};
 use etcd_sync_state::journal::Run;
 use serde_json::{Value, json};
 
@@ -19,7 +19,7 @@ struct Stopped {
 /// Ends a failover with the refusal or the error of a check.
 pub(super) fn stopped(prepared: PreparedRun, error: Error) -> Ending {
     let (missing, was_asked) = match error.downcast_ref::<Refused>().and_then(Refused::as_ref) {
-        Some(Refusal::Missed { missing, why }) => {
+        Some(SwitchRefusal::Missed { missing, why }) => {
             (Some(MissingKeys::clone(missing)), matches!(why, MissingKeysRefusal::Declined(_)))
         }
         _ => (None, false),

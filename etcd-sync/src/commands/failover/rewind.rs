@@ -4,7 +4,7 @@ use anyhow::Result;
 use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_inspect::damage::{History, Scanner};
 use etcd_sync_pair::link::undo_log::LoadedLog;
-use etcd_sync_planner::procedure::Refusal;
+use etcd_sync_planner::procedure::SwitchRefusal;
 use etcd_sync_planner::rewind::standby::Plan;
 use etcd_sync_state::findings::Finding;
 use etcd_sync_state::journal::{Command, RewindTarget, Run, Step};
@@ -88,7 +88,7 @@ async fn check(
         return Ok(None);
     }
     if run.is_finished(Step::StopReplication) {
-        return refuse(Refusal::RewindReleased);
+        return refuse(SwitchRefusal::RewindReleased);
     }
     let log = match log {
         Some(log) => log,
@@ -98,7 +98,7 @@ async fn check(
     let target = steps.target.moment;
     let accepted = steps.target.destroyed_max;
     if accepted > 0 && accepted != plan.real.len() as u64 {
-        return refuse(Refusal::OtherDestroyed { accepted, real: plan.real.len() as u64 });
+        return refuse(SwitchRefusal::OtherDestroyed { accepted, real: plan.real.len() as u64 });
     }
     let Context { pair, scope, encryption, .. } = context;
     let mut scanner = Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope, encryption });

@@ -47,8 +47,8 @@ pub async fn run(config: Config, options: JournalArgs) -> Result<Ending> {
     };
     let Some(run) = runs.into_iter().find(|run| run.id == id) else {
         return refuse(match unreadable {
-            Some(error) => Refusal::NotInReadableJournal { run: id, error },
-            None => Refusal::NoSuchRun { link: config.link, run: id },
+            Some(error) => JournalRefusal::NotInReadableJournal { run: id, error },
+            None => JournalRefusal::NoSuchRun { link: config.link, run: id },
         });
     };
     let outcome = Outcome::success_if(run.state != State::Open);
@@ -113,7 +113,7 @@ async fn abandon(config: &Config, options: &JournalArgs) -> Result<Ending> {
 }
 
 #[derive(Debug, thiserror::Error)]
-enum Refusal {
+enum JournalRefusal {
     #[error("every run is finished, so there is nothing to abandon")]
     AllFinished,
     #[error(
@@ -206,15 +206,15 @@ async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -
 async fn clear_stale_mark(pair: &Pair) -> Result<(Option<Run>, String)> {
     let token = match from_primary(demoted_by(pair)).await {
         Ok(Some(token)) => token,
-        Ok(None) => return refuse(Refusal::AllFinished),
-        Err(error) => return refuse(Refusal::MarkUnknown { error: format!("{error:#}") }),
+        Ok(None) => return refuse(JournalRefusal::AllFinished),
+        Err(error) => return refuse(JournalRefusal::MarkUnknown { error: format!("{error:#}") }),
     };
     let record = read_snapshot(&pair.standby, &pair.keys).await?;
     let runs = Journal::all(&pair.standby, &pair.keys).await?;
     let run = runs.into_iter().find(|run| run.id == token);
     let abandoned = run.as_ref().map_or(token == Promotion::BY_HAND, |run| run.state == State::Abandoned);
     if record.role() != Role::Standby || !abandoned {
-        return refuse(Refusal::MarkStays { run: token });
+        return refuse(JournalRefusal::MarkStays { run: token });
     }
     Ok((run, wrap(&clear_mark(pair, &token).await, "", "")))
 }

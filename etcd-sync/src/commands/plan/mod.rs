@@ -21,7 +21,7 @@ use etcd_sync_pair::link::{holds, identity};
 use etcd_sync_planner::controllers::Controllers;
 use etcd_sync_planner::{plan, status};
 use etcd_sync_preflight::{Clients, CopyReport, apply_reviews, before_copy};
-use etcd_sync_session::{DeletionGuard, Overwrites, Refusal, decide_start};
+use etcd_sync_session::{DeletionGuard, Overwrites, SessionRefusal, decide_start};
 use etcd_sync_state::findings::{Finding, Level};
 
 use self::flags::PlanArgs;
@@ -42,7 +42,7 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
         );
     }
     if let Some(identity) = identity::shared(&pair.primary, &pair.standby).await? {
-        bail!("{}", Refusal::CopyOfStandby { identity });
+        bail!("{}", SessionRefusal::CopyOfStandby { identity });
     }
     let record = read_snapshot(&pair.standby, &pair.keys).await?;
     let checkpoint = record.checkpoint.get()?;
@@ -51,7 +51,7 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
     let start = start::preview(&pair, &config.scope).await?;
     let refusal = decide_start(&start, &config.scope.fingerprint()).err();
     let mut overwrites = match refusal {
-        None | Some(Refusal::Swapped) => overwrites::count(&pair, &config.scope, &encryption, &start).await?,
+        None | Some(SessionRefusal::Swapped) => overwrites::count(&pair, &config.scope, &encryption, &start).await?,
         // After any other refusal, no first sync would run, or it would replace nothing.
         Some(_) => Overwrites::default(),
     };

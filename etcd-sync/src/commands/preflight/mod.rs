@@ -61,10 +61,7 @@ impl Report for PreflightReport {
             Some((outage, primary)) => outage.text(primary.alive.as_ref(), palette()),
             None => text(&self.readiness.findings, palette()),
         };
-        match self.advice.situation.is_replicating() {
-            true => findings,
-            false => format!("{findings}\n{}", self.advice.text()),
-        }
+        if self.advice.situation.is_replicating() { findings } else { format!("{findings}\n{}", self.advice.text()) }
     }
 
     fn json(&self) -> Value {
@@ -97,8 +94,9 @@ async fn advice_unless_promoted(config: &Config) -> Result<Advice> {
     let mut observer = Observer::for_command(config)?;
     let state = observer.state().await;
     let advice = observer.render(&advise(&state));
-    match state.is_reversed() {
-        true => refuse(format!("the cluster at --standby-endpoints is the primary now. {}", advice.summary())),
-        false => Ok(advice),
+    if state.is_reversed() {
+        refuse(format!("the cluster at --standby-endpoints is the primary now. {}", advice.summary()))
+    } else {
+        Ok(advice)
     }
 }

@@ -20,7 +20,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_inspect::roles::directed;
 use etcd_sync_planner::procedure::run_report;
-use etcd_sync_planner::rejoin::{Divergence, Refusal, StartingPoint, remaining_steps};
+use etcd_sync_planner::rejoin::{Divergence, RejoinRefusal, StartingPoint, remaining_steps};
 use etcd_sync_state::direction::Purpose;
 use etcd_sync_state::journal::{Command as RunCommand, Run, Step};
 
@@ -62,9 +62,10 @@ impl Command<'_> {
             StartingPoint::RoleChanged(rejoining) => Box::pin(self.resume(&state, rejoining, report)).await,
             StartingPoint::Diverged(divergence) => Box::pin(self.begin(&state, *divergence, report)).await,
         };
-        match report.attempt.as_ref().is_some_and(|attempt| attempt.done.role_changed) {
-            true => result,
-            false => result.on_refusal("the old primary was not changed"),
+        if report.attempt.as_ref().is_some_and(|attempt| attempt.done.role_changed) {
+            result
+        } else {
+            result.on_refusal("the old primary was not changed")
         }
     }
 
@@ -75,7 +76,7 @@ impl Command<'_> {
         let prompt = wrap(&format!("WARNING: {switched}."), "", "")
             + "Type switched if users work on that cluster now, or press Enter to cancel: ";
         if confirm.dry_run {
-            return refuse(Refusal::NotSwitched { switched, why: "A dry run does not promote it".to_owned() });
+            return refuse(RejoinRefusal::NotSwitched { switched, why: "A dry run does not promote it".to_owned() });
         }
         match output::confirm(&prompt, "switched", *already_switched)? {
             Confirmation::Yes => {}
@@ -84,7 +85,7 @@ impl Command<'_> {
                     Unconfirmed::OtherAnswer { .. } => why.to_string(),
                     _ => "There is no terminal to confirm this on. Pass --already-switched with --yes".to_owned(),
                 };
-                return refuse(Refusal::NotSwitched { switched, why });
+                return refuse(RejoinRefusal::NotSwitched { switched, why });
             }
         }
         let done = self.rejoin.promote_switched().await?;
@@ -97,7 +98,7 @@ impl Command<'_> {
         if self.options.loser.is_none() && order.is_reclaimed() {
             let writes = self.rejoin.writes_of_both(state, divergence).await?;
             show(&writes.text(self.options.limit));
-            return refuse(Refusal::LoserNotNamed { endpoints: report.writes.insert(writes).endpoints.clone() });
+            return refuse(RejoinRefusal::LoserNotNamed { endpoints: report.writes.insert(writes).endpoints.clone() });
         }
         order.check(self.options.loser.is_some()).or_else(refuse)?;
         let open = self.executor.open().await?;
@@ -188,9 +189,10 @@ impl Command<'_> {
         if let Some(journal) = open {
             let plan = journal.run().plan.clone();
             let prepared = self.executor.prepare(Some(journal), plan)?;
-            run = Some(match self.options.confirm.dry_run {
-                true => prepared.run,
-                false => self.record_end(state, prepared, &reason).await?,
+            run = Some(if self.options.confirm.dry_run {
+                prepared.run
+            } else {
+                self.record_end(state, prepared, &reason).await?
             });
         }
         let last = Journal::all(&self.rejoin.pair.standby, &self.rejoin.pair.keys).await?;

@@ -13,7 +13,7 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_inspect::links::others;
 use etcd_sync_pair::link::record::local_keys;
 use etcd_sync_pair::link::role_change::Committed;
-use etcd_sync_planner::rejoin::Refusal;
+use etcd_sync_planner::rejoin::RejoinRefusal;
 use etcd_sync_state::role_change::RoleChange;
 use etcd_sync_state::snapshot::ClusterSnapshot;
 
@@ -45,7 +45,7 @@ impl Rejoin<'_> {
         saved: &SaveResult,
         deletions: u64,
         run: &str,
-    ) -> Result<Result<Rejoining, Refusal>> {
+    ) -> Result<Result<Rejoining, RejoinRefusal>> {
         let old = self.become_standby(state).prepare(&state.old).await?;
         self.prepare_ledger(old.role_entry.as_ref(), &saved.kept_local_keys).await?;
         let rejoining = saved.record(state);

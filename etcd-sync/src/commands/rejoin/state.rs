@@ -15,7 +15,7 @@ use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::record::{read_recorded_keys, verify_witness};
 use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::discard::LocalKeys;
-use etcd_sync_planner::rejoin::{Facts, Refusal, StartingPoint, decide_start};
+use etcd_sync_planner::rejoin::{Facts, RejoinRefusal, StartingPoint, decide_start};
 use etcd_sync_preflight::{Clients, before_copy};
 use etcd_sync_state::findings::refusal;
 use etcd_sync_state::snapshot::ClusterSnapshot;
@@ -60,7 +60,7 @@ impl RejoinState {
 }
 
 impl Rejoin<'_> {
-    /// Reads the records of both clusters, and decides where to start. May fail with a [`Refusal`].
+    /// Reads the records of both clusters, and decides where to start. May fail with a [`RejoinRefusal`].
     pub async fn load_state(&self) -> Result<RejoinState> {
         let old = &self.pair.standby;
         let new = &self.pair.primary;
@@ -118,7 +118,7 @@ impl Rejoin<'_> {
         if matches!(start, StartingPoint::Diverged(_))
             && let Some(run) = &new_record.open_run
         {
-            return refuse(Refusal::UnfinishedRun { run: printable(&run.value) });
+            return refuse(RejoinRefusal::UnfinishedRun { run: printable(&run.value) });
         }
         // After the rejoin, no command would look for holds on the new primary.
         if matches!(start, StartingPoint::Diverged(_)) {
@@ -127,13 +127,13 @@ impl Rejoin<'_> {
                 .await
                 .context("the holds cannot be read")?;
             if !holds.is_empty() {
-                return refuse(Refusal::HoldsLeft { holds });
+                return refuse(RejoinRefusal::HoldsLeft { holds });
             }
         }
         if matches!(start, StartingPoint::Diverged(_))
             && let Some(why) = self.preflight().await?
         {
-            return refuse(Refusal::Preflight(why));
+            return refuse(RejoinRefusal::Preflight(why));
         }
         let is_passive = match start {
             StartingPoint::Diverged(_) => wants_passive(scope, facts.new_checkpoint.as_ref()),

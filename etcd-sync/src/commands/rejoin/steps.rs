@@ -127,13 +127,14 @@ impl<'a> RejoinSteps<'a> {
                 if let Some(synchronizer) = synchronizer {
                     synchronizer.stop().await?;
                 }
-                return Err(match others.is_empty() {
-                    true => error,
-                    false => error.context(format!(
+                return Err(if others.is_empty() {
+                    error
+                } else {
+                    error.context(format!(
                         "the synchronizer {} is still copying, and overwrites values that cannot be saved. Stop it \
                          now (kubectl scale deployment etcd-sync --replicas=0 in its namespace, or stop its service)",
                         others.join(", ")
-                    )),
+                    ))
                 });
             }
         };

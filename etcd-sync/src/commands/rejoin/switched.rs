@@ -5,7 +5,7 @@ use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_planner::rejoin::{ManualSwitch, Refusal};
+use etcd_sync_planner::rejoin::{ManualSwitch, RejoinRefusal};
 use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use super::context::Rejoin;
@@ -32,7 +32,7 @@ impl Rejoin<'_> {
             return Ok(None);
         }
         if let Some(leader) = record.candidates.into_iter().next() {
-            return refuse(Refusal::StillSynchronized { holder: leader.holder });
+            return refuse(RejoinRefusal::StillSynchronized { holder: leader.holder });
         }
         let revision = checkpoint.revision;
         let at_ms = checkpoint.at_ms;
@@ -43,7 +43,7 @@ impl Rejoin<'_> {
     pub async fn promote_switched(&self) -> Result<String> {
         let pair = self.pair.reversed();
         let precondition = async |record: &ClusterSnapshot, _: &Checkpoint| match record.candidates.first() {
-            Some(leader) => refuse(Refusal::StillSynchronized { holder: leader.holder.clone() }),
+            Some(leader) => refuse(RejoinRefusal::StillSynchronized { holder: leader.holder.clone() }),
             None => Ok(()),
         };
         let operation = BecomePrimary::new(self.config, &pair, &self.encryption);

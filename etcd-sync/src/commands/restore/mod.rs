@@ -16,7 +16,7 @@ use etcd_sync_pair::link::compare::CheckError;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::{keys_for_writes, role};
 use etcd_sync_pair::link::snapshot::{applied_scope, read_snapshot};
-use etcd_sync_planner::restore::{Item, Refusal, State};
+use etcd_sync_planner::restore::{Item, RestoreRefusal, State};
 use etcd_sync_planner::write_back::plan::NO_ADMISSION;
 use etcd_sync_state::saved::FileHeader;
 
@@ -88,7 +88,7 @@ async fn find_primary<'a>(
     // A dry run must be able to list reverted edits while the primary is down.
     let may_be_silent = options.without_primary || options.confirm.dry_run && !source.markers.is_empty();
     let found = PrimaryLookup::find(&pair.primary, &config.scope, &checkpoint.primary, may_be_silent).await;
-    found.or_else(|reason| refuse(reason.to_string())).on_refusal(NOT_RESTORED)
+    found.or_else(refuse).on_refusal(NOT_RESTORED)
 }
 
 fn show_plan(restorer: &Restorer<'_>, source: &Source, limit: usize) -> RestoreReport {
@@ -164,13 +164,13 @@ async fn check_standby(
     ensure_standby(record.role_value()).or_else(refuse)?;
     let found = cluster_id_text(pair.standby.identity().await?.cluster_id);
     if let Some(head) = head.filter(|head| head.cluster != found && !accept_other_cluster) {
-        return refuse(Refusal::OtherCluster { saved: head.cluster.clone(), found });
+        return refuse(RestoreRefusal::OtherCluster { saved: head.cluster.clone(), found });
     }
     let Some(checkpoint) = record.checkpoint.get()? else {
-        return refuse(Refusal::NeverSynchronized { link: config.link.clone() });
+        return refuse(RestoreRefusal::NeverSynchronized { link: config.link.clone() });
     };
     match checkpoint.phase {
-        phase @ (Phase::FirstSync | Phase::Resync) => refuse(Refusal::Copying { phase }),
+        phase @ (Phase::FirstSync | Phase::Resync) => refuse(RestoreRefusal::Copying { phase }),
         Phase::Streaming if !config.scope.matches(&checkpoint.scope) => refuse(CheckError::OtherScope),
         Phase::Streaming => Ok(checkpoint),
     }

@@ -16,7 +16,7 @@ use etcd_sync_inspect::roles::directed;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::revisions::{
-    Layout, Member, Refusal, Revisions, SCRIPT_NAME, Script, ScriptOutput, Step, announce_restore_txn, steps,
+    Layout, Member, Revisions, RevisionsRefusal, SCRIPT_NAME, Script, ScriptOutput, Step, announce_restore_txn, steps,
 };
 use etcd_sync_preflight::is_plain_pair;
 use etcd_sync_state::direction::Purpose;
@@ -39,7 +39,7 @@ pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
         return Ok(Ending::new(report, Ok(Outcome::Success)));
     }
     if !matches!(record.role(), Role::None | Role::Standby) {
-        return refuse(Refusal::NotAStandby);
+        return refuse(RevisionsRefusal::NotAStandby);
     }
     let marker = record.revision_bump_marker.known();
     let is_announced =
@@ -115,9 +115,10 @@ async fn announce_restore_to_links(standby: &Etcd, revisions: &Revisions) -> Res
     }
     let keys: Vec<StateKeys> = links.iter().map(|link| StateKeys::new(&link.name)).collect();
     let marked = standby.txn(announce_restore_txn(&keys, &revisions.mark(now_ms()))).await;
-    match marked.context("it is not known whether the restore was announced; run this command again")?.succeeded {
-        true => Ok(()),
-        false => refuse(Refusal::NotAStandby),
+    if marked.context("it is not known whether the restore was announced; run this command again")?.succeeded {
+        Ok(())
+    } else {
+        refuse(RevisionsRefusal::NotAStandby)
     }
 }
 

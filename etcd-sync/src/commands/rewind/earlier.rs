@@ -26,7 +26,7 @@ use crate::output::{refuse, remark};
 const JSON_BYTES_MAX: usize = 128 << 20;
 
 #[derive(Debug, thiserror::Error)]
-enum Refusal {
+enum EarlierValueRefusal {
     #[error("no selected key has an earlier value in this source. Check the selection with `etcd-sync rewind list`")]
     NoMatch,
     #[error("the selected values exceed the limit of {} MiB for JSON. Select fewer, or omit -o json", JSON_BYTES_MAX >> 20)]
@@ -59,10 +59,10 @@ impl EarlierValues {
             Values::Loaded(loaded) => loaded.values().map(Bytes::len).sum(),
         };
         if values.keys().is_empty() {
-            return refuse(Refusal::NoMatch);
+            return refuse(EarlierValueRefusal::NoMatch);
         }
         if options.output == ViewOutput::Json && bytes > JSON_BYTES_MAX {
-            return refuse(Refusal::TooLarge);
+            return refuse(EarlierValueRefusal::TooLarge);
         }
         Ok(values)
     }

@@ -29,7 +29,7 @@ const LACKS_LATER_CHANGES: &str =
     "The standby has not applied the primary's later changes, so it lacks later edits and new objects.";
 
 #[derive(Debug, thiserror::Error)]
-enum Refusal {
+enum UndoLogRefusal {
     #[error("--to is missing. `etcd-sync rewind list` shows the moments")]
     NoMoment,
     #[error("--until must be later than --to")]
@@ -39,9 +39,10 @@ enum Refusal {
 /// `is_unattended` means that the values will be written without a prompt.
 pub(super) async fn read(config: &Config, target: &Target, options: &SourceArgs, is_unattended: bool) -> Result<Offer> {
     let pair = &target.pair;
-    let logs = match target.has_standby() {
-        true => Logs::read(config, &pair.standby, Some(&pair.primary)).await?,
-        false => Logs::read(config, &pair.primary, None).await?,
+    let logs = if target.has_standby() {
+        Logs::read(config, &pair.standby, Some(&pair.primary)).await?
+    } else {
+        Logs::read(config, &pair.primary, None).await?
     };
     if let (Peer::Unreadable(error), []) = (&target.other, &logs.histories[..]) {
         bail!("the undo log is in the standby. {error}");
@@ -100,7 +101,7 @@ impl Reader<'_> {
         if let Some(until) = until {
             let (end, replayed) = self.values_at_end(stored, undo_log::target(until, self.logs.earliest())?).await?;
             if end <= moment.revision {
-                return refuse(Refusal::EmptyRange);
+                return refuse(UndoLogRefusal::EmptyRange);
             }
             offer.description += &format!(", for the keys that changed up to revision {end}");
             later = replayed.values;
@@ -126,7 +127,7 @@ impl Reader<'_> {
 
     /// Offers the objects that the brake has counted, each with its last value.
     fn after_brake(&self, options: &SourceArgs, is_unattended: bool, keyring: &Keyring) -> Result<Offer> {
-        let Some(request) = brake(&self.logs.record) else { return refuse(Refusal::NoMoment) };
+        let Some(request) = brake(&self.logs.record) else { return refuse(UndoLogRefusal::NoMoment) };
         let checkpoint = self.logs.record.checkpoint.get()?.context("the standby has no checkpoint")?;
         let mut moment = Moment { revision: checkpoint.applied(), at_ms: checkpoint.at_ms };
         let mut offer = Offer::default();

@@ -20,7 +20,7 @@ use super::target::Target;
 use crate::output::refuse;
 
 #[derive(Debug, thiserror::Error)]
-enum Refusal {
+enum SnapshotRefusal {
     #[error(
         "a snapshot also has everything that was deleted on purpose since, so a restore needs a selection. Pass --namespace, \
          --kind, --name or --below"
@@ -41,26 +41,26 @@ enum Refusal {
 
 pub(super) async fn read(mut snapshot: OpenSnapshot, target: &Target, options: &RestoreArgs) -> Result<Offer> {
     if Selection::from(&options.source.selection).is_empty() {
-        return refuse(Refusal::NoSelection);
+        return refuse(SnapshotRefusal::NoSelection);
     }
     if let Some(second) = snapshot.cluster_prefixes().nth(1).filter(|_| snapshot.selection.below.is_empty()) {
-        return refuse(Refusal::SeveralClusters(escape(second)));
+        return refuse(SnapshotRefusal::SeveralClusters(escape(second)));
     }
     snapshot.identify(target).await?;
     let selected = snapshot.selected()?;
     if selected.is_empty() {
-        return refuse(Refusal::NoMatch);
+        return refuse(SnapshotRefusal::NoMatch);
     }
     for prefix in snapshot.cluster_prefixes().filter(|prefix| has_keys_below(&selected, prefix)) {
         let (system, _) =
             target.pair.primary.get(&kube_system_key(prefix)).await.context("the primary cannot be read")?;
         if system.is_none() {
-            return refuse(Refusal::UnusedPrefix(escape(prefix)));
+            return refuse(SnapshotRefusal::UnusedPrefix(escape(prefix)));
         }
     }
     let related = deleted_relatives(&snapshot, target, &selected).await?;
     if selected.values().chain(related.values()).map(|location| location.bytes).sum::<usize>() > REPLAY_BYTES_MAX {
-        return refuse(Refusal::TooLarge);
+        return refuse(SnapshotRefusal::TooLarge);
     }
     let is_of_running_cluster = snapshot.facts.other_cluster == Some(true) && !options.other_cluster_gone;
     let mut candidates = Vec::new();

@@ -13,7 +13,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_planner::write_back::Selection;
-use etcd_sync_planner::write_back::plan::{NO_ADMISSION, Options, Plan, PrimaryFacts, Refusal as Harm, Section};
+use etcd_sync_planner::write_back::plan::{NO_ADMISSION, Options, Plan, PrimaryFacts, Section, WriteBackRefusal};
 use etcd_sync_recovery::object::key_value;
 use etcd_sync_state::saved::{Location, SavedBy};
 use etcd_sync_undo_log::Moment;
@@ -33,7 +33,7 @@ use crate::output::{Confirmation, Ending, OnRefusal, Outcome, Report, Unconfirme
 const UNREADABLE: &str = "the primary cannot be read";
 
 #[derive(Debug, thiserror::Error)]
-enum Refusal {
+enum RewindRestoreRefusal {
     #[error("no selected key is known to have changed in that time. Check the selection with `etcd-sync rewind list`")]
     NoChanges,
     #[error("no selected key is among the saved values. --dry-run without a selection lists them")]
@@ -116,10 +116,10 @@ async fn restore(config: &Config, options: &RestoreArgs, report: &mut RestoreRep
         facts,
         options.allow_unproved_encryption,
     ) {
-        Some(Harm::KeyNotInUse { key }) if offer.snapshot.is_some() => {
+        Some(WriteBackRefusal::KeyNotInUse { key }) if offer.snapshot.is_some() => {
             let selections = plan.select_unproved(scope, keyring, &facts.samples);
             let commands = selections.iter().map(|selection| create_command(config, options, selection)).collect();
-            refuse(Refusal::UnprovedEncryption { key, commands })
+            refuse(RewindRestoreRefusal::UnprovedEncryption { key, commands })
         }
         harm => harm.map_or(Ok(()), refuse),
     };
@@ -214,8 +214,8 @@ async fn select(
     resolve_kinds(&mut selection, etcd, scope, encryption, earlier).await.context(UNREADABLE)?;
     if !candidates.iter().any(|one| selection.matches(scope, &one.key)) && !offer.paused.lacks_objects() {
         match options.source.from {
-            None => return refuse(Refusal::NoChanges),
-            Some(_) if !selection.is_empty() => return refuse(Refusal::NotSaved),
+            None => return refuse(RewindRestoreRefusal::NoChanges),
+            Some(_) if !selection.is_empty() => return refuse(RewindRestoreRefusal::NotSaved),
             Some(_) => {}
         }
     }
@@ -254,9 +254,10 @@ async fn save_replaced(
     if replaced.is_empty() {
         return Ok(None);
     }
-    let (pair, role) = match target.has_standby() {
-        true => (target.pair.clone(), is_standby(&target.pair.keys)),
-        false => (target.pair.reversed(), target.fence()),
+    let (pair, role) = if target.has_standby() {
+        (target.pair.clone(), is_standby(&target.pair.keys))
+    } else {
+        (target.pair.reversed(), target.fence())
     };
     let backup = Backup::new(SavedBy::Rewind, &config.link, options.backup.clone(), options.in_pod);
     backup.check_room(&pair, &replaced, plan.planned().map(|item| item.earlier.value.len() as u64).sum()).await?;
@@ -273,9 +274,10 @@ fn confirm_target(target: &Target, options: &RestoreArgs) -> Result<()> {
         return Ok(());
     }
     let prompt = format!("Type primary if users work on {}, or press Enter to cancel: ", target.endpoints);
-    match !options.confirm.yes && confirm(&prompt, "primary", false)? == Confirmation::Yes {
-        true => Ok(()),
-        false => refuse(Refusal::Unchecked(target.endpoints.clone())),
+    if !options.confirm.yes && confirm(&prompt, "primary", false)? == Confirmation::Yes {
+        Ok(())
+    } else {
+        refuse(RewindRestoreRefusal::Unchecked(target.endpoints.clone()))
     }
 }
 
@@ -287,9 +289,10 @@ fn confirm_other_cluster(offer: &Offer, options: &RestoreArgs) -> Result<()> {
         return Ok(());
     }
     let prompt = "Type other-cluster to restore from another cluster's snapshot, or press Enter to cancel: ";
-    match !options.confirm.yes && confirm(prompt, "other-cluster", false)? == Confirmation::Yes {
-        true => Ok(()),
-        false => refuse(Refusal::OtherCluster),
+    if !options.confirm.yes && confirm(prompt, "other-cluster", false)? == Confirmation::Yes {
+        Ok(())
+    } else {
+        refuse(RewindRestoreRefusal::OtherCluster)
     }
 }
 
@@ -310,7 +313,7 @@ fn confirm_sections(plan: &mut Plan, primary: Primary<'_>, facts: &PrimaryFacts,
             continue;
         }
         if options.confirm.yes {
-            return refuse(Refusal::Undecided { section, objects });
+            return refuse(RewindRestoreRefusal::Undecided { section, objects });
         }
         let word = section.flag();
         let prompt = wrap(&format!("The plan has {}: {}.", count(objects, "object"), section.text()), "", "")
@@ -321,7 +324,7 @@ fn confirm_sections(plan: &mut Plan, primary: Primary<'_>, facts: &PrimaryFacts,
                 plan.decline(section, primary.scope, &primary.encryption.keyring, facts)
             }
             Confirmation::No(Unconfirmed::JsonOutput | Unconfirmed::NoTerminal) => {
-                return refuse(Refusal::Undecided { section, objects });
+                return refuse(RewindRestoreRefusal::Undecided { section, objects });
             }
         }
     }

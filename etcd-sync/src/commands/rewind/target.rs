@@ -17,7 +17,7 @@ use etcd_sync_state::direction::{NotServing, may_serve, serving_side};
 use crate::output::refuse;
 
 #[derive(Debug, thiserror::Error)]
-enum Refusal {
+enum TargetRefusal {
     #[error("the cluster at {endpoints} {reason}. `etcd-sync status` shows the roles, and --follow-roles uses them")]
     NotServing { endpoints: String, reason: NotServing },
     #[error(
@@ -67,11 +67,11 @@ impl Target {
             verdict = verdict.and(Err(NotServing::Superseded));
         }
         if let Err(reason) = verdict {
-            return refuse(Refusal::NotServing { endpoints, reason });
+            return refuse(TargetRefusal::NotServing { endpoints, reason });
         }
         let role = pair.primary.get(&pair.keys.role).await.context("the primary cannot be read")?.0;
         if !matches!(Role::of_key(role.as_ref()), Role::None | Role::Primary) {
-            return refuse(Refusal::Changed);
+            return refuse(TargetRefusal::Changed);
         }
         Ok(Target { pair, endpoints, role, other })
     }
@@ -85,7 +85,7 @@ impl Target {
         let role = record.role_entry.clone().filter(|role| role.key == pair.keys.role);
         match may_serve(&record.role()) {
             Ok(()) => Ok(Target { pair, endpoints, role, other: Peer::NotConfigured }),
-            Err(reason) => refuse(Refusal::NotServing { endpoints, reason }),
+            Err(reason) => refuse(TargetRefusal::NotServing { endpoints, reason }),
         }
     }
 
@@ -102,7 +102,7 @@ impl Target {
     pub(super) async fn verify(&self, config: &Config) -> Result<()> {
         let now = Target::find(config).await?;
         let is_same = now.endpoints == self.endpoints && now.role == self.role;
-        if is_same && (!now.is_unchecked() || self.is_unchecked()) { Ok(()) } else { refuse(Refusal::Changed) }
+        if is_same && (!now.is_unchecked() || self.is_unchecked()) { Ok(()) } else { refuse(TargetRefusal::Changed) }
     }
 
     pub(super) fn has_standby(&self) -> bool {

@@ -19,7 +19,7 @@ use crate::executor::procedure::journal::Journal;
 use crate::output::refuse;
 
 #[derive(Debug, thiserror::Error)]
-enum Refusal {
+enum SwitchDirectionRefusal {
     #[error(
         "the roles are the reverse of this configuration: the cluster at --standby-endpoints is the primary now. To \
          switch back, pass --switch-back, or omit --yes to confirm at the prompt"
@@ -46,7 +46,11 @@ enum Refusal {
 pub async fn choose(config: Config, options: &mut SwitchoverConfig) -> Result<(Config, Option<String>)> {
     if config.follow_roles {
         // `--follow-roles` has already chosen the direction.
-        return if options.flags.switch_back { refuse(Refusal::NotReversed) } else { Ok((config, None)) };
+        return if options.flags.switch_back {
+            refuse(SwitchDirectionRefusal::NotReversed)
+        } else {
+            Ok((config, None))
+        };
     }
     let is_reversed = match Box::pin(command_direction(&config, Purpose::Switchover)).await {
         Ok(direction) => direction == Direction::Reversed,
@@ -56,10 +60,10 @@ pub async fn choose(config: Config, options: &mut SwitchoverConfig) -> Result<(C
     };
     match (is_reversed, options.flags.switch_back) {
         (false, false) => return Ok((config, None)),
-        (false, true) => return refuse(Refusal::NotReversed),
-        (true, _) if options.in_pod => return refuse(Refusal::InPod),
+        (false, true) => return refuse(SwitchDirectionRefusal::NotReversed),
+        (true, _) if options.in_pod => return refuse(SwitchDirectionRefusal::InPod),
         (true, false) if options.procedure.confirm.yes && !options.procedure.confirm.dry_run => {
-            return refuse(Refusal::NeedsFlag);
+            return refuse(SwitchDirectionRefusal::NeedsFlag);
         }
         (true, _) => {}
     }
@@ -85,7 +89,9 @@ pub async fn choose(config: Config, options: &mut SwitchoverConfig) -> Result<(C
 pub async fn check_not_reclaimed(pair: &Pair, run: &str) -> Result<()> {
     let read = async { anyhow::Ok(read_snapshot(&pair.primary, &pair.keys).await?.reclaim.get()?) };
     match timeout(PRIMARY_TIMEOUT, read).await {
-        Ok(Ok(Some(reclaim))) if reclaim.run == run => return refuse(Refusal::Reclaimed(run.to_owned())),
+        Ok(Ok(Some(reclaim))) if reclaim.run == run => {
+            return refuse(SwitchDirectionRefusal::Reclaimed(run.to_owned()));
+        }
         Ok(Ok(_)) => {}
         // The steps after the promotion must not depend on the old primary.
         Ok(Err(_)) | Err(_) => warn!("the old primary does not answer, so it is not known whether it was reclaimed"),

@@ -13,7 +13,7 @@ use etcd_sync_core::link::fence::is_primary;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_inspect::saved::{SaveOutcome, exceeds_limits, save_for_run};
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_planner::undo::{ChangeKind, ChangedKey, Refusal, classify_key};
+use etcd_sync_planner::undo::{ChangeKind, ChangedKey, UndoRefusal, classify_key};
 use futures_util::TryStreamExt;
 
 use crate::executor::procedure::steps::changes_since;
@@ -36,7 +36,7 @@ impl HistorySincePromotion<'_> {
             true
         });
         scan.await.or_else(|error| match error.downcast_ref() {
-            Some(WatchError::Compacted { .. }) => refuse(Refusal::Compacted),
+            Some(WatchError::Compacted { .. }) => refuse(UndoRefusal::Compacted),
             _ => Err(error),
         })?;
         let mut written = Vec::new();
@@ -49,7 +49,7 @@ impl HistorySincePromotion<'_> {
             let (live, waiting_value, now) =
                 match tokio::try_join!(live.try_next(), waiting_value.try_next(), now.try_next()) {
                     Ok((live, waiting_value, now)) => (live.flatten(), waiting_value.flatten(), now.flatten()),
-                    Err(Error::Compacted { .. }) => return refuse(Refusal::Compacted),
+                    Err(Error::Compacted { .. }) => return refuse(UndoRefusal::Compacted),
                     Err(error) => return Err(error).context("this cluster cannot be read"),
                 };
             // Compare an activated object with its waiting value, so that the activation does not count as a client's
@@ -79,14 +79,15 @@ impl HistorySincePromotion<'_> {
         }
         let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
         let run = format!("undo-{}-{}", self.config.link, now.replace([':', '-'], ""));
-        let outcome = match exceeds_limits(replaced.iter().map(|(kv, _)| *kv)) {
-            true => SaveOutcome::TooMany,
-            false => save_for_run(self.pair, &is_primary(keys), &run, &replaced).await?,
+        let outcome = if exceeds_limits(replaced.iter().map(|(kv, _)| *kv)) {
+            SaveOutcome::TooMany
+        } else {
+            save_for_run(self.pair, &is_primary(keys), &run, &replaced).await?
         };
         match outcome {
             SaveOutcome::Done => Ok(replaced.len()),
-            SaveOutcome::TooMany => refuse(Refusal::TooMany(count(replaced.len() as u64, "key"))),
-            SaveOutcome::RoleChanged => refuse(Refusal::Changed),
+            SaveOutcome::TooMany => refuse(UndoRefusal::TooMany(count(replaced.len() as u64, "key"))),
+            SaveOutcome::RoleChanged => refuse(UndoRefusal::Changed),
         }
     }
 }

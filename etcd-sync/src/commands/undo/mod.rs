@@ -23,7 +23,7 @@ use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role_change::Committed;
 use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::procedure::ManualTask;
-use etcd_sync_planner::undo::{ChangedKey, Refusal, text};
+use etcd_sync_planner::undo::{ChangedKey, UndoRefusal, text};
 use etcd_sync_state::journal::{Run, State};
 use etcd_sync_state::role_change::RoleChange;
 use etcd_sync_state::snapshot::ClusterSnapshot;
@@ -84,15 +84,17 @@ impl Change for Undo<'_> {
         let (Role::Primary, Some((promotion, revision)), Some(checkpoint)) =
             (record.role(), promotion, record.checkpoint.get()?)
         else {
-            return refuse(Refusal::NotPromoted(other_role(record.role_value()).unwrap_or_else(|| "standby".into())));
+            return refuse(UndoRefusal::NotPromoted(
+                other_role(record.role_value()).unwrap_or_else(|| "standby".into()),
+            ));
         };
         if old_primary(pair, &promotion.primary).await? == Role::Primary && is_superseded(pair, &record).await? {
-            return refuse(Refusal::Superseded);
+            return refuse(UndoRefusal::Superseded);
         }
         let others = others(&pair.standby, &pair.keys).await.context("the links of this cluster cannot be read")?;
         if !others.is_empty() {
             let names: Vec<String> = others.into_iter().map(|link| link.name).collect();
-            return refuse(Refusal::OtherLinks(names.join(", ")));
+            return refuse(UndoRefusal::OtherLinks(names.join(", ")));
         }
         Box::pin(check_data(config, self.options.confirm)).await?;
         let written = self.history_since(revision).written().await?;
@@ -155,7 +157,7 @@ impl Undo<'_> {
         let written = history.written().await?;
         let is_by_user = |one: &&ChangedKey| !one.is_by_controller();
         if !written.iter().filter(is_by_user).eq(promoted.written.iter().filter(is_by_user)) {
-            return refuse(Refusal::WrittenMeanwhile);
+            return refuse(UndoRefusal::WrittenMeanwhile);
         }
         // The old primary may have changed during the prompt.
         if !self.options.confirm.yes {
@@ -175,7 +177,7 @@ impl Undo<'_> {
         let change = RoleChange::revert_promotion(keys, &promoted.checkpoint).with_writes(mark_undone);
         match operation.commit(&prepared, &change).await? {
             Committed::Applied(_) => Ok((old_role, saved, run)),
-            Committed::Outdated => refuse(Refusal::Changed),
+            Committed::Outdated => refuse(UndoRefusal::Changed),
         }
     }
 
@@ -211,7 +213,7 @@ async fn read_record(config: &Config, Pair { standby, keys, .. }: &Pair) -> Resu
         Err(error) => error,
     };
     match observe(config, FIRST_TIMEOUT).await?.roles.stranded {
-        Some(_) => refuse(Refusal::NewPrimaryUnavailable(error.to_string())),
+        Some(_) => refuse(UndoRefusal::NewPrimaryUnavailable(error.to_string())),
         None => Err(error).context("this cluster's record cannot be read"),
     }
 }

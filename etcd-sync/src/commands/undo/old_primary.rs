@@ -12,7 +12,7 @@ use etcd_sync_pair::link::role::role;
 use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::discard::check_kept;
 use etcd_sync_planner::rejoin::{Origin, StartingPoint};
-use etcd_sync_planner::undo::{Refusal, may_serve};
+use etcd_sync_planner::undo::{UndoRefusal, may_serve};
 use etcd_sync_state::direction::{ClusterRecord, is_promoted_later};
 use etcd_sync_state::journal::Command;
 use etcd_sync_state::snapshot::ClusterSnapshot;
@@ -33,10 +33,10 @@ pub async fn old_primary(pair: &Pair, cluster: &str) -> Result<Role> {
     };
     let (found, role) = match tokio::time::timeout(PRIMARY_TIMEOUT, read).await {
         Ok(Ok(found)) => found,
-        Ok(Err(error)) => return refuse(Refusal::PrimaryUnavailable(error.to_string())),
-        Err(_) => return refuse(Refusal::PrimaryUnavailable(format!("no response within {PRIMARY_TIMEOUT:?}"))),
+        Ok(Err(error)) => return refuse(UndoRefusal::PrimaryUnavailable(error.to_string())),
+        Err(_) => return refuse(UndoRefusal::PrimaryUnavailable(format!("no response within {PRIMARY_TIMEOUT:?}"))),
     };
-    if found == cluster && may_serve(&role) { Ok(role) } else { refuse(Refusal::OtherPrimary) }
+    if found == cluster && may_serve(&role) { Ok(role) } else { refuse(UndoRefusal::OtherPrimary) }
 }
 
 /// Whether the other cluster was promoted after this one, whose record is `own`.
@@ -58,14 +58,14 @@ pub async fn check_data(config: &Config, confirm: ConfirmArgs) -> Result<()> {
         Observed::read(primary, keys, &config.primary)
     )?;
     let State { rejoin_state: state, history, .. } = State::load(&shared, promoted, old).await?;
-    let StartingPoint::Diverged(divergence) = state.start else { return refuse(Refusal::Changed) };
+    let StartingPoint::Diverged(divergence) = state.start else { return refuse(UndoRefusal::Changed) };
     let mut differences = shared.empty_plan(&state, divergence).await?;
     let compared = shared.compare(&state, divergence, async |page| {
         page.iter().for_each(|one| differences.add(&one.key, one.class, 0, Origin::Unknown));
         Ok(())
     });
     compared.await?;
-    check_kept(&history, &differences, false).or_else(|refusal| refuse(Refusal::OldPrimaryChanged(refusal)))
+    check_kept(&history, &differences, false).or_else(|refusal| refuse(UndoRefusal::OldPrimaryChanged(refusal)))
 }
 
 /// Settings for a comparison alone, which neither saves nor copies.

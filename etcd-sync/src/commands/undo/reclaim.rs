@@ -15,7 +15,7 @@ use etcd_sync_pair::link::role_change::Committed;
 use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::procedure::liveness::{Alive, SERVES_NOTHING};
 use etcd_sync_planner::procedure::{Confirmation as Needed, decide};
-use etcd_sync_planner::reclaim::{Plan, Refusal};
+use etcd_sync_planner::reclaim::{Plan, ReclaimRefusal};
 use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use super::flags::ReclaimArgs;
@@ -51,14 +51,14 @@ pub async fn run(config: Config, options: &ReclaimArgs, confirm: ConfirmArgs) ->
                 let outcome = if confirm.dry_run { Outcome::Success } else { Outcome::ActionRequired };
                 Ok(Ending::new(ReclaimReport { plan, is_done: true }, Ok(outcome)))
             }
-            None => refuse(Refusal::NotDemoted),
+            None => refuse(ReclaimRefusal::NotDemoted),
         };
     };
     let plan = plan(&token);
     let is_replaced = match observed.role(side.other()) {
         None => false,
         Some(Role::None) => true,
-        Some(_) => return refuse(Refusal::OtherAnswers { endpoints: plan.lost }),
+        Some(_) => return refuse(ReclaimRefusal::OtherAnswers { endpoints: plan.lost }),
     };
     let probe = PrimaryProbe::new(&config, &pair).await?;
     let guard = Guard { probe, options, confirm, is_replaced };
@@ -87,7 +87,7 @@ async fn check_and_reclaim(
     }
     match operation.reclaim(demoted, &Reclaim::new(run, &guard.options.by, now_ms())).await? {
         Committed::Applied(_) => Ok(Outcome::ActionRequired),
-        Committed::Outdated => refuse(Refusal::Changed),
+        Committed::Outdated => refuse(ReclaimRefusal::Changed),
     }
 }
 
@@ -98,7 +98,7 @@ fn side_to_reclaim(observed: &Observation) -> Result<Side> {
         (Some(side), ..) => Ok(side),
         (None, Some(_), None) => Ok(Side::Primary),
         (None, None, Some(_)) => Ok(Side::Standby),
-        (None, Some(_), Some(_)) => refuse(Refusal::NotDemoted),
+        (None, Some(_), Some(_)) => refuse(ReclaimRefusal::NotDemoted),
         (None, None, None) => bail!("neither cluster can be read. {}", observed.errors().unwrap_or_default()),
     }
 }
@@ -131,16 +131,17 @@ impl Guard<'_> {
             if confirm.dry_run {
                 show(&warning);
             } else if let Confirmation::No(_) = output::confirm(&prompt, SERVES_NOTHING, false)? {
-                return refuse(Refusal::MayBeUp(alive.clone()));
+                return refuse(ReclaimRefusal::MayBeUp(alive.clone()));
             }
         }
         Ok(alive)
     }
 
     async fn probe_once(&self) -> Option<Alive> {
-        match self.is_replaced {
-            true => Some(Alive::Unknown("another cluster answers at its endpoints".to_owned())),
-            false => self.probe.once().await.evidence(false),
+        if self.is_replaced {
+            Some(Alive::Unknown("another cluster answers at its endpoints".to_owned()))
+        } else {
+            self.probe.once().await.evidence(false)
         }
     }
 
@@ -149,7 +150,7 @@ impl Guard<'_> {
         let phrase = self.options.despite_live_primary.as_deref();
         match (decide::check_primary_down(alive, phrase, is_unattended), alive) {
             (Ok(needed), _) => Ok(needed),
-            (Err(_), Some(alive)) => refuse(Refusal::MayBeUp(alive.clone())),
+            (Err(_), Some(alive)) => refuse(ReclaimRefusal::MayBeUp(alive.clone())),
             (Err(refusal), None) => refuse(refusal),
         }
     }

@@ -24,7 +24,7 @@ use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_state::role_change::RoleChange;
 
 use self::flags::UnlinkArgs;
-use self::plan::{Facts, Plan, Refusal};
+use self::plan::{Facts, Plan, UnlinkRefusal};
 use crate::commands::change::{self, Change};
 use crate::executor::role::with_retries;
 use crate::output::{Ending, Outcome, Question, Report, refuse};
@@ -102,7 +102,7 @@ impl Change for Unlink {
         if committed.context("cannot tell whether the record was removed; run the command again")?
             == Committed::Outdated
         {
-            return refuse(Refusal::Changed { link: link.clone() });
+            return refuse(UnlinkRefusal::Changed { link: link.clone() });
         }
         let gates = self.gates(facts.prefixes);
         let removal = with_retries(|| Box::pin(gates.remove(&[]))).await;

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 /// The reason why nothing is removed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum UnlinkRefusal {
     #[error("this cluster has no record of a link {link}; known links: {known}")]
     Unknown { link: String, known: String },
     /// A running synchronizer would recreate the record, or fail.
@@ -68,18 +68,18 @@ pub struct Plan {
 
 impl Plan {
     /// Plans the removal, unless the link is unknown or in use.
-    pub fn new(link: &str, facts: &Facts) -> Result<Plan, Refusal> {
+    pub fn new(link: &str, facts: &Facts) -> Result<Plan, UnlinkRefusal> {
         let link = link.to_owned();
         if facts.keys == 0 {
             let known: Vec<&str> = facts.known.iter().map(|(_, text)| text.as_str()).collect();
             let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-            return Err(Refusal::Unknown { link, known });
+            return Err(UnlinkRefusal::Unknown { link, known });
         }
         if let Some(leader) = facts.record.candidates.first() {
-            return Err(Refusal::SynchronizerRunning { link, holder: leader.holder.clone() });
+            return Err(UnlinkRefusal::SynchronizerRunning { link, holder: leader.holder.clone() });
         }
         if let Some(run) = &facts.record.open_run {
-            return Err(Refusal::OpenRun { link, run: printable(&run.value) });
+            return Err(UnlinkRefusal::OpenRun { link, run: printable(&run.value) });
         }
         Ok(Plan {
             prefixes: facts.prefixes.as_ref().map(|prefixes| prefixes.join(", ")),

@@ -59,10 +59,7 @@ pub fn records(name: &Name, families: &[Family], answers: &[Message]) -> Result<
             ttl_s = ttl_s.min(record.ttl);
             records.addresses.insert(address);
         }
-        records.ttls_s[*family as usize] = match found {
-            true => ttl_s,
-            false => negative_ttl_s(answer).min(ttl_s),
-        };
+        records.ttls_s[*family as usize] = if found { ttl_s } else { negative_ttl_s(answer).min(ttl_s) };
     }
     Ok(records)
 }

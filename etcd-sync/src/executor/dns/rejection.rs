@@ -24,9 +24,10 @@ pub async fn find_cause(server: &Server, zone: &str, response: &Message) -> Opti
                 return None;
             }
             // The client chooses the tolerance, up to 18 hours. Only this query gets it, never an update.
-            Some(match accepts_signature(server, &question, key, u16::MAX).await.ok()? {
-                true => Rejected::Clock { server: label },
-                false => Rejected::Signature { server: label, key: key.name.clone() },
+            Some(if accepts_signature(server, &question, key, u16::MAX).await.ok()? {
+                Rejected::Clock { server: label }
+            } else {
+                Rejected::Signature { server: label, key: key.name.clone() }
             })
         }
         _ => None,

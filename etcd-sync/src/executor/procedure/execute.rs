@@ -6,7 +6,7 @@ use anyhow::{Error, Result, bail};
 use common_runtime::traces::SPANS;
 use common_text::causes;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_planner::procedure::{Refusal, has_urgent_tasks, run_report};
+use etcd_sync_planner::procedure::{SwitchRefusal, has_urgent_tasks, run_report};
 use etcd_sync_state::journal::{Command, Details, Outcome, PlannedStep, Run, State, Step};
 use tracing::{Instrument, info_span, warn};
 
@@ -80,7 +80,7 @@ impl Executor<'_> {
             return Ok(Some(journal));
         }
         let holder = RunLock::holder(standby, keys).await?;
-        refuse(Refusal::OtherCommand { run: id.clone(), command: *command, holder })
+        refuse(SwitchRefusal::OtherCommand { run: id.clone(), command: *command, holder })
     }
 
     /// Prepares to resume the open run, or to start a new one. Writes nothing.
@@ -93,7 +93,7 @@ impl Executor<'_> {
         };
         let mut run = journal.run().clone();
         if let Err(step) = run.replan(&plan) {
-            return refuse(Refusal::FlagsChanged { run: run.id, step });
+            return refuse(SwitchRefusal::FlagsChanged { run: run.id, step });
         }
         Ok(PreparedRun { journal: Some(journal), run })
     }

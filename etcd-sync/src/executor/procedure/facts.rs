@@ -18,7 +18,7 @@ use etcd_sync_inspect::links::others;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::migrate;
 use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_planner::procedure::{Orphans, Refusal, decide};
+use etcd_sync_planner::procedure::{Orphans, SwitchRefusal, decide};
 use etcd_sync_state::journal::Loss;
 use etcd_sync_state::snapshot::ClusterSnapshot;
 use serde_json::Value;
@@ -78,7 +78,7 @@ pub async fn check_api_server(context: &Context<'_>) -> Result<()> {
         anyhow::Ok(header.is_some_and(|header| listed["items"][0]["metadata"]["uid"] == *header.uid))
     };
     match is_served_from(&context.pair.primary).await {
-        Ok(true) => refuse(Refusal::UsesPrimaryApiServer),
+        Ok(true) => refuse(SwitchRefusal::UsesPrimaryApiServer),
         Ok(false) => Ok(()),
         // The preflight reports a primary that is down.
         Err(_) if is_served_from(&context.pair.standby).await? => Ok(()),

@@ -179,9 +179,10 @@ impl Activation<'_> {
                 }
             });
             for (kv, lacks_owners) in checks.buffered(READS_AT_ONCE).try_collect::<Vec<_>>().await? {
-                match lacks_owners {
-                    true => done.count(kv, ActivationDecision::KeepWaiting(Blocker::OwnerWithheld)),
-                    false => now.push(kv.clone()),
+                if lacks_owners {
+                    done.count(kv, ActivationDecision::KeepWaiting(Blocker::OwnerWithheld))
+                } else {
+                    now.push(kv.clone())
                 }
             }
             self.move_all(now, done).await?;

@@ -24,7 +24,7 @@ use etcd_sync_pair::link::holds::{HoldError, Holds, RENEWAL_INTERVAL};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role_change::{Committed, commit, migrated};
 use etcd_sync_pair::link::snapshot::{applied_scope, read_snapshot};
-use etcd_sync_planner::procedure::Refusal;
+use etcd_sync_planner::procedure::SwitchRefusal;
 use etcd_sync_planner::rewind::standby::record as rewind_record;
 use etcd_sync_state::journal::{Details, LateWrites, Outcome, StepStatus};
 use etcd_sync_state::role_change::RoleChange;
@@ -173,7 +173,7 @@ impl<'a> BecomePrimary<'a> {
         let is_rewinding = |link: &&Link| link.checkpoint.known().is_some_and(|found| found.is_rewinding());
         let is_own_rewind = |link: &&Link| request.rewound.is_some() && StateKeys::new(&link.name) == *keys;
         if let Some(link) = links.iter().find(|link| is_rewinding(link) && !is_own_rewind(link)) {
-            return refuse(Refusal::Rewinding { link: link.name.clone() });
+            return refuse(SwitchRefusal::Rewinding { link: link.name.clone() });
         }
         let finished = request.rewound.map(|target| rewind_record::finished(&checkpoint, &record.paused_kinds, target));
         let finish =
@@ -203,7 +203,7 @@ impl<'a> BecomePrimary<'a> {
 /// Refuses if a link's checkpoint is unreadable. A newer release may be rewinding that link, or hold its controllers.
 pub fn ensure_links_are_readable(links: &[Link]) -> Result<()> {
     let unreadable = links.iter().find_map(|link| Some((link.name.clone(), link.checkpoint.problem()?)));
-    unreadable.map_or(Ok(()), |(link, problem)| refuse(Refusal::UnreadableLink { link, problem }))
+    unreadable.map_or(Ok(()), |(link, problem)| refuse(SwitchRefusal::UnreadableLink { link, problem }))
 }
 
 /// The outcome for a cluster that is already the primary. It is a failure unless this run promoted it.
@@ -212,16 +212,13 @@ pub fn existing_promotion_outcome(record: &ClusterSnapshot, run: &str) -> Result
         let message = "the standby has the role primary, but no promotion record. Find out who wrote the role";
         return Ok(Outcome::failed(Details::UnexpectedRole, message));
     };
-    Ok(match promotion.run == run {
-        true => {
-            // The checkpoint does not change after the promotion.
-            let phase = record.checkpoint.get()?.map_or(Phase::Streaming, |checkpoint| checkpoint.phase);
-            promotion_outcome((phase, promotion.revision, promotion.offset), promoted_at)
-        }
-        false => {
-            let message = format!("the standby was already promoted by run {}", promotion.run);
-            Outcome::failed(Details::OtherRun { run: promotion.run }, message)
-        }
+    Ok(if promotion.run == run {
+        // The checkpoint does not change after the promotion.
+        let phase = record.checkpoint.get()?.map_or(Phase::Streaming, |checkpoint| checkpoint.phase);
+        promotion_outcome((phase, promotion.revision, promotion.offset), promoted_at)
+    } else {
+        let message = format!("the standby was already promoted by run {}", promotion.run);
+        Outcome::failed(Details::OtherRun { run: promotion.run }, message)
     })
 }
 

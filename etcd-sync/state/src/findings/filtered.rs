@@ -78,14 +78,17 @@ impl FilteredFact {
             findings
                 .push(Finding::pass(check, "keys outside the prefixes were not counted: this user may not read them"));
         }
-        findings.extend(self.other_links.iter().map(|(link, streams)| match streams {
-            true => Finding::pass(check, format!("not compared: the keys of the link {link}")),
-            false => Finding::warn(
-                check,
-                WarningId::LinkNotStreaming.about(&[&link]),
-                format!("the link {link} is not streaming, so its keys may be out of date"),
-                "a promotion ends all links. Let its synchronizer catch up, or remove it with `etcd-sync unlink`",
-            ),
+        findings.extend(self.other_links.iter().map(|(link, streams)| {
+            if *streams {
+                Finding::pass(check, format!("not compared: the keys of the link {link}"))
+            } else {
+                Finding::warn(
+                    check,
+                    WarningId::LinkNotStreaming.about(&[&link]),
+                    format!("the link {link} is not streaming, so its keys may be out of date"),
+                    "a promotion ends all links. Let its synchronizer catch up, or remove it with `etcd-sync unlink`",
+                )
+            }
         }));
         findings
     }

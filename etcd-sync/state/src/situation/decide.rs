@@ -96,9 +96,10 @@ impl View<'_> {
             Some(choice(Premise::KeepDataOf(view.side), [Task::StopCluster.on(view.side.other()), failover]))
         };
         let choices: Vec<Choice> = [peer, self].into_iter().filter_map(keep).collect();
-        match self.follows_peer() && peer.follows_peer() && !choices.is_empty() {
-            true => several(Situation::TwoStandbys, choices.into_iter().chain([correct_endpoints()]).collect()),
-            false => wrong_clusters(),
+        if self.follows_peer() && peer.follows_peer() && !choices.is_empty() {
+            several(Situation::TwoStandbys, choices.into_iter().chain([correct_endpoints()]).collect())
+        } else {
+            wrong_clusters()
         }
     }
 
@@ -162,9 +163,10 @@ impl View<'_> {
             (Some((Source::Replaced | Source::Other, _)), _) => {
                 // A reset erases the role, which is the only evidence that the link is reversed. For the configured
                 // primary, the advice is therefore to swap the endpoints instead.
-                let reset = match self.is_configured_primary() {
-                    true => vec![Task::SwapEndpoints.on(side)],
-                    false => vec![Task::Reset.on(side), Action::StartSynchronizer.on(side)],
+                let reset = if self.is_configured_primary() {
+                    vec![Task::SwapEndpoints.on(side)]
+                } else {
+                    vec![Task::Reset.on(side), Action::StartSynchronizer.on(side)]
                 };
                 let reset = choice(Premise::UsersOn(other), reset);
                 Some(several(

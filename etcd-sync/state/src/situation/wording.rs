@@ -186,10 +186,7 @@ impl Installation {
             Action::StartMonitor => "Start the monitor. If it is running, wait for its next check.".into(),
             Action::Manual(task) => task_text(task, this, other),
         };
-        match self.is_remote(step) {
-            true => format!("{text} Use the console pod in the cluster of {this}."),
-            false => text,
-        }
+        if self.is_remote(step) { format!("{text} Use the console pod in the cluster of {this}.") } else { text }
     }
 
     /// Describes recent writes. They are only a hint, because controllers and tests write too.

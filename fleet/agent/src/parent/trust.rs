@@ -41,9 +41,10 @@ pub async fn discover_parent_ca(settings: &Settings, mut known: Certificates) ->
     let published = fetch_published_cas(settings, "").await?;
     let matching: Certificates = published.iter().filter(|der| has_pinned_hash(settings, der)).cloned().collect();
     if matching.is_empty() {
-        return Err(Failure::Tls(match published.is_empty() {
-            true => "the parent does not let anonymous clients read its CA, so a hash cannot be used".to_owned(),
-            false => format!("the parent publishes the CA {}, which is not pinned", hashes(&published)),
+        return Err(Failure::Tls(if published.is_empty() {
+            "the parent does not let anonymous clients read its CA, so a hash cannot be used".to_owned()
+        } else {
+            format!("the parent publishes the CA {}, which is not pinned", hashes(&published))
         }));
     }
     if !matching.iter().all(|der| known.contains(der)) {

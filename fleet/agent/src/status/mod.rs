@@ -103,9 +103,10 @@ async fn probe(child: &Cluster, path: &'static str) -> bool {
 }
 
 fn ready_condition(is_ready: bool) -> Condition {
-    let (status, reason, message) = match is_ready {
-        true => ("True", "ManagedClusterReady", "The API server passes /livez and /readyz."),
-        false => ("False", "ManagedClusterNotReady", "The API server fails /livez or /readyz."),
+    let (status, reason, message) = if is_ready {
+        ("True", "ManagedClusterReady", "The API server passes /livez and /readyz.")
+    } else {
+        ("False", "ManagedClusterNotReady", "The API server fails /livez or /readyz.")
     };
     Condition {
         type_: READY.to_owned(),

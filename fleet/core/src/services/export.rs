@@ -46,12 +46,13 @@ pub fn plan<'a>(
         let mut all_labels = vec![(NAMESPACE_LABEL, service_namespace), (NAME_LABEL, name)];
         all_labels.extend(labels.iter().map(|(key, value)| (key.as_str(), value.as_str())));
         plan.slices.extend(slices.iter().map(|slice| slice.copy(namespace, name, &all_labels)));
-        let readiness = match slices.is_empty() {
-            true => Err(NotReady::new(
+        let readiness = if slices.is_empty() {
+            Err(NotReady::new(
                 Reason::NoService,
                 format!("no Service {name} with EndpointSlices exists in this namespace; create it"),
-            )),
-            false => Ok(format!("exported endpoints: {}", slices.iter().map(Object::count).sum::<usize>())),
+            ))
+        } else {
+            Ok(format!("exported endpoints: {}", slices.iter().map(Object::count).sum::<usize>()))
         };
         plan.conditions.push((export, readiness));
     }

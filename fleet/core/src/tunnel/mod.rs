@@ -8,7 +8,7 @@ mod unread;
 use std::time::Duration;
 
 pub use rate::{BURST_SECONDS, REQUESTS_PER_SECOND, RateLimit};
-pub use registry::{Refusal, Registry, TunnelId};
+pub use registry::{Registry, TunnelId, TunnelRefusal};
 pub use target::{InvalidTarget, Target};
 pub use unread::{FULL_WINDOW_TIMEOUT, Overflow, STALL_TIMEOUT, UNREAD_BYTES_MAX, Unread, UnreadPolicy};
 

@@ -19,7 +19,7 @@ pub struct TunnelId(u64);
 
 /// The reason why a new tunnel is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum TunnelRefusal {
     /// The replica does not hold the Lease.
     #[error("this hub replica is not the leader; try again")]
     NotLeader,
@@ -49,12 +49,12 @@ impl<T> Registry<T> {
     }
 
     /// Adds a tunnel. `silent` is the tunnel that did not answer its ping, and only that one may be replaced.
-    pub fn insert(&mut self, cluster: &str, silent: Option<TunnelId>, tunnel: T) -> Result<TunnelId, Refusal> {
+    pub fn insert(&mut self, cluster: &str, silent: Option<TunnelId>, tunnel: T) -> Result<TunnelId, TunnelRefusal> {
         if !self.leading {
-            return Err(Refusal::NotLeader);
+            return Err(TunnelRefusal::NotLeader);
         }
         if self.get(cluster).is_some_and(|(current, _)| Some(current) != silent) {
-            return Err(Refusal::Occupied);
+            return Err(TunnelRefusal::Occupied);
         }
         self.last_id += 1;
         self.tunnels.insert(cluster.to_owned(), (TunnelId(self.last_id), tunnel));
@@ -78,9 +78,9 @@ mod tests {
         let mut registry = Registry::default();
         registry.set_leading(true);
         let first = registry.insert("a", None, 1).unwrap();
-        assert_eq!(registry.insert("a", None, 2), Err(Refusal::Occupied));
+        assert_eq!(registry.insert("a", None, 2), Err(TunnelRefusal::Occupied));
         let second = registry.insert("a", Some(first), 2).unwrap();
-        assert_eq!(registry.insert("a", Some(first), 3), Err(Refusal::Occupied));
+        assert_eq!(registry.insert("a", Some(first), 3), Err(TunnelRefusal::Occupied));
         registry.remove("a", first);
         assert_eq!(registry.get("a"), Some((second, &2)));
     }
@@ -91,7 +91,7 @@ mod tests {
         registry.set_leading(true);
         let first = registry.insert("a", None, 1).unwrap();
         registry.set_leading(false);
-        assert_eq!(registry.insert("a", Some(first), 2), Err(Refusal::NotLeader));
+        assert_eq!(registry.insert("a", Some(first), 2), Err(TunnelRefusal::NotLeader));
         assert_eq!(registry.get("a"), None);
     }
 }

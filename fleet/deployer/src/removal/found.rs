@@ -93,9 +93,10 @@ impl FoundObject {
 async fn read(child: &Child, resources: &Resources, id: &Feed, forbidden: Forbidden) -> Result<Option<FoundObject>> {
     let Some(path) = resources.path_in_any_version(child, id).await? else { return Ok(None) };
     let what = format!("read {id}");
-    let object = match is_crd(id) || is_core(id, "PersistentVolume") {
-        true => child.get(&what, &path).await,
-        false => child.get_metadata(&what, &path).await,
+    let object = if is_crd(id) || is_core(id, "PersistentVolume") {
+        child.get(&what, &path).await
+    } else {
+        child.get_metadata(&what, &path).await
     };
     let object = match object {
         Err(Error::Refused(403, _)) if forbidden == Forbidden::Skip => None,

@@ -138,9 +138,10 @@ async fn pages<T>(
     let mut token = String::new();
     for _ in 0..MAX_PAGES {
         let path = format!("{path}limit={size}&continue={}", utf8_percent_encode(&token, NON_ALPHANUMERIC));
-        let page = match needs_full_objects {
-            true => child.get(what, &path).await.map(Option::unwrap_or_default),
-            false => child.list_metadata(what, &path).await,
+        let page = if needs_full_objects {
+            child.get(what, &path).await.map(Option::unwrap_or_default)
+        } else {
+            child.list_metadata(what, &path).await
         };
         let page = match page {
             Err(Error::Unavailable(_)) if size > PAGE_SIZES[1] => {

@@ -44,9 +44,10 @@ pub fn resources() -> Response {
 impl Sockets {
     /// Refuses requests until the hub knows which clusters are registered.
     pub fn require_synced(&self) -> Result<()> {
-        match self.hub.is_synced() {
-            true => Ok(()),
-            false => Err(Status::unavailable("the hub has not read the ManagedClusters yet; see its log")),
+        if self.hub.is_synced() {
+            Ok(())
+        } else {
+            Err(Status::unavailable("the hub has not read the ManagedClusters yet; see its log"))
         }
     }
 

@@ -97,17 +97,19 @@ async fn check_installation(parent: &Cluster) -> Result<Finding> {
             missing.push(name);
         }
     }
-    Ok(match missing.is_empty() {
-        true => Finding::Ok("the CRDs and the registration role exist".into()),
-        false => Finding::Missing(format!("{} not found; {INSTALL}", missing.join(", "))),
+    Ok(if missing.is_empty() {
+        Finding::Ok("the CRDs and the registration role exist".into())
+    } else {
+        Finding::Missing(format!("{} not found; {INSTALL}", missing.join(", ")))
     })
 }
 
 async fn check_aggregation(parent: &Cluster) -> Result<Finding> {
     let settings = get(parent, "/api/v1/namespaces/kube-system/configmaps/extension-apiserver-authentication").await?;
-    Ok(match settings["data"]["requestheader-client-ca-file"].is_string() {
-        true => Finding::Ok("the API server has a front proxy CA".into()),
-        false => Finding::Missing("start kube-apiserver with the --requestheader-* and --proxy-client-* flags".into()),
+    Ok(if settings["data"]["requestheader-client-ca-file"].is_string() {
+        Finding::Ok("the API server has a front proxy CA".into())
+    } else {
+        Finding::Missing("start kube-apiserver with the --requestheader-* and --proxy-client-* flags".into())
     })
 }
 

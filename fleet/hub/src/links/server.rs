@@ -133,8 +133,9 @@ async fn scrape(State(server): State<Arc<Server>>) -> Response {
 
 /// Serves the readiness probe. It does not wait for the Link cache, which a child could delay.
 async fn ready(State(server): State<Arc<Server>>) -> Response {
-    match server.hub.is_synced() {
-        true => text(StatusCode::OK, "ok\n"),
-        false => text(StatusCode::SERVICE_UNAVAILABLE, "the ManagedClusters have not been listed yet\n"),
+    if server.hub.is_synced() {
+        text(StatusCode::OK, "ok\n")
+    } else {
+        text(StatusCode::SERVICE_UNAVAILABLE, "the ManagedClusters have not been listed yet\n")
     }
 }

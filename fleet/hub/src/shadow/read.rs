@@ -42,9 +42,10 @@ pub async fn list(call: &ShadowRequest<'_>) -> Result<Response> {
     let Page { metadata, items } = call.parent.get(&list_url(call)?).await?;
     let as_table = wants_table(call);
     let kind = format!("{}List", call.resource.kind);
-    let envelope = match as_table {
-        true => table(&metadata, []),
-        false => json!({"apiVersion": call.resource.api_version, "kind": kind, "metadata": metadata, "items": []}),
+    let envelope = if as_table {
+        table(&metadata, [])
+    } else {
+        json!({"apiVersion": call.resource.api_version, "kind": kind, "metadata": metadata, "items": []})
     };
     let mut body = envelope.to_string();
     let end = body.split_off(body.find("[]").expect("the envelope has one empty list") + 1);

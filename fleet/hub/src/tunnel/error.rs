@@ -1,6 +1,6 @@
 //! Refusals of tunnels and streams.
 
-use etcd_sync_fleet_core::tunnel::{BURST_SECONDS, InvalidTarget, Refusal};
+use etcd_sync_fleet_core::tunnel::{BURST_SECONDS, InvalidTarget, TunnelRefusal};
 use etcd_sync_fleet_tunnel::ConnectError;
 use etcd_sync_fleet_tunnel::handshake::NotATunnel;
 use http::StatusCode;
@@ -13,7 +13,7 @@ pub enum TunnelError {
     Handshake(#[from] NotATunnel),
     /// The hub rejected the new tunnel.
     #[error(transparent)]
-    Refused(#[from] Refusal),
+    Refused(#[from] TunnelRefusal),
     /// The target is malformed.
     #[error("the target is invalid: {0}")]
     Target(#[from] InvalidTarget),
@@ -33,8 +33,10 @@ impl TunnelError {
     pub fn status(&self) -> StatusCode {
         match self {
             TunnelError::Handshake(_) | TunnelError::Target(_) => StatusCode::BAD_REQUEST,
-            TunnelError::Refused(Refusal::Occupied) => StatusCode::CONFLICT,
-            TunnelError::Refused(Refusal::NotLeader) | TunnelError::NotConnected(_) => StatusCode::SERVICE_UNAVAILABLE,
+            TunnelError::Refused(TunnelRefusal::Occupied) => StatusCode::CONFLICT,
+            TunnelError::Refused(TunnelRefusal::NotLeader) | TunnelError::NotConnected(_) => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
             TunnelError::RateLimited(_) => StatusCode::TOO_MANY_REQUESTS,
             TunnelError::Connect(error) => error.status(),
         }

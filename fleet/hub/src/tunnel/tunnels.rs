@@ -52,16 +52,17 @@ impl Tunnels {
         tokio::spawn(async move {
             info!(cluster, "tunnel opened");
             let reason = tokio::select! {
-                // Check for removal first. Removing a tunnel also closes its idle connection, which would log a less
-                // specific reason.
-                biased;
-                () = tunnels.hub.wait_until_revoked(&cluster, &user) => "the cluster was deleted, or has a new key".into(),
-                _ = removed => match tunnels.hub.is_leader() {
-                    true => "a new tunnel replaced it".into(),
-                    false => "this replica is no longer the leader".into(),
-                },
-                reason = run(connection, upgrade) => reason,
-            };
+                            // Check for removal first. Removing a tunnel also closes its idle connection, which would log a less
+                            // specific reason.
+                            biased;
+                            () = tunnels.hub.wait_until_revoked(&cluster, &user) => "the cluster was deleted, or has a new key".into(),
+                            _ = removed => if tunnels.hub.is_leader() {
+            "a new tunnel replaced it".into()
+            } else {
+            "this replica is no longer the leader".into()
+            },
+                            reason = run(connection, upgrade) => reason,
+                        };
             tunnels.state().registry.remove(&cluster, id);
             info!(cluster, reason, "tunnel closed");
         });

@@ -127,24 +127,20 @@ impl<'a> SiteControls<'a> {
         let has_power = self.folder.join("power").exists();
         let serves = has_power && self.folder.join("etc-kubernetes/manifests/kube-apiserver.yaml").exists();
         if std::mem::replace(&mut self.has_power, has_power) != has_power {
-            match has_power {
-                true => self.etcd.restart_all().await?,
-                false => {
-                    self.kubelet = None;
-                    self.etcd.kill_all()?;
-                }
+            if has_power {
+                self.etcd.restart_all().await?
+            } else {
+                self.kubelet = None;
+                self.etcd.kill_all()?;
             }
         }
         if std::mem::replace(&mut self.is_apiserver_on, serves) != serves {
-            match serves {
-                true => {
-                    self.plane.start_apiserver().await?;
-                    self.plane.start_controllers()?;
-                }
-                false => {
-                    self.plane.kill_controllers()?;
-                    self.plane.kill_apiserver()?;
-                }
+            if serves {
+                self.plane.start_apiserver().await?;
+                self.plane.start_controllers()?;
+            } else {
+                self.plane.kill_controllers()?;
+                self.plane.kill_apiserver()?;
             }
         }
         if serves && self.kubelet.is_none() {

@@ -104,9 +104,8 @@ async fn log_names_flag_of_wrong_password_or_ca() -> Result<()> {
     };
     let replaced = |flag: &str, file: &std::path::Path| -> Vec<String> {
         let start = format!("--{flag}=");
-        let swap = |given: &String| match given.starts_with(&start) {
-            true => format!("{start}{}", file.display()),
-            false => given.clone(),
+        let swap = |given: &String| {
+            if given.starts_with(&start) { format!("{start}{}", file.display()) } else { given.clone() }
         };
         flags.iter().map(swap).collect()
     };

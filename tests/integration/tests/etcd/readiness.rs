@@ -97,10 +97,10 @@ impl PreflightResult {
 fn normalized(text: &str) -> String {
     let mut plain = String::new();
     for letter in text.split_whitespace().collect::<Vec<_>>().join(" ").chars() {
-        match letter.is_ascii_digit() {
-            true if plain.ends_with('N') => {}
-            true => plain.push('N'),
-            false => plain.push(letter),
+        if !letter.is_ascii_digit() {
+            plain.push(letter);
+        } else if !plain.ends_with('N') {
+            plain.push('N');
         }
     }
     plain

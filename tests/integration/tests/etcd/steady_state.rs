@@ -236,9 +236,10 @@ async fn huge_revision_is_applied_once_despite_kill() -> Result<()> {
         let deletes = round % 2 == 1;
         let kill = kill_mid_revision(&link, &daemon);
         let write = async {
-            match deletes {
-                false => put_at_once(&client, KEYS, &format!("round {round}")).await,
-                true => delete_prefix(&link.primary).await,
+            if deletes {
+                delete_prefix(&link.primary).await
+            } else {
+                put_at_once(&client, KEYS, &format!("round {round}")).await
             }
         };
         let (revision, ()) = tokio::try_join!(write, kill)?;

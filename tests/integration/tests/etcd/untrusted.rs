@@ -205,12 +205,8 @@ async fn send_slowly(port: u16, first: &str, reads: bool) -> Result<()> {
     let (mut read, mut write) = TcpStream::connect(("127.0.0.1", port)).await?.into_split();
     write.write_all(first.as_bytes()).await?;
     let (mut rest, mut ticks) = (Vec::new(), tokio::time::interval(Duration::from_secs(1)));
-    let reading = async {
-        match reads {
-            true => read.read_to_end(&mut rest).await.map(drop),
-            false => std::future::pending().await,
-        }
-    };
+    let reading =
+        async { if reads { read.read_to_end(&mut rest).await.map(drop) } else { std::future::pending().await } };
     let closed = async {
         tokio::pin!(reading);
         loop {

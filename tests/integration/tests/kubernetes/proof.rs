@@ -23,10 +23,7 @@ const NEW: &str = "{name: new, secret: bmV3IG5ldyBuZXcgbmV3IG5ldyBuZXcgbmV3IG5ld
 
 /// A configuration that encrypts Secrets with the first key, if there is one.
 fn config(keys: &[&str]) -> String {
-    let cipher = match keys.is_empty() {
-        true => String::new(),
-        false => format!("  - aescbc: {{keys: [{}]}}\n", keys.join(", ")),
-    };
+    let cipher = if keys.is_empty() { String::new() } else { format!("  - aescbc: {{keys: [{}]}}\n", keys.join(", ")) };
     format!(
         "apiVersion: apiserver.config.k8s.io/v1\nkind: EncryptionConfiguration\nresources:\n- resources: [secrets]\n  \
          providers:\n{cipher}  - identity: {{}}\n"

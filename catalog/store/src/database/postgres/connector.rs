@@ -75,9 +75,10 @@ impl Connector {
                 Vec::new()
             });
             for endpoint in self.order(addresses).into_iter().map(|address| Endpoint { host: host.clone(), address }) {
-                match self.was_unresponsive(&endpoint.address) {
-                    true => postponed.push(endpoint),
-                    false => self.try_endpoint(&endpoint, &mut search).await,
+                if self.was_unresponsive(&endpoint.address) {
+                    postponed.push(endpoint)
+                } else {
+                    self.try_endpoint(&endpoint, &mut search).await
                 }
             }
         }

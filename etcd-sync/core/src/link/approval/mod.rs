@@ -142,10 +142,7 @@ impl Losses {
             text += &format!(" and {}", common_text::count((groups.len() - GROUPS_SHOWN) as u64, "more group"));
         }
         let first: Vec<&str> = self.first.iter().take(KEYS_SHOWN).map(String::as_str).collect();
-        match first.is_empty() {
-            true => text,
-            false => format!("{text}; first keys: {}", first.join(", ")),
-        }
+        if first.is_empty() { text } else { format!("{text}; first keys: {}", first.join(", ")) }
     }
 }
 

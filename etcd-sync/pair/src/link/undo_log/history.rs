@@ -50,10 +50,7 @@ pub async fn first_readable(
     let mut readable = newest;
     while compacted + 1 < readable {
         let middle = compacted.midpoint(readable);
-        match is_compacted(standby, keys, middle).await? {
-            true => compacted = middle,
-            false => readable = middle,
-        }
+        if is_compacted(standby, keys, middle).await? { compacted = middle } else { readable = middle }
     }
     Ok(readable)
 }

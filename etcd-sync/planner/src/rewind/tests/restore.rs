@@ -2,7 +2,7 @@ use etcd_sync_core::link::paused::{Pause, Paused};
 
 use super::*;
 use crate::write_back::hazard::Hazard;
-use crate::write_back::plan::{Candidate, Options, Plan, PrimaryFacts, Refusal, Section, State};
+use crate::write_back::plan::{Candidate, Options, Plan, PrimaryFacts, Section, State, WriteBackRefusal};
 
 /// 2026-01-01T01:00:00Z.
 const NOW_MS: u64 = 1_767_229_200_000;
@@ -113,9 +113,9 @@ fn terminating_namespace_and_undecryptable_value_refuse_the_whole_restore() {
         )
     };
     let terminating = object("namespaces/shop", json!({"deletionTimestamp": "2026-01-01T00:00:00Z"}));
-    assert!(matches!(refusal(plain("secrets/shop/a"), &[terminating]), Some(Refusal::Terminating { .. })));
+    assert!(matches!(refusal(plain("secrets/shop/a"), &[terminating]), Some(WriteBackRefusal::Terminating { .. })));
     let encrypted = KeyValue { value: "k8s:enc:aescbc:v1:retired:0123456789abcdef".into(), ..plain("secrets/shop/a") };
-    assert!(matches!(refusal(encrypted, &[]), Some(Refusal::Undecryptable { .. })));
+    assert!(matches!(refusal(encrypted, &[]), Some(WriteBackRefusal::Undecryptable { .. })));
 }
 
 fn plan_with(revert_edits: bool, paused: &Paused, candidates: Vec<Candidate>) -> Plan {

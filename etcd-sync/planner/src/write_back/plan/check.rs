@@ -38,7 +38,7 @@ pub struct PrimaryFacts {
 
 /// The reason why nothing is restored.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum WriteBackRefusal {
     #[error(
         "{key} is still being deleted, and its controller would delete the restored objects too. Wait until it is gone, \
          then run the command again"
@@ -117,25 +117,26 @@ impl Plan {
         keyring: &Keyring,
         primary: &PrimaryFacts,
         allow_unproved: bool,
-    ) -> Option<Refusal> {
+    ) -> Option<WriteBackRefusal> {
         if let Some(key) = self.terminating_containers(scope, keyring, primary).first() {
             let key = printable(key);
-            return Some(match self.endangered_volumes.is_empty() {
-                true => Refusal::Terminating { key },
-                false => Refusal::TerminatingWithDisks { key },
+            return Some(if self.endangered_volumes.is_empty() {
+                WriteBackRefusal::Terminating { key }
+            } else {
+                WriteBackRefusal::TerminatingWithDisks { key }
             });
         }
         let mut objects = self.planned().filter(|item| scope.split(&item.earlier.key).is_some());
         let undecryptable = objects.find_map(|Item { earlier, .. }| {
             let why = check_readable(scope, keyring, earlier).err()?.to_string();
-            Some(Refusal::Undecryptable { key: printable(&earlier.key), why })
+            Some(WriteBackRefusal::Undecryptable { key: printable(&earlier.key), why })
         });
         undecryptable.or_else(|| {
             let unproved = self.with_unproved_encryption(scope, keyring, &primary.samples);
             unproved
                 .first()
                 .filter(|_| !allow_unproved)
-                .map(|item| Refusal::KeyNotInUse { key: printable(&item.earlier.key) })
+                .map(|item| WriteBackRefusal::KeyNotInUse { key: printable(&item.earlier.key) })
         })
     }
 

@@ -11,7 +11,7 @@ use std::collections::{BTreeSet, HashSet};
 
 use bytes::Bytes;
 
-pub use self::check::{PrimaryFacts, Refusal};
+pub use self::check::{PrimaryFacts, WriteBackRefusal};
 pub use self::item::{AtUntil, Candidate, Item, Options, Origin, Section, State};
 pub use self::text::NO_ADMISSION;
 use etcd_sync_recovery::{object, relations};

@@ -28,7 +28,7 @@ use crate::context::Context;
 use crate::feed::PrimaryFeed;
 use crate::losses::LossPolicy;
 use crate::shared::Shared;
-use crate::{Ended, Refusal, Start};
+use crate::{Ended, SessionRefusal, Start};
 
 /// The brake of one session.
 #[derive(Debug, Default)]
@@ -83,7 +83,7 @@ impl Brake {
     }
 
     /// Keeps an engaged brake on until its exact evidence is approved, across restarts, leader changes and compactions.
-    pub(crate) fn require_approval(limits: &BrakeLimits, start: &Start) -> Result<(), Refusal> {
+    pub(crate) fn require_approval(limits: &BrakeLimits, start: &Start) -> Result<(), SessionRefusal> {
         if limits.is_off() {
             return Ok(());
         }
@@ -91,17 +91,18 @@ impl Brake {
         let approval = start.history.approval_for(Topic::Brake, &primary, start.now.unix_ms);
         let is_approved =
             |evidence: &Evidence| approval.is_some_and(|approval| approval.matches(Topic::Brake, evidence));
-        if let Some(Refusal::Brake { evidence, losses }) = &start.carried.brake.stopped {
-            return match is_approved(evidence) {
-                true => Ok(()),
-                false => Err(Refusal::Brake { evidence: evidence.clone(), losses: losses.clone() }),
+        if let Some(SessionRefusal::Brake { evidence, losses }) = &start.carried.brake.stopped {
+            return if is_approved(evidence) {
+                Ok(())
+            } else {
+                Err(SessionRefusal::Brake { evidence: evidence.clone(), losses: losses.clone() })
             };
         }
         let request = start.history.approval_request.as_ref();
         match request.filter(|request| request.topic == Topic::Brake && request.primary == primary) {
             Some(request) if !is_approved(&request.evidence) => {
                 let losses = Box::new(request.losses.clone().unwrap_or_default());
-                Err(Refusal::Brake { evidence: request.evidence.clone(), losses })
+                Err(SessionRefusal::Brake { evidence: request.evidence.clone(), losses })
             }
             _ => Ok(()),
         }

@@ -11,7 +11,7 @@ use crate::brake::{BrakeLimits, WINDOW_MS};
 use crate::losses::LossPolicy;
 use crate::shared::Shared;
 use crate::standby::StandbyState;
-use crate::{Ended, Refusal};
+use crate::{Ended, SessionRefusal};
 
 impl Brake {
     /// Compares the counts with the limits, and reads the standby if more data is needed.
@@ -100,7 +100,7 @@ impl Brake {
         let (losses, applied) =
             self.counted.window.losses(&policy.ctx.scope, first_unapplied_revision(policy.standby), directory);
         let evidence = Evidence::Brake { trigger, applied: (applied > 0).then_some(applied) };
-        let refusal = Refusal::Brake { evidence, losses: Box::new(losses) };
+        let refusal = SessionRefusal::Brake { evidence, losses: Box::new(losses) };
         self.counted.stopped = Some(refusal.clone());
         Ended::Refused(refusal)
     }

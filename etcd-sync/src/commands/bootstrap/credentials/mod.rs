@@ -84,10 +84,11 @@ pub async fn prepare(config: &mut Config, options: &BootstrapArgs, link: Option<
     let mut created = match create_credentials(config, options, names, ca_secret.as_ref(), &mut pending).await {
         Ok(created) => created,
         Err(error) => {
-            let can_wait = match options.renew {
+            let can_wait = if options.renew {
                 // A primary that is down has not rejected the certificate.
-                true => !is_due && probe_etcd(&config.primary).await == Liveness::Unreachable,
-                false => expiry_s.is_some_and(|expiry_s| expiry_s > now_s || link.is_some_and(Link::needs_no_copy)),
+                !is_due && probe_etcd(&config.primary).await == Liveness::Unreachable
+            } else {
+                expiry_s.is_some_and(|expiry_s| expiry_s > now_s || link.is_some_and(Link::needs_no_copy))
             };
             if ca_secret.is_none() || !can_wait {
                 return Err(creation_error(names, &error));

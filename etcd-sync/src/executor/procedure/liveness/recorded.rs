@@ -47,9 +47,12 @@ async fn probe_endpoint(config: &Config, endpoint: &str, primary_id: &str) -> Li
         Ok(member) => member,
         Err(error) => return Liveness::Unknown(format!("its recorded address {endpoint} cannot be probed: {error}")),
     };
-    let recognize = |id| match cluster_id_text(id) == primary_id {
-        true => Liveness::Serving(Server::RecordedEtcd(endpoint.to_owned())),
-        false => Liveness::Unreachable,
+    let recognize = |id| {
+        if cluster_id_text(id) == primary_id {
+            Liveness::Serving(Server::RecordedEtcd(endpoint.to_owned()))
+        } else {
+            Liveness::Unreachable
+        }
     };
     match probe_member(endpoint, &member, recognize).await {
         // The synchronizer may have run on another host, so only the cluster ID tells whose server this is.

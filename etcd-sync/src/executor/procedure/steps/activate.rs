@@ -26,10 +26,12 @@ pub async fn activate(context: &Context<'_>) -> Result<Outcome> {
         );
         return Ok(Outcome::warned(details, message));
     }
-    Ok(match done.is_complete() {
-        _ if done.is_empty() => Outcome::skipped(details, "no waiting objects"),
-        true => Outcome::done(details, done.to_string()),
-        false => Outcome::warned(details, done.to_string()),
+    Ok(if done.is_empty() {
+        Outcome::skipped(details, "no waiting objects")
+    } else if done.is_complete() {
+        Outcome::done(details, done.to_string())
+    } else {
+        Outcome::warned(details, done.to_string())
     })
 }
 

@@ -32,17 +32,19 @@ pub struct EarlierMark(String);
 
 /// Plans the step. Without `flags`, the plan shows the defaults.
 pub fn plan(context: &super::Context<'_>, flags: Option<&WriterFlags>) -> Result<Action, SkipReason> {
-    match flags.is_none_or(|flags| flags.mark_primary_demoted) {
-        true => Ok(Action::Demote { endpoints: context.config.primary.endpoints().to_vec() }),
-        false => Err(SkipReason::DemotionDisabled),
+    if flags.is_none_or(|flags| flags.mark_primary_demoted) {
+        Ok(Action::Demote { endpoints: context.config.primary.endpoints().to_vec() })
+    } else {
+        Err(SkipReason::DemotionDisabled)
     }
 }
 
 /// Executes the step, unless it is turned off.
 pub async fn demote(context: &super::Context<'_>, flags: &WriterFlags, journal: &Journal) -> Result<Outcome> {
-    match flags.mark_primary_demoted {
-        true => mark_primary_demoted(&context.pair, journal).await,
-        false => Ok(SkipReason::DemotionDisabled.into()),
+    if flags.mark_primary_demoted {
+        mark_primary_demoted(&context.pair, journal).await
+    } else {
+        Ok(SkipReason::DemotionDisabled.into())
     }
 }
 

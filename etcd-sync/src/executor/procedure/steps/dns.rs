@@ -205,23 +205,20 @@ pub async fn await_lookup_in_pod(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> 
 async fn explain_missing_drill_name(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> Result<Outcome> {
     let domain = dns.domain();
     let lookup = lookup::nslookup(cluster, pod, domain).await?;
-    Ok(match lookup.response.addresses.is_empty() {
-        true => {
-            let message = format!(
-                "{} resolves neither this name nor {domain}. Check the upstream servers of CoreDNS (kubectl -n \
+    Ok(if lookup.response.addresses.is_empty() {
+        let message = format!(
+            "{} resolves neither this name nor {domain}. Check the upstream servers of CoreDNS (kubectl -n \
                  kube-system get configmap coredns)",
-                lookup.pod
-            );
-            Outcome::failed(Details::NotResolvedInPod { coredns_restarts: 0 }, message)
-        }
-        false => {
-            let message = format!(
-                "{} resolves {domain}, but not this name. Its resolver may have cached that the name is missing, \
+            lookup.pod
+        );
+        Outcome::failed(Details::NotResolvedInPod { coredns_restarts: 0 }, message)
+    } else {
+        let message = format!(
+            "{} resolves {domain}, but not this name. Its resolver may have cached that the name is missing, \
                  which does not affect the domain. To check, repeat the drill with another --drill-name",
-                lookup.pod
-            );
-            Outcome::warned(Details::NotResolvedInPod { coredns_restarts: 0 }, message)
-        }
+            lookup.pod
+        );
+        Outcome::warned(Details::NotResolvedInPod { coredns_restarts: 0 }, message)
     })
 }
 

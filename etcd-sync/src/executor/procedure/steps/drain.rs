@@ -49,13 +49,11 @@ pub async fn drain(context: &Context<'_>, streaming: &BTreeSet<String>, drain_ti
         if let Some(condition) = &record.condition {
             return Ok(Outcome::failed(Details::Paused, format!("replication is paused: {}", condition.paused)));
         }
-        match record.candidates.is_empty() {
-            false => leader_seen_at = Instant::now(),
-            true if leader_seen_at.elapsed() > NO_LEADER_MAX => {
-                let message = "no synchronizer is running. Start `etcd-sync run`";
-                return Ok(Outcome::failed(Details::NoSynchronizer, message));
-            }
-            true => {}
+        if !record.candidates.is_empty() {
+            leader_seen_at = Instant::now();
+        } else if leader_seen_at.elapsed() > NO_LEADER_MAX {
+            let message = "no synchronizer is running. Start `etcd-sync run`";
+            return Ok(Outcome::failed(Details::NoSynchronizer, message));
         }
         let phase = checkpoint.phase.name();
         let revision = checkpoint.revision;

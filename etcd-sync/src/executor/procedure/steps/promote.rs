@@ -6,7 +6,7 @@ use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_inspect::damage::Scanner;
-use etcd_sync_planner::procedure::{Liveness, Refusal, decide};
+use etcd_sync_planner::procedure::{Liveness, SwitchRefusal, decide};
 use etcd_sync_state::journal::{AcceptedRisks, Details, LateWrites, Loss, Outcome, Run, Step};
 use etcd_sync_state::snapshot::ClusterSnapshot;
 
@@ -34,11 +34,11 @@ pub async fn promote_for_switchover(context: &Context<'_>, journal: &mut Journal
                 decide::check_drained(checkpoint, verified).or_else(refuse)?;
                 takeover.on_attempt(record).await;
                 if let Some(what) = written_since(context, verified).await? {
-                    return refuse(Refusal::WrittenAfterComparison { what });
+                    return refuse(SwitchRefusal::WrittenAfterComparison { what });
                 }
                 match deleted_since(context, standby).await? {
                     None => Ok(()),
-                    Some(key) => refuse(Refusal::DeletedAfterComparison { key }),
+                    Some(key) => refuse(SwitchRefusal::DeletedAfterComparison { key }),
                 }
             },
         )

@@ -80,12 +80,13 @@ pub async fn restart_services(context: &Context<'_>, step: Step, journal: &mut J
     };
     problems.extend(report.waiting().map(describe));
     problems.extend(report.failed().iter().map(|cluster| format!("{cluster}: not all pods could be deleted")));
-    let restarted = match problems.is_empty() {
-        true => format!("{} restarted and ready", count(plan.count(), "pod")),
-        false => format!(
+    let restarted = if problems.is_empty() {
+        format!("{} restarted and ready", count(plan.count(), "pod"))
+    } else {
+        format!(
             "some pods were not restarted or are not ready: {}. See `etcd-sync restart-services`",
             problems.join("; ")
-        ),
+        )
     };
     let details = Details::Restarted {
         pods: plan.count(),

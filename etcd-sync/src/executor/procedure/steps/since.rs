@@ -8,7 +8,7 @@ use etcd_sync_core::etcd::kv::{Event, Revision, printable};
 pub use etcd_sync_inspect::changes::changes_since;
 use etcd_sync_inspect::changes::watch_since;
 use etcd_sync_inspect::damage::{DamageScan, Scanner};
-use etcd_sync_planner::procedure::Refusal;
+use etcd_sync_planner::procedure::SwitchRefusal;
 use tracing::warn;
 
 use crate::executor::procedure::Context;
@@ -74,7 +74,7 @@ pub async fn check_no_new_deletions(
     let lost = found.damaged.iter().filter(|one| one.is_lost()).map(|one| printable(&one.before.key));
     let lost: Vec<String> = lost.filter(|key| !run.accepted.missed_keys.contains(key)).collect();
     if !lost.is_empty() {
-        return refuse(Refusal::DeletedAfterPlan { keys: lost });
+        return refuse(SwitchRefusal::DeletedAfterPlan { keys: lost });
     }
     let mut account = run.account();
     let mut ledgers = ledgers(&context.pair, &mut account).await;

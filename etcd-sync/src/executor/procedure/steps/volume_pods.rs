@@ -44,9 +44,10 @@ impl<'a> SharedVolumes<'a> {
             return Ok(Confirmation::Yes);
         }
         instruct(&volumes::stop_instructions(&pods));
-        match has_command {
-            true => confirm.ask("Type stopped when you have done that, or if your command does it: ", "stopped"),
-            false => Ok(Confirmation::Yes),
+        if has_command {
+            confirm.ask("Type stopped when you have done that, or if your command does it: ", "stopped")
+        } else {
+            Ok(Confirmation::Yes)
         }
     }
 

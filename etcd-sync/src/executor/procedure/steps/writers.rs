@@ -43,9 +43,10 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
             let rest = "An API server may take 30 seconds to stop. Alternatively, block the client port of the primary's \
                  etcd for everything except this command and the synchronizer.";
             let indented = |text| wrap(text, "     ", "     ");
-            let text = match journal.run().without_kubernetes {
-                true => indented("Now stop every application that writes synchronized keys to the primary."),
-                false => indented(text) + &command_text(STOP_API_SERVER, "       ") + &indented(rest),
+            let text = if journal.run().without_kubernetes {
+                indented("Now stop every application that writes synchronized keys to the primary.")
+            } else {
+                indented(text) + &command_text(STOP_API_SERVER, "       ") + &indented(rest)
             };
             instruct(&text);
             let prompt = "Type stopped when you have done that: ";

@@ -109,9 +109,10 @@ fn workload(id: &Feed, live: &Value) -> Outcome {
     }
     let pods = replicas(id, live).unwrap_or_default();
     let strategy = &live["spec"]["updateStrategy"];
-    let to_update = match id.kind == "ReplicaSet" || strategy["type"] == "OnDelete" {
-        true => 0,
-        false => pods.desired_replicas - number(&strategy["rollingUpdate"]["partition"]).unwrap_or(0),
+    let to_update = if id.kind == "ReplicaSet" || strategy["type"] == "OnDelete" {
+        0
+    } else {
+        pods.desired_replicas - number(&strategy["rollingUpdate"]["partition"]).unwrap_or(0)
     };
     first_pending([
         (live["status"]["observedGeneration"].is_null(), "GenerationNotObserved"),

@@ -43,9 +43,10 @@ impl Annotator<'_> {
             }
             let is_changed = index.is_some_and(|index| self.changes_spec(&actions[index]));
             let old = Claims::of(&metadata.annotations);
-            let mut new = match is_changed || may_delete {
-                true => claims.get_or_insert_with(|| self.claims()).clone(),
-                false => Claims::default(),
+            let mut new = if is_changed || may_delete {
+                claims.get_or_insert_with(|| self.claims()).clone()
+            } else {
+                Claims::default()
             };
             // Mark the claims as pending until the last write of the change. A deployer that saw a partial change would
             // treat the remaining objects as still wanted, or miss an object's new owner.

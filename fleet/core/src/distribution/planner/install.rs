@@ -124,11 +124,12 @@ impl<'a> Installer<'a> {
         let removed =
             Vec::from_iter(installed.releases.iter().filter(|old| !wanted.specs.contains_key(&old.metadata.name)));
         for old in &removed {
-            match old.spec.as_ref().is_some_and(|spec| wanted.contains(spec)) {
+            if old.spec.as_ref().is_some_and(|spec| wanted.contains(spec)) {
                 // The HelmChart has moved to another namespace of the parent, and a new HelmRelease manages the same
                 // release. Delete the old HelmRelease without uninstalling.
-                true => actions.push(Action::new(Kind::HelmRelease, &old.metadata, Change::Delete)),
-                false => actions.extend(uninstall::release(old)),
+                actions.push(Action::new(Kind::HelmRelease, &old.metadata, Change::Delete))
+            } else {
+                actions.extend(uninstall::release(old))
             }
         }
         // Write the generic Description first, because a new release may wait for its Namespace. If releases are

@@ -56,9 +56,10 @@ impl<'a> Request<'a> {
                 // A standby's garbage collector deletes a Subscription whose owner was not synchronized. So deleting a
                 // Subscription that has an owner uninstalls nothing unless the annotation confirms it.
                 let is_confirmed = metadata.annotations.get(UNINSTALL_ANNOTATION).is_some_and(|value| value == "true");
-                match metadata.owner_references.is_empty() || is_confirmed || input.installed.is_empty() {
-                    true => Request::Delete { uid: &metadata.uid },
-                    false => Request::Unusable(Problem::MaybeGarbageCollected),
+                if metadata.owner_references.is_empty() || is_confirmed || input.installed.is_empty() {
+                    Request::Delete { uid: &metadata.uid }
+                } else {
+                    Request::Unusable(Problem::MaybeGarbageCollected)
                 }
             }
             Some(subscription) => select(input, subscription, timers).map_or_else(Request::Unusable, Request::Deploy),

@@ -134,9 +134,10 @@ impl Plan {
             (_, Some(Installation { actions, .. })) => {
                 let removed = settle::removed(input, namespace, installed, &actions);
                 let is_removing = !removed.is_empty();
-                match is_removing && self.must_wait(input, namespace, removed) {
-                    true => Outcome::blocked(settle::cancellations(installed, &actions), Problem::RemovalDelayed),
-                    false => Outcome { actions, problem: None, is_removing },
+                if is_removing && self.must_wait(input, namespace, removed) {
+                    Outcome::blocked(settle::cancellations(installed, &actions), Problem::RemovalDelayed)
+                } else {
+                    Outcome { actions, problem: None, is_removing }
                 }
             }
             (Intent::Keep(problem), None) => Outcome::blocked(Vec::new(), problem.clone()),

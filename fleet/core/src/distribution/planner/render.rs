@@ -192,8 +192,9 @@ fn apply(item: &ResolvedFeed, layers: &[OverrideLayer], events: &mut Vec<Event>)
             }
         }
     }
-    Ok(match is_chart {
-        true => Entry { raw: Raw::of(&values), chart: Some(encode_for_child(object)) },
-        false => Entry { raw: encode_for_child(object), chart: None },
+    Ok(if is_chart {
+        Entry { raw: Raw::of(&values), chart: Some(encode_for_child(object)) }
+    } else {
+        Entry { raw: encode_for_child(object), chart: None }
     })
 }

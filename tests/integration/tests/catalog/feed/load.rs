@@ -85,8 +85,9 @@ async fn await_position_after(database: &Database, revision: Revision) -> Revisi
 fn change(random: &mut Random, lane: usize) -> Op {
     let name = format!("load-{lane}-{}", random.range(0..10));
     let key = format!("{CONFIG_MAPS}{name}").into();
-    match random.one_in(4) {
-        true => Op::Delete { key },
-        false => Op::Put { key, value: object("ConfigMap", &name, &random.uid()).into(), lease: 0 },
+    if random.one_in(4) {
+        Op::Delete { key }
+    } else {
+        Op::Put { key, value: object("ConfigMap", &name, &random.uid()).into(), lease: 0 }
     }
 }

@@ -227,12 +227,11 @@ impl Life {
             return self.operator.start(Name::B, program, arguments).await;
         }
         // In a pod, the advice is to start a Deployment.
-        let (installation, standby) = match self.operator.setup.is_installed_twice() {
-            true => {
-                let target = self.operator.site(&step["changes"]).unwrap_or(self.operator.console);
-                (target, target)
-            }
-            false => (Name::B, self.operator.console),
+        let (installation, standby) = if self.operator.setup.is_installed_twice() {
+            let target = self.operator.site(&step["changes"]).unwrap_or(self.operator.console);
+            (target, target)
+        } else {
+            (Name::B, self.operator.console)
         };
         self.operator.start(installation, program, vec!["--config".to_owned(), self.operator.config(standby)]).await
     }

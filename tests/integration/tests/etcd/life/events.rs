@@ -165,9 +165,10 @@ impl Life {
     async fn write(&mut self, site: Name) -> Result<()> {
         for remaining in (0..self.random.range(2..6)).rev() {
             let key = format!("/app/live/{}", self.random.range(0..LIVE_KEYS));
-            match self.random.one_in(2) && remaining > 0 && self.model.clusters[site].data.contains_key(&key) {
-                true => self.delete(site, &key).await?,
-                false => self.put(site, &key).await?,
+            if self.random.one_in(2) && remaining > 0 && self.model.clusters[site].data.contains_key(&key) {
+                self.delete(site, &key).await?
+            } else {
+                self.put(site, &key).await?
             }
         }
         Ok(())

@@ -21,7 +21,7 @@ pub(super) enum VerifiedBy {
 
 /// A failure of the verification with webpki.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Refusal {
+pub(super) enum ChainRefusal {
     Final(Problem),
     /// The error is one that a [`Form`] can cause.
     MaybeUnsupported(Problem),
@@ -59,12 +59,14 @@ pub(super) fn verify(
 fn verify_in<'a>(leaf: &'a X509Certificate<'a>, context: &Context<'a>) -> Result<VerifiedBy, Problem> {
     match verify_with_webpki(leaf, context) {
         Ok(()) => Ok(VerifiedBy::Webpki),
-        Err(Refusal::Final(problem)) => Err(problem),
-        Err(Refusal::MaybeUnsupported(problem)) => fallback::verify(leaf, context, problem).map(VerifiedBy::Fallback),
+        Err(ChainRefusal::Final(problem)) => Err(problem),
+        Err(ChainRefusal::MaybeUnsupported(problem)) => {
+            fallback::verify(leaf, context, problem).map(VerifiedBy::Fallback)
+        }
     }
 }
 
-fn verify_with_webpki<'a>(leaf: &'a X509Certificate<'a>, context: &Context<'a>) -> Result<(), Refusal> {
+fn verify_with_webpki<'a>(leaf: &'a X509Certificate<'a>, context: &Context<'a>) -> Result<(), ChainRefusal> {
     let encoded = |certificate: &X509Certificate<'a>| CertificateDer::from(certificate.as_raw());
     let encoded_leaf = encoded(leaf);
     let end_entity = EndEntityCert::try_from(&encoded_leaf)?;
@@ -111,13 +113,13 @@ fn verify_with_webpki<'a>(leaf: &'a X509Certificate<'a>, context: &Context<'a>) 
             Some(&check_rules),
         )
         .map(drop)
-        .map_err(|error| broken_rule.get().map_or(error.into(), Refusal::Final))
+        .map_err(|error| broken_rule.get().map_or(error.into(), ChainRefusal::Final))
 }
 
 /// Of several errors, webpki reports a bad signature, an expiry or a revocation before any that a [`Form`] causes.
-impl From<Error> for Refusal {
-    fn from(error: Error) -> Refusal {
-        use Refusal::{Final, MaybeUnsupported};
+impl From<Error> for ChainRefusal {
+    fn from(error: Error) -> ChainRefusal {
+        use ChainRefusal::{Final, MaybeUnsupported};
         match error {
             Error::UnsupportedCertVersion
             | Error::CaUsedAsEndEntity

@@ -152,9 +152,10 @@ fn is_within(name: &GeneralName<'_>, base: &GeneralName<'_>) -> Option<bool> {
 
 /// Whether the host of a mailbox or a URI meets a constraint, in which a leading dot stands for any subdomain.
 fn is_host_within(host: &str, base: &str) -> bool {
-    match base.starts_with('.') {
-        true => host.to_ascii_lowercase().ends_with(&base.to_ascii_lowercase()),
-        false => host.eq_ignore_ascii_case(base),
+    if base.starts_with('.') {
+        host.to_ascii_lowercase().ends_with(&base.to_ascii_lowercase())
+    } else {
+        host.eq_ignore_ascii_case(base)
     }
 }
 

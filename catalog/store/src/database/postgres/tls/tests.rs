@@ -6,7 +6,7 @@ use std::time::Duration;
 use rustls::pki_types::UnixTime;
 use webpki::Error;
 
-use super::chain::Refusal;
+use super::chain::ChainRefusal;
 use super::chain::VerifiedBy::{self, Fallback, Webpki};
 use super::fallback::Form;
 use super::fuzz::Sample;
@@ -57,7 +57,7 @@ fn a_bad_signature_an_expiry_and_a_revocation_are_final() {
         Error::CertNotValidYet { time, not_before: time },
         Error::CertRevoked,
     ] {
-        assert!(matches!(Refusal::from(error.clone()), Refusal::Final(_)), "{error}");
+        assert!(matches!(ChainRefusal::from(error.clone()), ChainRefusal::Final(_)), "{error}");
     }
 }
 

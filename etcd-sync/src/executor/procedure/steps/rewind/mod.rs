@@ -15,7 +15,7 @@ use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_pair::link::record::waiting_keys;
 use etcd_sync_pair::link::undo_log::{ForeignWatch, LoadedLog};
-use etcd_sync_planner::procedure::{Refusal, decide};
+use etcd_sync_planner::procedure::{SwitchRefusal, decide};
 use etcd_sync_planner::rewind::standby::{Facts, Plan, Stored};
 use etcd_sync_recovery::object::key_value;
 use etcd_sync_state::journal::account::Cause;
@@ -107,7 +107,7 @@ impl<'a> RewindSteps<'a> {
         let earlier = log.replay(revision).or_else(refuse)?;
         let plan = self.compare(context, &earlier, |key| recorder.is_local(key)).await?;
         if let Some(key) = &plan.undecryptable {
-            return refuse(Refusal::UndecryptableKept { key: printable(key) });
+            return refuse(SwitchRefusal::UndecryptableKept { key: printable(key) });
         }
         Ok(Planned { plan, earlier, revision: record.revision, recorder, is_complete })
     }
@@ -276,7 +276,7 @@ impl<'a> RewindSteps<'a> {
         let AcceptedRisks { live_primary, serves_nothing, .. } = journal.run().accepted;
         let validate = async |_: &ClusterSnapshot, checkpoint: &Checkpoint| {
             if !checkpoint.is_rewinding() {
-                return refuse(Refusal::RewindReleased);
+                return refuse(SwitchRefusal::RewindReleased);
             }
             if self.stops_primary() || live_primary {
                 return Ok(());
@@ -298,7 +298,7 @@ impl<'a> RewindSteps<'a> {
     async fn plan_stopped(&self, context: &Context<'_>) -> Result<Planned> {
         let loaded = undo_log::load(context.config, &context.pair).await?;
         if !loaded.recorder.checkpoint().is_rewinding() {
-            return refuse(Refusal::RewindReleased);
+            return refuse(SwitchRefusal::RewindReleased);
         }
         self.plan(context, loaded).await
     }

@@ -8,7 +8,7 @@ use etcd_sync_core::etcd::request::{Compare, Op, Txn, TxnReply};
 use etcd_sync_core::link::commit_log::CommitLog;
 use etcd_sync_core::link::fence::{is_standby, mark};
 use etcd_sync_pair::link::record::commit_log;
-use etcd_sync_planner::procedure::Refusal;
+use etcd_sync_planner::procedure::SwitchRefusal;
 use etcd_sync_planner::rewind::standby::Change;
 use etcd_sync_recovery::families::Item;
 use etcd_sync_write_back::{Fence, Outcome, Sent, Write, Writer};
@@ -32,7 +32,7 @@ impl<'a> StoppedStandby<'a> {
         let keys = &context.pair.keys;
         let (record, checkpoint) = facts::record_with_checkpoint(&context.pair).await?;
         let Some(stopped) = record.checkpoint.entry().cloned().filter(|_| checkpoint.is_rewinding()) else {
-            return refuse(Refusal::RewindReleased);
+            return refuse(SwitchRefusal::RewindReleased);
         };
         let mut commit_log = commit_log(standby, keys).await.context("the standby's record cannot be read")?;
         commit_log.forget_until(checkpoint.seen);
@@ -99,7 +99,7 @@ impl Fence for Rewind<'_> {
             let (_, reply) =
                 self.standby.commit(&mut rest, |change| vec![Op::Delete { key: change.key.clone() }]).await;
             if !reply?.succeeded {
-                return refuse(Refusal::RewindReleased);
+                return refuse(SwitchRefusal::RewindReleased);
             }
         }
         let write = |&index: &usize| {
@@ -116,7 +116,7 @@ impl Fence for Rewind<'_> {
 
     /// The guards are the only compares, so one of them has failed.
     async fn ensure_intact(&self) -> Result<()> {
-        refuse(Refusal::RewindReleased)
+        refuse(SwitchRefusal::RewindReleased)
     }
 
     /// Records nothing, because each attempt compares the log with the standby again.

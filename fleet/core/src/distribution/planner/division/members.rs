@@ -37,9 +37,10 @@ impl<'a> Clusters<'a, '_> {
         namespaces.sort_by_cached_key(|namespace| hash(format!("{} {namespace}", workload.id)));
         let is_dynamic = self.selection.spec.dynamic_strategy().is_some();
         let member = |&namespace: &&str| {
-            let weight = match is_dynamic {
-                true => Some(free.get(namespace).map_or(0, |free| free.room_for(&workload.requests))),
-                false => self.static_weight(input, namespace),
+            let weight = if is_dynamic {
+                Some(free.get(namespace).map_or(0, |free| free.room_for(&workload.requests)))
+            } else {
+                self.static_weight(input, namespace)
             };
             let role = self.role(input, namespace, &workload.id, weight.is_some());
             Member { role, current: current(namespace), weight: weight.unwrap_or(0) }

@@ -70,10 +70,8 @@ impl<'a> Decision<'a> {
         let installed = input.installed_in(namespace);
         let is_installed = installed.origin().is_some();
         let old = PlacementRecord::of(installed);
-        let exempt_taints = match is_installed {
-            true => taints::exempt(cluster, &spec.cluster_tolerations, old.as_ref()),
-            false => Vec::new(),
-        };
+        let exempt_taints =
+            if is_installed { taints::exempt(cluster, &spec.cluster_tolerations, old.as_ref()) } else { Vec::new() };
         let has_expired = |taint: &Taint, seconds| timers.has_expired(namespace, Some(taint), seconds);
         let effect = taints::strongest_effect(cluster, &spec.cluster_tolerations, &exempt_taints, has_expired);
         let can_be_replaced = is_installed && (spec.is_dividing() || spec.scheduling_by_sub_group);

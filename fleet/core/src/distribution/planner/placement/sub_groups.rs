@@ -70,9 +70,12 @@ pub fn apply(input: &Input, subscription: &Metadata, spec: &SubscriptionSpec, pl
 
 /// Whether another cluster takes the place of a silent one. The hub cannot know whether a chart has claims.
 fn is_replaced(spec: &SubscriptionSpec, decision: &Decision, installed: &Installed) -> bool {
-    let is_stateless = || match spec.is_dividing() {
-        true => installed.objects().any(|object| is_workload(&Feed::of(&object)) && !has_claims(&object)),
-        false => installed.releases.is_empty() && !installed.objects().any(|object| has_claims(&object)),
+    let is_stateless = || {
+        if spec.is_dividing() {
+            installed.objects().any(|object| is_workload(&Feed::of(&object)) && !has_claims(&object))
+        } else {
+            installed.releases.is_empty() && !installed.objects().any(|object| has_claims(&object))
+        }
     };
     decision.reason == PlacementReason::SilentTooLong && (spec.moves_workloads_with_claims() || is_stateless())
 }

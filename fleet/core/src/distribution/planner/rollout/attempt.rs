@@ -104,9 +104,10 @@ impl Attempt {
     }
 
     pub fn health(&self, member: &Member) -> Health {
-        match self.is_unwritten(member) {
-            true => Health::Pending("deploying".to_owned()),
-            false => member.health(self.link_baseline_ms.filter(|_| !self.has_passed)),
+        if self.is_unwritten(member) {
+            Health::Pending("deploying".to_owned())
+        } else {
+            member.health(self.link_baseline_ms.filter(|_| !self.has_passed))
         }
     }
 

@@ -81,12 +81,10 @@ impl Rollout {
         for member in &step.members {
             let is_failed = self.attempts.get(member.namespace).is_some_and(|attempt| attempt.failure.is_some());
             let is_skipped_now = (skips && is_failed) || (member.is_stuck() && blocking_stage == Some(member.stage));
-            let skip = match is_skipped_now {
-                true => Some(Skip {
-                    revision: member.versions.wanted.clone(),
-                    was_started: is_failed && self.allows(member),
-                }),
-                false => self.skipped.get(member.namespace).cloned(),
+            let skip = if is_skipped_now {
+                Some(Skip { revision: member.versions.wanted.clone(), was_started: is_failed && self.allows(member) })
+            } else {
+                self.skipped.get(member.namespace).cloned()
             };
             next.skipped
                 .extend(skip.filter(|skip| skip.applies_to(member)).map(|skip| (member.namespace.to_owned(), skip)));

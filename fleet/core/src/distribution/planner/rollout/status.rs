@@ -56,9 +56,10 @@ impl Rollout {
             Some(_) if member.is_silent => "it sends no heartbeats; check its agent",
             _ => "a problem keeps it unchanged; see status.reason",
         };
-        match step.members.iter().any(|other| other.stage > member.stage && other.is_behind() && !other.is_stuck()) {
-            true => format!("{cause}. To continue without it, run {}", resume_command(step, " --skip")),
-            false => cause.to_owned(),
+        if step.members.iter().any(|other| other.stage > member.stage && other.is_behind() && !other.is_stuck()) {
+            format!("{cause}. To continue without it, run {}", resume_command(step, " --skip"))
+        } else {
+            cause.to_owned()
         }
     }
 
@@ -81,9 +82,10 @@ fn describe_failure(namespace: &str, attempt: &Attempt, step: &Step) -> String {
     let Some(member) = step.members.iter().find(|member| member.namespace == namespace) else {
         return format!("the rollout stopped at {namespace}, which is no longer chosen; to continue, run {resume}");
     };
-    let advice = match is_paused(step.subscription) {
-        true => format!("it is also paused. Correct or revert the change, and then run {resume}"),
-        false => format!("correct or revert the change, or run {resume}, with --skip to continue without that cluster"),
+    let advice = if is_paused(step.subscription) {
+        format!("it is also paused. Correct or revert the change, and then run {resume}")
+    } else {
+        format!("correct or revert the change, or run {resume}, with --skip to continue without that cluster")
     };
     let event = match attempt.failure {
         Some(Failure::TimedOut) => format!("was not healthy within {} s", step.strategy.timeout_seconds),

@@ -64,9 +64,10 @@ impl Aggregator {
                 status: feed_status(observation.filter(|_| is_written), &objects),
             };
             let AggregatedStatus { feed_status_summary: summary, feed_status_details: details, .. } = aggregated;
-            match details.is_empty() {
-                true => *summary = detail.status,
-                false => summary.add(&detail.status),
+            if details.is_empty() {
+                *summary = detail.status
+            } else {
+                summary.add(&detail.status)
             }
             let rank = |it: &FeedStatusPerCluster| Reverse((it.status.health, it.status.drifted));
             details.insert(details.partition_point(|other| rank(other) <= rank(&detail)), detail);

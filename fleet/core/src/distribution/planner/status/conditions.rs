@@ -75,9 +75,10 @@ impl Conditions {
                 (None, None) if self.clusters > 0 => true_condition(name),
                 (None, None) => {
                     let status = if name == "Ready" { "False" } else { "Unknown" };
-                    let message = match self.has_matching_clusters {
-                        true => "no matching cluster can be chosen; see status.placement",
-                        false => "no cluster matches the subscribers",
+                    let message = if self.has_matching_clusters {
+                        "no matching cluster can be chosen; see status.placement"
+                    } else {
+                        "no cluster matches the subscribers"
                     };
                     condition(name, status, ("NoClusters".to_owned(), message.to_owned()))
                 }

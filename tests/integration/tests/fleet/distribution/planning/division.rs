@@ -152,9 +152,10 @@ fn workload_with_claims_leaves_a_silent_cluster_only_with_the_opt_in() {
     let volumes = json!({"spec": {"template": {"spec": {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}}}});
     for is_override in [false, true] {
         let mut s = Simulation::with_workload(&AB, 6, tolerating(60));
-        match is_override {
-            true => s.create(layer("a", "data", &deployment(6), &[change("MergePatch", &volumes.to_string())])),
-            false => s.patch(WORKLOAD, json!({"template": volumes})),
+        if is_override {
+            s.create(layer("a", "data", &deployment(6), &[change("MergePatch", &volumes.to_string())]))
+        } else {
+            s.patch(WORKLOAD, json!({"template": volumes}))
         };
         assert_eq!(s.settle().set_silent("a", true).taint("a", Some("NoExecute")).settle().replicas(AB), [3, 3]);
         assert_eq!(

@@ -72,9 +72,10 @@ fn no_cluster_is_given_up_before_its_replacement_serves() -> Result<()> {
             1 => _ = s.set_paused(true),
             _ => s.faults().refusing.extend(others),
         }
-        match random.one_in(2) {
-            true => s.taint(old, Some("NoExecute")),
-            false => s.patch_cluster(old, json!({"metadata": {"labels": {"name": "retired"}}})),
+        if random.one_in(2) {
+            s.taint(old, Some("NoExecute"))
+        } else {
+            s.patch_cluster(old, json!({"metadata": {"labels": {"name": "retired"}}}))
         };
         for step in 0..STEPS {
             if step == STEPS / 2 {

@@ -14,9 +14,12 @@ type Edit = fn(&mut Simulation) -> &mut Simulation;
 const REQUESTS: [(Edit, &str); 7] = [
     // In a foreground deletion, the garbage collector deletes the dependents first.
     (
-        |s| match s.get(["Secret", "default", &record("app")]).is_null() {
-            true => s.delete(SUBSCRIPTION),
-            false => s.remove_without_finalizers(["Secret", "default", &record("app")]).delete(SUBSCRIPTION),
+        |s| {
+            if s.get(["Secret", "default", &record("app")]).is_null() {
+                s.delete(SUBSCRIPTION)
+            } else {
+                s.remove_without_finalizers(["Secret", "default", &record("app")]).delete(SUBSCRIPTION)
+            }
         },
         "a/one a/two a/web b/one b/two b/web",
     ),

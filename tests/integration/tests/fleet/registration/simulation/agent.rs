@@ -5,7 +5,7 @@ use std::rc::{Rc, Weak};
 
 use etcd_sync_fleet_core::registration::Request;
 use etcd_sync_fleet_core::registration::agent::{Step, next_step, request_names};
-use etcd_sync_fleet_core::tunnel::{Refusal, TunnelId};
+use etcd_sync_fleet_core::tunnel::{TunnelId, TunnelRefusal};
 use k8s_openapi::jiff::Timestamp;
 
 use super::parent::Parent;
@@ -82,7 +82,7 @@ impl Agent {
                 assert_eq!(replica.working_tunnels(), before + 1, "a working tunnel was replaced");
                 parent.covered.extend(unresponsive_tunnel.map(|_| "replaced tunnel"));
             }
-            Err(refusal) => parent.covered.extend((refusal == Refusal::Occupied).then_some("refused tunnel")),
+            Err(refusal) => parent.covered.extend((refusal == TunnelRefusal::Occupied).then_some("refused tunnel")),
         }
     }
 
