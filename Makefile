@@ -115,10 +115,10 @@ clusters: etcd-3.6 kubernetes-1.36 kwok helm net require-rust ## Two management 
 	"$${CARGO_TARGET_DIR:-target}/debug/clusters" "$${CLUSTERS:-/tmp/clusters}"
 
 .PHONY: test
-test: require-quick-tests ## Unit tests, simulations, and each command against real etcds (as any user)
+test: require-quick-tests ## The synchronizer and the monitor: unit tests, simulations, and each command against real etcds (as any user)
 	scripts/suite --quick
-	cargo test --locked --workspace --doc
-	@echo "make test passed. make test-all (as root) adds Kubernetes, Helm, the fleet, PostgreSQL, DNS, network faults and a browser."
+	scripts/quick-packages | xargs cargo test --locked --doc
+	@echo "make test passed. make test-all (as root) adds Kubernetes, Helm, the catalog, the fleet, DNS, network faults and a browser."
 
 .PHONY: test-all
 test-all: require-tests ## All tests, also those against control planes, PostgreSQL, name servers and a browser (as root)
