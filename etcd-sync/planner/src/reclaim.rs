@@ -2,7 +2,7 @@
 
 use common_text::style::Palette;
 use common_text::{moment, wrap};
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::procedure::ManualTask;
 use crate::procedure::liveness::{Alive, LOSE_ITS_WRITES, SERVES_NOTHING};
@@ -66,15 +66,15 @@ impl Plan {
     }
 
     /// The document of a dry run or, with `is_done`, of the result.
-    pub fn json(&self, is_done: bool) -> Value {
-        json!({
-            "reclaimed": is_done,
-            "primary": self.reclaimed,
-            "reclaimedEarlierAtMs": self.reclaimed_at_ms,
-            "overriddenRun": self.run,
-            "loss": { "cluster": self.lost, "sinceRun": self.run, "known": false },
-            "leftToYou": if is_done { self.tasks() } else { Vec::new() },
-        })
+    pub fn json(&self, is_done: bool) -> PlanJson<'_> {
+        PlanJson {
+            reclaimed: is_done,
+            primary: &self.reclaimed,
+            reclaimed_earlier_at_ms: self.reclaimed_at_ms,
+            overridden_run: &self.run,
+            loss: LossJson { cluster: &self.lost, since_run: &self.run, known: false },
+            left_to_you: if is_done { self.tasks() } else { Vec::new() },
+        }
     }
 
     fn tasks(&self) -> Vec<ManualTask> {
@@ -94,4 +94,24 @@ impl Plan {
         tasks.sort_by_key(|task| !task.urgent);
         tasks
     }
+}
+
+/// The JSON document of `undo --reclaim`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PlanJson<'a> {
+    reclaimed: bool,
+    primary: &'a str,
+    reclaimed_earlier_at_ms: Option<u64>,
+    overridden_run: &'a str,
+    loss: LossJson<'a>,
+    left_to_you: Vec<ManualTask>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct LossJson<'a> {
+    cluster: &'a str,
+    since_run: &'a str,
+    known: bool,
 }

@@ -15,7 +15,6 @@ use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::{Decision, Scope, content};
 use etcd_sync_state::saved::fingerprint;
 use serde::Serialize;
-use serde_json::{Value, json};
 
 use crate::write_back::plan;
 
@@ -234,11 +233,18 @@ impl Report {
         text
     }
 
-    pub fn json(&self) -> Value {
-        let states =
-            self.states.iter().map(|(state, keys)| json!({ "state": state, "count": keys.len(), "keys": keys }));
+    pub fn json(&self) -> Vec<StateJson<'_>> {
+        let states = self.states.iter().map(|(state, keys)| StateJson { state, count: keys.len(), keys });
         states.collect()
     }
+}
+
+/// The keys with one state in a JSON document.
+#[derive(Serialize)]
+pub struct StateJson<'a> {
+    state: &'a State,
+    count: usize,
+    keys: &'a [String],
 }
 
 #[cfg(test)]

@@ -8,7 +8,6 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_state::situation::Obstacle;
 use serde::Serialize;
-use serde_json::{Value, json};
 
 use crate::discard;
 
@@ -177,9 +176,27 @@ pub fn text(written: &[ChangedKey], limit: usize) -> String {
 }
 
 /// The promoting run and all changed keys, without their values.
-pub fn plan_json(run: &str, written: &[ChangedKey]) -> Value {
-    let key = |one: &ChangedKey| json!({ "key": printable(&one.kv.key), "change": one.kind, "by": one.field_manager });
-    json!({ "run": run, "written": written.iter().map(key).collect::<Value>() })
+pub fn plan_json<'a>(run: &'a str, written: &'a [ChangedKey]) -> PlanJson<'a> {
+    let written = written.iter().map(|one| ChangedKeyJson {
+        key: printable(&one.kv.key),
+        change: &one.kind,
+        by: one.field_manager.as_deref(),
+    });
+    PlanJson { run, written: written.collect::<Vec<_>>() }
+}
+
+/// The plan of `undo` in a JSON document.
+#[derive(Serialize)]
+pub struct PlanJson<'a> {
+    run: &'a str,
+    written: Vec<ChangedKeyJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct ChangedKeyJson<'a> {
+    key: String,
+    change: &'a ChangeKind,
+    by: Option<&'a str>,
 }
 
 #[cfg(test)]

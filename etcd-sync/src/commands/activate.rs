@@ -15,7 +15,7 @@ use tracing::warn;
 use crate::executor::procedure::facts;
 use crate::executor::procedure::liveness::probe_primary;
 use crate::executor::role::{Activated, BecomePrimary};
-use crate::output::{Ending, Outcome, Report, refuse};
+use crate::output::{Ending, Outcome, Report, refuse, to_json};
 
 /// Activates the waiting objects. Exits with code 1 if any remain.
 pub async fn run(config: Config) -> Result<Ending> {
@@ -92,6 +92,6 @@ impl Report for Activated {
     }
 
     fn json(&self) -> serde_json::Value {
-        Activated::json(self)
+        to_json(Activated::json(self))
     }
 }

@@ -13,13 +13,14 @@ use etcd_sync_inspect::saved::SavedStore;
 use etcd_sync_pair::link::reverted::reverted_edits;
 use etcd_sync_pair::link::role::keys_for_writes;
 use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_planner::status::reverted;
-use etcd_sync_state::damage::{Damaged, json, text};
-use serde_json::{Value, json};
+use etcd_sync_planner::status::reverted::{self, RevertedEditsJson};
+use etcd_sync_state::damage::{Damaged, DamagedJson, json, text};
+use serde::Serialize;
+use serde_json::Value;
 
 use crate::commands::change::{self, Change};
 use crate::flags::confirm::ConfirmArgs;
-use crate::output::{Ending, Outcome, Question, Report, refuse};
+use crate::output::{Ending, Outcome, Question, Report, refuse, to_json};
 
 /// Printed if a compaction may hide further damage.
 const COMPACTION_NOTE: &str = "Earlier deletions by other clients are NOT KNOWN: etcd compacted part of this\n\
@@ -132,11 +133,22 @@ impl Report for RepairReport {
 
     fn json(&self) -> Value {
         let left = self.repaired.as_ref().map_or(&self.found, |repaired| &repaired.left);
-        let mut document =
-            json!({ "damaged": json(&self.found), "left": json(left), "historyKnown": self.is_complete });
-        if let Some(repaired) = &self.repaired {
-            document["revertedEdits"] = reverted::json(&repaired.edits);
-        }
-        document
+        to_json(RepairJson {
+            damaged: json(&self.found),
+            left: json(left),
+            history_known: self.is_complete,
+            reverted_edits: self.repaired.as_ref().map(|repaired| reverted::json(&repaired.edits)),
+        })
     }
+}
+
+/// The JSON document of `repair`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct RepairJson<'a> {
+    damaged: Vec<DamagedJson<'a>>,
+    left: Vec<DamagedJson<'a>>,
+    history_known: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reverted_edits: Option<RevertedEditsJson>,
 }

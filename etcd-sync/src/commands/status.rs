@@ -19,15 +19,16 @@ use etcd_sync_pair::link::reverted::reverted_edits;
 use etcd_sync_pair::link::saved::count_saved;
 use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_pair::link::undo_log;
-use etcd_sync_planner::status::{Candidate, Head, HeadError, Status};
+use etcd_sync_planner::status::{Candidate, Head, HeadError, Status, StatusJson};
 use etcd_sync_planner::volumes;
 use etcd_sync_state::hook_record::HookRecord;
 use etcd_sync_state::journal::VolumePods;
-use etcd_sync_state::situation::Report as Advice;
-use serde_json::{Value, json};
+use etcd_sync_state::situation::{self, Report as Advice};
+use serde::Serialize;
+use serde_json::Value;
 
 use crate::executor::volumes::standby_pods;
-use crate::output::{Ending, Outcome, Report, palette};
+use crate::output::{Ending, Outcome, Report, palette, to_json};
 
 /// The timeout for reading the primary, so that an outage does not delay the report.
 const PRIMARY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -140,18 +141,37 @@ impl Report for StatusReport {
     }
 
     fn json(&self) -> Value {
-        let mut document = etcd_sync_compat::output::status(self.status.json());
-        document["situation"] = json!(self.advice);
-        document["standbyVolumePods"] = json!(self.volume_pods);
-        document["uninstallHook"] = match &self.hook {
-            Some(Ok(hook)) => json!(hook),
-            Some(Err(_)) => json!({"result": "unknown"}),
-            None => Value::Null,
-        };
-        document
+        let hook = self.hook.as_ref().map(|hook| match hook {
+            Ok(record) => HookJson::Read(record),
+            Err(_) => HookJson::Unreadable { result: "unknown" },
+        });
+        etcd_sync_compat::output::status(to_json(StatusReportJson {
+            status: self.status.json(),
+            situation: &self.advice,
+            standby_volume_pods: &self.volume_pods,
+            uninstall_hook: hook,
+        }))
     }
 }
 
 fn candidate(found: etcd_sync_state::snapshot::Candidate) -> Candidate {
     Candidate { holder: found.holder, epoch: found.epoch }
+}
+
+/// The JSON document of `status`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct StatusReportJson<'a> {
+    #[serde(flatten)]
+    status: StatusJson<'a>,
+    situation: &'a situation::Report,
+    standby_volume_pods: &'a VolumePods,
+    uninstall_hook: Option<HookJson<'a>>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum HookJson<'a> {
+    Read(&'a HookRecord),
+    Unreadable { result: &'static str },
 }

@@ -20,7 +20,7 @@ use etcd_sync_undo_log::LogKeys;
 
 use super::saved_file::{SavedFile, SavedFileWriter};
 use crate::flags::output::FileOrStdout;
-use crate::output::{refuse, show};
+use crate::output::{announce_values_on_stdout, refuse};
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -51,6 +51,11 @@ enum BackupRefusal {
     Terminal,
     #[error("the file {} exists. Pass another --backup", .0.display())]
     FileExists(PathBuf),
+    #[error(
+        "values that clients write during this command are saved in the working directory, where no file can be \
+         created ({0}). Run the command in a writable directory"
+    )]
+    NoLaterFile(std::io::Error),
 }
 
 /// The destination of one run of a command.
@@ -125,6 +130,16 @@ impl Backup {
         Ok(Backup { medium, path, ..self.clone() })
     }
 
+    /// Refuses if the values go to stdout, and later ones could not be saved. A file proves that by its own creation.
+    pub fn check_later_values(&self) -> Result<()> {
+        if self.medium != Medium::Stdout {
+            return Ok(());
+        }
+        let path = self.for_later_values()?.path;
+        let probe = std::fs::File::create_new(&path).and_then(|_| std::fs::remove_file(&path));
+        probe.or_else(|error| refuse(BackupRefusal::NoLaterFile(error)))
+    }
+
     /// Starts to save about `keys` values that `cluster` has at `revision` or later.
     pub fn begin(&self, cluster: &str, revision: Revision, keys: u64) -> Result<SavedFileWriter> {
         let head = FileHeader {
@@ -166,7 +181,7 @@ impl Backup {
     pub async fn store(&self, pair: &Pair, role: &Compare) -> Result<Location> {
         match self.medium {
             Medium::File => {}
-            Medium::Stdout => show("The saved values are on stdout. Redirect any further run to another file.\n"),
+            Medium::Stdout => announce_values_on_stdout(),
             Medium::Etcd => self.move_into_etcd(pair, role).await?,
         }
         Ok(self.location())

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use anyhow::{Error, Result};
 use common_runtime::EXIT_FAILURE;
 use etcd_sync_state::situation::Obstacle;
+use serde::Serialize;
 use serde_json::Value;
 
 use super::Refused;
@@ -54,6 +55,18 @@ pub trait Report {
         format!("{:#}", self.json())
     }
 }
+
+/// Converts a report's typed document for [`Report::json`].
+///
+/// # Panics
+/// If the document has a map whose keys are not text.
+pub fn to_json(document: impl Serialize) -> Value {
+    serde_json::to_value(document).expect("a report's maps have text keys")
+}
+
+/// The field `refused` or `error` of a document. It is `null` unless the reporter sets it.
+#[derive(Serialize)]
+pub struct SetOnFailure;
 
 /// A command's report, and its outcome, refusal or error.
 pub struct Ending {

@@ -14,6 +14,10 @@ use crate::flags::output::TableOutput;
 
 static INSTALLED: OnceLock<Reporter> = OnceLock::new();
 static HAS_PRINTED_DOCUMENT: AtomicBool = AtomicBool::new(false);
+static HAS_PRINTED_VALUES: AtomicBool = AtomicBool::new(false);
+
+/// A second run with the same redirection would empty the file, and not save the values again.
+const VALUES_ON_STDOUT: &str = "The saved values are on stdout. Redirect any further run to another file.\n";
 
 /// The format and the destination of a command's output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -49,6 +53,9 @@ impl Reporter {
         let explains_on_stderr = !(self.is_json() && self.streams_data);
         if let Some(report) = report.as_ref().filter(|_| !self.is_json()) {
             self.write(&report.text());
+        }
+        if HAS_PRINTED_VALUES.load(Ordering::Relaxed) && !matches!(result, Ok(Outcome::Success)) {
+            show(VALUES_ON_STDOUT);
         }
         // Print the refusal first, because the advice can take seconds if a cluster is down.
         if let Some(refused) = error.and_then(|error| error.downcast_ref::<Refused>()).filter(|_| explains_on_stderr) {
@@ -109,6 +116,12 @@ pub fn show(text: &str) {
     if !reporter.is_json() {
         reporter.write(text);
     }
+}
+
+/// Says that stdout has the only copy of saved values. A command that does not succeed says so again at its end.
+pub fn announce_values_on_stdout() {
+    HAS_PRINTED_VALUES.store(true, Ordering::Relaxed);
+    show(VALUES_ON_STDOUT);
 }
 
 /// Prints what the operator must do before the command can continue. With JSON output, it goes to stderr.

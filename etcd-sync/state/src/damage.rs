@@ -16,7 +16,7 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::content::{self, CRDS, Kinds, NAMESPACES};
 use etcd_sync_core::scope::profiles::Profiles;
 use etcd_sync_core::scope::{Decision, Scope};
-use serde_json::{Value, json};
+use serde::Serialize;
 
 /// Tracks the first revision at which another client changed each key. When a synchronizer writes a key, the key counts
 /// as unchanged again.
@@ -273,8 +273,8 @@ pub fn text(damaged: &[Damaged], limit: usize) -> String {
     text
 }
 
-pub fn json(damaged: &[Damaged]) -> Value {
-    damaged.iter().map(|one| json!({ "key": printable(&one.before.key), "touch": one.damage_kind.name() })).collect()
+pub fn json(damaged: &[Damaged]) -> Vec<DamagedJson<'_>> {
+    damaged.iter().map(|one| DamagedJson { key: printable(&one.before.key), touch: one.damage_kind.name() }).collect()
 }
 
 /// Builds the transaction that repairs keys and saves each [`Damaged::edit`]. It applies only on a standby, and only if
@@ -304,6 +304,13 @@ pub fn repair_txn(keys: &StateKeys, profiles: &Profiles, damaged: &[&Damaged]) -
     let unlisted = replaced.map(|one| Op::Delete { key: keys.local_entry(&one.before.key) });
     let success = damaged.iter().flat_map(put).chain(saves).chain(unlisted).chain([mark(keys)]).collect();
     Txn { compares, success, failure: vec![] }
+}
+
+/// A damaged key in a JSON document.
+#[derive(Serialize)]
+pub struct DamagedJson<'a> {
+    key: String,
+    touch: &'a str,
 }
 
 #[cfg(test)]

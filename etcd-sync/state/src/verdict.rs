@@ -11,7 +11,6 @@ use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, ROLE_STANDBY, StateKeys};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::situation;
 
@@ -262,25 +261,43 @@ impl LastCheckSummary<'_> {
         format!("{}\n{next}  # Full report: {url}\n", self.headline())
     }
 
-    pub fn json(&self) -> Value {
+    pub fn json(&self) -> LastCheckJson {
         let Report { missed, surplus, .. } = self.report;
         let keys =
             |kept: &CappedList| kept.first.iter().take(KEYS_MAX).map(|one| one.key.to_string()).collect::<Vec<_>>();
-        json!({
-            "endedMs": self.ended_ms,
-            "contactMs": self.contact_ms,
-            "consistent": self.report.consistent(),
-            "complete": self.report.complete(),
-            "primaryRevision": self.report.at.primary_revision,
-            "keysCompared": self.report.compared,
-            "missed": missed.count,
-            "surplus": surplus.count,
-            "unproved": self.report.unproved,
-            "localMissedKeys": keys(missed),
-            "localSurplusKeys": keys(surplus),
-            "next": self.advice.map_or_else(|| FALLBACK_ADVICE.to_owned(), situation::Report::line),
-        })
+        LastCheckJson {
+            ended_ms: self.ended_ms,
+            contact_ms: self.contact_ms,
+            consistent: self.report.consistent(),
+            complete: self.report.complete(),
+            primary_revision: self.report.at.primary_revision,
+            keys_compared: self.report.compared,
+            missed: missed.count,
+            surplus: surplus.count,
+            unproved: self.report.unproved,
+            local_missed_keys: keys(missed),
+            local_surplus_keys: keys(surplus),
+            next: self.advice.map_or_else(|| FALLBACK_ADVICE.to_owned(), situation::Report::line),
+        }
     }
+}
+
+/// A [`LastCheckSummary`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LastCheckJson {
+    ended_ms: u64,
+    contact_ms: Option<u64>,
+    consistent: bool,
+    complete: bool,
+    primary_revision: Revision,
+    keys_compared: u64,
+    missed: u64,
+    surplus: u64,
+    unproved: u64,
+    local_missed_keys: Vec<String>,
+    local_surplus_keys: Vec<String>,
+    next: String,
 }
 
 #[cfg(test)]

@@ -16,8 +16,8 @@ use common_text::moment;
 use common_text::style::Palette;
 use etcd_sync_compare::check::{Replication, Report, SourceRole};
 use etcd_sync_state::situation;
-use etcd_sync_state::verdict::LastCheckSummary;
-use serde_json::json;
+use etcd_sync_state::verdict::{LastCheckJson, LastCheckSummary};
+use serde::Serialize;
 
 use super::Server;
 use crate::checks::{CheckMode, CompletedCheck};
@@ -148,7 +148,7 @@ impl CheckRequest {
 fn unavailable(request: &CheckRequest, reason: &str) -> Response {
     let status = StatusCode::SERVICE_UNAVAILABLE;
     if request.json {
-        json(status, format!("{}\n", json!({ "error": reason })))
+        UnavailableJson { error: reason, ..Default::default() }.into_response()
     } else {
         text(status, format!("CANNOT TELL: {reason}\n"))
     }
@@ -173,17 +173,8 @@ fn unavailable_with_last_result(server: &Server, request: &CheckRequest, reason:
         last.as_ref().map(|(_, ended_ms, report)| LastCheckSummary { report, ended_ms: *ended_ms, contact_ms, advice });
     let status = StatusCode::SERVICE_UNAVAILABLE;
     if request.json {
-        let mut document = json!({ "error": reason });
-        if let Some(last) = last {
-            document["last"] = last.json();
-        }
-        if let Some(demoted) = demoted {
-            document["sourceRole"] = json!(demoted);
-        }
-        if let Some(situation) = &situation {
-            document["situation"] = json!(situation);
-        }
-        return json(status, format!("{document}\n"));
+        let last = last.as_ref().map(LastCheckSummary::json);
+        return UnavailableJson { error: reason, last, source_role: demoted, situation: advice }.into_response();
     }
     let demoted = demoted.map(|role| role.text(Palette::PLAIN)).unwrap_or_default();
     let last = last.map(|last| last.text(&format!("{url}/check?last=1"))).unwrap_or_default();
@@ -210,6 +201,25 @@ fn truncation_hint(request: &CheckRequest, report: &Report, url: &str) -> String
     match (all, request.limit) {
         (false, None) => "the monitor does not store more keys".into(),
         (_, _) => format!("{url}/check?{deep}{last}limit=0"),
+    }
+}
+
+/// The answer of `/check` if the clusters cannot be compared.
+#[derive(Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct UnavailableJson<'a> {
+    error: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last: Option<LastCheckJson>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    source_role: Option<SourceRole>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    situation: Option<&'a situation::Report>,
+}
+
+impl UnavailableJson<'_> {
+    fn into_response(self) -> Response {
+        json(StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", crate::board::json(&self)))
     }
 }
 

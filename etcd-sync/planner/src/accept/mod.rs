@@ -14,7 +14,7 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_recovery::approval::Grant;
 use etcd_sync_recovery::losses::Loss;
 
-pub use text::{AcceptResult, AfterApproval, name};
+pub use text::{AcceptResult, AfterApproval, PlanJson, ResultJson, name};
 
 /// The reason why `accept` approved nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

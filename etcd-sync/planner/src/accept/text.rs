@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use common_text::{age, ago, count, moment};
-use etcd_sync_core::link::approval::{APPROVAL_TTL_MS, GROUPS_MAX, Topic};
+use etcd_sync_core::link::approval::{APPROVAL_TTL_MS, ApprovalRequest, GROUPS_MAX, Topic};
 use etcd_sync_recovery::losses::Loss;
 use etcd_sync_state::saved::Location;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use super::{Count, Plan};
 use crate::text::{or_dash, paragraph, remainder};
@@ -188,29 +188,28 @@ impl Plan {
         *text += &remainder(all.len() as u64, rows.len() - 1);
     }
 
-    pub fn json(&self) -> Value {
+    pub fn json(&self) -> PlanJson<'_> {
         let all = self.all_groups();
-        let groups = all.iter().map(|(group, (Count { deleted, replaced }, reported))| {
-            let resource = &group.resource;
-            let namespace = &group.namespace;
-            json!({
-                "resource": resource, "namespace": namespace, "deleted": deleted, "replaced": replaced, "asked": reported,
-            })
+        let groups = all.into_iter().map(|(group, (Count { deleted, replaced }, reported))| {
+            let resource = group.resource.clone();
+            let namespace = group.namespace.clone();
+            GroupJson { resource, namespace, deleted, replaced, asked: reported }
         });
-        let keys = self.first.iter().map(
-            |(key, loss)| json!({ "key": key, "loss": if *loss == Loss::Replaced { "replaced" } else { "deleted" } }),
-        );
-        json!({
-            "link": self.link,
-            "question": self.request,
-            "compared": self.compared,
-            "deleted": self.total.deleted,
-            "undecided": self.undecided,
-            "replaced": self.total.replaced,
-            "bytes": self.bytes,
-            "groups": groups.collect::<Vec<_>>(),
-            "keys": keys.collect::<Vec<_>>(),
-        })
+        let keys = self
+            .first
+            .iter()
+            .map(|(key, loss)| KeyJson { key, loss: if *loss == Loss::Replaced { "replaced" } else { "deleted" } });
+        PlanJson {
+            link: &self.link,
+            question: &self.request,
+            compared: self.compared,
+            deleted: self.total.deleted,
+            undecided: self.undecided,
+            replaced: self.total.replaced,
+            bytes: self.bytes,
+            groups: groups.collect::<Vec<_>>(),
+            keys: keys.collect::<Vec<_>>(),
+        }
     }
 }
 
@@ -242,13 +241,52 @@ impl AcceptResult {
         text
     }
 
-    pub fn json(&self) -> Value {
+    pub fn json(&self) -> ResultJson<'_> {
         let next = self.next.as_ref().map(|next| match next {
             AfterApproval::Continues => "continues",
             AfterApproval::NeedsApproval(_) => "asks-again",
             AfterApproval::NoSynchronizer => "no-synchronizer",
             AfterApproval::Waits => "waits",
         });
-        json!({ "savedIn": self.saved_in, "saved": self.saved, "given": self.next.is_some(), "next": next })
+        ResultJson { saved_in: self.saved_in.as_ref(), saved: self.saved, given: self.next.is_some(), next }
     }
+}
+
+/// A [`Plan`] in a JSON document.
+#[derive(Serialize)]
+pub struct PlanJson<'a> {
+    link: &'a str,
+    question: &'a ApprovalRequest,
+    compared: bool,
+    deleted: u64,
+    undecided: u64,
+    replaced: u64,
+    bytes: u64,
+    groups: Vec<GroupJson>,
+    keys: Vec<KeyJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct GroupJson {
+    resource: String,
+    namespace: String,
+    deleted: u64,
+    replaced: u64,
+    asked: u64,
+}
+
+#[derive(Serialize)]
+struct KeyJson<'a> {
+    key: &'a str,
+    loss: &'a str,
+}
+
+/// An [`AcceptResult`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ResultJson<'a> {
+    saved_in: Option<&'a Location>,
+    saved: u64,
+    given: bool,
+    next: Option<&'a str>,
 }

@@ -1,7 +1,7 @@
 //! The report of `etcd-sync config`. It contains paths and flag names, but no values.
 
 use common_text::{date, wrap};
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use super::Omitted;
 
@@ -69,18 +69,44 @@ impl Report {
         text + &format!("\nNext: etcd-sync preflight --config {config}\n")
     }
 
-    pub fn json(&self) -> Value {
-        let files = self.files.iter().map(|(path, status)| json!({ "path": path, "state": status.name() }));
-        let omitted = self.omitted.iter().map(|one| json!({ "key": one.key, "reason": one.reason }));
-        json!({
-            "namespace": self.namespace,
-            "deployment": self.deployment,
-            "config": self.config,
-            "files": files.collect::<Vec<_>>(),
-            "before": self.backup,
-            "dropped": self.dropped,
-            "omitted": omitted.collect::<Vec<_>>(),
-            "firstCertificateEnds": self.expiry.map(date),
-        })
+    pub fn json(&self) -> ReportJson<'_> {
+        let files = self.files.iter().map(|(path, status)| FileJson { path, state: status.name() });
+        let omitted = self.omitted.iter().map(|one| OmittedJson { key: &one.key, reason: &one.reason });
+        ReportJson {
+            namespace: &self.namespace,
+            deployment: &self.deployment,
+            config: &self.config,
+            files: files.collect::<Vec<_>>(),
+            before: self.backup.as_deref(),
+            dropped: &self.dropped,
+            omitted: omitted.collect::<Vec<_>>(),
+            first_certificate_ends: self.expiry.map(date),
+        }
     }
+}
+
+/// The JSON document of `config`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReportJson<'a> {
+    namespace: &'a str,
+    deployment: &'a str,
+    config: &'a str,
+    files: Vec<FileJson<'a>>,
+    before: Option<&'a str>,
+    dropped: &'a [String],
+    omitted: Vec<OmittedJson<'a>>,
+    first_certificate_ends: Option<String>,
+}
+
+#[derive(Serialize)]
+struct FileJson<'a> {
+    path: &'a str,
+    state: &'a str,
+}
+
+#[derive(Serialize)]
+struct OmittedJson<'a> {
+    key: &'a str,
+    reason: &'a str,
 }

@@ -149,5 +149,5 @@ the first certificate expires.
 Next: etcd-sync preflight --config /etc/etcd-sync/config.yaml
 ";
     assert_eq!(report.text(), wanted);
-    assert_eq!(report.json()["files"][1]["state"], "changed");
+    assert_eq!(json!(report.json())["files"][1]["state"], "changed");
 }

@@ -12,7 +12,7 @@ mod tests;
 mod text;
 
 pub use self::local::LocalKeys;
-pub use self::plan::{Plan, WritesSincePromotion, planned_after_role_change};
+pub use self::plan::{Plan, PlanJson, WritesSincePromotion, planned_after_role_change};
 pub use self::refusal::DiscardRefusal;
 pub use self::role::{SavedLink, return_to_waiting};
 pub use self::text::{dns_reminder, status_text};

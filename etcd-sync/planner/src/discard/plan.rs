@@ -2,11 +2,11 @@
 
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::link::rejoining::Rejoining;
+use etcd_sync_core::link::role::Promotion;
 use etcd_sync_state::journal::{Action, Command, PlannedStep, SkipReason};
 use serde::Serialize;
-use serde_json::{Value, json};
 
-use crate::rejoin::{self, KeyClass, Origin};
+use crate::rejoin::{self, KeyClass, KeysJson, Origin, keys_json};
 
 /// One cluster's writes since the promotion. They do not prove user activity, because controllers write too.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -95,28 +95,32 @@ impl Plan {
         ])
     }
 
-    pub fn json(&self) -> Value {
+    pub fn json(&self) -> PlanJson<'_> {
         let Plan { differences, .. } = self;
-        let keys = differences.json();
-        let cluster = |side: usize, id: &str, writes: &WritesSincePromotion| json!({ "clusterId": id, "endpoints": differences.endpoints[side], "writesSincePromotion": writes });
-        json!({
-            "link": differences.link,
-            "discarded": cluster(0, &differences.old_cluster, &self.discarded_cluster_writes),
-            "kept": cluster(1, &differences.new_cluster, &self.original_primary_writes),
-            "promotion": differences.promotion,
-            "written": keys["unreplicated"],
-            "deleted": keys["deletedHere"],
-            "older": keys["onlyHere"],
-            "toSave": differences.to_save(),
-            "deletions": differences.deletions(),
-            "overwrites": differences.overwrites(),
-            "creations": differences.creations(),
-            "same": differences.same,
-            "local": differences.kept_local,
-            "toWait": self.objects_to_defer,
-            "abandonedRuns": self.abandoned_runs.iter().map(|(run, _)| run).collect::<Vec<_>>(),
-            "otherLinks": self.other_links,
-        })
+
+        let cluster = |side: usize, id: &String, writes: &WritesSincePromotion| ClusterJson {
+            cluster_id: id.clone(),
+            endpoints: &differences.endpoints[side],
+            writes_since_promotion: writes.clone(),
+        };
+        PlanJson {
+            link: &differences.link,
+            discarded: cluster(0, &differences.old_cluster, &self.discarded_cluster_writes),
+            kept: cluster(1, &differences.new_cluster, &self.original_primary_writes),
+            promotion: &differences.promotion,
+            written: keys_json(&differences.unreplicated),
+            deleted: keys_json(&differences.deleted_here),
+            older: keys_json(&differences.only_here),
+            to_save: differences.to_save(),
+            deletions: differences.deletions(),
+            overwrites: differences.overwrites(),
+            creations: differences.creations(),
+            same: differences.same,
+            local: differences.kept_local,
+            to_wait: self.objects_to_defer,
+            abandoned_runs: self.abandoned_runs.iter().map(|(run, _)| run).collect::<Vec<_>>(),
+            other_links: &self.other_links,
+        }
     }
 }
 
@@ -136,4 +140,34 @@ pub fn planned_after_role_change(rejoining: &Rejoining) -> Vec<PlannedStep> {
 fn planned(actions: [Action; 6]) -> Vec<PlannedStep> {
     let actions = actions.into_iter().chain([Action::Compare]);
     Command::Discard.steps().iter().zip(actions).map(|(&step, action)| PlannedStep { step, action }).collect()
+}
+
+/// A [`Plan`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PlanJson<'a> {
+    link: &'a str,
+    discarded: ClusterJson<'a>,
+    kept: ClusterJson<'a>,
+    promotion: &'a Promotion,
+    written: KeysJson<'a>,
+    deleted: KeysJson<'a>,
+    older: KeysJson<'a>,
+    to_save: u64,
+    deletions: u64,
+    overwrites: u64,
+    creations: u64,
+    same: u64,
+    local: u64,
+    to_wait: u64,
+    abandoned_runs: Vec<&'a String>,
+    other_links: &'a [String],
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ClusterJson<'a> {
+    cluster_id: String,
+    endpoints: &'a str,
+    writes_since_promotion: WritesSincePromotion,
 }

@@ -1,10 +1,12 @@
 //! Describes a DNS change in enough detail to apply it by hand.
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
+use std::net::IpAddr;
 
 use common_text::wrap;
 use etcd_sync_state::journal::redact::redacted_command;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use super::update::record;
 use super::{Family, NameServer, Records, Target, Update, list, parents, seconds};
@@ -111,22 +113,22 @@ impl Change<'_> {
         text
     }
 
-    pub fn json(&self) -> Value {
+    pub fn json(&self) -> ChangeJson<'_> {
         let change_method = match self.method {
             ChangeMethod::Update { server, zone, key, .. } => {
-                json!({ "kind": "update", "server": server.to_string(), "zone": zone, "tsigKey": key })
+                MethodJson::Update { server: server.to_string(), zone, tsig_key: key.as_deref() }
             }
-            ChangeMethod::Command(command) => json!({ "kind": "command", "command": redacted_command(command) }),
-            ChangeMethod::Manual => json!({ "kind": "manual" }),
+            ChangeMethod::Command(command) => MethodJson::Command { command: redacted_command(command) },
+            ChangeMethod::Manual => MethodJson::Manual,
         };
-        json!({
-            "name": self.target.name,
-            "addresses": self.target.addresses,
-            "ttlSeconds": self.target.ttl_s,
-            "way": change_method,
-            "now": self.current.map(|now| json!({ "addresses": now.addresses, "ttlSeconds": now.ttl_s(), "alias": now.alias })),
-            "script": self.script(),
-        })
+        ChangeJson {
+            name: &self.target.name,
+            addresses: &self.target.addresses,
+            ttl_seconds: self.target.ttl_s,
+            way: change_method,
+            now: self.current.map(RecordsJson::from),
+            script: self.script(),
+        }
     }
 }
 
@@ -147,8 +149,44 @@ pub(super) fn describe_records(records: &Records) -> String {
     }
 }
 
+/// A [`Change`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ChangeJson<'a> {
+    name: &'a str,
+    addresses: &'a BTreeSet<IpAddr>,
+    ttl_seconds: u32,
+    way: MethodJson<'a>,
+    now: Option<RecordsJson<'a>>,
+    script: String,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct RecordsJson<'a> {
+    addresses: &'a BTreeSet<IpAddr>,
+    ttl_seconds: u32,
+    alias: Option<&'a str>,
+}
+
+#[derive(Serialize)]
+#[serde(tag = "kind", rename_all = "camelCase", rename_all_fields = "camelCase")]
+enum MethodJson<'a> {
+    Update { server: String, zone: &'a str, tsig_key: Option<&'a str> },
+    Command { command: String },
+    Manual,
+}
+
+impl<'a> From<&'a Records> for RecordsJson<'a> {
+    fn from(records: &'a Records) -> Self {
+        RecordsJson { addresses: &records.addresses, ttl_seconds: records.ttl_s(), alias: records.alias.as_deref() }
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::super::propagation::tests::{addresses, target};
     use super::*;
 
@@ -221,6 +259,6 @@ END
         let command = ChangeMethod::Command("/opt/dns.sh \"$@\"".into());
         let change = Change { method: &command, ..change };
         assert!(change.text().contains("How:    your command `/opt/dns.sh …` ("), "{}", change.text());
-        assert_eq!(change.json()["way"]["kind"], "command");
+        assert_eq!(json!(change.json())["way"]["kind"], "command");
     }
 }

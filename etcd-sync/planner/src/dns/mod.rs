@@ -16,13 +16,13 @@ use std::net::IpAddr;
 
 use serde::Serialize;
 
-pub use change::{Change, ChangeMethod};
+pub use change::{Change, ChangeJson, ChangeMethod};
 pub use dns64::without_synthesized;
 pub use key_file::{Algorithm, KEY_FILE_MAX, KeyFileError, TsigKey};
 pub use name::{BadName, is_in_zone, name, parents};
 pub use propagation::{AnswerStatus, Propagation, families_in_zone};
 pub use rejected::Rejected;
-pub use report::Report;
+pub use report::{Report, ReportJson};
 pub use resolv_conf::nameservers;
 pub use update::{NotInZone, Prerequisite, RecordConflict, Update};
 

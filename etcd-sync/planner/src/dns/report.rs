@@ -1,10 +1,13 @@
 //! Renders the answers of all name servers as text and JSON.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use common_text::style::{Palette, Tone};
 use common_text::wrap;
-use serde_json::{Value, json};
+use serde::Serialize;
 
-use super::change::describe_records;
+use super::change::{RecordsJson, describe_records};
 use super::{Answer, AnswerStatus, Propagation, QueryResult, ServerKind, Target, list, seconds};
 
 /// As wide as the status column.
@@ -93,33 +96,28 @@ impl Report<'_> {
         text
     }
 
-    pub fn json(&self) -> Value {
-        let answers: Vec<Value> = self.answers.iter().map(|answer| self.answer_json(answer)).collect();
-        json!({
-            "name": self.target.name,
-            "addresses": self.target.addresses,
-            "verdict": match self.propagation() {
+    pub fn json(&self) -> ReportJson<'_> {
+        let answers: Vec<_> = self.answers.iter().map(|answer| self.answer_json(answer)).collect();
+        ReportJson {
+            name: &self.target.name,
+            addresses: &self.target.addresses,
+            verdict: match self.propagation() {
                 Propagation::Complete => "good",
                 Propagation::SomeUnreachable => "silent",
                 Propagation::Incomplete => "old",
             },
-            "summary": self.summary(),
-            "answers": answers,
-            "further": [],
-        })
+            summary: self.summary(),
+            answers,
+            further: [(); 0],
+        }
     }
 
-    fn answer_json(&self, answer: &Answer) -> Value {
-        let mut value = json!({ "server": answer.server, "kind": answer.kind, "mark": self.target.classify(answer) });
-        match &answer.result {
-            QueryResult::Failed(why) => value["error"] = json!(why),
-            QueryResult::Records(records) => {
-                value["addresses"] = json!(records.addresses);
-                value["ttlSeconds"] = json!(records.ttl_s());
-                value["alias"] = json!(records.alias);
-            }
-        }
-        value
+    fn answer_json<'a>(&self, answer: &'a Answer) -> AnswerJson<'a> {
+        let result = match &answer.result {
+            QueryResult::Failed(error) => QueryResultJson::Failed { error },
+            QueryResult::Records(records) => QueryResultJson::Records(RecordsJson::from(records)),
+        };
+        AnswerJson { server: &answer.server, kind: &answer.kind, mark: self.target.classify(answer), result }
     }
 
     fn answer_text(&self, answer: &Answer, palette: Palette) -> String {
@@ -142,8 +140,37 @@ impl Report<'_> {
     }
 }
 
+/// A [`Report`] in a JSON document.
+#[derive(Serialize)]
+pub struct ReportJson<'a> {
+    name: &'a str,
+    addresses: &'a BTreeSet<IpAddr>,
+    verdict: &'a str,
+    summary: String,
+    answers: Vec<AnswerJson<'a>>,
+    further: [(); 0],
+}
+
+#[derive(Serialize)]
+struct AnswerJson<'a> {
+    server: &'a str,
+    kind: &'a ServerKind,
+    mark: AnswerStatus,
+    #[serde(flatten)]
+    result: QueryResultJson<'a>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum QueryResultJson<'a> {
+    Failed { error: &'a str },
+    Records(RecordsJson<'a>),
+}
+
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use common_text::WIDTH;
     use proptest::prelude::*;
 
@@ -179,7 +206,7 @@ answer. A resolver may cache its old answer for 4m 10s more. 1 of 4 did not
 answer.
 "
         );
-        let json = report.json();
+        let json = json!(report.json());
         assert_eq!((&json["verdict"], &json["answers"][2]["ttlSeconds"]), (&json!("old"), &json!(250)));
         assert_eq!((&json["answers"][0]["mark"], &json["further"]), (&json!("good"), &json!([])));
         assert!(report.text(Palette::COLORED).contains(&Palette::COLORED.paint(Tone::Bad, "OLD")));

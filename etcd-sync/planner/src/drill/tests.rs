@@ -1,6 +1,7 @@
 use common_text::WIDTH;
 use common_text::style::Palette;
 use etcd_sync_core::scope::directory::{directory as directory_of, resource_name};
+use serde_json::json;
 
 use super::*;
 
@@ -60,11 +61,11 @@ fn drill_with_skipped_parts_is_only_ready_in_part() {
     for report in [drill.text(Palette::PLAIN), drill.markdown()] {
         assert!(report.contains(&format!("\n{headline}\n")) || report.contains(&format!("**{headline}**")), "{report}");
     }
-    let json = drill.json();
+    let json = json!(drill.json());
     assert_eq!((&json["verdict"], &json["partsNotRehearsed"]), (&"ready-in-part".into(), &1.into()), "{json:#}");
     drill.parts.pop();
     assert!(drill.text(Palette::PLAIN).contains("\nREADY: score 100 of 100\n"), "{}", drill.text(Palette::PLAIN));
-    assert_eq!(drill.json()["verdict"], "ready");
+    assert_eq!(json!(drill.json())["verdict"], "ready");
 }
 
 #[test]

@@ -7,8 +7,11 @@ mod profiles;
 use common_text::wrap;
 use etcd_sync_compare::conflicts::Report;
 use etcd_sync_compare::plan::{Outcome, Plan};
+use etcd_sync_compare::profiled::ProfileFindings;
 use etcd_sync_core::scope::Scope;
-use serde_json::{Value, json};
+use serde::Serialize;
+
+use crate::plan::overwrites::FirstSyncJson;
 
 pub use self::overwrites::FirstSync;
 use etcd_sync_state::findings::{Finding, Level};
@@ -28,34 +31,37 @@ pub fn text(
 }
 
 /// Renders the plan as JSON. `paused` is the reason why replication is paused.
-pub fn json(
-    plan: &Plan,
-    scope: &Scope,
-    conflicts: &Report,
-    first_sync: &FirstSync,
-    paused: Option<&str>,
-    phase: Option<&str>,
-    findings: &[Finding],
-) -> Value {
-    let rules = plan.rules(scope).map(|(rule, keys)| json!({ "rule": rule, "keys": keys }));
-    let groups = plan.groups().map(
-        |(outcome, reason, group)| json!({ "outcome": outcome, "reason": reason, "count": group.count, "keys": group.keys }),
-    );
-    json!({
-        "paused": paused.map(|paused| paused.split_whitespace().collect::<Vec<_>>().join(" ")),
-        "phase": phase,
-        "preflight": findings,
-        "creates": plan.count(Outcome::Create),
-        "overwrites": plan.count(Outcome::Overwrite),
-        "first_sync": first_sync.json(),
-        "deletes": plan.count(Outcome::Delete),
-        "excluded_namespaces": scope.excluded_namespaces(),
-        "rules": rules.collect::<Vec<_>>(),
-        "groups": groups.collect::<Vec<_>>(),
-        "conflicts": conflicts.groups,
-        "profiles": plan.profiled(),
-        "not_looked_into": conflicts.not_looked_into,
-    })
+pub fn json<'a>(
+    plan: &'a Plan,
+    scope: &'a Scope,
+    conflicts: &'a Report,
+    first_sync: &'a FirstSync,
+    paused: Option<&'a str>,
+    phase: Option<&'a str>,
+    findings: &'a [Finding],
+) -> PlanJson<'a> {
+    let rules = plan.rules(scope).map(|(rule, keys)| RuleJson { rule, keys });
+    let groups = plan.groups().map(|(outcome, reason, group)| GroupJson {
+        outcome,
+        reason,
+        count: group.count,
+        keys: &group.keys,
+    });
+    PlanJson {
+        paused: paused.map(|paused| paused.split_whitespace().collect::<Vec<_>>().join(" ")),
+        phase,
+        preflight: findings,
+        creates: plan.count(Outcome::Create),
+        overwrites: plan.count(Outcome::Overwrite),
+        first_sync: first_sync.json(),
+        deletes: plan.count(Outcome::Delete),
+        excluded_namespaces: scope.excluded_namespaces(),
+        rules: rules.collect::<Vec<_>>(),
+        groups: groups.collect::<Vec<_>>(),
+        conflicts: &conflicts.groups,
+        profiles: plan.profiled(),
+        not_looked_into: &conflicts.not_looked_into,
+    }
 }
 
 /// Lists the excluded namespaces. `default` comes first, because users are most likely to have applications there.
@@ -158,6 +164,38 @@ fn conflicts_table(text: &mut String, conflicts: &Report) {
     for gap in &conflicts.not_looked_into {
         text.push_str(&format!("Note: {gap}\n"));
     }
+}
+
+/// A [`Plan`] in a JSON document.
+#[derive(Serialize)]
+pub struct PlanJson<'a> {
+    paused: Option<String>,
+    phase: Option<&'a str>,
+    preflight: &'a [Finding],
+    creates: u64,
+    overwrites: u64,
+    first_sync: FirstSyncJson,
+    deletes: u64,
+    excluded_namespaces: &'a [String],
+    rules: Vec<RuleJson<'a>>,
+    groups: Vec<GroupJson<'a>>,
+    conflicts: &'a [etcd_sync_compare::conflicts::Group],
+    profiles: ProfileFindings,
+    not_looked_into: &'a [String],
+}
+
+#[derive(Serialize)]
+struct RuleJson<'a> {
+    rule: &'a str,
+    keys: u64,
+}
+
+#[derive(Serialize)]
+struct GroupJson<'a> {
+    outcome: Outcome,
+    reason: &'a str,
+    count: u64,
+    keys: &'a [String],
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use common_text::{count, wrap};
 use etcd_sync_session::Overwrites;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 /// The values that a first sync would replace, and whether it would pause for them.
 #[derive(Clone, Debug, Default)]
@@ -46,11 +46,18 @@ impl FirstSync {
         if sentences.is_empty() { String::new() } else { format!("\n{}", wrap(&sentences.join(" "), "", "")) }
     }
 
-    pub(super) fn json(&self) -> Value {
-        json!({
-            "replaced": self.overwrites.replaced.keys,
-            "installer_objects": self.overwrites.installer_objects.keys,
-            "needs_approval": self.needs_approval,
-        })
+    pub(super) fn json(&self) -> FirstSyncJson {
+        FirstSyncJson {
+            replaced: self.overwrites.replaced.keys,
+            installer_objects: self.overwrites.installer_objects.keys,
+            needs_approval: self.needs_approval,
+        }
     }
+}
+
+#[derive(Serialize)]
+pub(super) struct FirstSyncJson {
+    replaced: u64,
+    installer_objects: u64,
+    needs_approval: bool,
 }

@@ -23,7 +23,7 @@ pub use liveness::Liveness;
 pub use manual_tasks::{STOP_API_SERVER, has_urgent_tasks, manual_tasks, manual_tasks_text};
 pub use missing::MissingKeys;
 pub use orphans::Orphans;
-pub use outage::Outage;
+pub use outage::{Outage, OutageJson};
 pub use partition::WorkloadReachability;
 pub use readiness::readiness_text;
 pub use refusal::{MissingKeysRefusal, SwitchRefusal, UncheckedReason};

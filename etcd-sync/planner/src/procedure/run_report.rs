@@ -9,9 +9,11 @@ use etcd_sync_state::journal::account::Cause;
 use etcd_sync_state::journal::{
     Action, Command, Outcome, Replanned, Run, SkipReason, State, Step, StepRecord, StepStatus,
 };
-use serde_json::{Value, json};
+use serde::Serialize;
 
-use super::{loss_report, manual_tasks, manual_tasks_text, position_text};
+use super::loss_report::{self, AccountJson};
+use super::{manual_tasks, manual_tasks_text, position_text};
+use crate::task::ManualTask;
 use crate::volumes;
 
 /// The width of a step's name, which fits the longest one.
@@ -228,24 +230,24 @@ fn row(run: &Run) -> [String; 5] {
     ]
 }
 
-pub fn json(run: &Run) -> Value {
+pub fn json(run: &Run) -> RunJson<'_> {
     let recovery = run.outage_period();
     let duration = |step: Step| {
         let records = run.steps.iter().filter(|record| record.step == step);
         let spans = records.filter_map(|record| Some(record.ended_ms?.saturating_sub(record.begun_ms)));
-        Some((step.name().to_owned(), Value::from(spans.reduce(|sum, ms| sum + ms)?)))
+        Some((step.name(), spans.reduce(|sum, ms| sum + ms)?))
     };
-    let took: serde_json::Map<String, Value> = run.plan.iter().filter_map(|planned| duration(planned.step)).collect();
-    json!({
-        "run": run,
-        "next": run.next(),
-        "recoveryPoint": run.command.is_switch().then(|| recovery_point(run)),
-        "nothingLost": run.command.is_switch().then(|| nothing_lost(run)),
-        "account": run.command.is_switch().then(|| loss_report::json(&run.account())),
-        "leftToYou": manual_tasks(run),
-        "recoveryTimeMilliseconds": recovery.map(|recovery| recovery.until_ms - recovery.from_ms),
-        "tookMilliseconds": took,
-    })
+    let took: BTreeMap<_, _> = run.plan.iter().filter_map(|planned| duration(planned.step)).collect();
+    RunJson {
+        run,
+        next: run.next(),
+        recovery_point: run.command.is_switch().then(|| recovery_point(run)),
+        nothing_lost: run.command.is_switch().then(|| nothing_lost(run)),
+        account: run.command.is_switch().then(|| loss_report::json(&run.account())),
+        left_to_you: manual_tasks(run),
+        recovery_time_milliseconds: recovery.map(|recovery| recovery.until_ms - recovery.from_ms),
+        took_milliseconds: took,
+    }
 }
 
 fn skipped_line(steps: &str) -> String {
@@ -260,4 +262,18 @@ pub fn table(runs: &[Run], link: &str) -> String {
     let head = ["RUN", "COMMAND", "STATE", "NEXT", "BY"].map(str::to_owned);
     let rows: Vec<[String; 5]> = std::iter::once(head).chain(runs.iter().map(row)).collect();
     common_text::table(&rows)
+}
+
+/// A [`Run`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RunJson<'a> {
+    run: &'a Run,
+    next: Option<Step>,
+    recovery_point: Option<String>,
+    nothing_lost: Option<bool>,
+    account: Option<AccountJson>,
+    left_to_you: Vec<ManualTask>,
+    recovery_time_milliseconds: Option<u64>,
+    took_milliseconds: BTreeMap<&'a str, u64>,
 }

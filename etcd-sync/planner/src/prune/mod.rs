@@ -17,7 +17,7 @@ use etcd_sync_core::scope::{Scope, content};
 use etcd_sync_session::families::generations;
 use serde::Serialize;
 
-pub use report::Outcome;
+pub use report::{Outcome, OutcomeJson, PlanJson};
 pub use select::{Origin, Selection};
 
 /// A surplus key and its metadata, without its value.

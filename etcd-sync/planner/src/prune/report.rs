@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use common_text::{count, short_age, wide_table};
 use etcd_sync_compare::check::{LISTED_KEYS_MAX, SurplusReason};
-use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::object::object_key::{ObjectKey, namespace_of};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, NAMESPACES};
 use etcd_sync_state::saved::Location;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use super::{Candidate, Plan, PruneResult, Row, Warning, WarningKind};
 use crate::text::{or_dash, remainder};
@@ -162,32 +162,30 @@ impl Plan {
     }
 
     /// Renders the plan with all keys.
-    pub fn json(&self) -> Value {
-        let keys = self.selected.iter().map(|Row { candidate, kind, namespace }| {
-            json!({
-                "key": printable(&candidate.key),
-                "origin": origin(candidate.reason),
-                "kind": kind,
-                "namespace": namespace,
-                "ageSeconds": candidate.age_s(self.at.now_s),
-                "modRevision": candidate.mod_revision,
-            })
+    pub fn json(&self) -> PlanJson<'_> {
+        let keys = self.selected.iter().map(|Row { candidate, kind, namespace }| CandidateJson {
+            key: printable(&candidate.key),
+            origin: origin(candidate.reason),
+            kind,
+            namespace,
+            age_seconds: candidate.age_s(self.at.now_s),
+            mod_revision: candidate.mod_revision,
         });
         let warnings = self.warnings.iter().map(|Warning { kind, keys }| {
-            let keys = keys.iter().map(|(key, detail)| json!({ "key": key, "detail": detail }));
-            json!({ "kind": kind, "text": kind.text(), "keys": keys.collect::<Vec<_>>() })
+            let keys = keys.iter().map(|(key, detail)| WarnedKeyJson { key, detail });
+            WarningJson { kind, text: kind.text(), keys: keys.collect::<Vec<_>>() }
         });
-        json!({
-            "link": self.at.link,
-            "primaryRevision": self.at.primary_revision,
-            "standbyRevision": self.at.standby_revision,
-            "surplus": self.at.surplus,
-            "selected": self.selected.len(),
-            "ageUnknown": self.age_unknown,
-            "notSurplus": self.not_surplus,
-            "keys": keys.collect::<Vec<_>>(),
-            "warnings": warnings.collect::<Vec<_>>(),
-        })
+        PlanJson {
+            link: &self.at.link,
+            primary_revision: self.at.primary_revision,
+            standby_revision: self.at.standby_revision,
+            surplus: self.at.surplus,
+            selected: self.selected.len(),
+            age_unknown: self.age_unknown,
+            not_surplus: &self.not_surplus,
+            keys: keys.collect::<Vec<_>>(),
+            warnings: warnings.collect::<Vec<_>>(),
+        }
     }
 }
 
@@ -253,14 +251,14 @@ impl Outcome {
         text
     }
 
-    pub fn json(&self, file: Option<&Location>) -> Value {
-        let stayed = self.stayed.iter().map(|(key, result)| json!({ "key": key, "reason": result }));
-        json!({
-            "savedIn": file,
-            "deleted": self.count(PruneResult::Deleted),
-            "gone": self.count(PruneResult::Gone),
-            "notDeleted": stayed.collect::<Vec<_>>(),
-        })
+    pub fn json<'a>(&'a self, file: Option<&'a Location>) -> OutcomeJson<'a> {
+        let stayed = self.stayed.iter().map(|(key, result)| NotDeletedJson { key, reason: result });
+        OutcomeJson {
+            saved_in: file,
+            deleted: self.count(PruneResult::Deleted),
+            gone: self.count(PruneResult::Gone),
+            not_deleted: stayed.collect::<Vec<_>>(),
+        }
     }
 }
 
@@ -273,4 +271,59 @@ impl PruneResult {
             PruneResult::OnPrimary => "the primary has it now: it is no longer surplus",
         }
     }
+}
+
+/// A [`Plan`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PlanJson<'a> {
+    link: &'a str,
+    primary_revision: Revision,
+    standby_revision: Revision,
+    surplus: u64,
+    selected: usize,
+    age_unknown: u64,
+    not_surplus: &'a [String],
+    keys: Vec<CandidateJson<'a>>,
+    warnings: Vec<WarningJson<'a>>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct CandidateJson<'a> {
+    key: String,
+    origin: &'a str,
+    kind: &'a str,
+    namespace: &'a str,
+    age_seconds: Option<u64>,
+    mod_revision: Revision,
+}
+
+#[derive(Serialize)]
+struct WarnedKeyJson<'a> {
+    key: &'a str,
+    detail: &'a str,
+}
+
+#[derive(Serialize)]
+struct WarningJson<'a> {
+    kind: &'a WarningKind,
+    text: &'a str,
+    keys: Vec<WarnedKeyJson<'a>>,
+}
+
+/// An [`Outcome`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OutcomeJson<'a> {
+    saved_in: Option<&'a Location>,
+    deleted: u64,
+    gone: u64,
+    not_deleted: Vec<NotDeletedJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct NotDeletedJson<'a> {
+    key: &'a str,
+    reason: &'a PruneResult,
 }

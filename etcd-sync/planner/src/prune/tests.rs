@@ -1,6 +1,7 @@
 use etcd_sync_core::object::Owner;
 use etcd_sync_core::scope::ScopeConfig;
 use etcd_sync_state::saved::Location;
+use serde_json::json;
 
 use super::*;
 
@@ -141,7 +142,7 @@ out of scope. Use `kubectl delete namespace` on the standby to delete both.
 "
     );
     assert!(plan.text(2).contains("  … and 2 more (--limit 0 shows all)\n"));
-    let json = plan.json();
+    let json = json!(plan.json());
     assert_eq!(
         (&json["selected"], &json["keys"][2]["kind"], &json["keys"][2]["ageSeconds"]),
         (&4.into(), &"Deployment".into(), &7_300.into())
@@ -205,7 +206,7 @@ fn outcome_lists_keys_that_were_not_deleted() {
          To restore them: etcd-sync restore saved.jsonl\n"
     );
     assert_eq!(
-        outcome.json(Some(&Location::Etcd))["notDeleted"],
+        json!(outcome.json(Some(&Location::Etcd)))["notDeleted"],
         serde_json::json!([{ "key": "/c\\xff", "reason": "changed" }])
     );
 }

@@ -2,7 +2,7 @@
 
 use etcd_sync_compare::check::CappedList;
 use etcd_sync_core::etcd::kv::{Revision, printable};
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use super::{Change, Divergence, KeyClass};
 
@@ -50,12 +50,32 @@ impl WritesOfBoth {
         text
     }
 
-    pub fn json(&self) -> Value {
+    pub fn json(&self) -> WritesOfBothJson<'_> {
         let cluster = |index: usize| {
             let CappedList { first, count } = &self.writes[index];
-            let keys: Value = first.iter().map(|(verb, key)| json!({ "key": key, "change": verb })).collect();
-            json!({ "endpoint": self.endpoints[index], "count": count, "keys": keys })
+            let keys: Vec<_> = first.iter().map(|(verb, key)| WriteJson { key, change: verb }).collect();
+            WritesJson { endpoint: &self.endpoints[index], count, keys }
         };
-        json!({ "reclaimed": cluster(0), "promoted": cluster(1) })
+        WritesOfBothJson { reclaimed: cluster(0), promoted: cluster(1) }
     }
+}
+
+/// [`WritesOfBoth`] in a JSON document.
+#[derive(Serialize)]
+pub struct WritesOfBothJson<'a> {
+    reclaimed: WritesJson<'a>,
+    promoted: WritesJson<'a>,
+}
+
+#[derive(Serialize)]
+struct WriteJson<'a> {
+    key: &'a str,
+    change: &'a &'a str,
+}
+
+#[derive(Serialize)]
+struct WritesJson<'a> {
+    endpoint: &'a str,
+    count: &'a u64,
+    keys: Vec<WriteJson<'a>>,
 }

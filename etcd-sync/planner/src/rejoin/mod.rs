@@ -12,13 +12,14 @@ mod tests;
 mod text;
 
 pub use self::classify::{Change, KeyClass, Origin, Pair, classify_key};
-pub use self::contest::WritesOfBoth;
+pub use self::contest::{WritesOfBoth, WritesOfBothJson};
 pub use self::order::PromotionOrder;
 pub use self::plan::{ListedKey, Note, Plan};
 pub use self::steps::{recovered_outcome, remaining_steps};
 pub use self::superseded::{ReplicatedKeys, may_be_superseded};
 pub use self::terms::DisplayNames;
-pub use self::text::{FinalComparison, Outcome};
+pub use self::text::{FinalComparison, Outcome, OutcomeJson};
+pub(crate) use text::{KeysJson, keys_json};
 
 use common_text::moment;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};

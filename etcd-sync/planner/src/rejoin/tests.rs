@@ -2,11 +2,12 @@ use bytes::Bytes;
 use common_text::style::Palette;
 use etcd_sync_core::link::history::Witness;
 use etcd_sync_core::link::role::PromotionKind;
+use etcd_sync_state::fixture;
 use etcd_sync_state::journal::{Command, Details, Outcome as Ended, Place, Run, State, Step, StepStatus};
+use serde_json::json;
 
 use super::*;
 use crate::procedure::run_report;
-use etcd_sync_state::fixture;
 
 const OLD: u64 = 0xa1;
 const NEW: u64 = 0xb2;
@@ -290,7 +291,7 @@ fn rejoin_output_ends_with_a_single_status_and_the_next_step() {
 fn plan_totals_match_the_classified_keys() {
     let plan = plan();
     assert_eq!((plan.to_save(), plan.deletions(), plan.overwrites(), plan.creations()), (9, 5, 4, 2));
-    let json = plan.json();
+    let json = json!(plan.json());
     assert_eq!(json["unreplicated"]["count"], 5);
     assert_eq!(json["unreplicated"]["keys"][0]["change"], "created");
     assert_eq!(json["onlyHere"]["keys"][1]["origin"], "missed");

@@ -4,8 +4,9 @@ use common_text::style::{Palette, Tone};
 use common_text::{ago, count, wrap};
 use etcd_sync_compare::check::CappedList;
 use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::link::role::Promotion;
 use etcd_sync_state::journal::{Run, Step};
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use super::{Change, DisplayNames, ListedKey, Note, Origin, Plan};
 use crate::text::{paragraph, promotion_command};
@@ -138,33 +139,33 @@ impl Plan {
         }
     }
 
-    pub fn json(&self) -> Value {
-        json!({
-            "link": self.link,
-            "oldPrimary": self.old_cluster,
-            "newPrimary": self.new_cluster,
-            "changedEndpoints": self.endpoints[0],
-            "oldPrimaryMayBeLive": self.may_be_live(),
-            "promotion": self.promotion,
-            "divergence": {
-                "known": self.divergence.is_known(),
-                "revision": self.divergence.revision,
-                "offset": self.divergence.offset,
-                "promotedRevision": self.divergence.promoted,
+    pub fn json(&self) -> PlanJson<'_> {
+        PlanJson {
+            link: &self.link,
+            old_primary: &self.old_cluster,
+            new_primary: &self.new_cluster,
+            changed_endpoints: &self.endpoints[0],
+            old_primary_may_be_live: self.may_be_live(),
+            promotion: &self.promotion,
+            divergence: DivergenceJson {
+                known: self.divergence.is_known(),
+                revision: self.divergence.revision,
+                offset: self.divergence.offset,
+                promoted_revision: self.divergence.promoted,
             },
-            "lookedAtRevision": self.compared_revision,
-            "unreplicated": keys_json(&self.unreplicated),
-            "deletedHere": keys_json(&self.deleted_here),
-            "onlyHere": keys_json(&self.only_here),
-            "toSave": self.to_save(),
-            "superseded": self.superseded,
-            "deletions": self.deletions(),
-            "overwrites": self.overwrites(),
-            "creations": self.creations(),
-            "same": self.same,
-            "sameWrittenLater": self.same_later,
-            "own": self.kept_local,
-        })
+            looked_at_revision: self.compared_revision,
+            unreplicated: keys_json(&self.unreplicated),
+            deleted_here: keys_json(&self.deleted_here),
+            only_here: keys_json(&self.only_here),
+            to_save: self.to_save(),
+            superseded: self.superseded,
+            deletions: self.deletions(),
+            overwrites: self.overwrites(),
+            creations: self.creations(),
+            same: self.same,
+            same_written_later: self.same_later,
+            own: self.kept_local,
+        }
     }
 }
 
@@ -268,28 +269,27 @@ impl Outcome {
         }
     }
 
-    pub fn json(&self) -> Value {
-        let proof = match &self.final_comparison {
-            None => Value::Null,
-            Some(FinalComparison::Complete { revision, compared }) => {
-                json!({ "complete": true, "revision": revision, "compared": compared })
+    pub fn json(&self) -> OutcomeJson<'_> {
+        let proof = self.final_comparison.as_ref().map(|comparison| match *comparison {
+            FinalComparison::Complete { revision, compared } => {
+                ProofJson::Complete { complete: true, revision, compared }
             }
-            Some(FinalComparison::Differs { revision, missed, mismatched }) => {
-                json!({ "complete": false, "revision": revision, "missed": missed, "mismatched": mismatched })
+            FinalComparison::Differs { revision, missed, mismatched } => {
+                ProofJson::Differs { complete: false, revision, missed, mismatched }
             }
-        };
-        json!({
-            "savedIn": self.file,
-            "saved": self.saved,
-            "laterSavedIn": self.later_file,
-            "laterSaved": self.later_saved,
-            "laterDeleted": self.later_deleted,
-            "untold": self.compacted_range.map(|(from, to)| json!({ "from": from, "to": to })),
-            "roleChanged": self.role_changed,
-            "revision": self.revision,
-            "proof": proof,
-            "synchronizer": self.synchronizer,
-        })
+        });
+        OutcomeJson {
+            saved_in: self.file.as_deref(),
+            saved: self.saved,
+            later_saved_in: self.later_file.as_deref(),
+            later_saved: self.later_saved,
+            later_deleted: self.later_deleted,
+            untold: self.compacted_range.map(|(from, to)| RangeJson { from, to }),
+            role_changed: self.role_changed,
+            revision: self.revision,
+            proof,
+            synchronizer: self.synchronizer,
+        }
     }
 }
 
@@ -336,19 +336,101 @@ fn verb_and_remark(note: Note) -> (&'static str, &'static str) {
     }
 }
 
-fn keys_json(listed: &CappedList<ListedKey>) -> Value {
+pub(crate) fn keys_json(listed: &CappedList<ListedKey>) -> KeysJson<'_> {
     let keys = listed.first.iter().map(|ListedKey { key, note, revision }| {
-        let mut one = json!({ "key": key, "modRevision": revision });
-        match note {
+        let note = match *note {
             Note::Written { change, replaced, both } => {
-                one["change"] = json!(change);
-                one["replaced"] = json!(replaced);
-                one["changedThereToo"] = json!(both);
+                Some(NoteJson::Written { change, replaced, changed_there_too: both })
             }
-            Note::Only { origin } => one["origin"] = json!(origin),
-            Note::Deleted => {}
-        }
-        one
+            Note::Only { origin } => Some(NoteJson::Only { origin }),
+            Note::Deleted => None,
+        };
+        KeyJson { key, mod_revision: *revision, note }
     });
-    json!({ "count": listed.count, "keys": keys.collect::<Vec<_>>() })
+    KeysJson { count: listed.count, keys: keys.collect::<Vec<_>>() }
+}
+
+/// A [`Plan`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PlanJson<'a> {
+    link: &'a str,
+    old_primary: &'a str,
+    new_primary: &'a str,
+    changed_endpoints: &'a str,
+    old_primary_may_be_live: bool,
+    promotion: &'a Promotion,
+    divergence: DivergenceJson,
+    looked_at_revision: Revision,
+    unreplicated: KeysJson<'a>,
+    deleted_here: KeysJson<'a>,
+    only_here: KeysJson<'a>,
+    to_save: u64,
+    superseded: u64,
+    deletions: u64,
+    overwrites: u64,
+    creations: u64,
+    same: u64,
+    same_written_later: u64,
+    own: u64,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct DivergenceJson {
+    known: bool,
+    revision: Revision,
+    offset: u64,
+    promoted_revision: Revision,
+}
+
+/// An [`Outcome`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OutcomeJson<'a> {
+    saved_in: Option<&'a str>,
+    saved: u64,
+    later_saved_in: Option<&'a str>,
+    later_saved: u64,
+    later_deleted: u64,
+    untold: Option<RangeJson>,
+    role_changed: bool,
+    revision: Revision,
+    proof: Option<ProofJson>,
+    synchronizer: bool,
+}
+
+#[derive(Serialize)]
+struct RangeJson {
+    from: Revision,
+    to: Revision,
+}
+
+#[derive(Serialize)]
+pub(crate) struct KeysJson<'a> {
+    count: u64,
+    keys: Vec<KeyJson<'a>>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct KeyJson<'a> {
+    key: &'a str,
+    mod_revision: Revision,
+    #[serde(flatten)]
+    note: Option<NoteJson>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged, rename_all_fields = "camelCase")]
+enum NoteJson {
+    Written { change: Change, replaced: bool, changed_there_too: bool },
+    Only { origin: Origin },
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum ProofJson {
+    Complete { complete: bool, revision: Revision, compared: u64 },
+    Differs { complete: bool, revision: Revision, missed: u64, mismatched: u64 },
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use common_text::{count, wrap};
 use etcd_sync_core::link::saved::{Origin, Reason};
-use serde_json::{Value, json};
+use serde::Serialize;
 
 /// The number of saved values for each run and reason.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,9 +26,11 @@ impl Origins {
         self.0.iter().map(line).collect()
     }
 
-    pub fn json(&self) -> Value {
-        let one = |(origin, count): (&Origin, _)| json!({ "run": origin.run, "reason": origin.reason.name(), "count": count });
-        self.0.iter().map(one).collect()
+    pub fn json(&self) -> Vec<OriginJson<'_>> {
+        self.0
+            .iter()
+            .map(|(origin, count)| OriginJson { run: &origin.run, reason: origin.reason.name(), count: *count })
+            .collect()
     }
 }
 
@@ -46,4 +48,12 @@ fn reason_text(reason: Reason) -> &'static str {
         Reason::Replaced => "replaced with a saved value",
         Reason::Unknown => "saved by a newer release",
     }
+}
+
+/// The values of one [`Origin`] in a JSON document.
+#[derive(Serialize)]
+pub struct OriginJson<'a> {
+    run: &'a str,
+    reason: &'a str,
+    count: u64,
 }

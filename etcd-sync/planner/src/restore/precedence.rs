@@ -44,7 +44,7 @@ impl Precedence {
     }
 
     /// Whether this value is chosen instead of `other`.
-    pub fn precedes(&self, other: &Precedence) -> bool {
+    fn precedes(&self, other: &Precedence) -> bool {
         // A restore rewrites the entries of a run, so their revisions do not show the order of the runs.
         let are_of_runs = self.run_time.is_some() && other.run_time.is_some();
         let by_time = self.run_time.cmp(&other.run_time);
@@ -60,16 +60,48 @@ impl Class {
     }
 }
 
-/// Returns for each value whether another one of its key is chosen instead.
-pub fn superseded(values: &[(Bytes, Precedence)]) -> Vec<bool> {
-    let mut chosen: HashMap<&Bytes, usize> = HashMap::new();
-    for (index, (key, precedence)) in values.iter().enumerate() {
-        let best = chosen.entry(key).or_insert(index);
-        if precedence.precedes(&values[*best].1) {
-            *best = index;
+/// Chooses one of the values of a key, whatever the order in which they are offered.
+///
+/// Values of runs compare with each other by time, but with the synchronizer's values by revision. That is no total
+/// order, so each of the two groups has its own best value until the end.
+#[derive(Debug)]
+pub struct Choice<T> {
+    of_run: Option<(T, Precedence)>,
+    other: Option<(T, Precedence)>,
+}
+
+impl<T> Default for Choice<T> {
+    fn default() -> Self {
+        Choice { of_run: None, other: None }
+    }
+}
+
+impl<T> Choice<T> {
+    pub fn offer(&mut self, value: T, precedence: Precedence) {
+        let best = if precedence.run_time.is_some() { &mut self.of_run } else { &mut self.other };
+        if best.as_ref().is_none_or(|(_, best)| precedence.precedes(best)) {
+            *best = Some((value, precedence));
         }
     }
-    values.iter().enumerate().map(|(index, (key, _))| chosen[key] != index).collect()
+
+    pub fn into_chosen(self) -> Option<T> {
+        let finalists = self.of_run.into_iter().chain(self.other);
+        let chosen = finalists.reduce(|first, second| if second.1.precedes(&first.1) { second } else { first });
+        chosen.map(|(value, _)| value)
+    }
+}
+
+/// Returns for each value whether another one of its key is chosen instead.
+pub fn superseded(values: &[(Bytes, Precedence)]) -> Vec<bool> {
+    let mut choices: HashMap<&Bytes, Choice<usize>> = HashMap::new();
+    for (index, (key, precedence)) in values.iter().enumerate() {
+        choices.entry(key).or_default().offer(index, precedence.clone());
+    }
+    let mut is_superseded = vec![true; values.len()];
+    for index in choices.into_values().filter_map(Choice::into_chosen) {
+        is_superseded[index] = false;
+    }
+    is_superseded
 }
 
 #[cfg(test)]
@@ -95,6 +127,22 @@ mod tests {
             let [chosen, other] = [chosen, other].map(|precedence| (Bytes::from("key"), precedence));
             assert_eq!(superseded(&[chosen.clone(), other.clone()]), [false, true], "{chosen:?}");
             assert_eq!(superseded(&[other, chosen.clone()]), [true, false], "{chosen:?}");
+        }
+    }
+
+    #[test]
+    fn order_does_not_matter_if_a_restore_rewrote_an_older_run() {
+        let values = [
+            of_run(0, 1, "2027", Reason::Replaced),
+            Precedence::in_etcd(0, 5, None, false),
+            of_run(0, 9, "2026", Reason::Replaced),
+        ];
+        for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
+            let mut choice = Choice::default();
+            for index in order {
+                choice.offer(index, values[index].clone());
+            }
+            assert_eq!(choice.into_chosen(), Some(1), "{order:?}");
         }
     }
 }

@@ -1,6 +1,8 @@
-use super::*;
 use etcd_sync_core::object::Owner;
 use etcd_sync_core::scope::ScopeConfig;
+use serde_json::json;
+
+use super::*;
 
 fn item(key: &str, uid: &str, owners: &[&str]) -> Item {
     let key = Bytes::copy_from_slice(key.as_bytes());
@@ -47,7 +49,7 @@ fn restore_report_lists_every_key_state() {
             "             /c\n",
         )
     );
-    assert_eq!(report.json()[0], json!({ "state": "absent", "count": 2, "keys": ["/a", "/b"] }));
+    assert_eq!(json!(report.json())[0], json!({ "state": "absent", "count": 2, "keys": ["/a", "/b"] }));
 }
 
 #[test]

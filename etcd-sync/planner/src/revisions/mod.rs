@@ -9,7 +9,7 @@ use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::band::{BandMark, bump, is_above};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::state::StateKeys;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 pub use self::script::{SCRIPT_NAME, Script, ScriptOutput};
 pub use self::steps::{Layout, Member, Step, steps};
@@ -93,14 +93,15 @@ impl Revisions {
         text
     }
 
-    pub fn json(&self, steps: &[Step], marked: bool) -> Value {
-        json!({
-            "primaryRevision": self.primary,
-            "standbyRevision": self.standby,
-            "clientsSurvive": self.watches_can_resume(),
-            "marked": marked,
-            "steps": if self.watches_can_resume() { &[] } else { steps },
-        })
+    pub fn json<'a>(&self, steps: &'a [Step], marked: bool) -> RevisionsJson<'a> {
+        let steps: &[Step] = if self.watches_can_resume() { &[] } else { steps };
+        RevisionsJson {
+            primary_revision: self.primary,
+            standby_revision: self.standby,
+            clients_survive: self.watches_can_resume(),
+            marked,
+            steps,
+        }
     }
 }
 
@@ -109,4 +110,15 @@ pub fn announce_restore_txn(keys: &[StateKeys], mark: &BandMark) -> Txn {
     let put = |keys: &StateKeys| Op::Put { key: keys.revision_bump_marker.clone(), value: mark.encode(), lease: 0 };
     let compares = keys.first().map(is_standby).into_iter().collect();
     Txn { compares, success: keys.iter().map(put).collect(), failure: vec![] }
+}
+
+/// [`Revisions`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RevisionsJson<'a> {
+    primary_revision: Revision,
+    standby_revision: Revision,
+    clients_survive: bool,
+    marked: bool,
+    steps: &'a [Step],
 }

@@ -6,7 +6,7 @@ use common_text::{count, wide_table};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_recovery::object;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 #[derive(Default)]
 pub struct Inventory {
@@ -44,12 +44,14 @@ impl Inventory {
         if tables.is_empty() { "\nNo key matches.\n".to_owned() } else { tables }
     }
 
-    pub fn json(&self) -> Value {
-        let objects = self.objects.iter().map(|((namespace, resource), count)| {
-            json!({"namespace": Some(namespace).filter(|it| !it.is_empty()), "resource": resource, "count": count})
+    pub fn json(&self) -> InventoryJson<'_> {
+        let objects = self.objects.iter().map(|((namespace, resource), count)| ObjectsJson {
+            namespace: Some(namespace).filter(|it| !it.is_empty()),
+            resource,
+            count: *count,
         });
-        let plain = self.plain.iter().map(|(prefix, count)| json!({"prefix": prefix, "count": count}));
-        json!({"objects": Value::from_iter(objects), "plainKeys": Value::from_iter(plain)})
+        let plain = self.plain.iter().map(|(prefix, count)| PlainKeysJson { prefix, count: *count });
+        InventoryJson { objects: objects.collect::<Vec<_>>(), plain_keys: plain.collect::<Vec<_>>() }
     }
 }
 
@@ -64,4 +66,25 @@ fn table<const COLUMNS: usize>(header: [&str; COLUMNS], rows: &[[String; COLUMNS
         text += &format!("Not shown: {}. --limit 0 shows all.\n", count((rows.len() - shown) as u64, "row"));
     }
     text
+}
+
+/// An [`Inventory`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct InventoryJson<'a> {
+    objects: Vec<ObjectsJson<'a>>,
+    plain_keys: Vec<PlainKeysJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct ObjectsJson<'a> {
+    namespace: Option<&'a String>,
+    resource: &'a str,
+    count: u64,
+}
+
+#[derive(Serialize)]
+struct PlainKeysJson<'a> {
+    prefix: &'a str,
+    count: u64,
 }

@@ -6,13 +6,13 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_undo_log::REPLAY_BYTES_MAX;
 
-use crate::restore::precedence::Precedence;
+use crate::restore::precedence::{Choice, Precedence};
 use crate::write_back::plan::{Candidate, Origin};
 
 /// One value for each key, chosen by its [`Precedence`].
 #[derive(Default)]
 pub struct SavedChoice {
-    candidates: BTreeMap<Bytes, (Candidate, Precedence)>,
+    candidates: BTreeMap<Bytes, Choice<Candidate>>,
     bytes: usize,
 }
 
@@ -23,11 +23,10 @@ pub struct TooLarge;
 impl SavedChoice {
     pub fn add(&mut self, kv: KeyValue, precedence: Precedence) {
         self.bytes += kv.key.len() + kv.value.len();
-        let is_chosen = self.candidates.get(&kv.key).is_none_or(|(_, chosen)| precedence.precedes(chosen));
-        if self.bytes <= REPLAY_BYTES_MAX && is_chosen {
+        if self.bytes <= REPLAY_BYTES_MAX {
             let origin = if precedence.is_lost_write() { Origin::LostWrite } else { Origin::OtherValue };
             let candidate = Candidate { key: kv.key.clone(), earlier: Some(kv.value), origin, ..Candidate::default() };
-            self.candidates.insert(kv.key, (candidate, precedence));
+            self.candidates.entry(kv.key).or_default().offer(candidate, precedence);
         }
     }
 
@@ -35,7 +34,7 @@ impl SavedChoice {
         if self.bytes > REPLAY_BYTES_MAX {
             Err(TooLarge)
         } else {
-            Ok(self.candidates.into_values().map(|(candidate, _)| candidate).collect())
+            Ok(self.candidates.into_values().filter_map(Choice::into_chosen).collect())
         }
     }
 }

@@ -3,7 +3,7 @@
 mod report;
 pub mod reverted;
 
-pub use report::{Candidate, Head, HeadError, Status};
+pub use report::{Candidate, Head, HeadError, Status, StatusJson};
 
 use common_text::style::{Palette, Tone};
 use common_text::{moment, wrap};

@@ -17,8 +17,10 @@ use etcd_sync_state::findings::read_back;
 use etcd_sync_state::situation::is_stalled;
 use etcd_sync_state::verdict::CheckRecord;
 use etcd_sync_undo_log::Reach;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
+use super::reverted::RevertedEditsJson;
 use super::{ahead, end_of_replication, primary_now};
 use crate::accept::name;
 use crate::gate;
@@ -143,40 +145,41 @@ impl Status {
         (self.primary.is_err() && self.role == Role::Standby && since > UNREACHABLE_AFTER_MS).then_some(since)
     }
 
-    pub fn json(&self) -> Value {
+    pub fn json(&self) -> StatusJson<'_> {
         let leader = self.candidates.first();
-        json!({
-            "link": self.link,
-            "otherLinks": self.others,
-            "role": self.role_text,
-            "phase": self.checkpoint.as_ref().map(|checkpoint| checkpoint.phase),
-            "leader": leader.map(|leader| &leader.holder),
-            "epoch": leader.map(|leader| leader.epoch),
-            "candidates": self.candidates.iter().skip(1).map(|other| &other.holder).collect::<Vec<_>>(),
-            "paused": self.condition,
-            "question": self.approval_request,
-            "acceptance": self.approval,
-            "readBack": self.read_back,
-            "pausedKinds": self.paused_kinds,
-            "lastVerdict": self.last_check,
-            "saved": self.saved,
-            "revertedEdits": super::reverted::json(&self.reverted),
-            "damage": self.damage,
-            "waiting": self.waiting,
-            "holds": self.holds.len(),
-            "gate": self.has_gate,
-            "rewind": self.rewind,
-            "checkpoint": self.checkpoint,
-            "copied": self.copied,
-            "demotedSource": self.demoted_source,
-            "stalled": self.is_stalled(),
-            "lagRevisions": self.lag(),
-            "primary": match &self.primary {
-                Ok(head) => json!({ "cluster": head.cluster, "revision": head.revision }),
-                Err(error) => json!({ "error": error.to_string() }),
-            },
-            "standbyRevision": self.standby_revision,
-        })
+        let primary = match &self.primary {
+            Ok(head) => PrimaryJson::Reached { cluster: &head.cluster, revision: head.revision },
+            Err(error) => PrimaryJson::Failed { error: error.to_string() },
+        };
+        StatusJson {
+            link: &self.link,
+            other_links: &self.others,
+            role: self.role_text.as_deref(),
+            phase: self.checkpoint.as_ref().map(|checkpoint| checkpoint.phase),
+            leader: leader.map(|leader| &leader.holder),
+            epoch: leader.map(|leader| leader.epoch),
+            candidates: self.candidates.iter().skip(1).map(|other| &other.holder).collect::<Vec<_>>(),
+            paused: self.condition.as_ref(),
+            question: self.approval_request.as_ref(),
+            acceptance: self.approval.as_ref(),
+            read_back: self.read_back.as_ref(),
+            paused_kinds: &self.paused_kinds,
+            last_verdict: self.last_check.as_ref(),
+            saved: self.saved,
+            reverted_edits: super::reverted::json(&self.reverted),
+            damage: &self.damage,
+            waiting: self.waiting,
+            holds: self.holds.len(),
+            gate: self.has_gate,
+            rewind: &self.rewind,
+            checkpoint: self.checkpoint.as_ref(),
+            copied: self.copied.as_ref(),
+            demoted_source: self.demoted_source.as_deref(),
+            stalled: self.is_stalled(),
+            lag_revisions: self.lag(),
+            primary,
+            standby_revision: self.standby_revision,
+        }
     }
 
     pub fn table(&self, palette: Palette) -> String {
@@ -332,6 +335,46 @@ impl Status {
             _ => name.into(),
         }
     }
+}
+
+/// A [`Status`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StatusJson<'a> {
+    link: &'a str,
+    other_links: &'a [String],
+    role: Option<&'a str>,
+    phase: Option<Phase>,
+    leader: Option<&'a String>,
+    epoch: Option<i64>,
+    candidates: Vec<&'a String>,
+    paused: Option<&'a Condition>,
+    question: Option<&'a ApprovalRequest>,
+    acceptance: Option<&'a Approval>,
+    read_back: Option<&'a ReadBack>,
+    paused_kinds: &'a Paused,
+    last_verdict: Option<&'a CheckRecord>,
+    saved: u64,
+    reverted_edits: RevertedEditsJson,
+    damage: &'a BTreeMap<String, Damage>,
+    waiting: u64,
+    holds: usize,
+    gate: bool,
+    rewind: &'a Reach,
+    checkpoint: Option<&'a Checkpoint>,
+    copied: Option<&'a Value>,
+    demoted_source: Option<&'a str>,
+    stalled: bool,
+    lag_revisions: Option<Revision>,
+    primary: PrimaryJson<'a>,
+    standby_revision: Revision,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum PrimaryJson<'a> {
+    Reached { cluster: &'a str, revision: Revision },
+    Failed { error: String },
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use common_text::count;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::reverted::RevertedEdits;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 /// The maximum number of keys in a row of `status`.
 const NAMED_MAX: usize = 3;
@@ -23,9 +23,9 @@ pub fn rows(edits: &RevertedEdits) -> Vec<(&'static str, String)> {
     .collect()
 }
 
-pub fn json(edits: &RevertedEdits) -> Value {
+pub fn json(edits: &RevertedEdits) -> RevertedEditsJson {
     let keys = |keys: &[Bytes]| keys.iter().map(|key| printable(key)).collect::<Vec<_>>();
-    json!({ "saved": keys(&edits.saved), "left": keys(&edits.unsaved) })
+    RevertedEditsJson { saved: keys(&edits.saved), left: keys(&edits.unsaved) }
 }
 
 fn list_keys(keys: &[Bytes]) -> String {
@@ -34,4 +34,11 @@ fn list_keys(keys: &[Bytes]) -> String {
         0 => first,
         more => format!("{first}, and {more} more"),
     }
+}
+
+/// [`RevertedEdits`] in a JSON document.
+#[derive(Serialize)]
+pub struct RevertedEditsJson {
+    saved: Vec<String>,
+    left: Vec<String>,
 }

@@ -42,7 +42,7 @@ use self::context::SwitchContext;
 use self::facts::Facts;
 use crate::options::{Purpose, SwitchOptions};
 
-pub use self::readiness::Readiness;
+pub use self::readiness::{Readiness, ReadinessJson};
 
 /// Lists all checks. Register a new check here.
 fn checks<'a>(context: &'a SwitchContext<'_>) -> Vec<LocalBoxFuture<'a, Decide>> {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use etcd_sync_compare::check::Report;
+use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_pair::link::compare::Baseline;
 use etcd_sync_pair::link::follow::FollowError;
 use etcd_sync_planner::procedure::{HistoryCheck, Outage, add_failover_findings};
@@ -10,7 +11,7 @@ use etcd_sync_state::findings::comparison::{Compared, Comparison, LastComparison
 use etcd_sync_state::findings::filtered::FilteredFact;
 use etcd_sync_state::findings::{Check, Finding, Level, worst};
 use etcd_sync_state::journal::{Run, VolumePods};
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use super::context::SwitchContext;
 use super::facts::Facts;
@@ -56,7 +57,7 @@ impl Readiness {
         run.excluded.retain(|exception| !run.filtered.contains(exception));
     }
 
-    pub fn json(&self) -> Value {
+    pub fn json(&self) -> ReadinessJson<'_> {
         let facts = &self.facts;
         let millis = |time: Duration| time.as_millis() as u64;
         let (comparison, now) = match &facts.compared {
@@ -64,34 +65,71 @@ impl Readiness {
             Compared::Failed { last: LastComparison::Available(comparison), .. } => (Some(comparison), false),
             Compared::Failed { .. } => (None, false),
         };
-        json!({
-            "verdict": worst(&self.findings),
-            "link": facts.link,
-            "atMs": facts.now_ms,
-            "comparisonTookMs": self.report.as_ref().map(|report| report.at.took_ms),
-            "findings": self.findings,
-            "comparison": comparison.map(|comparison| comparison_json(comparison, now)),
-            "lag": facts.lag.map(|lag| json!({
-                "revisions": lag.revisions,
-                "reachedMs": lag.caught_up_in.map(millis),
-                "waitedMs": millis(lag.waited),
-            })),
-            "primaryRevision": facts.primary.as_ref().ok().map(|primary| primary.revision),
-            "checkpointRevision": facts.checkpoint().map(|checkpoint| checkpoint.revision),
-        })
+        ReadinessJson {
+            verdict: worst(&self.findings),
+            link: &facts.link,
+            at_ms: facts.now_ms,
+            comparison_took_ms: self.report.as_ref().map(|report| report.at.took_ms),
+            findings: &self.findings,
+            comparison: comparison.map(|comparison| comparison_json(comparison, now)),
+            lag: facts.lag.map(|lag| LagJson {
+                revisions: lag.revisions,
+                reached_ms: lag.caught_up_in.map(millis),
+                waited_ms: millis(lag.waited),
+            }),
+            primary_revision: facts.primary.as_ref().ok().map(|primary| primary.revision),
+            checkpoint_revision: facts.checkpoint().map(|checkpoint| checkpoint.revision),
+        }
     }
 }
 
-fn comparison_json(comparison: &Comparison, now: bool) -> Value {
-    json!({
-        "now": now,
-        "endedMs": comparison.ended_ms,
-        "primaryRevision": comparison.revision,
-        "keysCompared": comparison.keys,
-        "missed": comparison.missed,
-        "surplus": comparison.surplus,
-        "unproved": comparison.unproved,
-        "localMissedKeys": comparison.missed_keys,
-        "localSurplusKeys": comparison.surplus_keys,
-    })
+fn comparison_json(comparison: &Comparison, now: bool) -> ComparisonJson<'_> {
+    ComparisonJson {
+        now,
+        ended_ms: comparison.ended_ms,
+        primary_revision: comparison.revision,
+        keys_compared: comparison.keys,
+        missed: comparison.missed,
+        surplus: comparison.surplus,
+        unproved: comparison.unproved,
+        local_missed_keys: &comparison.missed_keys,
+        local_surplus_keys: &comparison.surplus_keys,
+    }
+}
+
+/// The result of the checks in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReadinessJson<'a> {
+    verdict: Level,
+    link: &'a str,
+    at_ms: u64,
+    comparison_took_ms: Option<u64>,
+    findings: &'a [Finding],
+    comparison: Option<ComparisonJson<'a>>,
+    lag: Option<LagJson>,
+    primary_revision: Option<Revision>,
+    checkpoint_revision: Option<Revision>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct LagJson {
+    revisions: u64,
+    reached_ms: Option<u64>,
+    waited_ms: u64,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ComparisonJson<'a> {
+    now: bool,
+    ended_ms: Option<u64>,
+    primary_revision: Revision,
+    keys_compared: u64,
+    missed: u64,
+    surplus: u64,
+    unproved: u64,
+    local_missed_keys: &'a [String],
+    local_surplus_keys: &'a [String],
 }

@@ -20,18 +20,20 @@ use etcd_sync_inspect::losses::LossScan;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::accept::{
-    AcceptRefusal, AcceptResult, AfterApproval, Plan, TxnOutcome, check_role, txn_outcome,
+    AcceptRefusal, AcceptResult, AfterApproval, Plan, PlanJson, ResultJson, TxnOutcome, check_role, txn_outcome,
 };
 use etcd_sync_recovery::approval::approval_txn;
 use etcd_sync_state::saved::SavedBy;
 use etcd_sync_state::snapshot::ClusterSnapshot;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
+use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
 
 use self::flags::AcceptArgs;
 use crate::commands::change::{self, Change};
 use crate::executor::backup::Backup;
-use crate::output::{Ending, OnRefusal, Outcome, Question, Report, refuse};
+use crate::output::{Ending, OnRefusal, Outcome, Question, Report, SetOnFailure, refuse, to_json};
 
 /// Maximum attempts to write the approval. A write is retried after a transient error, or if the synchronizer has
 /// stored the same request again.
@@ -48,7 +50,7 @@ const NOT_APPROVED: &str = "nothing was approved";
 /// Approves the pending request. Exits with code 1 if refused or not confirmed.
 pub async fn run(config: Config, options: AcceptArgs) -> Result<Ending> {
     let command =
-        Accept { pair: &Pair::new(&config)?, encryption: &config.encryption()?, config: &config, options: &options };
+        Accept { pair: &Pair::new(&config)?, encryption: &OnceCell::new(), config: &config, options: &options };
     change::run(&command, options.confirm).await
 }
 
@@ -64,13 +66,19 @@ impl Report for AcceptReport {
     }
 
     fn json(&self) -> Value {
-        json!({ "plan": self.plan.as_ref().map(Plan::json), "refused": null, "error": null, "result": self.result.json() })
+        to_json(AcceptJson {
+            plan: self.plan.as_ref().map(Plan::json),
+            refused: SetOnFailure,
+            error: SetOnFailure,
+            result: self.result.json(),
+        })
     }
 }
 
 struct Accept<'a> {
     pair: &'a Pair,
-    encryption: &'a Encryption,
+    /// Loaded only for a request that needs a comparison.
+    encryption: &'a OnceCell<Encryption>,
     config: &'a Config,
     options: &'a AcceptArgs,
 }
@@ -113,7 +121,8 @@ impl<'a> Change for Accept<'a> {
         if request.topic == Topic::StandbyRestored {
             return Ok(Some(Losses { pending, scan: None, plan }));
         }
-        let scan = LossScan::begin(self.pair, scope, self.encryption, record, checkpoint.as_ref(), request).await?;
+        let encryption = self.encryption.get_or_try_init(async || self.config.encryption()).await?;
+        let scan = LossScan::begin(self.pair, scope, encryption, record, checkpoint.as_ref(), request).await?;
         plan.compared = true;
         scan.losses(|standby, loss| {
             plan.add(scope, standby, loss, self.options.limit);
@@ -241,4 +250,13 @@ impl Accept<'_> {
             sleep(POLL_INTERVAL).await;
         }
     }
+}
+
+/// The JSON document of `accept`.
+#[derive(Serialize)]
+struct AcceptJson<'a> {
+    plan: Option<PlanJson<'a>>,
+    refused: SetOnFailure,
+    error: SetOnFailure,
+    result: ResultJson<'a>,
 }

@@ -24,7 +24,7 @@ use serde_json::Value;
 
 use self::flags::InstalledArgs;
 use crate::executor::private_file::replace;
-use crate::output::{self, Ending, Outcome, refuse};
+use crate::output::{self, Ending, Outcome, refuse, to_json};
 
 /// The name of the console's Deployment and ConfigMap.
 const CONSOLE: &str = "etcd-sync-console";
@@ -55,7 +55,7 @@ impl output::Report for Report {
     }
 
     fn json(&self) -> Value {
-        Report::json(self)
+        to_json(Report::json(self))
     }
 }
 

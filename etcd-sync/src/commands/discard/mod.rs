@@ -109,6 +109,7 @@ impl Discard<'_> {
             return Ok(Outcome::Success);
         }
         backup.check_terminal()?;
+        backup.check_later_values()?;
         let prompt = "\nType discard to drop that cluster's data, or press Enter to cancel: ";
         options.confirm.ask(prompt, "discard")?.or_refuse()?;
         writers::ask_to_stop(self.shared, self.options).await?.or_refuse()?;

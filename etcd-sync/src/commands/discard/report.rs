@@ -1,14 +1,15 @@
 //! The report of `discard`.
 
 use common_text::wrap;
-use etcd_sync_planner::discard::{Plan, status_text};
+use etcd_sync_planner::discard::{Plan, PlanJson, status_text};
 use etcd_sync_planner::procedure::{ManualTask, run_report};
-use etcd_sync_planner::rejoin::Outcome as Done;
+use etcd_sync_planner::rejoin::{Outcome as Done, OutcomeJson};
 use etcd_sync_state::journal::Run;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
 use crate::executor::procedure::JournalCopy;
-use crate::output::{Report, palette};
+use crate::output::{Report, SetOnFailure, palette, to_json};
 
 #[derive(Default)]
 pub(super) struct DiscardReport {
@@ -46,14 +47,27 @@ impl Report for DiscardReport {
     }
 
     fn json(&self) -> Value {
-        json!({
-            "plan": self.plan.as_ref().map(Plan::json),
-            "run": self.run,
-            "skipped": self.skipped,
-            "refused": null,
-            "error": self.attempt.as_ref().map(|attempt| &attempt.error),
-            "result": self.attempt.as_ref().map(|attempt| attempt.done.json()),
-            "leftToYou": self.manual_tasks,
+        to_json(DiscardJson {
+            plan: self.plan.as_ref().map(Plan::json),
+            run: self.run.as_ref(),
+            skipped: self.skipped.as_deref(),
+            refused: SetOnFailure,
+            error: self.attempt.as_ref().map(|attempt| &attempt.error),
+            result: self.attempt.as_ref().map(|attempt| attempt.done.json()),
+            left_to_you: &self.manual_tasks,
         })
     }
+}
+
+/// The JSON document of `discard`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct DiscardJson<'a> {
+    plan: Option<PlanJson<'a>>,
+    run: Option<&'a Run>,
+    skipped: Option<&'a str>,
+    refused: SetOnFailure,
+    error: Option<&'a Option<String>>,
+    result: Option<OutcomeJson<'a>>,
+    left_to_you: &'a [ManualTask],
 }

@@ -11,13 +11,16 @@ use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_pair::link::role::role;
-use etcd_sync_planner::dns::{Answer as DnsAnswer, Propagation, Records, ServerKind, Target, list};
-use serde_json::{Value, json};
+use etcd_sync_planner::dns::{
+    Answer as DnsAnswer, ChangeJson, Propagation, Records, ReportJson, ServerKind, Target, list,
+};
+use serde::Serialize;
+use serde_json::Value;
 use tracing::{info, warn};
 
 use self::flags::{DnsAction, DnsCommandConfig};
-use crate::executor::dns::{Dns, Switched};
-use crate::output::{Ending, OnRefusal, Outcome, Report, confirm, palette, show};
+use crate::executor::dns::{Dns, Switched, SwitchedJson};
+use crate::output::{Ending, OnRefusal, Outcome, Report, SetOnFailure, confirm, palette, show, to_json};
 
 /// The time limit for reading the standby's role.
 const ROLE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -60,7 +63,7 @@ impl Report for VerifyReport {
     }
 
     fn json(&self) -> Value {
-        self.dns.report(&self.answers).json()
+        to_json(self.dns.report(&self.answers).json())
     }
 }
 
@@ -78,12 +81,13 @@ impl Report for SwitchReport {
     }
 
     fn json(&self) -> Value {
-        json!({
-            "change": self.dns.describe(self.before.as_ref()).json(),
-            "refused": null,
-            "error": null,
-            "switched": self.switched.as_ref().map(Switched::json),
-            "verified": self.answers.as_ref().map(|answers| self.dns.report(answers).json()),
+        let verified = self.answers.as_ref().map(|answers| self.dns.report(answers));
+        to_json(SwitchJson {
+            change: self.dns.describe(self.before.as_ref()).json(),
+            refused: SetOnFailure,
+            error: SetOnFailure,
+            switched: self.switched.as_ref().map(Switched::json),
+            verified: verified.as_ref().map(|report| report.json()),
         })
     }
 }
@@ -190,4 +194,14 @@ async fn wait(dns: &Dns) -> Vec<DnsAnswer> {
 
 fn outcome(dns: &Dns, answers: &[DnsAnswer]) -> Outcome {
     Outcome::success_if(dns.target().propagation(answers) == Propagation::Complete)
+}
+
+/// The JSON document of a DNS switch.
+#[derive(Serialize)]
+struct SwitchJson<'a> {
+    change: ChangeJson<'a>,
+    refused: SetOnFailure,
+    error: SetOnFailure,
+    switched: Option<SwitchedJson<'a>>,
+    verified: Option<ReportJson<'a>>,
 }

@@ -24,7 +24,7 @@ use self::kinds::kinds;
 use self::restart::restart;
 use crate::executor::procedure::preflight::run_preflight;
 use crate::executor::procedure::{Context as SwitchContext, steps};
-use crate::output::{Ending, Outcome, Report, palette};
+use crate::output::{Ending, Outcome, Report, palette, to_json};
 
 /// Runs each part, then writes the report. The exit code is 1 if a trial failed.
 pub async fn run(config: Config, options: DrillConfig) -> Result<Ending> {
@@ -60,7 +60,7 @@ impl Report for Drill {
     }
 
     fn json(&self) -> serde_json::Value {
-        Drill::json(self)
+        to_json(Drill::json(self))
     }
 }
 
@@ -69,7 +69,7 @@ fn write_files(drill: &Drill, options: &DrillConfig) -> Result<()> {
         write(file, &drill.markdown())?;
     }
     if let Some(file) = &options.json {
-        write(file, &format!("{:#}\n", drill.json()))?;
+        write(file, &format!("{:#}\n", to_json(drill.json())))?;
     }
     Ok(())
 }

@@ -1,12 +1,14 @@
 //! The report of a failover that a check has stopped.
 
 use anyhow::Error;
-use etcd_sync_planner::procedure::{MissingKeys, MissingKeysRefusal, SwitchRefusal, loss_report};
-use etcd_sync_state::journal::Run;
-use serde_json::{Value, json};
+use etcd_sync_planner::procedure::loss_report::{self, AccountJson};
+use etcd_sync_planner::procedure::{MissingKeys, MissingKeysRefusal, SwitchRefusal};
+use etcd_sync_state::journal::{Loss, Run};
+use serde::Serialize;
+use serde_json::Value;
 
 use crate::executor::procedure::PreparedRun;
-use crate::output::{Ending, OnRefusal, Refused, Report, palette};
+use crate::output::{Ending, OnRefusal, Refused, Report, palette, to_json};
 
 struct Stopped {
     run: Run,
@@ -38,6 +40,18 @@ impl Report for Stopped {
 
     fn json(&self) -> Value {
         let Stopped { run, missing, .. } = self;
-        json!({ "missing": missing, "loss": run.loss, "account": run.loss.is_some().then(|| loss_report::json(&run.account())) })
+        to_json(StoppedJson {
+            missing,
+            loss: run.loss.as_ref(),
+            account: run.loss.is_some().then(|| loss_report::json(&run.account())),
+        })
     }
+}
+
+/// The JSON document of a failover that stopped before its first change.
+#[derive(Serialize)]
+struct StoppedJson<'a> {
+    missing: &'a Option<MissingKeys>,
+    loss: Option<&'a Loss>,
+    account: Option<AccountJson>,
 }

@@ -13,7 +13,8 @@ use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::procedure::ManualTask;
 use etcd_sync_planner::procedure::run_report::{self, table};
 use etcd_sync_state::journal::{Command, Run, State, Step, StepStatus};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use tokio::time::timeout;
 
 use self::flags::JournalArgs;
@@ -22,7 +23,7 @@ use crate::executor::procedure::lock::RunLock;
 use crate::executor::procedure::steps::{EarlierMark, Released, clear_demoted, demoted_by, release_rewind};
 use crate::executor::procedure::{PRIMARY_TIMEOUT, run_json};
 use crate::executor::volumes;
-use crate::output::{Ending, Outcome, Report, palette, refuse};
+use crate::output::{Ending, Outcome, Report, palette, refuse, to_json};
 
 /// Shows all runs, or one. Exits with code 1 if a run is unfinished or not found.
 pub async fn run(config: Config, options: JournalArgs) -> Result<Ending> {
@@ -89,12 +90,13 @@ impl Report for JournalReport {
 
     fn json(&self) -> Value {
         match self {
-            JournalReport::All { runs, unreadable, .. } => {
-                json!({ "runs": runs.iter().map(run_json).collect::<Vec<Value>>(), "otherClusterError": unreadable })
-            }
+            JournalReport::All { runs, unreadable, .. } => to_json(RunsJson {
+                runs: runs.iter().map(run_json).collect::<Vec<Value>>(),
+                other_cluster_error: unreadable.as_deref(),
+            }),
             JournalReport::One(run) => run_json(run),
             JournalReport::Abandoned { run, message } => {
-                json!({ "run": run.as_ref().map(run_json), "said": message })
+                to_json(AbandonedJson { run: run.as_ref().map(run_json), said: message })
             }
         }
     }
@@ -236,4 +238,18 @@ async fn clear_mark(pair: &Pair, run: &str) -> String {
          etcdctl del {}",
         printable(&pair.keys.role)
     )
+}
+
+/// The JSON document of `journal`, after it abandoned a run.
+#[derive(Serialize)]
+struct AbandonedJson<'a> {
+    run: Option<Value>,
+    said: &'a str,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct RunsJson<'a> {
+    runs: Vec<Value>,
+    other_cluster_error: Option<&'a str>,
 }

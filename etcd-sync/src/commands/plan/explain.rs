@@ -10,7 +10,7 @@ use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::workload_clusters;
 use etcd_sync_planner::plan::explain::Explanation;
 
-use crate::output::{Ending, Outcome, Report};
+use crate::output::{Ending, Outcome, Report, to_json};
 
 /// The page size for CRDs, which are large.
 const CRDS_PAGE: i64 = 20;
@@ -35,7 +35,7 @@ impl Report for Vec<Explanation> {
     }
 
     fn json(&self) -> serde_json::Value {
-        serde_json::json!(self)
+        to_json(self)
     }
 }
 

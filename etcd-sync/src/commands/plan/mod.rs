@@ -19,13 +19,15 @@ use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_pair::link::{holds, identity};
 use etcd_sync_planner::controllers::Controllers;
-use etcd_sync_planner::{plan, status};
+use etcd_sync_planner::plan::{self, PlanJson};
+use etcd_sync_planner::status;
 use etcd_sync_preflight::{Clients, CopyReport, apply_reviews, before_copy};
 use etcd_sync_session::{DeletionGuard, Overwrites, SessionRefusal, decide_start};
 use etcd_sync_state::findings::{Finding, Level};
+use serde::Serialize;
 
 use self::flags::PlanArgs;
-use crate::output::{Ending, Outcome, Report, palette, show};
+use crate::output::{Ending, Outcome, Report, palette, show, to_json};
 
 /// Reads both clusters and reports the plan. Exits with code 1 if the preflight fails or replication would pause.
 pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
@@ -111,8 +113,15 @@ impl Report for PlanReport {
 
     fn json(&self) -> serde_json::Value {
         let PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings, controllers } = self;
-        let mut document = plan::json(plan, scope, conflicts, first_sync, paused.as_deref(), *phase, findings);
-        document["controllers"] = serde_json::json!(controllers);
-        etcd_sync_compat::output::plan(document)
+        let plan = plan::json(plan, scope, conflicts, first_sync, paused.as_deref(), *phase, findings);
+        etcd_sync_compat::output::plan(to_json(PlanReportJson { plan, controllers }))
     }
+}
+
+/// The JSON document of `plan`.
+#[derive(Serialize)]
+struct PlanReportJson<'a> {
+    #[serde(flatten)]
+    plan: PlanJson<'a>,
+    controllers: &'a Option<Controllers>,
 }

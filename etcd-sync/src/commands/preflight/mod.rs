@@ -7,18 +7,19 @@ use etcd_sync_config::Config;
 use etcd_sync_inspect::situation::Observer;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::findings_report::text;
-use etcd_sync_planner::procedure::Outage;
 use etcd_sync_planner::procedure::liveness::Alive;
-use etcd_sync_readiness::{NameServers, Readiness, SwitchOptions, before_switch};
+use etcd_sync_planner::procedure::{Outage, OutageJson};
+use etcd_sync_readiness::{NameServers, Readiness, ReadinessJson, SwitchOptions, before_switch};
 use etcd_sync_state::findings::{Level, worst};
-use etcd_sync_state::situation::{Report as Advice, Situation, advise};
-use serde_json::{Value, json};
+use etcd_sync_state::situation::{self, Report as Advice, Situation, advise};
+use serde::Serialize;
+use serde_json::Value;
 
 use self::flags::PreflightConfig;
 use crate::executor::dns::Dns;
 use crate::executor::procedure::facts::await_final_position;
 use crate::executor::procedure::liveness::probe_primary;
-use crate::output::{Ending, Outcome, Report, palette, refuse};
+use crate::output::{Ending, Outcome, Report, palette, refuse, to_json};
 
 /// Reports the findings. The exit code is 1 for warnings and 2 for failures.
 pub async fn run(config: Config, options: PreflightConfig) -> Result<Ending> {
@@ -65,12 +66,8 @@ impl Report for PreflightReport {
     }
 
     fn json(&self) -> Value {
-        let mut document = self.readiness.json();
-        document["situation"] = json!(self.advice);
-        if let Some((outage, primary)) = &self.outage {
-            document["failover"] = outage.json(primary.alive.as_ref());
-        }
-        document
+        let failover = self.outage.as_ref().map(|(outage, primary)| outage.json(primary.alive.as_ref()));
+        to_json(PreflightJson { readiness: self.readiness.json(), situation: &self.advice, failover })
     }
 }
 
@@ -99,4 +96,14 @@ async fn advice_unless_promoted(config: &Config) -> Result<Advice> {
     } else {
         Ok(advice)
     }
+}
+
+/// The JSON document of `preflight`.
+#[derive(Serialize)]
+struct PreflightJson<'a> {
+    #[serde(flatten)]
+    readiness: ReadinessJson<'a>,
+    situation: &'a situation::Report,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failover: Option<OutageJson<'a>>,
 }

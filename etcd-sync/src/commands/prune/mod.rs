@@ -22,18 +22,20 @@ use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::keys_for_writes;
 use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::prune::{
-    Candidate, Outcome as Done, Plan, PlannedAt, PruneResult, deletion_txn, may_delete, may_prune,
+    Candidate, Outcome as Done, OutcomeJson, Plan, PlanJson, PlannedAt, PruneResult, deletion_txn, may_delete,
+    may_prune,
 };
 use etcd_sync_state::saved::{Location, SavedBy};
 use etcd_sync_state::snapshot::ClusterSnapshot;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
 use self::flags::PruneArgs;
 use crate::commands::change::{self, Change};
 use crate::executor::backup::Backup;
 use crate::executor::primary::on_primary;
-use crate::output::{Ending, Outcome, Question, Report, refuse};
+use crate::output::{Ending, Outcome, Question, Report, SetOnFailure, refuse, to_json};
 
 /// The maximum number of concurrent deletions.
 const DELETES_AT_ONCE: usize = 128;
@@ -156,7 +158,7 @@ impl Report for PruneReport {
 
     fn json(&self) -> Value {
         let result = self.done.as_ref().map(|done| done.json(self.saved_in.as_ref()));
-        json!({ "plan": self.plan.json(), "refused": null, "error": null, "result": result })
+        to_json(PruneJson { plan: self.plan.json(), refused: SetOnFailure, error: SetOnFailure, result })
     }
 }
 
@@ -283,4 +285,13 @@ async fn delete(pair: &Pair, scope: &Scope, key: &Bytes, mod_revision: Revision)
 
 fn unix_time() -> Duration {
     SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
+}
+
+/// The JSON document of `prune`.
+#[derive(Serialize)]
+struct PruneJson<'a> {
+    plan: PlanJson<'a>,
+    refused: SetOnFailure,
+    error: SetOnFailure,
+    result: Option<OutcomeJson<'a>>,
 }

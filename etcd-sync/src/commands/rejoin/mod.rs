@@ -117,6 +117,7 @@ impl Command<'_> {
             return Ok(Outcome::Success);
         }
         backup.check_terminal()?;
+        backup.check_later_values()?;
         let action = match plan.to_save() {
             0 => "make the old primary the standby",
             _ => "save them, then delete or replace them and rejoin",

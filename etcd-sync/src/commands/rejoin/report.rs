@@ -3,12 +3,13 @@
 use common_text::wrap;
 use etcd_sync_compat::output::rejoin_plan;
 use etcd_sync_planner::procedure::{ManualTask, run_report};
-use etcd_sync_planner::rejoin::{Outcome as Done, Plan, WritesOfBoth};
+use etcd_sync_planner::rejoin::{Outcome as Done, OutcomeJson, Plan, WritesOfBoth, WritesOfBothJson};
 use etcd_sync_state::journal::Run;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
 use crate::executor::procedure::JournalCopy;
-use crate::output::{Report, palette};
+use crate::output::{Report, SetOnFailure, palette, to_json};
 
 #[derive(Default)]
 pub(super) struct RejoinReport {
@@ -47,15 +48,15 @@ impl Report for RejoinReport {
     }
 
     fn json(&self) -> Value {
-        json!({
-            "writes": self.writes.as_ref().map(WritesOfBoth::json),
-            "plan": self.plan.as_ref().map(Plan::json).map(rejoin_plan),
-            "run": self.run,
-            "skipped": self.skipped.as_ref().map(|skipped| &skipped.reason),
-            "refused": null,
-            "error": null,
-            "result": self.attempt.as_ref().map(|attempt| attempt.done.json()),
-            "leftToYou": self.manual_tasks,
+        to_json(RejoinJson {
+            writes: self.writes.as_ref().map(WritesOfBoth::json),
+            plan: self.plan.as_ref().map(|plan| rejoin_plan(to_json(plan.json()))),
+            run: self.run.as_ref(),
+            skipped: self.skipped.as_ref().map(|skipped| &skipped.reason),
+            refused: SetOnFailure,
+            error: SetOnFailure,
+            result: self.attempt.as_ref().map(|attempt| attempt.done.json()),
+            left_to_you: &self.manual_tasks,
         })
     }
 }
@@ -80,4 +81,18 @@ impl Skipped {
         }
         wrap(&format!("Nothing to do: {}.", self.reason), "", "") + &wrap(&next.join(" "), "Next: ", "      ")
     }
+}
+
+/// The JSON document of `rejoin`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct RejoinJson<'a> {
+    writes: Option<WritesOfBothJson<'a>>,
+    plan: Option<Value>,
+    run: Option<&'a Run>,
+    skipped: Option<&'a String>,
+    refused: SetOnFailure,
+    error: SetOnFailure,
+    result: Option<OutcomeJson<'a>>,
+    left_to_you: &'a [ManualTask],
 }

@@ -6,12 +6,13 @@ use anyhow::{Context, Result, bail};
 use etcd_sync_config::Config;
 use etcd_sync_kube_api::restart::{self, Search};
 use etcd_sync_planner::restart::{RestartPlan, RestartReport};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
 use self::flags::RestartServicesConfig;
 use crate::commands::change::{self, Change};
 use crate::flags::restart::RestartConfig;
-use crate::output::{Ending, Outcome, Question, Report};
+use crate::output::{Ending, Outcome, Question, Report, SetOnFailure, to_json};
 
 const NO_API_SERVER: &str = "no API server is configured for the standby: pass --standby-kubeconfig FILE, or \
     --standby-api-server and --standby-api-token-file, or run this command in a pod on the standby";
@@ -80,7 +81,7 @@ impl Report for ServicesReport {
     }
 
     fn json(&self) -> Value {
-        json!({ "plan": self.plan, "refused": null, "result": self.result })
+        to_json(ServicesJson { plan: &self.plan, refused: SetOnFailure, result: self.result.as_ref() })
     }
 }
 
@@ -95,4 +96,12 @@ fn outcome(plan: &RestartPlan, report: Option<&RestartReport>) -> Result<Outcome
     }
     let is_complete = !plan.needs_manual_restart() && report.is_none_or(RestartReport::is_complete);
     Ok(Outcome::success_if(is_complete))
+}
+
+/// The JSON document of `restart-services`.
+#[derive(Serialize)]
+struct ServicesJson<'a> {
+    plan: &'a RestartPlan,
+    refused: SetOnFailure,
+    result: Option<&'a RestartReport>,
 }

@@ -1,12 +1,13 @@
 //! The reports of `restore`.
 
 use common_text::count;
-use etcd_sync_planner::restore::Report as Tally;
-use etcd_sync_planner::restore::origins::Origins;
+use etcd_sync_planner::restore::origins::{OriginJson, Origins};
+use etcd_sync_planner::restore::{Report as Tally, StateJson};
 use etcd_sync_state::saved::FileHeader;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
-use crate::output::Report;
+use crate::output::{Report, SetOnFailure, to_json};
 
 pub(super) struct RestoreReport {
     /// The header, if the values come from a file.
@@ -32,10 +33,15 @@ impl Report for RestoreReport {
     }
 
     fn json(&self) -> Value {
-        json!({
-            "file": self.file, "plan": self.plan.json(), "closed": self.plan.undecryptable(), "refused": null,
-            "error": null, "result": self.result.as_ref().map(Tally::json), "cleared": self.cleared,
-            "savedBy": self.origins.json(),
+        to_json(RestoreJson {
+            file: self.file.as_ref(),
+            plan: self.plan.json(),
+            closed: self.plan.undecryptable(),
+            refused: SetOnFailure,
+            error: SetOnFailure,
+            result: self.result.as_ref().map(Tally::json),
+            cleared: self.cleared,
+            saved_by: self.origins.json(),
         })
     }
 }
@@ -65,6 +71,28 @@ impl Report for DiscardReport {
     }
 
     fn json(&self) -> Value {
-        json!({ "saved": self.saved, "refused": null, "discarded": self.discarded.unwrap_or(0) })
+        to_json(DiscardJson { saved: &self.saved, refused: SetOnFailure, discarded: self.discarded.unwrap_or(0) })
     }
+}
+
+/// The JSON document of `restore`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct RestoreJson<'a> {
+    file: Option<&'a FileHeader>,
+    plan: Vec<StateJson<'a>>,
+    closed: u64,
+    refused: SetOnFailure,
+    error: SetOnFailure,
+    result: Option<Vec<StateJson<'a>>>,
+    cleared: u64,
+    saved_by: Vec<OriginJson<'a>>,
+}
+
+/// The JSON document of `restore`, if it discards the saved values.
+#[derive(Serialize)]
+struct DiscardJson<'a> {
+    saved: &'a [String],
+    refused: SetOnFailure,
+    discarded: u64,
 }

@@ -16,15 +16,17 @@ use etcd_sync_inspect::roles::directed;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::revisions::{
-    Layout, Member, Revisions, RevisionsRefusal, SCRIPT_NAME, Script, ScriptOutput, Step, announce_restore_txn, steps,
+    Layout, Member, Revisions, RevisionsJson, RevisionsRefusal, SCRIPT_NAME, Script, ScriptOutput, Step,
+    announce_restore_txn, steps,
 };
 use etcd_sync_preflight::is_plain_pair;
 use etcd_sync_state::direction::Purpose;
+use serde::Serialize;
 
 use self::flags::{EtcdLayout, RevisionsArgs};
 use crate::executor::private_file;
 use crate::flags::output::FileOrStdout;
-use crate::output::{Ending, Outcome, Report, print, refuse};
+use crate::output::{Ending, Outcome, Report, print, refuse, to_json};
 
 /// Reports both clusters' revisions. Exits with code 1 if the standby's is too low.
 pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
@@ -98,11 +100,11 @@ impl Report for RevisionsReport {
     }
 
     fn json(&self) -> serde_json::Value {
-        let mut document = self.revisions.json(&self.steps, self.is_announced);
-        if let Some(ScriptOutput::File(path)) = &self.script {
-            document["script"] = path.as_str().into();
-        }
-        document
+        let script = match &self.script {
+            Some(ScriptOutput::File(path)) => Some(path.as_str()),
+            _ => None,
+        };
+        to_json(RevisionsReportJson { revisions: self.revisions.json(&self.steps, self.is_announced), script })
     }
 }
 
@@ -133,4 +135,13 @@ async fn layout(config: &Config, standby: &Etcd, given: Option<EtcdLayout>) -> R
         Some(EtcdLayout::Kubeadm) | None => Layout::Kubeadm,
         Some(EtcdLayout::K3s) => Layout::K3s,
     })
+}
+
+/// The JSON document of `revisions`.
+#[derive(Serialize)]
+struct RevisionsReportJson<'a> {
+    #[serde(flatten)]
+    revisions: RevisionsJson<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    script: Option<&'a str>,
 }

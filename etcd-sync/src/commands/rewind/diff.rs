@@ -15,14 +15,14 @@ use etcd_sync_core::scope::{Decision, Reason};
 use etcd_sync_planner::rewind::view::{Difference, Document};
 use futures_util::TryStreamExt;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use similar::TextDiff;
 
 use super::earlier::EarlierValues;
 use super::flags::{ViewArgs, ViewOutput};
 use super::source::SnapshotFacts;
 use super::target::Target;
-use crate::output::{Ending, Outcome, Report, show};
+use crate::output::{Ending, Outcome, Report, show, to_json};
 
 /// The time limit for finding a minimal diff of one object. After it, a longer diff is accepted.
 const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
@@ -39,7 +39,7 @@ struct DiffReport {
     snapshot: Option<SnapshotFacts>,
     notes: Vec<String>,
     /// Empty in text output, which prints each difference at once.
-    differences: Vec<Value>,
+    differences: Vec<DifferenceJson>,
     deleted: u64,
     changed: u64,
     equal: u64,
@@ -123,10 +123,14 @@ impl DiffReport {
         let key = printable(key);
         match options.output {
             ViewOutput::Yaml => show(&patch(&key, &difference)),
-            ViewOutput::Json => self.differences.push(json!({
-                "key": key, "state": state, "hiddenValuesDiffer": difference.hidden_values_differ, "notes": notes(&difference),
-                "earlier": difference.earlier.content, "live": difference.live.as_ref().map(|live| &live.content),
-            })),
+            ViewOutput::Json => self.differences.push(DifferenceJson {
+                key,
+                state,
+                hidden_values_differ: difference.hidden_values_differ,
+                notes: notes(&difference),
+                earlier: difference.earlier.content.clone(),
+                live: difference.live.as_ref().map(|live| live.content.clone()),
+            }),
         }
     }
 }
@@ -178,6 +182,17 @@ impl Report for DiffReport {
     }
 
     fn json(&self) -> Value {
-        json!(self)
+        to_json(self)
     }
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct DifferenceJson {
+    key: String,
+    state: &'static str,
+    hidden_values_differ: Option<bool>,
+    notes: Vec<String>,
+    earlier: Value,
+    live: Option<Value>,
 }

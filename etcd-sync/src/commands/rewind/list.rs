@@ -4,7 +4,9 @@ use anyhow::{Context, Result};
 use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::state::Condition;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::rewind::bursts::Source;
@@ -14,13 +16,14 @@ use etcd_sync_recovery::object::{is_crd, key_value};
 use etcd_sync_recovery::relations::is_release_record;
 use etcd_sync_state::snapshot::ClusterSnapshot;
 use etcd_sync_undo_log::{EntryKind, Reach};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
 use super::flags::ListArgs;
 use super::logs::Logs;
 use super::source::resolve_kinds;
 use crate::executor::undo_log;
-use crate::output::{Report, refuse};
+use crate::output::{Report, refuse, to_json};
 
 pub(super) struct ListReport {
     link: String,
@@ -114,12 +117,26 @@ impl Report for ListReport {
 
     fn json(&self) -> Value {
         let ClusterSnapshot { condition, paused_kinds, .. } = &self.record;
-        let mut document = json!(self.listing);
-        document["rewind"] = json!(Reach { paused_kinds: paused_kinds.resources(), ..self.reach.clone() });
-        document["latestRevision"] = json!(self.latest);
-        document["paused"] = json!(condition);
-        document["pausedKinds"] = json!(paused_kinds);
-        document["notes"] = json!(self.notes);
-        document
+        to_json(ListJson {
+            listing: &self.listing,
+            rewind: Reach { paused_kinds: paused_kinds.resources(), ..self.reach.clone() },
+            latest_revision: self.latest,
+            paused: condition,
+            paused_kinds,
+            notes: &self.notes,
+        })
     }
+}
+
+/// The JSON document of `rewind list`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ListJson<'a> {
+    #[serde(flatten)]
+    listing: &'a Listing,
+    rewind: Reach,
+    latest_revision: Revision,
+    paused: &'a Option<Condition>,
+    paused_kinds: &'a Paused,
+    notes: &'a [String],
 }

@@ -5,13 +5,14 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use common_text::wrap;
 use etcd_sync_config::Config;
-use etcd_sync_planner::rewind::inventory::Inventory;
-use serde_json::{Value, json};
+use etcd_sync_planner::rewind::inventory::{Inventory, InventoryJson};
+use serde::Serialize;
+use serde_json::Value;
 
 use super::flags::ListArgs;
 use super::snapshot::OpenSnapshot;
 use super::source::SnapshotFacts;
-use crate::output::{Ending, Outcome, Report};
+use crate::output::{Ending, Outcome, Report, to_json};
 
 struct SnapshotReport {
     facts: SnapshotFacts,
@@ -48,9 +49,15 @@ impl Report for SnapshotReport {
     }
 
     fn json(&self) -> Value {
-        let mut document = self.inventory.json();
-        document["snapshot"] = json!(self.facts);
-        document["notes"] = json!(self.notes);
-        document
+        to_json(SnapshotJson { inventory: self.inventory.json(), snapshot: &self.facts, notes: &self.notes })
     }
+}
+
+/// The JSON document of `rewind list` for a snapshot.
+#[derive(Serialize)]
+struct SnapshotJson<'a> {
+    #[serde(flatten)]
+    inventory: InventoryJson<'a>,
+    snapshot: &'a SnapshotFacts,
+    notes: &'a [String],
 }

@@ -13,11 +13,14 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_planner::write_back::Selection;
-use etcd_sync_planner::write_back::plan::{NO_ADMISSION, Options, Plan, PrimaryFacts, Section, WriteBackRefusal};
+use etcd_sync_planner::write_back::plan::{
+    ItemJson, NO_ADMISSION, Options, Plan, PrimaryFacts, Section, WriteBackRefusal,
+};
 use etcd_sync_recovery::object::key_value;
 use etcd_sync_state::saved::{Location, SavedBy};
 use etcd_sync_undo_log::Moment;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
 use super::earlier::read_offer;
 use super::flags::{RestoreArgs, SectionAction};
@@ -28,7 +31,9 @@ use super::write::write;
 use super::{from_saved, from_snapshot};
 use crate::executor::backup::Backup;
 use crate::executor::restore_target::Primary;
-use crate::output::{Confirmation, Ending, OnRefusal, Outcome, Report, Unconfirmed, confirm, refuse, show};
+use crate::output::{
+    Confirmation, Ending, OnRefusal, Outcome, Report, SetOnFailure, Unconfirmed, confirm, refuse, show, to_json,
+};
 
 const UNREADABLE: &str = "the primary cannot be read";
 
@@ -64,7 +69,7 @@ struct RestoreReport {
     /// The commands that keep the disks of terminating claims.
     protect_disks: Vec<String>,
     /// The plan before any section was declined. It is encoded, because the restore changes it.
-    plan: Option<Value>,
+    plan: Option<Vec<ItemJson>>,
     saved_in: Option<Location>,
     /// The plan, with the result for each object.
     result: Option<(Plan, Arc<Scope>)>,
@@ -80,10 +85,18 @@ impl Report for RestoreReport {
 
     fn json(&self) -> Value {
         let RestoreReport { target, moment, notes, paused_kinds, protect_disks, plan, saved_in, result, .. } = self;
-        json!({
-            "target": target, "moment": moment, "snapshot": self.snapshot, "notes": notes, "pausedKinds": paused_kinds,
-            "protectDisks": protect_disks, "plan": plan, "refused": null, "error": null, "savedIn": saved_in,
-            "result": result.as_ref().map(|(plan, _)| plan.json()),
+        to_json(RestoreJson {
+            target: target.as_deref(),
+            moment: moment.as_ref(),
+            snapshot: self.snapshot.as_ref(),
+            notes,
+            paused_kinds,
+            protect_disks,
+            plan: plan.as_deref(),
+            refused: SetOnFailure,
+            error: SetOnFailure,
+            saved_in: saved_in.as_ref(),
+            result: result.as_ref().map(|(plan, _)| plan.json()),
         })
     }
 }
@@ -329,4 +342,21 @@ fn confirm_sections(plan: &mut Plan, primary: Primary<'_>, facts: &PrimaryFacts,
         }
     }
     Ok(())
+}
+
+/// The JSON document of `rewind restore`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct RestoreJson<'a> {
+    target: Option<&'a str>,
+    moment: Option<&'a Moment>,
+    snapshot: Option<&'a SnapshotFacts>,
+    notes: &'a [String],
+    paused_kinds: &'a [String],
+    protect_disks: &'a [String],
+    plan: Option<&'a [ItemJson]>,
+    refused: SetOnFailure,
+    error: SetOnFailure,
+    saved_in: Option<&'a Location>,
+    result: Option<Vec<ItemJson>>,
 }

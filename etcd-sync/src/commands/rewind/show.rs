@@ -7,12 +7,13 @@ use common_text::{count, escape, wrap};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_planner::rewind::view::Omission;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
 use super::earlier::EarlierValues;
 use super::flags::{ViewArgs, ViewOutput};
 use super::target::Target;
-use crate::output::{Ending, Outcome, Report, remark, show};
+use crate::output::{Ending, Outcome, Report, remark, show, to_json};
 
 /// The JSON document. YAML is printed object by object instead.
 struct ShowReport {
@@ -62,6 +63,16 @@ impl Report for ShowReport {
     }
 
     fn json(&self) -> Value {
-        json!({"apiVersion": "v1", "kind": "List", "items": self.items, "notes": self.notes})
+        to_json(ListJson { api_version: "v1", kind: "List", items: &self.items, notes: &self.notes })
     }
+}
+
+/// The JSON document of `rewind show`, which kubectl reads as a list.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ListJson<'a> {
+    api_version: &'a str,
+    kind: &'a str,
+    items: &'a [Value],
+    notes: &'a [String],
 }

@@ -8,11 +8,12 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_planner::procedure::{decide, loss_report, readiness_text};
-use etcd_sync_readiness::{Purpose, Readiness};
+use etcd_sync_readiness::{Purpose, Readiness, ReadinessJson};
 use etcd_sync_state::findings::Check;
 use etcd_sync_state::findings::filtered::FilteredFact;
 use etcd_sync_state::journal::account::Account;
 use etcd_sync_state::journal::{Command, Run};
+use serde::Serialize;
 
 use self::flags::SwitchoverConfig;
 use crate::executor::procedure::account::{add_preflight, link_state};
@@ -21,7 +22,7 @@ use crate::executor::procedure::preflight::run_preflight;
 use crate::executor::procedure::steps::{self, SwitchKind, SwitchSteps};
 use crate::executor::procedure::{Context, confirm_and_execute, facts, prepare_switch};
 use crate::flags::procedure::SwitchoverFlags;
-use crate::output::{Ending, OnRefusal, Report, palette, refuse, show};
+use crate::output::{Ending, OnRefusal, Report, palette, refuse, show, to_json};
 
 /// Runs the checks, shows the plan, and executes the steps. Exits with 1 if refused or if a step fails.
 pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending> {
@@ -78,7 +79,7 @@ impl Report for NotReady {
     }
 
     fn json(&self) -> serde_json::Value {
-        serde_json::json!({ "preflight": self.0.json() })
+        to_json(NotReadyJson { preflight: self.0.json() })
     }
 }
 
@@ -93,4 +94,10 @@ fn accept(context: &Context<'_>, flags: &SwitchoverFlags, preflight: &Readiness,
     run.accepted.checks.clone_from(accepted);
     preflight.record_in(run);
     Ok(())
+}
+
+/// The JSON document of a switchover whose preflight failed.
+#[derive(Serialize)]
+struct NotReadyJson<'a> {
+    preflight: ReadinessJson<'a>,
 }

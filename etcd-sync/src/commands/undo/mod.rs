@@ -50,8 +50,12 @@ pub async fn run(config: Config, options: UndoConfig) -> Result<Ending> {
     if let Some(reclaim) = &options.reclaim {
         return Box::pin(reclaim::run(config, reclaim, options.confirm)).await;
     }
-    let command =
-        Undo { pair: Pair::new(&config)?, encryption: config.encryption()?, config: &config, options: &options };
+    let pair = Pair::new(&config)?;
+    let encryption = match config.encryption() {
+        Ok(encryption) => encryption,
+        Err(error) => return Ok(Undo::ending_without_plan(error.into())),
+    };
+    let command = Undo { pair, encryption, config: &config, options: &options };
     change::run(&command, options.confirm).await
 }
 

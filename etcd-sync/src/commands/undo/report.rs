@@ -3,10 +3,11 @@
 use etcd_sync_core::link::role::Promotion;
 use etcd_sync_planner::procedure::ManualTask;
 use etcd_sync_planner::reclaim::Plan;
-use etcd_sync_planner::undo::{ChangedKey, plan_json};
-use serde_json::{Value, json};
+use etcd_sync_planner::undo::{ChangedKey, PlanJson, plan_json};
+use serde::Serialize;
+use serde_json::Value;
 
-use crate::output::{Report, palette};
+use crate::output::{Report, palette, to_json};
 
 #[derive(Default)]
 pub(super) struct UndoReport {
@@ -35,11 +36,11 @@ impl Report for UndoReport {
 
     fn json(&self) -> Value {
         let undone = self.undone.as_ref();
-        json!({
-            "plan": self.plan.as_ref().map(|(promotion, written)| plan_json(&promotion.run, written)),
-            "undone": undone.map(|undone| &undone.run),
-            "saved": undone.map_or(0, |undone| undone.saved),
-            "leftToYou": undone.map_or(&[][..], |undone| &undone.tasks),
+        to_json(UndoJson {
+            plan: self.plan.as_ref().map(|(promotion, written)| plan_json(&promotion.run, written)),
+            undone: undone.map(|undone| &undone.run),
+            saved: undone.map_or(0, |undone| undone.saved),
+            left_to_you: undone.map_or(&[][..], |undone| &undone.tasks),
         })
     }
 }
@@ -55,6 +56,16 @@ impl Report for ReclaimReport {
     }
 
     fn json(&self) -> Value {
-        self.plan.json(self.is_done)
+        to_json(self.plan.json(self.is_done))
     }
+}
+
+/// The JSON document of `undo`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct UndoJson<'a> {
+    plan: Option<PlanJson<'a>>,
+    undone: Option<&'a String>,
+    saved: usize,
+    left_to_you: &'a [ManualTask],
 }

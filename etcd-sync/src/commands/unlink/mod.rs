@@ -27,7 +27,7 @@ use self::flags::UnlinkArgs;
 use self::plan::{Facts, Plan, UnlinkRefusal};
 use crate::commands::change::{self, Change};
 use crate::executor::role::with_retries;
-use crate::output::{Ending, Outcome, Question, Report, refuse};
+use crate::output::{Ending, Outcome, Question, Report, refuse, to_json};
 
 /// Entries read at once.
 const ENTRIES_AT_ONCE: i64 = 120;
@@ -144,7 +144,7 @@ impl Report for UnlinkReport {
     }
 
     fn json(&self) -> serde_json::Value {
-        self.plan.json(self.is_removed)
+        to_json(self.plan.json(self.is_removed))
     }
 }
 

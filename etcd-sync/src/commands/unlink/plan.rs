@@ -6,7 +6,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_planner::holds::listed;
 use etcd_sync_state::snapshot::ClusterSnapshot;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 /// The reason why nothing is removed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -165,21 +165,38 @@ impl Plan {
         lines.join("\n") + "\n"
     }
 
-    pub fn json(&self, removed: bool) -> Value {
-        json!({
-            "link": self.link,
-            "prefixes": self.prefixes,
-            "checkpoint": self.checkpoint,
-            "keys": self.keys,
-            "savedValues": self.saved,
-            "waitingValues": self.waiting,
-            "holds": self.holds,
-            "gate": self.has_gate,
-            "endsRole": self.ends_role(),
-            "others": self.others,
-            "removed": removed,
-        })
+    pub fn json(&self, removed: bool) -> PlanJson<'_> {
+        PlanJson {
+            link: &self.link,
+            prefixes: self.prefixes.as_deref(),
+            checkpoint: self.checkpoint.as_ref(),
+            keys: self.keys,
+            saved_values: self.saved,
+            waiting_values: self.waiting,
+            holds: &self.holds,
+            gate: self.has_gate,
+            ends_role: self.ends_role(),
+            others: &self.others,
+            removed,
+        }
     }
+}
+
+/// The JSON document of `unlink`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PlanJson<'a> {
+    link: &'a str,
+    prefixes: Option<&'a str>,
+    checkpoint: Option<&'a Checkpoint>,
+    keys: u64,
+    saved_values: u64,
+    waiting_values: u64,
+    holds: &'a [String],
+    gate: bool,
+    ends_role: bool,
+    others: &'a [String],
+    removed: bool,
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ use self::command::Action;
 pub use self::error::DnsError;
 use self::key_file::read_key;
 use self::servers::Server;
-pub use self::switched::Switched;
+pub use self::switched::{Switched, SwitchedJson};
 use self::update::Primary;
 use crate::flags::dns::{DnsChange, DnsConfig};
 

@@ -1,8 +1,11 @@
 //! The result of changing a name's records.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use etcd_sync_planner::dns::{Records, Target, list, seconds};
 use etcd_sync_state::journal::redact::redacted_command;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 /// The result of a DNS switch.
 #[derive(Clone, Debug)]
@@ -48,14 +51,24 @@ impl Switched {
         }
     }
 
-    pub fn json(&self) -> Value {
+    pub fn json(&self) -> SwitchedJson<'_> {
         match self {
-            Switched::AlreadyAtTarget => json!({ "kind": "already" }),
+            Switched::AlreadyAtTarget => SwitchedJson::Already,
             Switched::Updated { before, after } => {
-                json!({ "kind": "updated", "before": before.addresses, "after": after.addresses })
+                SwitchedJson::Updated { before: &before.addresses, after: &after.addresses }
             }
-            Switched::CommandSucceeded { command } => json!({ "kind": "ran", "command": redacted_command(command) }),
-            Switched::Manual(_) => json!({ "kind": "manual" }),
+            Switched::CommandSucceeded { command } => SwitchedJson::Ran { command: redacted_command(command) },
+            Switched::Manual(_) => SwitchedJson::Manual,
         }
     }
+}
+
+/// [`Switched`] in a JSON document.
+#[derive(Serialize)]
+#[serde(tag = "kind", rename_all = "camelCase")]
+pub enum SwitchedJson<'a> {
+    Already,
+    Updated { before: &'a BTreeSet<IpAddr>, after: &'a BTreeSet<IpAddr> },
+    Ran { command: String },
+    Manual,
 }

@@ -4,10 +4,11 @@ use std::path::PathBuf;
 
 use common_text::wrap;
 use etcd_sync_planner::procedure::{manual_tasks_text, run_report};
-use etcd_sync_state::journal::Run;
-use serde_json::{Value, json};
+use etcd_sync_state::journal::{PlannedStep, Run};
+use serde::Serialize;
+use serde_json::Value;
 
-use crate::output::{Report, palette};
+use crate::output::{Report, palette, to_json};
 
 /// The path of the copy of a run's journal, if there is one.
 #[derive(Default)]
@@ -39,7 +40,7 @@ impl Report for SwitchReport {
 
     fn json(&self) -> Value {
         match self {
-            SwitchReport::Unconfirmed(run) => json!({ "plan": run.plan }),
+            SwitchReport::Unconfirmed(run) => to_json(UnconfirmedJson { plan: &run.plan }),
             SwitchReport::DryRun(run) | SwitchReport::Attempted { run, .. } => run_json(run),
         }
     }
@@ -47,5 +48,11 @@ impl Report for SwitchReport {
 
 /// The JSON of a run, with the fields of earlier releases.
 pub fn run_json(run: &Run) -> Value {
-    etcd_sync_compat::output::run(run, run_report::json(run))
+    etcd_sync_compat::output::run(run, to_json(run_report::json(run)))
+}
+
+/// The JSON document of a switch that was not confirmed.
+#[derive(Serialize)]
+struct UnconfirmedJson<'a> {
+    plan: &'a [PlannedStep],
 }

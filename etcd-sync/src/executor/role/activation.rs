@@ -25,7 +25,7 @@ use etcd_sync_planner::removable::is_in_place;
 use etcd_sync_recovery::families::{GENERATION_DELAY, Item, order};
 use etcd_sync_state::journal::Details;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use serde_json::{Value, json};
+use serde::Serialize;
 use tokio::time::sleep;
 
 /// Values read at once.
@@ -74,17 +74,17 @@ impl Activated {
         }
     }
 
-    pub fn json(&self) -> Value {
+    pub fn json(&self) -> ActivatedJson<'_> {
         let waiting = self.kept.iter();
-        let waiting = waiting
-            .map(|(blocker, (count, keys))| json!({ "reason": blocker.to_string(), "count": count, "keys": keys }));
-        json!({
-            "activated": self.activated,
-            "discarded": self.dropped,
-            "waiting": waiting.collect::<Vec<_>>(),
-            "releasedHolds": self.released.holds,
-            "removedGate": self.released.had_gate,
-        })
+        let waiting =
+            waiting.map(|(blocker, (count, keys))| WaitingJson { reason: blocker.to_string(), count: *count, keys });
+        ActivatedJson {
+            activated: self.activated,
+            discarded: self.dropped,
+            waiting: waiting.collect::<Vec<_>>(),
+            released_holds: self.released.holds,
+            removed_gate: self.released.had_gate,
+        }
     }
 
     /// The line about the gate. Empty if there was none.
@@ -321,4 +321,22 @@ fn is_committed(outcome: Result<TxnReply, WriteError>) -> Result<bool> {
         bail!("this cluster is not the primary; waiting objects can be activated only after the promotion");
     }
     Ok(reply.succeeded)
+}
+
+/// The JSON document of `activate`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ActivatedJson<'a> {
+    activated: u64,
+    discarded: u64,
+    waiting: Vec<WaitingJson<'a>>,
+    released_holds: u64,
+    removed_gate: bool,
+}
+
+#[derive(Serialize)]
+struct WaitingJson<'a> {
+    reason: String,
+    count: u64,
+    keys: &'a [String],
 }

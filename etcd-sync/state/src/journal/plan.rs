@@ -6,7 +6,6 @@ use common_text::count;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_undo_log::Moment;
 use serde::{Deserialize, Serialize, Serializer};
-use serde_json::json;
 
 use super::Step;
 
@@ -191,14 +190,31 @@ impl fmt::Display for Action {
 
 impl Serialize for PlannedStep {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        json!({ "step": self.step, "what": self.action.to_string(), "action": self.action }).serialize(serializer)
+        PlannedStepJson { step: &self.step, what: self.action.to_string(), action: &self.action }.serialize(serializer)
     }
 }
 
 impl Serialize for Replanned {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Replanned { step, attempt, previous } = self;
-        let fields = json!({ "step": step, "attempt": attempt, "was": previous.to_string(), "previous": previous });
+        let fields = ReplannedJson { step, attempt, was: previous.to_string(), previous };
         fields.serialize(serializer)
     }
+}
+
+/// A stored [`PlannedStep`]. Earlier releases read `what`.
+#[derive(Serialize)]
+struct PlannedStepJson<'a> {
+    step: &'a Step,
+    what: String,
+    action: &'a Action,
+}
+
+/// A stored [`Replanned`]. Earlier releases read `was`.
+#[derive(Serialize)]
+struct ReplannedJson<'a> {
+    step: &'a Step,
+    attempt: &'a usize,
+    was: String,
+    previous: &'a Action,
 }

@@ -61,7 +61,9 @@ impl RoleChange {
 
     /// Undoes [`RoleChange::demote`]. A cluster that was promoted or reclaimed had the role primary, and others had none.
     pub fn clear_demotion(keys: &StateKeys, demoted: &ClusterSnapshot) -> RoleChange {
-        let had_role = demoted.promotion.exists() || demoted.reclaim.exists();
+        // Release 14450b8 recorded a promotion for each link, and gave the cluster no role.
+        let was_promoted = demoted.promotion.entry().is_some_and(|entry| entry.key == keys.promotion);
+        let had_role = was_promoted || demoted.reclaim.exists();
         RoleChange::new(keys, vec![if had_role { put(&keys.role, ROLE_PRIMARY) } else { delete(&keys.role) }])
     }
 

@@ -107,6 +107,9 @@ fn cleared_demotion_restores_the_earlier_role() {
     assert_eq!(cleared(ClusterSnapshot::default()), [delete(&keys.role)]);
     let promotion = Fact::decode(entry(&keys.promotion, promotion("r0").encode(), 4), Promotion::decode);
     assert_eq!(cleared(ClusterSnapshot { promotion, ..ClusterSnapshot::default() }), [put(&keys.role, ROLE_PRIMARY)]);
+    let of_link =
+        Fact::decode(entry(&"/a link's promotion".into(), self::promotion("r0").encode(), 4), Promotion::decode);
+    assert_eq!(cleared(ClusterSnapshot { promotion: of_link, ..ClusterSnapshot::default() }), [delete(&keys.role)]);
     let reclaim = Fact::decode(entry(&RECLAIM.into(), Reclaim::new("r0", "ada", 1).encode(), 4), Reclaim::decode);
     assert_eq!(cleared(ClusterSnapshot { reclaim, ..ClusterSnapshot::default() }), [put(&keys.role, ROLE_PRIMARY)]);
 }

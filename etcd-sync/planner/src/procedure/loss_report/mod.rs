@@ -5,8 +5,9 @@ mod tests;
 
 use common_text::{count, wrap};
 use etcd_sync_state::findings::filtered::FilteredFact;
+use etcd_sync_state::journal::Loss;
 use etcd_sync_state::journal::account::{Account, Cause, Effect, Entry};
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use super::position_text;
 
@@ -80,21 +81,21 @@ pub fn names_text(account: &Account) -> String {
     text
 }
 
-pub fn json(account: &Account) -> Value {
-    let entries = account.entries.iter().map(|entry| {
-        let mut fields = json!(entry);
-        fields["effect"] = json!(entry.cause.effect());
-        fields["names"] = json!(entry.names);
-        fields["summary"] = json!(summary(entry));
-        fields
+pub fn json(account: &Account) -> AccountJson {
+    let entries = account.entries.iter().map(|entry| EntryJson {
+        cause: entry.cause.clone(),
+        count: entry.count,
+        effect: entry.cause.effect(),
+        names: entry.names.clone(),
+        summary: summary(entry),
     });
-    json!({
-        "empty": account.is_empty(),
-        "complete": account.is_complete(),
-        "revisionsBehind": account.position.as_ref().and_then(|position| position.revisions_behind()),
-        "position": account.position,
-        "entries": entries.collect::<Vec<_>>(),
-    })
+    AccountJson {
+        empty: account.is_empty(),
+        complete: account.is_complete(),
+        revisions_behind: account.position.as_ref().and_then(|position| position.revisions_behind()),
+        position: account.position.clone(),
+        entries: entries.collect::<Vec<_>>(),
+    }
 }
 
 /// The entry as one phrase, without its names.
@@ -181,4 +182,25 @@ fn label(cause: &Cause) -> &'static str {
         Cause::OtherLinks => "Links",
         _ => "Other",
     }
+}
+
+/// An [`Account`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct AccountJson {
+    empty: bool,
+    complete: bool,
+    revisions_behind: Option<u64>,
+    position: Option<Loss>,
+    entries: Vec<EntryJson>,
+}
+
+#[derive(Serialize)]
+struct EntryJson {
+    #[serde(flatten)]
+    cause: Cause,
+    count: u64,
+    effect: Effect,
+    names: Vec<String>,
+    summary: String,
 }

@@ -74,7 +74,7 @@ fn every_cause_is_reported_and_suppresses_the_no_loss_message() {
                 loss_report::brief(&account),
                 run_report::end_text(&run),
                 run_report::text(&run, Palette::PLAIN),
-                run_report::json(&run).to_string(),
+                json!(run_report::json(&run)).to_string(),
             ]
             .map(|text| words(&text))
             {

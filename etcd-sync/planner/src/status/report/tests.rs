@@ -1,7 +1,8 @@
 use etcd_sync_core::link::approval::{Evidence, Topic};
+use etcd_sync_state::fixture::checkpoint;
+use serde_json::json;
 
 use super::*;
-use etcd_sync_state::fixture::checkpoint;
 
 fn streaming() -> Status {
     Status {
@@ -58,7 +59,7 @@ Revisions        clients with watches must be restarted after a switch. A resume
     assert_eq!(status.table(Palette::PLAIN), expected);
     let two_links_table = Status { others: vec!["prod (/other/)".into()], ..status.clone() }.table(Palette::PLAIN);
     assert!(two_links_table.contains("\nOther links      prod (/other/)\n"), "{two_links_table}");
-    let json = status.json();
+    let json = json!(status.json());
     assert_eq!((&json["lagRevisions"], &json["candidates"]), (&json!(7), &json!(["pod-b"])));
 }
 
@@ -122,7 +123,7 @@ fn paused_copy_shows_its_cause_and_progress() {
         assert!(table.contains(row), "{table}");
     }
     assert!(status.table(Palette::COLORED).contains(&Palette::COLORED.paint(Tone::Bad, "PAUSED           ")));
-    assert_eq!(status.json()["lagRevisions"], Value::Null);
+    assert_eq!(json!(status.json())["lagRevisions"], Value::Null);
 }
 
 #[test]
@@ -156,7 +157,7 @@ fn status_shows_approvals_and_saved_values() {
     ] {
         assert!(pending.table(Palette::PLAIN).contains(row), "{}", pending.table(Palette::PLAIN));
     }
-    let json = pending.json();
+    let json = json!(pending.json());
     assert_eq!((&json["question"]["topic"], &json["saved"]), (&json!("other-history"), &json!(1)));
     let approved = Status { approval: Some(approval.clone()), ..pending.clone() };
     assert!(
@@ -189,7 +190,7 @@ fn status_lists_keys_that_other_clients_changed_or_keep_changing() {
         "{table}"
     );
     assert!(table.contains("/registry/deployments/a/web (edited, by relabeler)\n"), "{table}");
-    assert_eq!(status.json()["damage"]["/registry/configmaps/a/0"]["touch"], "deleted");
+    assert_eq!(json!(status.json())["damage"]["/registry/configmaps/a/0"]["touch"], "deleted");
 }
 
 #[test]

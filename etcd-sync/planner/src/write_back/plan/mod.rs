@@ -13,7 +13,7 @@ use bytes::Bytes;
 
 pub use self::check::{PrimaryFacts, WriteBackRefusal};
 pub use self::item::{AtUntil, Candidate, Item, Options, Origin, Section, State};
-pub use self::text::NO_ADMISSION;
+pub use self::text::{ItemJson, NO_ADMISSION};
 use etcd_sync_recovery::{object, relations};
 
 #[derive(Clone, Debug, Default)]

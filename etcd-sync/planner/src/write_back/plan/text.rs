@@ -6,7 +6,7 @@ use common_text::{count, quoted};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::scope::{Scope, content};
 use etcd_sync_recovery::object;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use super::{Item, Plan, Section, State};
 use crate::text::section;
@@ -209,16 +209,14 @@ impl Plan {
         section(replace, &commands, limit) + &section(keep, &kept, limit)
     }
 
-    pub fn json(&self) -> Value {
-        let item = |item: &Item| {
-            json!({
-                "key": printable(&item.earlier.key),
-                "state": item.state,
-                "section": item.sections.first(),
-                "becauseOf": item.because_of.as_ref().map(|key| printable(key)),
-                "volumeGone": item.lacks_volume,
-                "uncertain": item.is_uncertain,
-            })
+    pub fn json(&self) -> Vec<ItemJson> {
+        let item = |item: &Item| ItemJson {
+            key: printable(&item.earlier.key),
+            state: item.state.to_owned(),
+            section: item.sections.first().copied(),
+            because_of: item.because_of.as_ref().map(|key| printable(key)),
+            volume_gone: item.lacks_volume,
+            uncertain: item.is_uncertain,
         };
         self.items.iter().map(item).collect()
     }
@@ -233,4 +231,16 @@ fn save_and_delete(scope: &Scope, item: &Item) -> Option<String> {
     // Dependents can be claims.
     let cascade = if content::may_own(scope, &item.earlier.key) { " --cascade=orphan" } else { "" };
     Some(format!("kubectl get {object}{namespace} -o yaml > {file} && kubectl delete {object}{namespace}{cascade}"))
+}
+
+/// An [`Item`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ItemJson {
+    key: String,
+    state: State,
+    section: Option<Section>,
+    because_of: Option<String>,
+    volume_gone: bool,
+    uncertain: bool,
 }

@@ -79,7 +79,12 @@ pub enum Released {
 pub async fn release_rewind(pair: &Pair) -> Result<Option<Released>> {
     let record = facts::record(pair).await?;
     let keys = &pair.keys;
-    let stopped = record.checkpoint.get()?.filter(|checkpoint| checkpoint.is_rewinding());
+    // An unreadable checkpoint pauses replication anyway, and must not keep a run from being abandoned.
+    let checkpoint = record.checkpoint.get().unwrap_or_else(|error| {
+        tracing::warn!(%error, "cannot tell whether a rewind has stopped replication");
+        None
+    });
+    let stopped = checkpoint.filter(|checkpoint| checkpoint.is_rewinding());
     let Some((found, stopped)) = record.checkpoint.entry().zip(stopped) else { return Ok(None) };
     let mut compares = vec![Compare::Value { key: keys.checkpoint.clone(), value: found.value.clone() }];
     // Every transaction of the rewind writes this marker.
