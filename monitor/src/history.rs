@@ -222,6 +222,7 @@ fn hash(hasher: &RandomState, finding: &Finding) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use etcd_sync_core::etcd::cluster_id::ClusterId;
     use std::sync::LazyLock;
     use std::time::Duration;
 
@@ -327,7 +328,7 @@ mod tests {
     #[test]
     fn result_of_previous_monitor_is_served_until_replaced_or_invalidated() {
         let mut history = History::default();
-        let on_record = StoredResult::of(&report(false, &[("/a", Difference::Missed)]), "c1", 9);
+        let on_record = StoredResult::of(&report(false, &[("/a", Difference::Missed)]), ClusterId(0xc1), 9);
         history.add(ended(20, false, Err("the primary is away".into())));
         for _ in 0..2 {
             history.adopt_stored(&on_record);

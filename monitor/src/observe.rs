@@ -7,9 +7,10 @@ use common_etcd::{Error, Identity, Replaced};
 use common_runtime::clock::now_ms;
 use etcd_sync_compare::check::SourceRole;
 use etcd_sync_compat::output::StandbyFields;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact, cluster_id_text};
+use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
 use etcd_sync_inspect::situation::Observer;
 use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::lag::Lag;
@@ -159,7 +160,7 @@ struct ObserverState {
     /// The checkpoint's revision while the standby is streaming.
     streaming_revision: Option<Revision>,
     /// The primary that the standby was synchronized from.
-    recorded_primary_id: Option<String>,
+    recorded_primary_id: Option<ClusterId>,
     compacted: Option<Revision>,
     /// When the primary's revision last increased.
     primary_written_at: Option<Duration>,
@@ -205,7 +206,7 @@ impl ObserverState {
         self.primary.reachable = response.is_ok();
         match response {
             Ok(identity) => {
-                let cluster = Some(cluster_id_text(identity.cluster_id));
+                let cluster = Some(identity.cluster_id);
                 if self.primary.cluster != cluster {
                     self.lag = Lag::default();
                     self.compacted = None;
@@ -235,11 +236,11 @@ impl ObserverState {
         self.standby = view::Standby {
             reachable: true,
             error: checkpoint.as_ref().err().map(ToString::to_string),
-            cluster: Some(cluster_id_text(identity.cluster_id)),
+            cluster: Some(identity.cluster_id),
             revision: Some(record.revision),
             ..standby(&record, checkpoint.as_ref().ok().and_then(Option::as_ref))
         };
-        let recorded = checkpoint.as_ref().ok().and_then(Option::as_ref).map(|checkpoint| checkpoint.primary.clone());
+        let recorded = checkpoint.as_ref().ok().and_then(Option::as_ref).map(|checkpoint| checkpoint.primary);
         self.recorded_primary_id = recorded;
         let streaming = checkpoint.ok().flatten().filter(|checkpoint| checkpoint.phase == Phase::Streaming);
         self.streaming_revision = streaming.as_ref().map(|checkpoint| checkpoint.revision);
@@ -320,7 +321,7 @@ mod tests {
     use super::*;
 
     fn identity(cluster_id: u64, revision: Revision) -> Result<Identity, String> {
-        Ok(Identity { cluster_id, revision, raft_term: 1 })
+        Ok(Identity { cluster_id: ClusterId(cluster_id), revision, raft_term: 1 })
     }
 
     #[test]
@@ -385,7 +386,7 @@ mod tests {
         };
         for (head, after_ms, known) in [(98, Some(5_000), 0), (100, None, 2)] {
             let mut seen = ObserverState {
-                recorded_primary_id: Some("7".into()),
+                recorded_primary_id: Some(ClusterId(0x7)),
                 loss: Some(loss.clone()),
                 ..ObserverState::default()
             };
@@ -399,7 +400,7 @@ mod tests {
 
     #[test]
     fn changed_primary_cluster_id_resets_the_measurements() {
-        let mut seen = ObserverState { recorded_primary_id: Some("7".into()), ..ObserverState::default() };
+        let mut seen = ObserverState { recorded_primary_id: Some(ClusterId(0x7)), ..ObserverState::default() };
         seen.update_primary(Duration::ZERO, identity(7, 100));
         assert!(seen.view(Duration::ZERO).primary.reachable);
         seen.compacted = Some(50);

@@ -45,7 +45,7 @@ async fn store(pair: &Pair, report: &Report, ended_ms: u64) -> Result<bool> {
     let record = read_snapshot(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let Some((checkpoint, at)) = record.checkpoint.entry().zip(record.checkpoint.get()?) else { return Ok(false) };
     let Some(role) = &record.role_entry else { return Ok(false) };
-    let verdict = CheckRecord::of(report, &at.primary, ended_ms);
+    let verdict = CheckRecord::of(report, at.primary, ended_ms);
     if !verdict.is_due(record.current_verdict().as_ref()) {
         return Ok(false);
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use etcd_sync_compare::check::{Basis, Report, ResourceCount, SourceRole};
 use etcd_sync_compat::output::StandbyFields;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_state::situation;
 use etcd_sync_undo_log::Reach;
 use serde::Serialize;
@@ -73,7 +74,7 @@ pub struct Primary {
     pub reachable: bool,
     pub error: Option<String>,
     /// The etcd cluster ID.
-    pub cluster: Option<String>,
+    pub cluster: Option<ClusterId>,
     pub revision: Option<i64>,
     pub compacted_revision: Option<i64>,
 }
@@ -85,7 +86,7 @@ pub struct Standby {
     pub reachable: bool,
     pub error: Option<String>,
     /// The etcd cluster ID.
-    pub cluster: Option<String>,
+    pub cluster: Option<ClusterId>,
     pub revision: Option<i64>,
     pub role: Option<String>,
     pub phase: Option<&'static str>,

@@ -14,7 +14,7 @@ use etcd_sync_catalog_core::row::Position;
 use etcd_sync_catalog_store::Store;
 use etcd_sync_core::link::band::BandMark;
 use etcd_sync_core::link::history::{Contradiction, ObservedKeys, RaftMark};
-use etcd_sync_core::link::state::{IDENTITY, cluster_id_text};
+use etcd_sync_core::link::state::IDENTITY;
 use etcd_sync_core::scope::content::NAMESPACES;
 use etcd_sync_reads::history::{read_recorded_keys, verify_witness};
 use etcd_sync_reads::pace::ReadCost;
@@ -108,7 +108,7 @@ pub(crate) async fn identify(
 ) -> Result<(Identity, Revision), Error> {
     let header = etcd.identity().await?;
     let prefix = site.scope.kubernetes_prefixes().next().unwrap_or_default().to_owned();
-    let mut identity = Identity { cluster_id: cluster_id_text(header.cluster_id), prefix, ..Identity::default() };
+    let mut identity = Identity { cluster_id: header.cluster_id.to_string(), prefix, ..Identity::default() };
     for key in identity_keys(site) {
         if let (Some(kv), _) = etcd.get(&key).await? {
             rows.decryption.prepare([&kv].into_iter()).await;

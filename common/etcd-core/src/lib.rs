@@ -17,6 +17,7 @@
 //! ```
 
 pub mod accounts;
+pub mod cluster_id;
 pub mod kv;
 pub mod members;
 pub mod pager;

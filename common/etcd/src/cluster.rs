@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
+use common_etcd_core::cluster_id::ClusterId;
 use common_etcd_core::kv::Revision;
 use tokio::time::Instant;
 
@@ -40,7 +41,7 @@ pub struct Etcd {
 /// A cluster's ID, current revision and Raft term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Identity {
-    pub cluster_id: u64,
+    pub cluster_id: ClusterId,
     pub revision: Revision,
     pub raft_term: u64,
 }

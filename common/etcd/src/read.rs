@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use common_etcd_core::cluster_id::ClusterId;
 use common_etcd_core::kv::{KeyRange, KeyValue, Revision, successor};
 use common_etcd_core::request::{Page, ReadRange};
 use futures_util::stream::{self, BoxStream};
@@ -69,7 +70,11 @@ impl Etcd {
     pub async fn identity(&self) -> Result<Identity, Error> {
         let request = self.inner.probe();
         let header = self.range(Method { is_compressible: false, ..RANGE }, request).await?.header.unwrap_or_default();
-        Ok(Identity { cluster_id: header.cluster_id, revision: header.revision, raft_term: header.raft_term })
+        Ok(Identity {
+            cluster_id: ClusterId(header.cluster_id),
+            revision: header.revision,
+            raft_term: header.raft_term,
+        })
     }
 
     /// Reads a page of keys in key order.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use common_etcd_core::cluster_id::ClusterId;
 use etcd_client::AlarmType;
 use futures_util::future::join_all;
 
@@ -20,7 +21,7 @@ const ALARM: Method = Method::new("the alarm list");
 pub struct MemberStatus {
     /// For example `3.6.16`; see [`crate::version_warning`].
     pub version: String,
-    pub cluster_id: u64,
+    pub cluster_id: ClusterId,
     pub member_id: u64,
     pub db_size_bytes: i64,
     /// Excludes the space that a defragmentation would free.
@@ -85,7 +86,7 @@ impl Inner {
         Ok(MemberStatus {
             db_quota_bytes: quota_bytes(status.version(), status.db_size_quota()),
             version: status.version().to_owned(),
-            cluster_id: header.cluster_id,
+            cluster_id: ClusterId(header.cluster_id),
             member_id: header.member_id,
             db_size_bytes: status.db_size(),
             db_size_in_use_bytes: status.raft_used_db_size(),

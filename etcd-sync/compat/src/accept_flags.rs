@@ -8,8 +8,9 @@ use std::fmt;
 use bytes::Bytes;
 use clap::Args;
 use common_runtime::flags::{Switch, number};
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::approval::{ApprovalRequest, is_same_request};
-use etcd_sync_core::link::state::{StateKeys, cluster_id_text};
+use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_session::SessionRefusal;
 
 /// Hidden flags that `etcd-sync accept` has replaced.
@@ -17,7 +18,7 @@ use etcd_sync_session::SessionRefusal;
 pub struct AcceptArgs {
     /// Approve the cluster with this ID (hexadecimal) as the new primary
     #[arg(long, hide = true, value_name = "CLUSTER_ID", value_parser = cluster_id)]
-    accept_new_primary: Option<String>,
+    accept_new_primary: Option<ClusterId>,
 
     /// Approve a primary that has no key in scope
     #[arg(long, hide = true, switch = false)]
@@ -42,7 +43,7 @@ impl AcceptArgs {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AcceptFlag {
     /// `--accept-new-primary`, with the cluster ID in hexadecimal.
-    NewPrimary(String),
+    NewPrimary(ClusterId),
     /// `--accept-empty-primary`
     EmptyPrimary,
     /// `--accept-deletions`
@@ -124,11 +125,11 @@ impl ConsumedFlags {
     }
 }
 
-fn cluster_id(text: &str) -> Result<String, String> {
+fn cluster_id(text: &str) -> Result<ClusterId, String> {
     let digits = text.strip_prefix("0x").unwrap_or(text);
     // `from_str_radix` would accept a leading plus sign.
     let id = u64::from_str_radix(digits, 16).ok().filter(|&id| id != 0 && !digits.starts_with('+'));
-    id.map(cluster_id_text).ok_or_else(|| "expected a cluster ID of 1 to 16 hexadecimal digits".to_owned())
+    id.map(ClusterId).ok_or_else(|| "expected a cluster ID of 1 to 16 hexadecimal digits".to_owned())
 }
 
 #[cfg(test)]
@@ -146,15 +147,15 @@ mod tests {
     }
 
     fn other_primary() -> SessionRefusal {
-        SessionRefusal::OtherPrimary { recorded: "a1".into(), found: "b2".into() }
+        SessionRefusal::OtherPrimary { recorded: ClusterId(0xa1), found: ClusterId(0xb2) }
     }
 
     fn request_for(refusal: &SessionRefusal) -> ApprovalRequest {
-        refusal.approval_request("b2", 0, "leader").unwrap()
+        refusal.approval_request(ClusterId(0xb2), 0, "leader").unwrap()
     }
 
     fn all_flags() -> Vec<AcceptFlag> {
-        vec![AcceptFlag::NewPrimary("b2".into()), AcceptFlag::EmptyPrimary, AcceptFlag::Deletions(120)]
+        vec![AcceptFlag::NewPrimary(ClusterId(0xb2)), AcceptFlag::EmptyPrimary, AcceptFlag::Deletions(120)]
     }
 
     fn approves(consumed: &mut ConsumedFlags, refusal: &SessionRefusal) -> bool {
@@ -176,7 +177,10 @@ mod tests {
         ] {
             assert_eq!(approves(&mut ConsumedFlags::new(all_flags(), None), &refusal), expected, "{refusal}");
         }
-        assert!(!approves(&mut ConsumedFlags::new(vec![AcceptFlag::NewPrimary("c3".into())], None), &other_primary()));
+        assert!(!approves(
+            &mut ConsumedFlags::new(vec![AcceptFlag::NewPrimary(ClusterId(0xc3))], None),
+            &other_primary()
+        ));
     }
 
     #[test]

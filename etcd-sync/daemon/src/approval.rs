@@ -8,7 +8,7 @@ use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest, is_same_request};
 use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::history::RaftMark;
-use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
+use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_inspect::losses::LossScan;
 use etcd_sync_inspect::saved::{SaveOutcome, save_in_etcd};
 use etcd_sync_pair::link::snapshot::read_snapshot;
@@ -59,7 +59,7 @@ impl Daemon {
             .context("the pending approval is not recorded on the standby")?
             .mod_revision;
         let mark = self.primary.raft_reading().await?.as_ref().map(RaftMark::of);
-        let primary = cluster_id_text(self.primary.identity().await?.cluster_id);
+        let primary = self.primary.identity().await?.cluster_id;
         ensure!(primary == request.primary, "the primary has changed");
         let values = match record.checkpoint.get()? {
             Some(checkpoint) => self.affected_values(&record, &checkpoint, request, &options).await?,

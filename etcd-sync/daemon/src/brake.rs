@@ -16,7 +16,7 @@ const PAUSE_FACTOR: u32 = 10;
 impl Daemon {
     /// Releases the brake if all deleted keys exist on the primary again. Returns whether it did.
     pub(super) async fn release_brake(&mut self, fence: &Fence, request: &ApprovalRequest) -> bool {
-        if let Err(error) = record_primary_revision(&self.primary, &self.standby, fence, &request.primary).await {
+        if let Err(error) = record_primary_revision(&self.primary, &self.standby, fence, request.primary).await {
             debug!("the last contact with the primary was not recorded: {error:#}");
         }
         let began = Instant::now();

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use common_etcd::Etcd;
 use common_runtime::clock::now_ms;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::{Fence, is_standby};
-use etcd_sync_core::link::state::{PrimaryContact, cluster_id_text};
+use etcd_sync_core::link::state::PrimaryContact;
 use tokio::time::Instant;
 
 /// Minimum time between two records of the contact, when the record is added to a commit. A failover estimates its data
@@ -63,11 +64,11 @@ pub(super) async fn record_primary_revision(
     primary: &Etcd,
     standby: &Etcd,
     fence: &Fence,
-    cluster: &str,
+    cluster: ClusterId,
 ) -> anyhow::Result<()> {
     let (identity, (stored, _)) = tokio::try_join!(primary.identity(), standby.get(&fence.keys.primary_contact))?;
     let stored = stored.and_then(|kv| serde_json::from_slice::<PrimaryContact>(&kv.value).ok());
-    if cluster_id_text(identity.cluster_id) != cluster || stored.is_some_and(|old| old.revision >= identity.revision) {
+    if identity.cluster_id != cluster || stored.is_some_and(|old| old.revision >= identity.revision) {
         return Ok(());
     }
     let new = Some(PrimaryContact { revision: identity.revision, at_ms: now_ms(), stalled: false });

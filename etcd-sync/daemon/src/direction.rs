@@ -6,7 +6,7 @@ use common_runtime::Shutdown;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
+use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_inspect::roles::{self, DirectedConfig, Observation};
 use etcd_sync_session::Start;
 use tokio::sync::watch;
@@ -59,7 +59,7 @@ pub(super) fn restart_if_replaced(config: &Config, ended: Result<()>) -> Result<
 /// since the roles were read.
 pub(super) fn check_reversed(start: &Start) -> Result<(), Outcome> {
     let checkpoint = start.checkpoint.as_deref().and_then(|value| Checkpoint::decode(value).ok());
-    let is_replica = checkpoint.is_some_and(|checkpoint| checkpoint.primary == cluster_id_text(start.primary_cluster));
+    let is_replica = checkpoint.is_some_and(|checkpoint| checkpoint.primary == start.primary_cluster);
     if is_replica && Role::of(start.role.as_deref()) == Role::Standby {
         return Ok(());
     }

@@ -58,6 +58,7 @@ use common_runtime::retry::Backoff;
 use etcd_sync_compat::accept_flags::ConsumedFlags;
 use etcd_sync_config::certificates::CertificateFiles;
 use etcd_sync_config::{ApiServers, Config, Connection};
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::paused::Served;
 use etcd_sync_core::link::state::StateKeys;
@@ -106,8 +107,8 @@ struct Daemon {
     health: Arc<Health>,
     stop: Shutdown,
     carry_over: CarryOver,
-    /// The primary's cluster id, in hexadecimal, as the last session found it.
-    primary_cluster: String,
+    /// The primary's cluster id, as the last session found it.
+    primary_cluster: ClusterId,
     /// The pause message that this leader last stored in the standby.
     recorded_pause: Option<String>,
     /// The versions that the standby's API server last reported.
@@ -231,7 +232,7 @@ fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdo
         health,
         stop,
         carry_over: CarryOver::first(),
-        primary_cluster: String::new(),
+        primary_cluster: ClusterId::UNKNOWN,
         recorded_pause: None,
         served_versions: None,
         notes: NoteLimit::default(),

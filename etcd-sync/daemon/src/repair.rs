@@ -14,10 +14,11 @@ use bytes::Bytes;
 use common_etcd::{Etcd, Watch, WatchError, WatchMessage};
 use common_kms::Encryption;
 use common_runtime::retry;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::link::foreign::{Damage, DamageKind};
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::{Phase, StateKeys, cluster_id_text};
+use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_inspect::damage::{History, ScannedHistory};
 use etcd_sync_inspect::saved::SavedStore;
@@ -97,7 +98,7 @@ struct RepairState<'a> {
     store: SavedStore,
     primary: &'a Etcd,
     /// The primary's cluster ID on record.
-    cluster: String,
+    cluster: ClusterId,
     /// The time of the last probe of the primary, if it failed.
     probe_failed_at: Option<Instant>,
 }
@@ -185,7 +186,7 @@ impl Repair {
     }
 
     /// The recorded cluster ID of the primary, if this cluster is a standby with a completed copy.
-    async fn recorded_primary_id(&self) -> Result<Option<String>> {
+    async fn recorded_primary_id(&self) -> Result<Option<ClusterId>> {
         let record = read_snapshot(&self.standby, &self.keys).await?;
         let is_standby = record.role() == Role::Standby;
         let checkpoint =
@@ -279,7 +280,7 @@ impl RepairState<'_> {
     async fn is_primary_silent(&mut self) -> bool {
         if self.probe_failed_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL) {
             let answer = timeout(PROBE_TIMEOUT, self.primary.identity()).await;
-            let is_serving = matches!(answer, Ok(Ok(identity)) if cluster_id_text(identity.cluster_id) == self.cluster);
+            let is_serving = matches!(answer, Ok(Ok(identity)) if identity.cluster_id == self.cluster);
             self.probe_failed_at = (!is_serving).then(Instant::now);
         }
         self.probe_failed_at.is_some()

@@ -13,7 +13,7 @@ use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::paused::Pause;
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
+use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_inspect::apiserver::standby_served_versions;
 use etcd_sync_inspect::overwrites;
 use etcd_sync_inspect::start::gather;
@@ -176,7 +176,7 @@ impl Daemon {
             renewed = renewed => renewed.map_err(Outcome::Failed)?,
         };
         self.served_versions = start.skew.served.clone();
-        self.primary_cluster = cluster_id_text(start.primary_cluster);
+        self.primary_cluster = start.primary_cluster;
         start.overwrites = tokio::select! {
             () = stop.requested() => return Err(Outcome::Stopped),
             () = leadership.lost() => return Err(Outcome::LeadershipLost),
@@ -239,7 +239,7 @@ impl Daemon {
     fn primary_addresses(&self) -> PrimaryAddresses {
         PrimaryAddresses {
             format: PrimaryAddresses::FORMAT,
-            primary: self.primary_cluster.clone(),
+            primary: self.primary_cluster,
             endpoints: self.primary_connection.endpoints().to_vec(),
             api_server: self.api_servers.primary.as_ref().map(|server| server.url.clone()),
             proxy: self.primary_connection.proxy().map(|proxy| proxy.url.to_string()),

@@ -60,7 +60,7 @@ impl Daemon {
             }
             let pending = match &outcome {
                 Outcome::Ended(Ended::Refused(refusal)) => refusal
-                    .approval_request(&self.primary_cluster, clocks().unix_ms, &self.run.holder)
+                    .approval_request(self.primary_cluster, clocks().unix_ms, &self.run.holder)
                     .map(|request| (refusal, request)),
                 _ => None,
             };

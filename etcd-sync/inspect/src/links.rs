@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_runtime::clock::now_ms;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, from_printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::overlap::{self, OtherLink, Overlap, ScopeRecord};
@@ -67,13 +68,13 @@ async fn link(etcd: &Etcd, name: &str) -> Result<Link, Error> {
 }
 
 /// The name and primary cluster ID of each other link that is still receiving changes.
-pub async fn other_receiving_links(standby: &Etcd, keys: &StateKeys) -> Result<Vec<(String, String)>, Error> {
+pub async fn other_receiving_links(standby: &Etcd, keys: &StateKeys) -> Result<Vec<(String, ClusterId)>, Error> {
     let mut links = Vec::new();
     for other in others(standby, keys).await? {
         let record = read_snapshot(standby, &StateKeys::new(&other.name)).await?;
         if is_receiving(record.primary_contact.as_ref(), !record.candidates.is_empty(), now_ms()) {
             let checkpoint = record.checkpoint.known();
-            links.push((other.name, checkpoint.map_or(String::new(), |checkpoint| checkpoint.primary)));
+            links.push((other.name, checkpoint.map_or(ClusterId::UNKNOWN, |checkpoint| checkpoint.primary)));
         }
     }
     Ok(links)

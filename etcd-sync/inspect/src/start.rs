@@ -14,7 +14,7 @@ use etcd_sync_core::link::passive::{next_mode, wants_passive};
 use etcd_sync_core::link::paused::Skew;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_core::link::state::{Phase, StateKeys, cluster_id_text};
+use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::platform::PlatformObjects;
@@ -63,7 +63,7 @@ pub async fn gather(
     let damaged = damaged_keys(standby, &keys).await?.into_iter().collect();
     let finished = finished_keys(standby, &keys).await?.into_iter().collect();
     let checkpoint = record.checkpoint.known();
-    let cluster = cluster_id_text(source.cluster_id);
+    let cluster = source.cluster_id;
     let at = checkpoint.as_ref().map_or(0, |record| record.revision);
     let is_local = |kv: &KeyValue| local_keys.contains(&kv.key);
     // Live copies of volumes force a resync, which makes them waiting objects.
@@ -81,7 +81,7 @@ pub async fn gather(
     };
     // Run concurrently, because each takes at least one round trip to the other site.
     let (history, witness_recognized, primary_is_empty, primary_standby_links, diverged, same_identity, swapped) = tokio::try_join!(
-        history::gather(primary, standby, &keys, &record, &cluster, at, carried.primary_reading),
+        history::gather(primary, standby, &keys, &record, cluster, at, carried.primary_reading),
         witness,
         is_empty(primary, scope),
         links::standby_links(primary),

@@ -1,5 +1,6 @@
 //! Decides whether the chart's bootstrap Job lets an installation or upgrade proceed.
 
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
 use etcd_sync_state::situation::is_receiving;
@@ -20,7 +21,7 @@ pub enum BootstrapRefusal {
         "the running synchronizer is connected to the primary {connected}, but these values point to another cluster, \
          {found}"
     )]
-    OtherPrimary { connected: String, found: String },
+    OtherPrimary { connected: ClusterId, found: ClusterId },
     #[error(
         "the link {link} already replicates from this primary. Check whether --link (`link` in the chart) is missing \
          or misspelled. A second link with another scope is allowed: {OVERRIDE_HINT}"
@@ -75,17 +76,17 @@ impl Link {
     }
 
     /// Refuses to point a running synchronizer at a cluster (`found`) other than its recorded primary.
-    pub fn ensure_same_primary(&self, found: &str, now_ms: u64) -> Result<(), BootstrapRefusal> {
+    pub fn ensure_same_primary(&self, found: ClusterId, now_ms: u64) -> Result<(), BootstrapRefusal> {
         match &self.checkpoint {
-            Some(Checkpoint { primary, .. }) if self.is_receiving(now_ms) && primary != found => {
-                Err(BootstrapRefusal::OtherPrimary { connected: primary.clone(), found: found.to_owned() })
+            Some(Checkpoint { primary, .. }) if self.is_receiving(now_ms) && *primary != found => {
+                Err(BootstrapRefusal::OtherPrimary { connected: *primary, found: found.to_owned() })
             }
             _ => Ok(()),
         }
     }
 
     /// Whether this link of a standby copies from the cluster `primary` now.
-    pub fn copies_from(&self, primary: &str, now_ms: u64) -> bool {
+    pub fn copies_from(&self, primary: ClusterId, now_ms: u64) -> bool {
         self.role == Role::Standby
             && self.is_receiving(now_ms)
             && self.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.primary == primary)
@@ -133,13 +134,17 @@ mod tests {
     fn running_link_refuses_a_different_primary() {
         let running = link(Role::Standby, Phase::Streaming, Some(NOW_MS - 1_000));
         assert!(
-            running.ensure_same_primary("c1", NOW_MS).is_ok() && running.ensure_same_primary("c2", NOW_MS).is_err()
+            running.ensure_same_primary(ClusterId(0xc1), NOW_MS).is_ok()
+                && running.ensure_same_primary(ClusterId(0xc2), NOW_MS).is_err()
         );
         let silent = link(Role::Standby, Phase::Streaming, Some(NOW_MS - 30_000));
-        assert!(silent.ensure_same_primary("c2", NOW_MS).is_ok());
+        assert!(silent.ensure_same_primary(ClusterId(0xc2), NOW_MS).is_ok());
         let stopped = Link { has_synchronizer: false, ..running.clone() };
-        assert!(stopped.ensure_same_primary("c2", NOW_MS).is_ok() && !stopped.copies_from("c1", NOW_MS));
-        assert!(running.copies_from("c1", NOW_MS) && !running.copies_from("c2", NOW_MS));
+        assert!(
+            stopped.ensure_same_primary(ClusterId(0xc2), NOW_MS).is_ok()
+                && !stopped.copies_from(ClusterId(0xc1), NOW_MS)
+        );
+        assert!(running.copies_from(ClusterId(0xc1), NOW_MS) && !running.copies_from(ClusterId(0xc2), NOW_MS));
     }
 
     #[test]

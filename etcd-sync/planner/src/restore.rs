@@ -6,6 +6,7 @@ pub mod precedence;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::{NotStandby, ensure_standby, is_primary, is_standby};
@@ -29,7 +30,7 @@ pub enum RestoreRefusal {
         "the keys were saved from cluster {saved}, but this standby is cluster {found}: check --standby-endpoints, or \
          pass --accept-other-cluster"
     )]
-    OtherCluster { saved: String, found: String },
+    OtherCluster { saved: ClusterId, found: ClusterId },
     #[error(
         "link {link} has never synchronized into this standby: check --standby-endpoints and --link, or start \
          `etcd-sync run` first"

@@ -54,7 +54,7 @@ impl Grant<'_> {
     }
 
     fn earlier_approvals(&self) -> Vec<EarlierApproval> {
-        let Some(earlier) = self.earlier.filter(|given| given.is_valid(&self.request.primary, self.now_ms)) else {
+        let Some(earlier) = self.earlier.filter(|given| given.is_valid(self.request.primary, self.now_ms)) else {
             return vec![];
         };
         let last = EarlierApproval { topic: earlier.topic, evidence: earlier.evidence.clone() };

@@ -1,5 +1,6 @@
 //! Facts about both clusters' histories at the start of a session, and the extent to which the primary's is verified.
 
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Topic};
 use etcd_sync_core::link::band::BandMark;
@@ -34,7 +35,7 @@ pub struct HistoryFacts {
 
 impl HistoryFacts {
     /// The approval, if it includes this topic and is valid for the current primary.
-    pub fn approval_for(&self, topic: Topic, primary: &str, now_ms: u64) -> Option<&Approval> {
+    pub fn approval_for(&self, topic: Topic, primary: ClusterId, now_ms: u64) -> Option<&Approval> {
         self.valid_approval(primary, now_ms).filter(|approval| approval.evidence_on(topic).next().is_some())
     }
 
@@ -46,7 +47,7 @@ impl HistoryFacts {
     }
 
     /// The approval of any topic, if it is valid for the current primary.
-    pub(super) fn valid_approval(&self, primary: &str, now_ms: u64) -> Option<&Approval> {
+    pub(super) fn valid_approval(&self, primary: ClusterId, now_ms: u64) -> Option<&Approval> {
         let approval = self.approval.as_ref().filter(|approval| approval.is_valid(primary, now_ms))?;
         let contradiction =
             approval.primary_raft.zip(self.primary.reading).and_then(|(mark, reading)| mark.contradiction(&reading));

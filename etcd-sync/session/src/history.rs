@@ -32,7 +32,7 @@ impl HistoryState {
         HistoryState {
             identity: Identity::new(history, is_same_history, now.ms),
             trust,
-            approval: history.valid_approval(&checkpoint.primary, now.unix_ms).cloned(),
+            approval: history.valid_approval(checkpoint.primary, now.unix_ms).cloned(),
             in_new_band: history.is_in_new_band(now.unix_ms),
         }
     }
@@ -69,7 +69,7 @@ impl HistoryState {
             Phase::FirstSync | Phase::Resync if self.trust == Trust::NOTHING => 0,
             Phase::FirstSync | Phase::Resync => self.trust.floor,
         };
-        let primary = checkpoint.primary.clone();
+        let primary = checkpoint.primary;
         let revision = checkpoint.revision;
         let record = self.identity.write(primary, revision, consistent, ctx.now.ms, ctx.now.unix_ms);
         let mut ops = vec![Op::Put { key: ctx.fence.keys.history.clone(), value: record.encode(), lease: 0 }];

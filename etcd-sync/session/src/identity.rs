@@ -1,5 +1,6 @@
 //! Maintains the evidence that identifies both clusters' histories, so that a restore can be detected.
 
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{Event, Revision};
 use etcd_sync_core::link::history::{
     Contradiction, HistoryRecord, Observer, RaftMark, RaftReading, Recent, Witness, unchanged_keys,
@@ -80,7 +81,7 @@ impl Identity {
     /// [`HistoryRecord::consistent`].
     pub(super) fn write(
         &mut self,
-        primary: String,
+        primary: ClusterId,
         revision: Revision,
         consistent: Revision,
         now_ms: u64,

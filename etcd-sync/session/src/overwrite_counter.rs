@@ -6,7 +6,7 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::approval::Approval;
 use etcd_sync_core::link::own_revisions::OwnRevisions;
-use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
+use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::link::waiting::value_waits;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::content::{self, Kinds};
@@ -50,7 +50,7 @@ impl<'a> OverwriteCounter<'a> {
             kinds: Kinds::with_platform(start.platform.clone()),
             base: recorded.as_ref().map_or(start.standby_revision, |recorded| recorded.base),
             own: recorded.as_ref().map(|recorded| start.own_revisions(recorded)).unwrap_or_default(),
-            approval: start.history.valid_approval(&cluster_id_text(start.primary_cluster), start.now.unix_ms).cloned(),
+            approval: start.history.valid_approval(start.primary_cluster, start.now.unix_ms).cloned(),
             now_ms: start.now.unix_ms,
             evidence: is_first_count.then(InstallationEvidence::default),
             installer_candidates: BTreeMap::new(),

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use common_text::count;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::approval::{ApprovalRequest, Evidence, Losses, Topic};
 use etcd_sync_core::link::history::Contradiction;
@@ -46,7 +47,7 @@ pub enum SessionRefusal {
         "this cluster ({cluster}) is the old primary. A copy would lose the writes that it accepted since the \
          promotion. `etcd-sync status` shows how to restore replication"
     )]
-    OldPrimary { cluster: String },
+    OldPrimary { cluster: ClusterId },
     /// The primary was promoted by hand: this cluster may be the old primary, whose writes a copy would overwrite.
     #[error(
         "the primary was promoted, but its key {key}, which names the old primary, is missing. This cluster may be the \
@@ -67,7 +68,7 @@ pub enum SessionRefusal {
     #[error(
         "primary and standby are the same etcd cluster (id {cluster}): check --primary-endpoints and --standby-endpoints"
     )]
-    SameCluster { cluster: String },
+    SameCluster { cluster: ClusterId },
     #[error(
         "the primary is a copy of this standby, or the reverse: both have the identity {identity} in the key \
          /etcd-sync/identity. One was restored from the other's backup. Check --primary-endpoints and \
@@ -84,7 +85,7 @@ pub enum SessionRefusal {
          the primary was rebuilt or restored. If it is the right cluster, run `etcd-sync accept` to see and approve \
          what this standby would lose. If the standby has the newer data, `etcd-sync status` shows how to keep it"
     )]
-    OtherPrimary { recorded: String, found: String },
+    OtherPrimary { recorded: ClusterId, found: ClusterId },
     #[error(
         "the primary's history is not the one this standby was synchronized from: {evidence}. The primary was probably \
          restored from a backup. To follow it, run `etcd-sync accept` to see and approve what this standby would lose. \
@@ -226,7 +227,7 @@ impl SessionRefusal {
     fn topic(&self) -> Option<(Topic, Evidence, Option<Losses>)> {
         Some(match self {
             SessionRefusal::OtherPrimary { recorded, found } => {
-                (Topic::OtherPrimary, Evidence::OtherCluster { recorded: recorded.clone(), found: found.clone() }, None)
+                (Topic::OtherPrimary, Evidence::OtherCluster { recorded: *recorded, found: *found }, None)
             }
             SessionRefusal::OtherHistory { evidence } => (Topic::OtherHistory, evidence.clone(), None),
             SessionRefusal::StandbyRestored { contradiction, from } => (
@@ -249,7 +250,7 @@ impl SessionRefusal {
     }
 
     /// The request to store, or `None` if this refusal cannot be approved. `primary` is the current cluster ID.
-    pub fn approval_request(&self, primary: &str, now_ms: u64, holder: &str) -> Option<ApprovalRequest> {
+    pub fn approval_request(&self, primary: ClusterId, now_ms: u64, holder: &str) -> Option<ApprovalRequest> {
         let (topic, evidence, losses) = self.topic()?;
         let primary = primary.to_owned();
         let holder = holder.to_owned();

@@ -5,6 +5,7 @@ mod continuity;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::approval::Topic;
@@ -16,7 +17,7 @@ use etcd_sync_core::link::history::RaftReading;
 use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::own_revisions::OwnRevisions;
 use etcd_sync_core::link::paused::Skew;
-use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_STANDBY, StateKeys, cluster_id_text};
+use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_STANDBY, StateKeys};
 use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
@@ -125,8 +126,8 @@ pub struct Start {
     pub skew: Skew,
     /// The standby's revision when all this was read.
     pub standby_revision: Revision,
-    pub standby_cluster: u64,
-    pub primary_cluster: u64,
+    pub standby_cluster: ClusterId,
+    pub primary_cluster: ClusterId,
     /// The [`etcd_sync_core::link::state::IDENTITY`], if it is equal on both clusters. That means that one cluster was
     /// restored from a backup of the other.
     pub same_identity: Option<String>,
@@ -216,8 +217,8 @@ pub enum StartMode {
 /// The primary's record of its own promotion.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Diverged {
-    /// Cluster ID of the old primary, in hexadecimal.
-    pub old_primary: Option<String>,
+    /// Cluster ID of the old primary.
+    pub old_primary: Option<ClusterId>,
     /// The primary was promoted, but the old primary's ID was not recorded.
     pub unrecorded: bool,
     /// The primary was previously the standby of this link.
@@ -232,9 +233,9 @@ pub fn role_allows(
     has_checkpoint: bool,
     ran: &[String],
     diverged: &Diverged,
-    standby_cluster: u64,
+    standby_cluster: ClusterId,
 ) -> Result<(), SessionRefusal> {
-    let cluster = cluster_id_text(standby_cluster);
+    let cluster = standby_cluster;
     let is_old_primary = diverged.old_primary.as_ref() == Some(&cluster);
     match role {
         // Each link must rejoin separately, although the first rejoin has already set the cluster's role.
@@ -252,7 +253,7 @@ pub fn role_allows(
 
 /// Decides whether the session resumes, copies or pauses.
 pub fn decide_start(start: &Start, scope_fingerprint: &str) -> Result<StartMode, SessionRefusal> {
-    let cluster = cluster_id_text(start.primary_cluster);
+    let cluster = start.primary_cluster;
     if start.primary_cluster == start.standby_cluster {
         return Err(SessionRefusal::SameCluster { cluster });
     }
@@ -277,9 +278,9 @@ pub fn decide_start(start: &Start, scope_fingerprint: &str) -> Result<StartMode,
     if let Some(recorded) = recorded.as_mut().filter(|_| start.is_narrowed) {
         scope_fingerprint.clone_into(&mut recorded.scope);
     }
-    let approval_for = |topic| start.history.approval_for(topic, &cluster, start.now.unix_ms);
+    let approval_for = |topic| start.history.approval_for(topic, cluster, start.now.unix_ms);
     let verified = match &recorded {
-        Some(recorded) => verify_history(start, recorded, &cluster)?,
+        Some(recorded) => verify_history(start, recorded, cluster)?,
         None => VerifiedHistory { is_comparable: true, trust: Trust::FULL },
     };
     let is_comparable = verified.is_comparable;

@@ -7,10 +7,10 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
 use common_etcd::Etcd;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::Compare;
 use etcd_sync_core::link::saved::Reason;
-use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_inspect::saved::{exceeds_limits, save_for_run};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::undo_log::{DEFAULT_QUOTA_BYTES, read_head};
@@ -141,7 +141,7 @@ impl Backup {
     }
 
     /// Starts to save about `keys` values that `cluster` has at `revision` or later.
-    pub fn begin(&self, cluster: &str, revision: Revision, keys: u64) -> Result<SavedFileWriter> {
+    pub fn begin(&self, cluster: ClusterId, revision: Revision, keys: u64) -> Result<SavedFileWriter> {
         let head = FileHeader {
             etcd_sync_saved_keys: FORMAT,
             what: self.what,
@@ -160,7 +160,7 @@ impl Backup {
     /// Like [`Backup::begin`], at the current revision of `source`.
     pub async fn begin_for(&self, source: &Etcd, keys: u64) -> Result<SavedFileWriter> {
         let identity = source.identity().await.context("the cluster whose values are saved cannot be read")?;
-        self.begin(&cluster_id_text(identity.cluster_id), identity.revision, keys)
+        self.begin(identity.cluster_id, identity.revision, keys)
     }
 
     /// Completes the backup, and returns its place, or `None` if it has no value. Writes to the standby of `pair` are

@@ -6,8 +6,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::request::ReadRange;
-use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_pair::link::compare::CheckError;
 
@@ -51,13 +51,13 @@ impl<'a> PrimaryLookup<'a> {
     pub async fn find(
         etcd: &'a Etcd,
         scope: &'a Scope,
-        recorded: &str,
+        recorded: ClusterId,
         may_be_unreachable: bool,
     ) -> Result<PrimaryLookup<'a>, LookupRefusal> {
         let primary = PrimaryLookup { etcd, scope, may_be_unreachable, is_unreachable: AtomicBool::new(false) };
         let silence = match tokio::time::timeout(TIMEOUT, etcd.identity()).await {
             Ok(Ok(identity)) => {
-                let found = cluster_id_text(identity.cluster_id);
+                let found = identity.cluster_id;
                 return if found == recorded {
                     Ok(primary)
                 } else {

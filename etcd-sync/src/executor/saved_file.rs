@@ -220,6 +220,7 @@ impl SavedFile {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use etcd_sync_core::etcd::cluster_id::ClusterId;
     use etcd_sync_state::saved::{FORMAT, SavedBy};
 
     use super::*;
@@ -229,7 +230,7 @@ mod tests {
             etcd_sync_saved_keys: FORMAT,
             what: SavedBy::Prune,
             link: "default".into(),
-            cluster: "c1".into(),
+            cluster: ClusterId(0xc1),
             revision: 1,
             at: "2026-01-02T03:04:05Z".into(),
             keys: 2,

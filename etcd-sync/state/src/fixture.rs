@@ -1,5 +1,6 @@
 //! Records for the unit tests of this crate, and of those above it.
 
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::own_revisions::OwnRevisions;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
@@ -8,7 +9,7 @@ use etcd_sync_core::link::state::{Checkpoint, Phase};
 pub fn checkpoint() -> Checkpoint {
     Checkpoint {
         format: Checkpoint::FORMAT,
-        primary: "c1".into(),
+        primary: ClusterId(0xc1),
         phase: Phase::Streaming,
         revision: 1,
         offset: 0,

@@ -7,6 +7,7 @@ use aws_lc_rs::digest::{Context, SHA256};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::saved::Reason;
 use serde::{Deserialize, Serialize};
@@ -53,8 +54,8 @@ pub struct FileHeader {
     pub etcd_sync_saved_keys: u32,
     pub what: SavedBy,
     pub link: String,
-    /// The ID of the source cluster, in hexadecimal.
-    pub cluster: String,
+    /// The ID of the source cluster.
+    pub cluster: ClusterId,
     /// The cluster's revision when reading began. Each key has its own revisions.
     pub revision: Revision,
     /// The time of saving, in UTC.
@@ -352,7 +353,7 @@ mod tests {
             etcd_sync_saved_keys: FORMAT,
             what: SavedBy::Prune,
             link: "default".into(),
-            cluster: "c1".into(),
+            cluster: ClusterId(0xc1),
             revision: 9,
             at: "2026-01-02T03:04:05.678Z".into(),
             keys: keys.len() as u64,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use common_text::{age, count, moment};
 use etcd_sync_compare::check::{Basis, CappedList, ComparedAt, Difference, Finding, Report, SurplusReason};
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::rejoining::role_unchanged;
@@ -32,8 +33,8 @@ const BYTES_MAX: usize = 16 * 1024;
 #[serde(rename_all = "camelCase")]
 pub struct CheckRecord {
     pub format: u32,
-    /// The primary's cluster id, in hexadecimal.
-    pub primary: String,
+    /// The primary's cluster id.
+    pub primary: ClusterId,
     /// When the comparison ended, in Unix milliseconds by the monitor's clock.
     pub ended_ms: u64,
     pub took_ms: u64,
@@ -84,7 +85,7 @@ impl CheckRecord {
     /// The format this program reads and writes.
     pub const FORMAT: u32 = 1;
 
-    pub fn of(report: &Report, primary: &str, ended_ms: u64) -> CheckRecord {
+    pub fn of(report: &Report, primary: ClusterId, ended_ms: u64) -> CheckRecord {
         CheckRecord {
             format: Self::FORMAT,
             primary: primary.to_owned(),
@@ -342,11 +343,11 @@ mod tests {
         report.missed.count = 1_000;
         report.surplus =
             CappedList { first: vec![finding("/b", surplus), finding(&"x".repeat(BYTES_MAX), surplus)], count: 2 };
-        let verdict = CheckRecord::of(&report, "c1", 5);
+        let verdict = CheckRecord::of(&report, ClusterId(0xc1), 5);
         assert_eq!((verdict.missed.first.len(), verdict.missed.count), (KEYS_MAX, 1_000));
         assert_eq!((verdict.surplus.first.len(), verdict.surplus.count), (1, 2));
         assert_eq!(serde_json::from_slice::<CheckRecord>(&verdict.encode()).unwrap(), verdict);
-        assert_eq!(CheckRecord::of(&verdict.report(), "c1", 5), verdict);
+        assert_eq!(CheckRecord::of(&verdict.report(), ClusterId(0xc1), 5), verdict);
     }
 
     #[test]
@@ -357,7 +358,7 @@ mod tests {
         assert!(is_valid(&standby, &checkpoint()));
         assert!(!is_valid(&kv(ROLE_STANDBY, 42), &checkpoint()), "it has become a standby again since");
         assert!(!is_valid(&kv("primary", 2), &checkpoint()));
-        assert!(!is_valid(&standby, &Checkpoint { primary: "another".into(), ..checkpoint() }));
+        assert!(!is_valid(&standby, &Checkpoint { primary: ClusterId(0xa0), ..checkpoint() }));
         assert!(CheckRecord::decode(b"rubbish").is_err());
     }
 

@@ -1,6 +1,7 @@
 //! The record that says which moments the undo log can reach.
 
 use bytes::Bytes;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::state::BadRecord;
 use foldhash::HashSet;
@@ -27,9 +28,9 @@ pub struct Head {
     pub limit_bytes: u64,
     /// Deleted segments that the standby has not compacted yet, as revisions of the standby and sizes.
     pub uncompacted: Vec<(Revision, u64)>,
-    /// The cluster ID of the current span's primary, in hexadecimal.
+    /// The cluster ID of the current span's primary.
     #[serde(default)]
-    pub primary: String,
+    pub primary: ClusterId,
     /// The last moment that the current span's segments can reconstruct.
     #[serde(default)]
     pub latest: Option<Moment>,

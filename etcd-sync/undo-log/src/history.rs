@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 
 use crate::entry::Commit;
@@ -16,8 +17,8 @@ use crate::target::{Target, Unreachable};
 #[derive(Clone)]
 pub struct Part {
     pub log: UndoLog,
-    /// The primary's cluster ID, in hexadecimal. Empty if it was not recorded.
-    pub primary: String,
+    /// The primary's cluster ID. It is unknown if it was not recorded.
+    pub primary: ClusterId,
     /// `None` if the span reaches the standby's present state.
     pub ending: Option<Ending>,
 }
@@ -176,7 +177,7 @@ impl Part {
 
     fn is_continued_by(&self, next: &Part) -> bool {
         self.ending != Some(Ending::NewHistory)
-            && (self.primary.is_empty() || self.primary == next.primary)
+            && (self.primary.is_unknown() || self.primary == next.primary)
             && self.log.latest <= next.log.earliest.revision
     }
 }

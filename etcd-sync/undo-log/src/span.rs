@@ -1,5 +1,6 @@
 //! Spans: the parts of the undo log that are recorded without interruption.
 
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use serde::{Deserialize, Serialize};
 
@@ -22,8 +23,8 @@ pub struct Span {
 #[serde(rename_all = "camelCase")]
 pub struct EndedSpan {
     pub span: Span,
-    /// The primary's cluster ID, in hexadecimal. Empty if it was not recorded.
-    pub primary: String,
+    /// The primary's cluster ID. It is unknown if it was not recorded.
+    pub primary: ClusterId,
     /// The last moment that the span can reconstruct.
     pub latest: Moment,
     /// The size of its segments.

@@ -1,4 +1,5 @@
 use bytes::Bytes;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::state::{Checkpoint, PrimaryContact, StateKeys};
 
 use super::*;
@@ -108,7 +109,8 @@ fn replay_of_deletions_returns_the_last_value_of_a_key_that_was_created_and_edit
         (0, 0, entry("a", EntryKind::Marked, 13, Some("edited"))),
         (0, 0, entry("a", EntryKind::Deleted, 14, Some("marked"))),
     ]);
-    let values = History::of(Part { log, primary: String::new(), ending: None }).replay_deletions(10).unwrap().values;
+    let values =
+        History::of(Part { log, primary: ClusterId::UNKNOWN, ending: None }).replay_deletions(10).unwrap().values;
     assert_eq!(values[&b"a"[..]].version.as_ref().unwrap().value, "edited");
 }
 
@@ -236,17 +238,17 @@ fn segments_before_a_gap_stay_for_their_window_and_outside_the_span_of_earlier_r
 }
 
 /// Two spans. The first changes `a` at revision 11, and the second deletes `b`.
-fn two_spans(ending: Ending, primary: &str, revision: i64) -> Vec<History> {
-    let first = Part { log: log(vec![(0, 0, update(11))]), primary: "one".into(), ending: Some(ending) };
+fn two_spans(ending: Ending, primary: u64, revision: i64) -> Vec<History> {
+    let first = Part { log: log(vec![(0, 0, update(11))]), primary: ClusterId(1), ending: Some(ending) };
     let mut second = log(vec![(0, 0, entry("b", EntryKind::Deleted, revision + 1, Some("later")))]);
     second.earliest = Moment { revision, at_ms: 20_000 };
-    History::split(vec![first, Part { log: second, primary: primary.into(), ending: None }])
+    History::split(vec![first, Part { log: second, primary: ClusterId(primary), ending: None }])
 }
 
 #[test]
 fn revisions_of_another_or_a_restored_primary_form_another_history() {
     let gap = Ending::Gap(GapReason::Compaction);
-    let cases = [(gap, "one", 20), (gap, "two", 20), (gap, "one", 5), (Ending::NewHistory, "one", 20)];
+    let cases = [(gap, 1, 20), (gap, 2, 20), (gap, 1, 5), (Ending::NewHistory, 1, 20)];
     assert_eq!(cases.map(|(ending, primary, revision)| two_spans(ending, primary, revision).len()), [1, 2, 2, 2]);
 }
 
@@ -254,9 +256,9 @@ fn revisions_of_another_or_a_restored_primary_form_another_history() {
 fn value_from_after_a_gap_is_not_taken_for_the_one_before_it() {
     let gap = Ending::Gap(GapReason::Compaction);
     for (ending, revision, is_known) in [(gap, 20, false), (gap, 11, true), (Ending::Resync, 20, true)] {
-        let Replayed { values, gap } = two_spans(ending, "one", revision)[0].replay(10).unwrap();
+        let Replayed { values, gap } = two_spans(ending, 1, revision)[0].replay(10).unwrap();
         assert!(values[&b"a"[..]].version.is_some());
         assert_eq!([values[&b"b"[..]].version.is_some(), gap.is_none()], [is_known; 2]);
     }
-    assert!(matches!(two_spans(gap, "one", 20)[0].resolve(Target::Revision(15)), Err(Unreachable::InGap { .. })));
+    assert!(matches!(two_spans(gap, 1, 20)[0].resolve(Target::Revision(15)), Err(Unreachable::InGap { .. })));
 }

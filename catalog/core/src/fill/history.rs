@@ -66,7 +66,7 @@ impl Evidence {
         }) {
             return HistoryMatch::AnnouncedRevisionBump;
         }
-        let reason = if found.cluster_id != self.record.primary {
+        let reason = if found.cluster_id != self.record.primary.to_string() {
             format!("its etcd cluster ID changed from {} to {}", self.record.primary, found.cluster_id)
         } else if found.revision < recorded_revision {
             Contradiction::RevisionBack { now: found.revision, seen: recorded_revision }.to_string()
@@ -150,7 +150,7 @@ impl EvidenceTracker {
         let (changed, created) = self.recent.lists(revision);
         let record = HistoryRecord {
             format: HistoryRecord::FORMAT,
-            primary: cluster_id.to_owned(),
+            primary: cluster_id.parse().unwrap_or_default(),
             primary_raft: self.raft,
             standby_raft: None,
             revision,

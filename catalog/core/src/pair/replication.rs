@@ -236,7 +236,7 @@ fn check_history(feed: &Feed, checkpoint: &Checkpoint, request: Option<ApprovalR
     let indicates_divergence = |request: &ApprovalRequest| {
         matches!(request.topic, Topic::OtherPrimary | Topic::OtherHistory | Topic::StandbyRestored)
     };
-    let evidence = if checkpoint.primary != feed.etcd_cluster_id {
+    let evidence = if checkpoint.primary.to_string() != feed.etcd_cluster_id {
         format!("its etcd cluster ID is {}, and the catalog's is {}", checkpoint.primary, feed.etcd_cluster_id)
     } else if let Some(request) = request.filter(indicates_divergence) {
         request.evidence.to_string()

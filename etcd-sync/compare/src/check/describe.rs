@@ -1,11 +1,11 @@
 //! The JSON form of a difference, for scripts and the dashboard.
 
-use serde::Serialize;
-
-use super::{Advice, Difference, Finding, Replication, SurplusReason};
 use etcd_sync_core::link::too_large;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::Scope;
+use serde::Serialize;
+
+use super::{Advice, Difference, Finding, Replication, SurplusReason};
 
 /// A difference with its object, reason and advice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use etcd_sync_compat::approvals::{decode_approval, decode_request, encode_approval, encode_request};
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::approval::{BrakeTrigger, Evidence, Topic};
 use etcd_sync_core::link::history::{Contradiction, KeyConflict};
 use etcd_sync_core::link::state::BadRecord;
@@ -19,7 +20,7 @@ fn released_sentences() -> Vec<(&'static str, Evidence)> {
     vec![
         (
             "the primary is cluster 12, the record names a1",
-            Evidence::OtherCluster { recorded: "a1".into(), found: "12".into() },
+            Evidence::OtherCluster { recorded: ClusterId(0xa1), found: ClusterId(0x12) },
         ),
         ("its revision went back from 9 to 5", raft(Contradiction::RevisionBack { now: 5, seen: 9 })),
         ("its revision went back from 9 to 6", raft(Contradiction::RevisionBack { now: 6, seen: 9 })),

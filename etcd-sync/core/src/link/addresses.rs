@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::etcd::cluster_id::ClusterId;
 use crate::link::state::BadRecord;
 
 /// The settings with which the last session reached the primary.
@@ -10,8 +11,8 @@ use crate::link::state::BadRecord;
 #[serde(rename_all = "camelCase")]
 pub struct PrimaryAddresses {
     pub format: u32,
-    /// The primary's cluster ID, in hexadecimal.
-    pub primary: String,
+    /// The primary's cluster ID.
+    pub primary: ClusterId,
     pub endpoints: Vec<String>,
     /// The URL of the primary's API server.
     pub api_server: Option<String>,

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::etcd::cluster_id::ClusterId;
 use crate::etcd::kv::{KeyValue, Revision};
 use crate::etcd::request::{Compare, Op, Txn};
 use crate::link::mode::StandbyMode;
@@ -14,8 +15,8 @@ use crate::link::state::{BadRecord, Checkpoint, Phase, StateKeys};
 #[serde(rename_all = "camelCase")]
 pub struct Rejoining {
     pub format: u32,
-    /// The new primary's cluster id, in hexadecimal.
-    pub primary: String,
+    /// The new primary's cluster id.
+    pub primary: ClusterId,
     /// The file has all discarded writes up to this revision of the old primary.
     pub from: Revision,
     /// Path of the file of saved values, as given. Empty if nothing had to be saved.
@@ -59,7 +60,7 @@ impl Resync {
     pub fn checkpoint(&self, rejoining: &Rejoining) -> Checkpoint {
         Checkpoint {
             format: Checkpoint::FORMAT,
-            primary: rejoining.primary.clone(),
+            primary: rejoining.primary,
             phase: Phase::Resync,
             revision: 0,
             offset: 0,

@@ -11,6 +11,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::etcd::cluster_id::ClusterId;
 use crate::etcd::kv::{KeyValue, Revision, printable};
 use crate::link::state::{BadRecord, Checkpoint, ROLE_PRIMARY, ROLE_STANDBY};
 
@@ -71,8 +72,8 @@ pub struct Promotion {
     /// ID of the run that promoted the cluster.
     pub run: String,
     pub how: PromotionKind,
-    /// The old primary's cluster id, in hexadecimal.
-    pub primary: String,
+    /// The old primary's cluster id.
+    pub primary: ClusterId,
     /// Everything up to this revision of the old primary was applied.
     pub revision: Revision,
     /// If not 0, only this many changes of `revision` were applied.
@@ -114,7 +115,7 @@ impl Promotion {
     /// checkpoints are final.
     pub fn of_link(self, checkpoint: &Checkpoint) -> Promotion {
         let Checkpoint { primary, revision, offset, .. } = checkpoint;
-        Promotion { primary: primary.clone(), revision: *revision, offset: *offset, ..self }
+        Promotion { primary: *primary, revision: *revision, offset: *offset, ..self }
     }
 }
 
@@ -128,7 +129,7 @@ mod tests {
             promoted_revision: None,
             run: "r1".into(),
             how: PromotionKind::Failover,
-            primary: "c1".into(),
+            primary: ClusterId(0xc1),
             revision: 7,
             offset: 0,
             at_ms: 1,

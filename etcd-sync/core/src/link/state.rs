@@ -9,6 +9,7 @@ use super::mode::StandbyMode;
 use super::own_revisions::OwnRevisions;
 use super::pause_reason::PauseReason;
 use super::witness::Witness;
+use crate::etcd::cluster_id::ClusterId;
 use crate::etcd::kv::Revision;
 
 /// The only role under which a synchronizer may write to a cluster.
@@ -214,8 +215,8 @@ pub struct Checkpoint {
     pub base_format: Option<u32>,
     #[serde(default, skip_serializing_if = "StandbyMode::is_acting")]
     pub mode: StandbyMode,
-    /// The primary's cluster id, in hexadecimal.
-    pub primary: String,
+    /// The primary's cluster id.
+    pub primary: ClusterId,
     pub phase: Phase,
     /// Everything up to this revision of the primary is applied (all of it when `offset` is 0).
     pub revision: Revision,
@@ -347,11 +348,6 @@ pub struct Condition {
     pub holder: String,
 }
 
-/// Formats a cluster ID in hexadecimal, as etcdctl's tables do.
-pub fn cluster_id_text(id: u64) -> String {
-    format!("{id:x}")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -359,7 +355,7 @@ mod tests {
     fn checkpoint() -> Checkpoint {
         Checkpoint {
             format: Checkpoint::FORMAT,
-            primary: cluster_id_text(0xcdf8_18a1_94e3_a8f1),
+            primary: ClusterId(0xcdf8_18a1_94e3_a8f1),
             phase: Phase::Streaming,
             revision: 12,
             offset: 3,

@@ -53,7 +53,7 @@ impl Daemon {
                     self.keeper(fence).hold_controllers(&self.primary).await.map_err(outcome)?;
                 }
                 // Replace the task, because each session has a new client of the primary and the current keys.
-                self.hold_task = JoinSet::from_iter([self.hold_task(fence).run(Some(self.primary_cluster.clone()))]);
+                self.hold_task = JoinSet::from_iter([self.hold_task(fence).run(Some(self.primary_cluster))]);
             }
             // Even a link without a checkpoint can have holds, from a first sync that ended before its first write.
             StandbyMode::Acting if session.recorded != Some(StandbyMode::Acting) => {

@@ -8,8 +8,8 @@ use anyhow::{Result, ensure};
 use bytes::Bytes;
 use common_etcd::{Etcd, WatchMessage};
 use common_runtime::retry;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Event;
-use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::holds::{LISTED_MAX, leases};
 use tokio::sync::watch::Sender;
@@ -22,7 +22,12 @@ const RETRY_DELAY: Duration = Duration::from_secs(2);
 pub(super) type Leases = Option<BTreeSet<Bytes>>;
 
 /// Publishes the keys of the Leases whenever one is created or deleted. `cluster` is the primary's recorded ID.
-pub(super) async fn follow(primary: &Etcd, cluster: &str, scope: &Scope, published: &Sender<Leases>) -> Infallible {
+pub(super) async fn follow(
+    primary: &Etcd,
+    cluster: ClusterId,
+    scope: &Scope,
+    published: &Sender<Leases>,
+) -> Infallible {
     loop {
         let Err(error) = list_and_watch(primary, cluster, scope, published).await;
         debug!(error = format!("{error:#}"), "cannot follow the primary's Leases; retrying");
@@ -33,12 +38,12 @@ pub(super) async fn follow(primary: &Etcd, cluster: &str, scope: &Scope, publish
 
 async fn list_and_watch(
     primary: &Etcd,
-    cluster: &str,
+    cluster: ClusterId,
     scope: &Scope,
     published: &Sender<Leases>,
 ) -> Result<Infallible> {
     let (identity, (listed, from)) = tokio::try_join!(primary.identity(), leases(primary, scope))?;
-    ensure!(cluster_id_text(identity.cluster_id) == cluster, "another cluster answers at the primary's endpoints");
+    ensure!(identity.cluster_id == cluster, "another cluster answers at the primary's endpoints");
     published.send_replace(Some(listed));
     let mut watch = primary.watch_ranges(&scope.lease_ranges(), from).await?;
     loop {

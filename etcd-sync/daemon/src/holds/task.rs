@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use common_etcd::{Watch, WatchMessage};
 use common_runtime::retry;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Event;
 use etcd_sync_core::link::holds::is_hold;
 use etcd_sync_core::link::role::Role;
@@ -54,13 +55,13 @@ impl HoldTask {
     }
 
     /// Keeps the holds until the cluster is promoted. New Leases are held if the primary has the ID `cluster`.
-    pub(super) async fn run(mut self, cluster: Option<String>) {
+    pub(super) async fn run(mut self, cluster: Option<ClusterId>) {
         let (sender, receiver) = channel(None);
         let source = self.pair.primary.clone();
         let scope = Arc::clone(&self.scope);
         let follow = async {
             match &cluster {
-                Some(cluster) => primary::follow(&source, cluster, &scope, &sender).await,
+                Some(cluster) => primary::follow(&source, *cluster, &scope, &sender).await,
                 None => pending().await,
             }
         };

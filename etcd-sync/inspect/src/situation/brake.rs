@@ -6,6 +6,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use common_kms::Encryption;
 use etcd_sync_config::Config;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
@@ -50,7 +51,7 @@ impl BrakeMomentCache {
             Err(LogError::Unavailable(_)) => return Ok(None),
             loaded => loaded?.log,
         };
-        let history = History::of(Part { log, primary: String::new(), ending: None });
+        let history = History::of(Part { log, primary: ClusterId::UNKNOWN, ending: None });
         let found =
             before_mistake(&history, scope, &Encryption::load(self.encryption_config.as_deref())?.keyring, &request)?;
         self.last = Some((state, found));

@@ -9,7 +9,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, Revision, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::side::{Side, Sides};
-use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys, cluster_id_text};
+use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::{former_primary, role};
@@ -107,7 +107,7 @@ impl<'a> ClusterReading<'a> {
         let role = self.role(peer, keys, scope).await?;
         let Some(record) = &self.record else { return Ok(ClusterState { role, ..ClusterState::default() }) };
         let source = |checkpoint: &Checkpoint| match peer {
-            Some(peer) if cluster_id_text(peer.identity.cluster_id) != checkpoint.primary => Source::Other,
+            Some(peer) if peer.identity.cluster_id != checkpoint.primary => Source::Other,
             Some(peer) if self.role == Role::Primary && peer.identity.revision < checkpoint.revision => {
                 Source::Replaced
             }

@@ -1,6 +1,7 @@
 //! Errors that prevent a comparison.
 
 use common_etcd::Error;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::state::BadRecord;
 
@@ -48,7 +49,7 @@ pub enum CheckError {
     #[error(
         "the primary is cluster {found}, but the standby was synchronized from cluster {recorded}: check --primary-endpoints"
     )]
-    OtherPrimary { recorded: String, found: String },
+    OtherPrimary { recorded: ClusterId, found: ClusterId },
     /// The primary compacts its history before it can be read.
     #[error(
         "the primary's history at the checkpoint (revision {revision}) is compacted, and the checkpoint did not \

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::history::{Contradiction, HistoryRecord, Observer, RaftMark, RaftReading};
@@ -27,7 +28,7 @@ pub async fn gather(
     standby: &Etcd,
     keys: &StateKeys,
     record: &ClusterSnapshot,
-    cluster: &str,
+    cluster: ClusterId,
     checkpoint: Revision,
     earlier_reading: Option<RaftReading>,
 ) -> Result<HistoryFacts, Error> {

@@ -3,7 +3,6 @@
 
 use common_etcd::Error;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::cluster_id_text;
 
 use super::pair::Pair;
 use crate::link::snapshot::read_snapshot;
@@ -17,5 +16,5 @@ pub async fn is_replicating_in_reverse(pair: &Pair) -> Result<bool, Error> {
     if !is_reversed || record.candidates.is_empty() {
         return Ok(false);
     }
-    Ok(checkpoint.primary == cluster_id_text(this.identity().await?.cluster_id))
+    Ok(checkpoint.primary == this.identity().await?.cluster_id)
 }

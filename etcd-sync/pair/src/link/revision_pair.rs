@@ -9,7 +9,7 @@ use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::provenance::OriginBounds;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::side::Side;
-use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_PRIMARY, cluster_id_text};
+use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_PRIMARY};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_state::snapshot::ClusterSnapshot;
 
@@ -111,7 +111,7 @@ impl Pair {
                 });
             };
             let head = self.primary.identity().await?;
-            let found = cluster_id_text(head.cluster_id);
+            let found = head.cluster_id;
             if found != checkpoint.primary {
                 return Err(CheckError::OtherPrimary { recorded: checkpoint.primary, found });
             }

@@ -4,6 +4,7 @@ mod text;
 
 use std::collections::BTreeMap;
 
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::TxnReply;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Group, is_same_request};
@@ -26,7 +27,7 @@ pub enum AcceptRefusal {
          {found}. Check the endpoints. If the primary was replaced, a running synchronizer requests a new approval \
          within seconds"
     )]
-    OtherPrimary { asked: String, found: String },
+    OtherPrimary { asked: ClusterId, found: ClusterId },
     #[error("no approval is pending any more; see `etcd-sync status`")]
     Withdrawn,
     #[error("the pending approval changed; run the command again to see the new one")]

@@ -11,9 +11,9 @@ use etcd_sync_core::scope::ScopeConfig;
 use etcd_sync_core::scope::content::Kinds;
 use etcd_sync_recovery::approval::approval_txn;
 use etcd_sync_recovery::losses::{LossClassifier, Replaced, Terminating};
+use etcd_sync_state::fixture::checkpoint;
 
 use super::*;
-use etcd_sync_state::fixture::checkpoint;
 
 fn scope() -> Scope {
     Scope::new(&ScopeConfig::default()).unwrap()
@@ -30,7 +30,7 @@ fn request_for(topic: Topic) -> ApprovalRequest {
         format: ApprovalRequest::FORMAT,
         topic,
         evidence: Evidence::PrimaryRaft { contradiction: Contradiction::RevisionBack { now: 60, seen: 153 } },
-        primary: "c1".into(),
+        primary: ClusterId(0xc1),
         losses: None,
         asked_ms: 0,
         holder: "pod-a".into(),
@@ -73,7 +73,7 @@ fn only_synchronized_keys_count_as_deleted() {
 fn overwrite_by_newer_primary_value_is_not_counted_as_data_loss() {
     let scope = scope();
     let keyring = Keyring::default();
-    let at = |revision| checkpoint_at("c1", revision);
+    let at = |revision| checkpoint_at(ClusterId(0xc1), revision);
     for (topic, unedited_only) in [(Topic::Deletions, true), (Topic::Unproved, false)] {
         let replaced = Replaced::of(&request_for(topic), &at(153));
         assert_eq!(replaced, Replaced::ByOlder { floor: 153, unedited_only });
@@ -87,7 +87,7 @@ fn overwrite_by_newer_primary_value_is_not_counted_as_data_loss() {
     }
     assert_eq!(Replaced::of(&request_for(Topic::OtherHistory), &at(153)), Replaced::All);
     assert_eq!(Replaced::of(&request_for(Topic::Deletions), &at(0)), Replaced::All);
-    assert_eq!(Replaced::of(&request_for(Topic::Deletions), &checkpoint_at("c9", 153)), Replaced::All);
+    assert_eq!(Replaced::of(&request_for(Topic::Deletions), &checkpoint_at(ClusterId(0xc9), 153)), Replaced::All);
 }
 
 /// A deletion mark counts as a deletion, because the standby's controllers act on it.
@@ -142,8 +142,8 @@ fn loss_table_includes_the_counts_reported_by_the_synchronizer() {
     assert!(text.contains("secrets     other") && !text.contains("First keys"), "{text}");
 }
 
-fn checkpoint_at(primary: &str, revision: Revision) -> Checkpoint {
-    Checkpoint { primary: primary.into(), revision, ..checkpoint() }
+fn checkpoint_at(primary: ClusterId, revision: Revision) -> Checkpoint {
+    Checkpoint { primary, revision, ..checkpoint() }
 }
 
 fn plan(topic: Topic) -> Plan {
@@ -224,7 +224,7 @@ fn approval_covers_resources_from_both_the_comparison_and_the_request() {
         assert!(approval.covers(&scope(), format!("/registry/{covered}").as_bytes()), "{covered}");
     }
     assert!(!approval.covers(&scope(), b"/registry/configmaps/other/a"));
-    assert!(approval.earlier.is_empty() && approval.is_valid("c1", 60_000));
+    assert!(approval.earlier.is_empty() && approval.is_valid(ClusterId(0xc1), 60_000));
 }
 
 #[test]
@@ -251,7 +251,7 @@ fn approval_keeps_earlier_valid_approvals() {
     assert_eq!(topics(approval.clone()), [Topic::OtherPrimary]);
     assert_eq!(topics(plan(Topic::Deletions).approval(None, Some(&approval), "me")).len(), 2);
     assert_eq!(topics(plan(Topic::OtherPrimary).approval(None, Some(&approval), "me")), [Topic::EmptyPrimary]);
-    for other in [Approval { primary: "c9".into(), ..first.clone() }, Approval { given_ms: 0, ..first }] {
+    for other in [Approval { primary: ClusterId(0xc9), ..first.clone() }, Approval { given_ms: 0, ..first }] {
         let later = Plan { now_ms: 3_600_000, ..plan(Topic::EmptyPrimary) };
         assert!(topics(later.approval(None, Some(&other), "me")).is_empty());
     }

@@ -17,12 +17,13 @@ pub use self::refusal::DiscardRefusal;
 pub use self::role::{SavedLink, return_to_waiting};
 pub use self::text::{dns_reminder, status_text};
 
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::history::HistoryComparison;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::side::{Side, Sides};
-use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
+use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_state::direction::{ClusterRecord, PromotedAt, is_promoted_later};
 
 use crate::rejoin::{self, Divergence, StartingPoint};
@@ -31,7 +32,7 @@ use crate::rejoin::{self, Divergence, StartingPoint};
 #[derive(Clone, Debug)]
 pub struct Cluster {
     pub endpoints: Vec<String>,
-    pub id: u64,
+    pub id: ClusterId,
     pub revision: Revision,
     pub role: Role,
     /// The promotion as it applies to this link, and this cluster's revision at that moment.
@@ -69,7 +70,7 @@ pub enum History {
 
 impl Cluster {
     pub fn name(&self) -> String {
-        self.endpoints.first().cloned().unwrap_or_else(|| cluster_id_text(self.id))
+        self.endpoints.first().cloned().unwrap_or_else(|| self.id.to_string())
     }
 
     /// Whether `name` is this cluster's ID, in hexadecimal or decimal, or a list of its endpoints.
@@ -79,7 +80,7 @@ impl Cluster {
             endpoint.split_once("://").map_or(endpoint, |(_, address)| address).trim_end_matches('/')
         }
         let is_endpoint = |one: &str| self.endpoints.iter().any(|own| address(own).eq_ignore_ascii_case(address(one)));
-        u64::from_str_radix(name, 16) == Ok(self.id) || name.parse() == Ok(self.id) || name.split(',').all(is_endpoint)
+        name.parse() == Ok(self.id) || name.parse() == Ok(self.id.0) || name.split(',').all(is_endpoint)
     }
 
     /// Whether this cluster has the role primary from a promotion that `other` has not superseded.
@@ -102,10 +103,10 @@ impl Cluster {
 pub fn select(name: Option<&str>, clusters: Sides<&Cluster>) -> Result<Side, DiscardRefusal> {
     let Sides { primary, standby } = clusters;
     if primary.id == standby.id {
-        return Err(DiscardRefusal::SameCluster { cluster: cluster_id_text(primary.id) });
+        return Err(DiscardRefusal::SameCluster { cluster: primary.id });
     }
     let name = name.ok_or(DiscardRefusal::NotNamed)?;
-    let describe = |cluster: &Cluster| format!("{} (ID {})", cluster.endpoints.join(", "), cluster_id_text(cluster.id));
+    let describe = |cluster: &Cluster| format!("{} (ID {})", cluster.endpoints.join(", "), cluster.id);
     match (primary.is_named(name), standby.is_named(name)) {
         (true, false) => Ok(Side::Primary),
         (false, true) => Ok(Side::Standby),
@@ -116,11 +117,11 @@ pub fn select(name: Option<&str>, clusters: Sides<&Cluster>) -> Result<Side, Dis
 /// Decides where the discard starts, or refuses.
 pub fn decide(facts: Facts<'_>) -> Result<StartingPoint, DiscardRefusal> {
     let Facts { discarded, kept, .. } = facts;
-    let kept_id = cluster_id_text(kept.id);
+    let kept_id = kept.id;
     if discarded.role == Role::Standby {
         return match (&discarded.rejoining, &discarded.checkpoint) {
             (_, Some(checkpoint)) if checkpoint.primary != kept_id => {
-                Err(DiscardRefusal::OtherPrimary { recorded: checkpoint.primary.clone(), found: kept_id })
+                Err(DiscardRefusal::OtherPrimary { recorded: checkpoint.primary, found: kept_id })
             }
             (Some(rejoining), _) if rejoining.primary == kept_id && !rejoining.done => {
                 Ok(StartingPoint::RoleChanged(rejoining.clone()))
@@ -160,7 +161,7 @@ pub fn classify_history(
     recorded: &HistoryComparison,
     has_recorded_keys: bool,
 ) -> History {
-    let found = cluster_id_text(kept.id);
+    let found = kept.id;
     let evidence = if found != promotion.primary {
         format!("its cluster ID is {found} instead of {}", promotion.primary)
     } else if kept.revision < promotion.revision {

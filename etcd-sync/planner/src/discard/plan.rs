@@ -1,5 +1,6 @@
 //! The plan of a discard.
 
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::Promotion;
@@ -98,15 +99,15 @@ impl Plan {
     pub fn json(&self) -> PlanJson<'_> {
         let Plan { differences, .. } = self;
 
-        let cluster = |side: usize, id: &String, writes: &WritesSincePromotion| ClusterJson {
-            cluster_id: id.clone(),
+        let cluster = |side: usize, id: ClusterId, writes: &WritesSincePromotion| ClusterJson {
+            cluster_id: id,
             endpoints: &differences.endpoints[side],
             writes_since_promotion: writes.clone(),
         };
         PlanJson {
             link: &differences.link,
-            discarded: cluster(0, &differences.old_cluster, &self.discarded_cluster_writes),
-            kept: cluster(1, &differences.new_cluster, &self.original_primary_writes),
+            discarded: cluster(0, differences.old_cluster, &self.discarded_cluster_writes),
+            kept: cluster(1, differences.new_cluster, &self.original_primary_writes),
             promotion: &differences.promotion,
             written: keys_json(&differences.unreplicated),
             deleted: keys_json(&differences.deleted_here),
@@ -130,7 +131,7 @@ pub fn planned_after_role_change(rejoining: &Rejoining) -> Vec<PlannedStep> {
         Action::AwaitIdle,
         Action::SaveReplaced,
         Action::ReturnToWaiting { objects: None },
-        Action::BecomeStandby { cluster: None, primary: rejoining.primary.clone() },
+        Action::BecomeStandby { cluster: None, primary: rejoining.primary },
         Action::ClearDemotion { endpoints: None },
         Action::ResumeCopy,
     ])
@@ -167,7 +168,7 @@ pub struct PlanJson<'a> {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ClusterJson<'a> {
-    cluster_id: String,
+    cluster_id: ClusterId,
     endpoints: &'a str,
     writes_since_promotion: WritesSincePromotion,
 }

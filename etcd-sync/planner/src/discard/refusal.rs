@@ -1,10 +1,11 @@
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_state::situation::Obstacle;
 
 /// The reason why nothing is discarded. The command prints advice for the pair's state after it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DiscardRefusal {
     #[error("both sides are the same etcd cluster (ID {cluster}). Check --primary-endpoints and --standby-endpoints")]
-    SameCluster { cluster: String },
+    SameCluster { cluster: ClusterId },
     #[error(
         "name the cluster to discard with --cluster, because after a real failover this command would drop the \
          production data"
@@ -28,9 +29,9 @@ pub enum DiscardRefusal {
     )]
     OtherPrimary {
         /// The primary's ID in the named cluster's checkpoint.
-        recorded: String,
+        recorded: ClusterId,
         /// The ID of the other configured cluster.
-        found: String,
+        found: ClusterId,
     },
     /// A rejoin has changed the original primary's role.
     #[error(

@@ -1,21 +1,22 @@
 use bytes::Bytes;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::role::PromotionKind;
 use etcd_sync_core::link::state::BadRecord;
+use etcd_sync_state::fixture;
 use etcd_sync_state::journal::{Command, Details, Outcome, Run, Step};
 
 use super::*;
 use crate::rejoin::KeyClass;
-use etcd_sync_state::fixture;
 
-const A: u64 = 0xa1;
-const B: u64 = 0xb2;
+const A: ClusterId = ClusterId(0xa1);
+const B: ClusterId = ClusterId(0xb2);
 const DIVERGENCE: Divergence = Divergence { revision: 50, offset: 0, promoted: 100 };
 
-fn promotion(over: u64, revision: Revision, at_ms: u64) -> Promotion {
+fn promotion(over: ClusterId, revision: Revision, at_ms: u64) -> Promotion {
     let format = Promotion::FORMAT;
     let run = "r1".to_owned();
-    let primary = cluster_id_text(over);
+    let primary = over;
     Promotion {
         format,
         run,
@@ -40,14 +41,14 @@ fn promoted() -> Cluster {
         id: B,
         role: Role::Primary,
         promotion: Some((promotion(A, 100, 1_000), 50)),
-        checkpoint: Some(Checkpoint { primary: cluster_id_text(A), revision: 100, ..fixture::checkpoint() }),
+        checkpoint: Some(Checkpoint { primary: A, revision: 100, ..fixture::checkpoint() }),
         ..original()
     }
 }
 
 fn rejoining() -> Rejoining {
     let format = Rejoining::FORMAT;
-    let primary = cluster_id_text(A);
+    let primary = A;
     Rejoining { format, primary, from: 60, file: String::new(), saved: 0, at_ms: 1, done: false }
 }
 
@@ -85,7 +86,7 @@ fn only_the_last_promotion_is_discarded_despite_clock_skew() {
     assert_eq!(decided(&promoted(), &original()), Ok(StartingPoint::Diverged(DIVERGENCE)));
     assert!(matches!(decided(&original(), &promoted()), Err(DiscardRefusal::NotPromoted { .. })));
     for at_ms in [1, 9_000] {
-        let checkpoint = Some(Checkpoint { primary: cluster_id_text(B), revision: 20, ..fixture::checkpoint() });
+        let checkpoint = Some(Checkpoint { primary: B, revision: 20, ..fixture::checkpoint() });
         let promotion = Some((promotion(B, 20, at_ms), 70));
         let earlier = Cluster { role: Role::Primary, promotion, checkpoint, ..original() };
         assert_eq!(decided(&promoted(), &earlier), Ok(StartingPoint::Diverged(DIVERGENCE)));
@@ -112,7 +113,7 @@ fn discard_after_role_change_resumes_if_unfinished_and_is_otherwise_a_no_op() {
     let finished = standby(Some(Rejoining { done: true, ..rejoining() }));
     assert_eq!(decided(&finished, &original()), Ok(StartingPoint::Standby(Phase::Streaming)));
     assert!(matches!(
-        decided(&finished, &Cluster { id: 0xc3, ..original() }),
+        decided(&finished, &Cluster { id: ClusterId(0xc3), ..original() }),
         Err(DiscardRefusal::OtherPrimary { .. })
     ));
 }
@@ -134,7 +135,7 @@ fn discard_needs_a_flag_if_primary_was_restored_and_is_refused_if_rebuilt() {
     assert!(matches!(check(&unknown, &unrelated, false), Err(DiscardRefusal::OtherHistory { .. })));
 
     let older = Cluster { revision: 99, ..original() };
-    let other_id = Cluster { id: 0xc3, ..original() };
+    let other_id = Cluster { id: ClusterId(0xc3), ..original() };
     for other in
         [history(&older, None, false), history(&other_id, None, false), history(&original(), Some(false), false)]
     {

@@ -3,12 +3,12 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
-
-use super::Candidate;
 use etcd_sync_compare::check::SurplusReason;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::object::object_key::namespace_of;
 use etcd_sync_core::scope::Scope;
+
+use super::Candidate;
 
 /// The operator's filters. A key must match one entry of every non-empty list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

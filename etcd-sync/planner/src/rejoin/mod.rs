@@ -22,10 +22,11 @@ pub use self::text::{FinalComparison, Outcome, OutcomeJson};
 pub(crate) use text::{KeysJson, keys_json};
 
 use common_text::moment;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
-use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
+use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_state::situation::Obstacle;
 
 use crate::holds::left_after_promotion;
@@ -56,8 +57,8 @@ impl Divergence {
 /// The observed state of both clusters. `old` and `new` refer to the old and the new primary.
 #[derive(Clone, Debug)]
 pub struct Facts {
-    pub old_cluster: u64,
-    pub new_cluster: u64,
+    pub old_cluster: ClusterId,
+    pub new_cluster: ClusterId,
     pub old_revision: Revision,
     pub old_role: Role,
     pub new_role: Role,
@@ -125,7 +126,7 @@ pub enum RejoinRefusal {
         "both sides are the same etcd cluster (id {cluster}). Set --primary-endpoints to the new primary and \
          --standby-endpoints to the old primary"
     )]
-    SameCluster { cluster: String },
+    SameCluster { cluster: ClusterId },
     #[error("the cluster at --primary-endpoints was not promoted: its role is {found}")]
     NotPromoted { found: String },
     #[error(
@@ -151,12 +152,12 @@ pub enum RejoinRefusal {
         "this cluster ({found}) is not the old primary: the new primary was a standby of cluster {recorded}. If it \
          was rebuilt to replace the old primary, pass --accept-other-cluster"
     )]
-    OtherCluster { recorded: String, found: String },
+    OtherCluster { recorded: ClusterId, found: ClusterId },
     #[error(
         "this cluster is already the standby of cluster {recorded}, not of {found}. Check --primary-endpoints and \
          --link"
     )]
-    OtherPrimary { recorded: String, found: String },
+    OtherPrimary { recorded: ClusterId, found: ClusterId },
     #[error("this cluster has the unknown role {found}. Find out who wrote it, then delete the key {key}")]
     UnknownRole { found: String, key: String },
     #[error(
@@ -221,8 +222,8 @@ impl RejoinRefusal {
 
 /// Decides where the rejoin starts, or refuses. `role_key` and `promotion_key` are only for messages.
 pub fn decide_start(facts: &Facts, role_key: &str, promotion_key: &str) -> Result<StartingPoint, RejoinRefusal> {
-    let old = cluster_id_text(facts.old_cluster);
-    let new = cluster_id_text(facts.new_cluster);
+    let old = facts.old_cluster;
+    let new = facts.new_cluster;
     if old == new {
         return Err(RejoinRefusal::SameCluster { cluster: old });
     }
@@ -240,9 +241,7 @@ pub fn decide_start(facts: &Facts, role_key: &str, promotion_key: &str) -> Resul
                 Ok(StartingPoint::RoleChanged(rejoining.clone()))
             }
             (_, Some(checkpoint)) if checkpoint.primary == new => Ok(StartingPoint::Standby(checkpoint.phase)),
-            (_, Some(checkpoint)) => {
-                Err(RejoinRefusal::OtherPrimary { recorded: checkpoint.primary.clone(), found: new.clone() })
-            }
+            (_, Some(checkpoint)) => Err(RejoinRefusal::OtherPrimary { recorded: checkpoint.primary, found: new }),
             // Nothing was copied yet, so `etcd-sync run` starts the first sync.
             (_, None) => Ok(StartingPoint::Standby(Phase::FirstSync)),
         };
@@ -257,7 +256,7 @@ pub fn decide_start(facts: &Facts, role_key: &str, promotion_key: &str) -> Resul
         return Err(RejoinRefusal::OtherLink);
     }
     if promotion.primary != old && !facts.keys_recognized && !facts.old_is_empty && !facts.accept_other_cluster {
-        return Err(RejoinRefusal::OtherCluster { recorded: promotion.primary.clone(), found: old });
+        return Err(RejoinRefusal::OtherCluster { recorded: promotion.primary, found: old });
     }
     if !facts.same_scope {
         return Err(RejoinRefusal::OtherScope);
@@ -286,7 +285,7 @@ fn role_text(role: &Role) -> String {
 
 /// Describes the evidence, if any, that the old primary's history differs from the synchronized one.
 fn other_history(facts: &Facts, promotion: &Promotion) -> Option<String> {
-    let found = cluster_id_text(facts.old_cluster);
+    let found = facts.old_cluster;
     if promotion.primary != found {
         return Some(format!(
             "its cluster id is {found} instead of {}, although it has keys of that cluster",

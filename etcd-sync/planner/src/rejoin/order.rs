@@ -47,14 +47,14 @@ mod tests {
     use etcd_sync_core::link::role::PromotionKind;
 
     use super::*;
+    use etcd_sync_core::etcd::cluster_id::ClusterId;
     use etcd_sync_state::direction::{CheckpointSource, PromotedAt};
 
     fn promoted(id: u64, copied: i64, revision: i64) -> ClusterRecord {
         ClusterRecord {
-            checkpoint: Some(CheckpointSource { id: (3 - id).to_string(), revision: copied, is_complete: true }),
+            checkpoint: Some(CheckpointSource { id: ClusterId(3 - id), revision: copied, is_complete: true }),
             promotion: Some(PromotedAt { revision, at_ms: 1 }),
-            id: id.to_string(),
-            ..ClusterRecord::new(id, Role::Primary, None, None)
+            ..ClusterRecord::new(ClusterId(id), Role::Primary, None, None)
         }
     }
 
@@ -63,7 +63,7 @@ mod tests {
             format: Promotion::FORMAT,
             run: "second".into(),
             how: PromotionKind::Switchover,
-            primary: old.id.clone(),
+            primary: old.id,
             revision: 60,
             offset: 0,
             at_ms: 1,

@@ -1,11 +1,12 @@
 //! Counts the changes that a rejoin would make.
 
+use etcd_sync_compare::check::CappedList;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
+use etcd_sync_core::etcd::kv::{Revision, printable};
+use etcd_sync_core::link::role::Promotion;
 use serde::Serialize;
 
 use super::{Change, Divergence, KeyClass, Origin};
-use etcd_sync_compare::check::CappedList;
-use etcd_sync_core::etcd::kv::{Revision, printable};
-use etcd_sync_core::link::role::Promotion;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedKey {
@@ -38,9 +39,9 @@ pub enum Note {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
     pub link: String,
-    /// The old primary's cluster id, in hexadecimal.
-    pub old_cluster: String,
-    pub new_cluster: String,
+    /// The old primary's cluster id.
+    pub old_cluster: ClusterId,
+    pub new_cluster: ClusterId,
     /// The endpoints of the old and the new primary, for display.
     pub endpoints: [String; 2],
     /// The old primary has handed over: a switchover demoted it, another link made it a standby, or the operator
@@ -75,7 +76,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    pub fn new(link: &str, clusters: [String; 2], divergence: Divergence, promotion: Promotion) -> Plan {
+    pub fn new(link: &str, clusters: [ClusterId; 2], divergence: Divergence, promotion: Promotion) -> Plan {
         let [old_cluster, new_cluster] = clusters;
         Plan {
             link: link.to_owned(),

@@ -14,7 +14,7 @@ impl Plan {
             0 => SkipReason::NothingToSave.into(),
             values => Action::Save { values, file: file.to_owned() },
         };
-        let role = Action::BecomeStandby { cluster: Some(self.old_cluster.clone()), primary: self.new_cluster.clone() };
+        let role = Action::BecomeStandby { cluster: Some(self.old_cluster), primary: self.new_cluster };
         planned([Action::FindDivergence { revision: Some(self.divergence.revision) }, save, role, self.copy_action()])
     }
 
@@ -45,7 +45,7 @@ impl Plan {
 
 /// The steps of a run that finds the role changed already.
 pub fn remaining_steps(rejoining: &Rejoining) -> Vec<PlannedStep> {
-    let role = Action::BecomeStandby { cluster: None, primary: rejoining.primary.clone() };
+    let role = Action::BecomeStandby { cluster: None, primary: rejoining.primary };
     let save = match rejoining.saved {
         0 => Action::SaveReplaced,
         values => Action::Save { values, file: rejoining.file.clone() },
@@ -65,7 +65,7 @@ pub fn recovered_outcome(rejoining: &Rejoining, step: Step) -> Option<Ended> {
         Step::Save => Some(saved(rejoining.saved, &rejoining.file)),
         Step::TakeRole => {
             let message = format!("changed at {at} by an interrupted attempt");
-            Some(Ended::done(Details::BecameStandby { primary: rejoining.primary.clone() }, message))
+            Some(Ended::done(Details::BecameStandby { primary: rejoining.primary }, message))
         }
         Step::ClearDemotion | Step::Converge | Step::Prove | switch_steps!() => None,
     }

@@ -9,8 +9,8 @@ use serde_json::json;
 use super::*;
 use crate::procedure::run_report;
 
-const OLD: u64 = 0xa1;
-const NEW: u64 = 0xb2;
+const OLD: ClusterId = ClusterId(0xa1);
+const NEW: ClusterId = ClusterId(0xb2);
 
 fn kv(value: &'static str, create_revision: Revision, mod_revision: Revision) -> KeyValue {
     let key = Bytes::from_static(b"/registry/configmaps/apps/a");
@@ -24,16 +24,16 @@ fn promotion() -> Promotion {
         promoted_revision: None,
         run: "2026-01-02-f3a9".into(),
         how: PromotionKind::Failover,
-        primary: cluster_id_text(OLD),
+        primary: OLD,
         revision: 100,
         offset: 0,
         at_ms: 1_000,
     }
 }
 
-fn checkpoint(primary: u64) -> Checkpoint {
+fn checkpoint(primary: ClusterId) -> Checkpoint {
     Checkpoint {
-        primary: cluster_id_text(primary),
+        primary,
         revision: 100,
         writes: 3,
         witness: Witness::new(b"/registry/a", 99, Some(b"v"), true),
@@ -46,7 +46,7 @@ fn checkpoint(primary: u64) -> Checkpoint {
 fn rejoining() -> Rejoining {
     Rejoining {
         format: Rejoining::FORMAT,
-        primary: cluster_id_text(NEW),
+        primary: NEW,
         from: 140,
         file: "saved.jsonl".into(),
         saved: 3,
@@ -98,19 +98,20 @@ fn wrong_cluster_role_scope_or_link_is_refused() {
         assert!(matches!(refused(Facts { new_role, ..facts() }), RejoinRefusal::NotPromoted { .. }));
     }
     assert!(matches!(refused(Facts { promotion: None, ..facts() }), RejoinRefusal::NoPromotion { .. }));
-    let unrelated = Facts { old_cluster: 0xc3, keys_recognized: false, ..facts() };
+    let unrelated = Facts { old_cluster: ClusterId(0xc3), keys_recognized: false, ..facts() };
     assert!(matches!(refused(unrelated), RejoinRefusal::OtherCluster { .. }));
     assert!(matches!(refused(Facts { same_scope: false, ..facts() }), RejoinRefusal::OtherScope));
     let unknown_role = Role::Other("PRIMARY".into());
     assert!(matches!(refused(Facts { old_role: unknown_role, ..facts() }), RejoinRefusal::UnknownRole { .. }));
-    let standby_of_other_cluster = Facts { old_role: Role::Standby, old_checkpoint: Some(checkpoint(0xc3)), ..facts() };
+    let standby_of_other_cluster =
+        Facts { old_role: Role::Standby, old_checkpoint: Some(checkpoint(ClusterId(0xc3))), ..facts() };
     assert!(matches!(refused(standby_of_other_cluster), RejoinRefusal::OtherPrimary { .. }));
     assert!(matches!(refused(Facts { new_checkpoint: None, ..facts() }), RejoinRefusal::OtherLink));
 }
 
 #[test]
 fn restored_old_primary_needs_approval_and_has_no_known_divergence_revision() {
-    let restored = Facts { old_cluster: 0xc3, ..facts() };
+    let restored = Facts { old_cluster: ClusterId(0xc3), ..facts() };
     for other in [Facts { old_revision: 99, ..facts() }, Facts { witness_recognized: Some(false), ..facts() }, restored]
     {
         assert!(matches!(decide(other.clone()), Err(RejoinRefusal::OtherHistory { .. })));
@@ -121,7 +122,13 @@ fn restored_old_primary_needs_approval_and_has_no_known_divergence_revision() {
 
 #[test]
 fn a_rebuilt_old_primary_rejoins_if_it_is_empty_or_accepted() {
-    let rebuilt = Facts { old_cluster: 0xc3, old_revision: 1, old_role: Role::None, keys_recognized: false, ..facts() };
+    let rebuilt = Facts {
+        old_cluster: ClusterId(0xc3),
+        old_revision: 1,
+        old_role: Role::None,
+        keys_recognized: false,
+        ..facts()
+    };
     let from_nothing = Ok(StartingPoint::Diverged(Divergence { revision: 0, ..DIVERGENCE }));
     assert_eq!(decide(Facts { old_is_empty: true, ..rebuilt.clone() }), from_nothing);
     assert_eq!(decide(Facts { old_is_empty: true, old_cluster: OLD, ..rebuilt.clone() }), from_nothing);
@@ -203,7 +210,7 @@ fn partly_applied_revision_counts_as_after_the_divergence() {
 }
 
 fn plan() -> Plan {
-    let mut plan = Plan::new("default", [cluster_id_text(OLD), cluster_id_text(NEW)], DIVERGENCE, promotion());
+    let mut plan = Plan::new("default", [OLD, NEW], DIVERGENCE, promotion());
     plan.compared_revision = 140;
     plan.now_ms = 11_522_000;
     plan.endpoints = ["https://10.0.0.10:2379", "https://10.1.0.10:2379"].map(str::to_owned);

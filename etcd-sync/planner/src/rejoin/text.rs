@@ -3,6 +3,7 @@
 use common_text::style::{Palette, Tone};
 use common_text::{ago, count, wrap};
 use etcd_sync_compare::check::CappedList;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::Promotion;
 use etcd_sync_state::journal::{Run, Step};
@@ -142,8 +143,8 @@ impl Plan {
     pub fn json(&self) -> PlanJson<'_> {
         PlanJson {
             link: &self.link,
-            old_primary: &self.old_cluster,
-            new_primary: &self.new_cluster,
+            old_primary: self.old_cluster,
+            new_primary: self.new_cluster,
             changed_endpoints: &self.endpoints[0],
             old_primary_may_be_live: self.may_be_live(),
             promotion: &self.promotion,
@@ -355,8 +356,8 @@ pub(crate) fn keys_json(listed: &CappedList<ListedKey>) -> KeysJson<'_> {
 #[serde(rename_all = "camelCase")]
 pub struct PlanJson<'a> {
     link: &'a str,
-    old_primary: &'a str,
-    new_primary: &'a str,
+    old_primary: ClusterId,
+    new_primary: ClusterId,
     changed_endpoints: &'a str,
     old_primary_may_be_live: bool,
     promotion: &'a Promotion,

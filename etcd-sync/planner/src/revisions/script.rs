@@ -1,6 +1,7 @@
 //! The script that raises the revision, with one command for each host and phase.
 
 use common_text::{quoted, wrap};
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 
 use super::Revisions;
@@ -16,7 +17,7 @@ pub struct Script<'a> {
     pub layout: Layout,
     pub members: &'a [Member],
     pub revisions: Revisions,
-    pub cluster_id: u64,
+    pub cluster_id: ClusterId,
     /// The `mod_revision` of the role key, if it exists.
     pub role_revision: Option<Revision>,
 }
@@ -27,7 +28,7 @@ impl Script<'_> {
         let host = self.layout.host();
         let bump = self.revisions.bump();
         let settings = [
-            format!("CLUSTER_ID={}", self.cluster_id),
+            format!("CLUSTER_ID={}", self.cluster_id.0),
             format!("ROLE_REVISION={}", self.role_revision.map(|revision| revision.to_string()).unwrap_or_default()),
             format!("REVISION={}", self.revisions.standby),
             format!("BUMP={bump}"),

@@ -7,6 +7,7 @@ pub use report::{Candidate, Head, HeadError, Status, StatusJson};
 
 use common_text::style::{Palette, Tone};
 use common_text::{moment, wrap};
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::Checkpoint;
@@ -50,13 +51,13 @@ pub fn end_of_replication(role: &Role, promotion: Option<&Promotion>) -> Option<
 }
 
 /// The number of revisions by which the primary is ahead of the checkpoint. `None` unless this cluster is its standby.
-pub fn ahead(checkpoint: &Checkpoint, role: &Role, cluster: &str, revision: Revision) -> Option<Revision> {
+pub fn ahead(checkpoint: &Checkpoint, role: &Role, cluster: ClusterId, revision: Revision) -> Option<Revision> {
     let is_replica = *role == Role::Standby && checkpoint.primary == cluster;
     is_replica.then_some(revision - checkpoint.revision)
 }
 
 /// Describes the primary's current revision relative to the checkpoint.
-pub fn primary_now(checkpoint: Option<&Checkpoint>, role: &Role, cluster: &str, revision: Revision) -> String {
+pub fn primary_now(checkpoint: Option<&Checkpoint>, role: &Role, cluster: ClusterId, revision: Revision) -> String {
     let now = format!("revision {revision}");
     match checkpoint {
         Some(checkpoint) if checkpoint.primary != cluster => {
@@ -85,7 +86,7 @@ mod tests {
             promoted_revision: None,
             run: "20260102T030405Z-123a".into(),
             how: PromotionKind::Failover,
-            primary: "c1".into(),
+            primary: ClusterId(0xc1),
             revision: 7,
             offset: 0,
             at_ms: 0,
@@ -104,7 +105,7 @@ mod tests {
                  would",
             ),
             (promoted("\"demoted:r1\""), demoted, "this cluster was demoted by run r1, so nothing"),
-            (SessionRefusal::OldPrimary { cluster: "c1".into() }, Role::None, "is the old primary"),
+            (SessionRefusal::OldPrimary { cluster: ClusterId(0xc1) }, Role::None, "is the old primary"),
             (promoted("\"x\""), Role::Other("x".into()), "nothing would be written: the role of this standby is \"x\""),
         ] {
             let text = paused(&refusal, &role, Some(&promotion()), Palette::PLAIN);
@@ -124,11 +125,11 @@ mod tests {
         );
         assert_eq!(end_of_replication(&Role::Standby, Some(&promotion())), None);
         let streaming = Checkpoint { revision: 153, ..checkpoint() };
-        let now = |role: Role, cluster: &str, revision| primary_now(Some(&streaming), &role, cluster, revision);
-        assert_eq!(now(Role::Primary, "c1", 3609), "revision 3609");
-        assert_eq!(now(Role::Standby, "c1", 160), "revision 160, 7 ahead of the checkpoint");
-        assert_eq!(now(Role::Standby, "c1", 100), "revision 100, 53 behind the checkpoint");
-        assert_eq!(now(Role::Standby, "c9", 2), "revision 2 of another cluster (c9), not comparable");
-        assert_eq!(primary_now(None, &Role::None, "c1", 5), "revision 5");
+        let now = |role: Role, cluster: ClusterId, revision| primary_now(Some(&streaming), &role, cluster, revision);
+        assert_eq!(now(Role::Primary, ClusterId(0xc1), 3609), "revision 3609");
+        assert_eq!(now(Role::Standby, ClusterId(0xc1), 160), "revision 160, 7 ahead of the checkpoint");
+        assert_eq!(now(Role::Standby, ClusterId(0xc1), 100), "revision 100, 53 behind the checkpoint");
+        assert_eq!(now(Role::Standby, ClusterId(0xc9), 2), "revision 2 of another cluster (c9), not comparable");
+        assert_eq!(primary_now(None, &Role::None, ClusterId(0xc1), 5), "revision 5");
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use common_text::style::{Palette, Tone};
 use common_text::{age, ago, count, wide_table};
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest};
 use etcd_sync_core::link::foreign::{Damage, DamageKind};
@@ -94,8 +95,7 @@ pub struct Candidate {
 /// The newest revision of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Head {
-    /// The cluster's id, in hexadecimal.
-    pub cluster: String,
+    pub cluster: ClusterId,
     pub revision: Revision,
 }
 
@@ -148,7 +148,7 @@ impl Status {
     pub fn json(&self) -> StatusJson<'_> {
         let leader = self.candidates.first();
         let primary = match &self.primary {
-            Ok(head) => PrimaryJson::Reached { cluster: &head.cluster, revision: head.revision },
+            Ok(head) => PrimaryJson::Reached { cluster: head.cluster, revision: head.revision },
             Err(error) => PrimaryJson::Failed { error: error.to_string() },
         };
         StatusJson {
@@ -271,7 +271,7 @@ impl Status {
                 };
                 rows.push(("Checkpoint", format!("primary revision {}{offset_text}", checkpoint.revision)));
                 rows.push(("Last written", ago(self.now_ms, checkpoint.at_ms)));
-                rows.push(("Primary cluster", checkpoint.primary.clone()));
+                rows.push(("Primary cluster", checkpoint.primary.to_string()));
             }
         }
         if self.role == Role::Standby && self.checkpoint.is_some() {
@@ -279,7 +279,7 @@ impl Status {
             rows.extend(self.rewind.warning().map(|warning| ("UNDO LOG FULL", warning)));
         }
         let now = match &self.primary {
-            Ok(Head { cluster, revision }) => primary_now(self.checkpoint.as_ref(), &self.role, cluster, *revision),
+            Ok(Head { cluster, revision }) => primary_now(self.checkpoint.as_ref(), &self.role, *cluster, *revision),
             Err(error) => format!("not known: {error}"),
         };
         rows.push(("Primary now", now));
@@ -319,7 +319,7 @@ impl Status {
 
     fn lag(&self) -> Option<Revision> {
         let (checkpoint, head) = self.checkpoint.as_ref().zip(self.primary.as_ref().ok())?;
-        ahead(checkpoint, &self.role, &head.cluster, head.revision)
+        ahead(checkpoint, &self.role, head.cluster, head.revision)
     }
 
     fn phase(&self, checkpoint: &Checkpoint) -> String {
@@ -366,14 +366,14 @@ pub struct StatusJson<'a> {
     demoted_source: Option<&'a str>,
     stalled: bool,
     lag_revisions: Option<Revision>,
-    primary: PrimaryJson<'a>,
+    primary: PrimaryJson,
     standby_revision: Revision,
 }
 
 #[derive(Serialize)]
 #[serde(untagged)]
-enum PrimaryJson<'a> {
-    Reached { cluster: &'a str, revision: Revision },
+enum PrimaryJson {
+    Reached { cluster: ClusterId, revision: Revision },
     Failed { error: String },
 }
 

@@ -53,7 +53,7 @@ pub fn decide(facts: &Facts) -> Vec<Finding> {
 fn primary_role(facts: &Facts, standby: &StandbyFact, primary: &PrimaryFact) -> Vec<Finding> {
     let check = Check::Role;
     let mut findings = Vec::new();
-    let recorded = facts.checkpoint().map(|checkpoint| checkpoint.primary.as_str());
+    let recorded = facts.checkpoint().map(|checkpoint| checkpoint.primary);
     if primary.cluster == standby.cluster {
         let evidence = format!("primary and standby are the same etcd cluster ({})", primary.cluster);
         findings.push(Finding::fail(check, evidence, "check --primary-endpoints and --standby-endpoints"));

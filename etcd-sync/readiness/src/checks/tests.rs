@@ -4,6 +4,7 @@ use std::time::Duration;
 use common_text::style::Palette;
 use etcd_sync_config::certificates::{Certificate, CertificateError};
 use etcd_sync_core::etcd::accounts::Accounts;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::band::BAND;
 use etcd_sync_core::link::mode::StandbyMode;
@@ -84,7 +85,7 @@ fn decide_all(case: &Scenario) -> Vec<Finding> {
 
 fn checkpoint(phase: Phase) -> Checkpoint {
     Checkpoint {
-        primary: "a1".into(),
+        primary: ClusterId(0xa1),
         phase,
         revision: 48_211,
         epoch: 7,
@@ -144,7 +145,7 @@ fn healthy_scenario() -> Scenario {
             ..Comparison::default()
         }),
         standby: Ok(StandbyFact {
-            cluster: "b2".into(),
+            cluster: ClusterId(0xb2),
             revision: BAND + 51_940,
             role: Role::Standby,
             checkpoint: Ok(Some(checkpoint(Phase::Streaming))),
@@ -160,7 +161,7 @@ fn healthy_scenario() -> Scenario {
             saved: 0,
         }),
         primary: Ok(PrimaryFact {
-            cluster: "a1".into(),
+            cluster: ClusterId(0xa1),
             revision: 48_214,
             role: Role::None,
             standby_of: Vec::new(),
@@ -455,8 +456,13 @@ fn wrong_role_or_cluster_id_fails() {
         assert_found(&standby(role), check, Level::Fail, &[part]);
     }
     let primary = |change: fn(&mut PrimaryFact)| with(|case| change(case.facts.primary.as_mut().unwrap()));
-    assert_found(&primary(|fact| fact.cluster = "b2".into()), check, Level::Fail, &["the same etcd cluster"]);
-    assert_found(&primary(|fact| fact.cluster = "c3".into()), check, Level::Fail, &["cluster c3", "from cluster a1"]);
+    assert_found(&primary(|fact| fact.cluster = ClusterId(0xb2)), check, Level::Fail, &["the same etcd cluster"]);
+    assert_found(
+        &primary(|fact| fact.cluster = ClusterId(0xc3)),
+        check,
+        Level::Fail,
+        &["cluster c3", "from cluster a1"],
+    );
     assert_found(
         &primary(|fact| fact.standby_of = vec!["x".into()]),
         check,

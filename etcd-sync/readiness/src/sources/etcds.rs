@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use common_etcd::{Error, WatchError};
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::{BadRecord, Checkpoint, Phase, PrimaryContact, cluster_id_text};
+use etcd_sync_core::link::state::{BadRecord, Checkpoint, Phase, PrimaryContact};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_inspect::links::{other_receiving_links, ranges_of_all_links, standby_links};
 use etcd_sync_inspect::reconnect::retry_broken;
@@ -36,8 +37,7 @@ pub struct Etcds {
 /// The state of the link in the standby's etcd.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StandbyFact {
-    /// The cluster ID, in hexadecimal.
-    pub cluster: String,
+    pub cluster: ClusterId,
     pub revision: Revision,
     pub role: Role,
     /// `Err` if the stored checkpoint cannot be decoded.
@@ -64,8 +64,7 @@ pub struct StandbyFact {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PrimaryFact {
-    /// The cluster ID, in hexadecimal.
-    pub cluster: String,
+    pub cluster: ClusterId,
     pub revision: Revision,
     pub role: Role,
     /// The links in which this cluster is the standby.
@@ -103,13 +102,13 @@ async fn standby(pair: &Pair) -> Result<StandbyFact, Error> {
     let at = checkpoint.as_ref().ok().and_then(Option::as_ref);
     let compared = recorded_comparison(&record);
     // Links from the same primary switch together, so only links from other primaries are listed.
-    let is_other_primary = |primary: &String| at.is_some_and(|at| at.primary != *primary);
+    let is_other_primary = |primary: &ClusterId| at.is_some_and(|at| at.primary != *primary);
     let receiving_links =
         receiving.into_iter().filter(|(_, primary)| is_other_primary(primary)).map(|(name, _)| name).collect();
     let role = record.role();
     let mut candidates = record.candidates.into_iter();
     Ok(StandbyFact {
-        cluster: cluster_id_text(identity.cluster_id),
+        cluster: identity.cluster_id,
         revision: record.revision,
         role,
         checkpoint,
@@ -136,7 +135,7 @@ async fn primary(pair: &Pair, scope: &Scope, purpose: Purpose) -> Result<Primary
     let (identity, role, standby_of) =
         tokio::try_join!(pair.primary.identity(), role(&pair.primary), standby_links(&pair.primary))?;
     Ok(PrimaryFact {
-        cluster: cluster_id_text(identity.cluster_id),
+        cluster: identity.cluster_id,
         revision: identity.revision,
         role,
         standby_of,

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::approval::{Evidence, Topic};
 use etcd_sync_core::link::history::{Contradiction, HistoryComparison, compare_with_record};
@@ -20,7 +21,7 @@ pub(super) struct VerifiedHistory {
 pub(super) fn verify_history(
     start: &Start,
     recorded: &Checkpoint,
-    cluster: &str,
+    cluster: ClusterId,
 ) -> Result<VerifiedHistory, SessionRefusal> {
     let facts = &start.history;
     let approval_for = |topic| facts.approval_for(topic, cluster, start.now.unix_ms);
@@ -38,7 +39,7 @@ pub(super) fn verify_history(
     if recorded.primary != cluster {
         return match approval_for(Topic::OtherPrimary) {
             Some(_) => Ok(VerifiedHistory { is_comparable: false, trust: Trust::FULL }),
-            None => Err(SessionRefusal::OtherPrimary { recorded: recorded.primary.clone(), found: cluster.to_owned() }),
+            None => Err(SessionRefusal::OtherPrimary { recorded: recorded.primary, found: cluster.to_owned() }),
         };
     }
     let by_keys = match &facts.record {
@@ -93,7 +94,7 @@ pub(super) fn verify_history(
 fn evidence_of_different_history(
     start: &Start,
     recorded: &Checkpoint,
-    cluster: &str,
+    cluster: ClusterId,
     comparison: &HistoryComparison,
 ) -> Option<Evidence> {
     let pending = start.history.approval_request.as_ref();

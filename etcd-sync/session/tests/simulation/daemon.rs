@@ -14,7 +14,7 @@ use etcd_sync_core::link::foreign::Damage;
 use etcd_sync_core::link::history::{HistoryRecord, KeyState, Observer, RaftMark};
 use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::side::{Side, Sides};
-use etcd_sync_core::link::state::{Phase, StateKeys, cluster_id_text};
+use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
@@ -317,7 +317,7 @@ impl Daemon {
     fn history(&self, primary: &Model, standby: &Model) -> HistoryFacts {
         let decode = |key: &Bytes| standby.get(key).map(|kv| &kv.value);
         let record = decode(&self.keys.history).map(|value| HistoryRecord::decode(value).expect("it is readable"));
-        let cluster = cluster_id_text(primary.cluster);
+        let cluster = primary.cluster;
         let observed = record.as_ref().filter(|record| record.primary == cluster).map(|record| {
             let now = |key: &str| (key.to_owned(), primary.get(key.as_bytes()).map(KeyState::of));
             record.keys().map(now).collect()

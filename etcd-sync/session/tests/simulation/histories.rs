@@ -6,13 +6,14 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest, EarlierApproval, Group, Topic};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::history::{HistoryRecord, RaftMark};
 use etcd_sync_core::link::side::Side;
-use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
+use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_session::{CarryOver, Input, ReadFailure, RequestId, SessionRefusal};
 
@@ -145,8 +146,8 @@ impl Histories {
         let mut world = Histories {
             random,
             now_ms: 1_000,
-            generations: vec![Generation { model: Model::new(1), parent: None }],
-            standby: Model::new(2),
+            generations: vec![Generation { model: Model::new(ClusterId(1)), parent: None }],
+            standby: Model::new(ClusterId(2)),
             daemon: Daemon::new(0, Arc::clone(&scope)),
             stale: vec![],
             scope,
@@ -365,7 +366,7 @@ impl Histories {
     fn rebuild_standby(&mut self) {
         self.counts.hit("standby rebuilt");
         self.clusters += 1;
-        self.standby = Model::new(self.clusters);
+        self.standby = Model::new(ClusterId(self.clusters));
         (self.standby_backup, self.edited, self.local) = (None, BTreeSet::new(), BTreeSet::new());
         self.drop_session();
         self.stale.clear();
@@ -411,7 +412,7 @@ impl Histories {
             1 => {
                 self.counts.hit("restored: another id");
                 self.clusters += 1;
-                (model.cluster, model.applied_index) = (self.clusters, 3);
+                (model.cluster, model.applied_index) = (ClusterId(self.clusters), 3);
             }
             2 => {
                 self.counts.hit("restored: bumped and compacted");
@@ -536,7 +537,7 @@ impl Histories {
     /// The operator approves the pending request for the current primary.
     fn approve(&mut self) {
         let Some(request) = self.approval_request() else { return };
-        let cluster = cluster_id_text(self.primary().cluster);
+        let cluster = self.primary().cluster;
         if request.primary != cluster {
             return;
         }
@@ -545,7 +546,7 @@ impl Histories {
         let groups: BTreeSet<Group> = synchronized.keys().map(|key| Group::of(&self.scope, key)).collect();
         // Like `etcd-sync accept`, keep earlier approvals that are still valid.
         let before = self.standby.get(&self.daemon.keys.approval).map(|kv| Approval::decode(&kv.value));
-        let before = before.and_then(Result::ok).filter(|before| before.is_valid(&cluster, self.now_ms));
+        let before = before.and_then(Result::ok).filter(|before| before.is_valid(cluster, self.now_ms));
         let earlier = before.map_or_else(Vec::new, |before| {
             let last = EarlierApproval { topic: before.topic, evidence: before.evidence };
             before.earlier.into_iter().chain([last]).collect()
@@ -639,8 +640,8 @@ impl Histories {
     fn pause(&mut self) {
         let Some(refusal) = self.daemon.refused.take() else { return };
         self.drop_session();
-        let cluster = cluster_id_text(self.primary().cluster);
-        let Some(request) = refusal.approval_request(&cluster, self.now_ms, "sim") else {
+        let cluster = self.primary().cluster;
+        let Some(request) = refusal.approval_request(cluster, self.now_ms, "sim") else {
             assert!(matches!(refusal, SessionRefusal::HistoryInDoubt { .. }), "{refusal}");
             return;
         };

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Topic};
-use etcd_sync_core::link::state::{Phase, cluster_id_text};
+use etcd_sync_core::link::state::Phase;
 use etcd_sync_session::{BrakeLimits, SessionRefusal};
 
 use crate::world::World;
@@ -173,8 +173,8 @@ impl World {
         let is_due = self.mass.deletion.is_some_and(|deletion| deletion != Deletion::Marked);
         assert!(is_due, "stopped without a reason: {evidence}");
         self.counts.hit("stopped by the brake");
-        let primary = cluster_id_text(self.primary.cluster);
-        let request = refusal.approval_request(&primary, self.now.unix_ms, "holder").expect("the brake asks");
+        let primary = self.primary.cluster;
+        let request = refusal.approval_request(primary, self.now.unix_ms, "holder").expect("the brake asks");
         let daemon = &self.daemons[index];
         // The real daemon's write is fenced, so only the leader stores the request.
         let is_leader = daemon.leader.as_ref().is_some_and(|(key, _)| self.standby.get(key).is_some());

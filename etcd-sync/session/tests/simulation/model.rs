@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op, Page, ReadRange, Txn, TxnReply};
 use etcd_sync_core::link::history::{RaftReading, RaftStatus};
@@ -11,7 +12,7 @@ use etcd_sync_core::link::state::{Checkpoint, StateKeys};
 
 #[derive(Clone, Debug)]
 pub struct Model {
-    pub cluster: u64,
+    pub cluster: ClusterId,
     pub revision: Revision,
     pub compacted: Revision,
     /// Index of the last applied Raft entry. Each revision takes one entry, and some entries create no revision.
@@ -25,7 +26,7 @@ pub struct Model {
 }
 
 impl Model {
-    pub fn new(cluster: u64) -> Self {
+    pub fn new(cluster: ClusterId) -> Self {
         Model {
             cluster,
             revision: 1,

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Op, Page};
 use etcd_sync_core::link::approval::Losses;
 use etcd_sync_core::link::side::Side;
-use etcd_sync_core::link::state::{StateKeys, cluster_id_text};
+use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_session::{BrakeLimits, CarryOver, Input, ReadFailure, RequestId, SessionRefusal};
 
@@ -29,8 +30,8 @@ impl Pair {
     pub fn new(scope: &ScopeConfig) -> Pair {
         let daemon = Daemon::new(0, Arc::new(Scope::new(scope).expect("the scope is valid")));
         Pair {
-            primary: Model::new(1),
-            standby: Model::new(2),
+            primary: Model::new(ClusterId(1)),
+            standby: Model::new(ClusterId(2)),
             daemon,
             now_ms: 1_000,
             events_per_message_max: usize::MAX,
@@ -174,8 +175,8 @@ impl Pair {
     /// Stores the approval request, like the real daemon.
     fn store_approval_request(&mut self) {
         let refusal = self.daemon.refused.as_ref().expect("it was refused");
-        let primary = cluster_id_text(self.primary.cluster);
-        if let Some(request) = refusal.approval_request(&primary, self.now_ms, "holder") {
+        let primary = self.primary.cluster;
+        if let Some(request) = refusal.approval_request(primary, self.now_ms, "holder") {
             let key = self.keys().approval_request;
             self.standby.write(vec![Op::Put { key, value: request.encode(), lease: 0 }]);
         }

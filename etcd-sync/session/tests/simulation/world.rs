@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Op, TxnReply};
 use etcd_sync_core::link::foreign::{self, Damage, DamageKind};
 use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::rejoining::{Rejoining, Resync};
 use etcd_sync_core::link::side::Side;
-use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
+use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::link::waiting::value_waits;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::{Scope, ScopeConfig};
@@ -217,8 +218,8 @@ impl World {
             fault_one_in: random.pick(&[25, 100, 400, 3_000]),
             random,
             now: Now { ms: 1_000, unix_ms: 1_700_000_000_000 },
-            primary: Model::new(1),
-            standby: Model::new(2),
+            primary: Model::new(ClusterId(1)),
+            standby: Model::new(ClusterId(2)),
             daemons: (0..2).map(|name| Daemon::new(name, Arc::clone(&scope))).collect(),
             stale: vec![],
             scope,
@@ -283,7 +284,7 @@ impl World {
         }
         let rejoining = Rejoining {
             format: Rejoining::FORMAT,
-            primary: cluster_id_text(self.primary.cluster),
+            primary: self.primary.cluster,
             from,
             file: String::new(),
             saved: 0,

@@ -15,7 +15,7 @@ use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Topic, is_same_r
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::history::RaftMark;
 use etcd_sync_core::link::saved::Reason;
-use etcd_sync_core::link::state::{Phase, cluster_id_text};
+use etcd_sync_core::link::state::Phase;
 use etcd_sync_inspect::losses::LossScan;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::snapshot::read_snapshot;
@@ -194,7 +194,7 @@ impl Accept<'_> {
         let mod_revision = kv.mod_revision;
         let reading = primary.raft_reading().await.context("the primary cannot be read")?;
         let identity = primary.identity().await.context("the primary cannot be read")?;
-        let found = cluster_id_text(identity.cluster_id);
+        let found = identity.cluster_id;
         if found != request.primary {
             return refuse(AcceptRefusal::OtherPrimary { asked: request.primary, found });
         }

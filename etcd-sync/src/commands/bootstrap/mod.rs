@@ -11,7 +11,7 @@ use common_runtime::clock::now_ms;
 use common_text::style::Tone;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::{StateKeys, cluster_id_text};
+use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_inspect::links;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::snapshot::read_snapshot;
@@ -92,8 +92,8 @@ async fn check(config: &Config, options: &BootstrapArgs) -> Result<()> {
         }
     };
     if link.is_receiving(now_ms()) {
-        let found = cluster_id_text(pair.primary.identity().await?.cluster_id);
-        link.ensure_same_primary(&found, now_ms()).or_else(refuse)?;
+        let found = pair.primary.identity().await?.cluster_id;
+        link.ensure_same_primary(found, now_ms()).or_else(refuse)?;
     }
     print(&text(&findings, crate::output::palette()));
     match bootstrap::evaluate_preflight(refusal(&findings), &link, now_ms()).or_else(refuse)? {
@@ -146,8 +146,8 @@ async fn other_link(pair: &Pair) -> Result<Option<String>> {
         if !link.is_receiving(now_ms()) {
             continue;
         }
-        let primary = cluster_id_text(pair.primary.identity().await?.cluster_id);
-        if link.copies_from(&primary, now_ms()) {
+        let primary = pair.primary.identity().await?.cluster_id;
+        if link.copies_from(primary, now_ms()) {
             return Ok(Some(other.name));
         }
     }

@@ -6,7 +6,7 @@ use etcd_sync_config::Connection;
 use etcd_sync_core::link::history::{self, HistoryComparison, unchanged_keys};
 use etcd_sync_core::link::passive::wants_passive;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
-use etcd_sync_core::link::state::{StateKeys, cluster_id_text};
+use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_pair::link::record::{local_keys, read_recorded_keys, verify_witness};
 use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::discard::{Cluster, Facts, History, LocalKeys, classify_history, decide};
@@ -53,7 +53,7 @@ impl Observed {
                     format: Promotion::FORMAT,
                     run: Promotion::BY_HAND.to_owned(),
                     how: PromotionKind::Failover,
-                    primary: checkpoint.primary.clone(),
+                    primary: checkpoint.primary,
                     revision: checkpoint.revision,
                     offset: checkpoint.offset,
                     at_ms: checkpoint.at_ms,
@@ -98,7 +98,7 @@ impl State {
         }
         let rejoin_state = RejoinState {
             start,
-            clusters: [discarded.id, kept.id].map(cluster_id_text),
+            clusters: [discarded.id, kept.id],
             promotion: discarded.promotion.clone().map(|(promotion, _)| promotion),
             old: record,
             writes: checkpoint.map_or(0, |checkpoint| checkpoint.writes),

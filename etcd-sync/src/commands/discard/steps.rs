@@ -157,7 +157,7 @@ impl<'a> DiscardSteps<'a> {
         if !others.is_empty() {
             done += &format!(". Repeat this command for the other links to finish their runs: {}", others.join(", "));
         }
-        Ok(Outcome::done(Details::BecameStandby { primary: state.clusters[1].clone() }, done))
+        Ok(Outcome::done(Details::BecameStandby { primary: state.clusters[1] }, done))
     }
 
     /// Fails if a rejoin of the kept cluster has begun since the plan. A rejoin makes the same check on this cluster,

@@ -1,7 +1,6 @@
 //! `etcd-sync failover --to`: promotes the standby as it was at an earlier moment.
 
 use anyhow::Result;
-use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_inspect::damage::{History, Scanner};
 use etcd_sync_pair::link::undo_log::LoadedLog;
 use etcd_sync_planner::procedure::SwitchRefusal;
@@ -62,7 +61,7 @@ async fn prepare<'a>(
 async fn is_primary_up(context: &Context<'_>) -> Result<bool> {
     let (_, checkpoint) = facts::record_with_checkpoint(&context.pair).await?;
     let identity = timeout(PRIMARY_TIMEOUT, context.pair.primary.identity()).await;
-    Ok(matches!(identity, Ok(Ok(identity)) if cluster_id_text(identity.cluster_id) == checkpoint.primary))
+    Ok(matches!(identity, Ok(Ok(identity)) if identity.cluster_id == checkpoint.primary))
 }
 
 /// Runs the checks and shows the rewind. Returns the preflight's findings, or `None` if an earlier attempt has already

@@ -10,7 +10,6 @@ use common_text::style::Palette;
 use etcd_sync_compare::conflicts::Report as Conflicts;
 use etcd_sync_compare::plan::Plan;
 use etcd_sync_config::Config;
-use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::Walk;
 use etcd_sync_inspect::plan::{Planning, walk_options};
@@ -38,7 +37,7 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
     let encryption = config.encryption()?;
     let (primary, standby) = tokio::try_join!(pair.primary.identity(), pair.standby.identity())?;
     if primary.cluster_id == standby.cluster_id {
-        let cluster = cluster_id_text(primary.cluster_id);
+        let cluster = primary.cluster_id;
         bail!(
             "primary and standby are the same etcd cluster (id {cluster}): check --primary-endpoints and --standby-endpoints"
         );

@@ -89,7 +89,7 @@ impl Rejoin<'_> {
 
     pub async fn empty_plan(&self, state: &RejoinState, divergence: Divergence) -> Result<Plan> {
         let Some(promotion) = state.promotion.clone() else { bail!("the record of the promotion is missing") };
-        let mut plan = Plan::new(&self.config.link, state.clusters.clone(), divergence, promotion);
+        let mut plan = Plan::new(&self.config.link, state.clusters, divergence, promotion);
         plan.compared_revision = self.pair.standby.identity().await?.revision;
         plan.now_ms = now_ms();
         plan.endpoints = [&self.config.standby, &self.config.primary].map(|cluster| cluster.endpoints().join(", "));
@@ -122,9 +122,9 @@ impl Rejoin<'_> {
         let classifier = self.load_classifier(state, divergence).await?;
         let identity = self.pair.standby.identity().await?;
         let from = identity.revision;
-        let mut file = backup.begin(&state.clusters[0], from, to_save)?;
+        let mut file = backup.begin(state.clusters[0], from, to_save)?;
         // Start the watch before the first page, so that no later write is missed.
-        let recorder = self.record_writes(backup, &state.clusters[0], from + 1);
+        let recorder = self.record_writes(backup, state.clusters[0], from + 1);
         let mut kept_local_keys = Vec::new();
         let walked = self.walk(state, &classifier, async |classified| {
             classified.iter().for_each(&mut observe);

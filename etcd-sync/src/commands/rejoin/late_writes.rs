@@ -6,6 +6,7 @@ use std::pin::pin;
 use anyhow::{Context, Result, bail};
 use common_etcd::{Etcd, WatchError, WatchMessage};
 use common_runtime::{retry, task};
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::StateKeys;
@@ -75,7 +76,7 @@ impl WriteRecorder {
 
 impl Rejoin<'_> {
     /// Starts saving the old primary's writes from the revision `from`. They are saved beside `backup`.
-    pub fn record_writes(&self, backup: &Backup, cluster: &str, from: Revision) -> WriteRecorder {
+    pub fn record_writes(&self, backup: &Backup, cluster: ClusterId, from: Revision) -> WriteRecorder {
         let (until, receiver) = watch::channel(Revision::MAX);
         let work = RecorderTask {
             etcd: self.pair.standby.clone(),
@@ -100,7 +101,7 @@ struct RecorderTask {
     scope: std::sync::Arc<Scope>,
     keys: StateKeys,
     backup: Backup,
-    cluster: String,
+    cluster: ClusterId,
     from: Revision,
     reason: Reason,
     file: Option<SavedFileWriter>,
@@ -210,7 +211,7 @@ impl RecorderTask {
             Some(file) => file,
             none => {
                 let backup = self.backup.for_later_values()?;
-                let file = backup.begin(&self.cluster, self.from, 0)?.keep_on_drop();
+                let file = backup.begin(self.cluster, self.from, 0)?.keep_on_drop();
                 self.writes.backup = Some(backup);
                 none.insert(file)
             }

@@ -27,7 +27,7 @@ impl SaveResult {
     pub fn record(&self, state: &RejoinState) -> Rejoining {
         Rejoining {
             format: Rejoining::FORMAT,
-            primary: state.clusters[1].clone(),
+            primary: state.clusters[1],
             from: self.from,
             file: self.file.clone().unwrap_or_default(),
             saved: self.keys,

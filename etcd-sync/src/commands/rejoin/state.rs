@@ -1,6 +1,7 @@
 //! Reads the state of both clusters, before their keys are compared.
 
 use anyhow::{Context, Result};
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::history::unchanged_keys;
@@ -8,7 +9,7 @@ use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::passive::{is_passive, wants_passive};
 use etcd_sync_core::link::rejoining::Resync;
 use etcd_sync_core::link::role::{Promotion, Role};
-use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
+use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_pair::link::holds::Holds;
@@ -30,8 +31,8 @@ const PAGE: i64 = 100;
 #[derive(Debug)]
 pub struct RejoinState {
     pub start: StartingPoint,
-    /// The ids of the old primary and the new one, in hexadecimal.
-    pub clusters: [String; 2],
+    /// The ids of the old primary and the new one.
+    pub clusters: [ClusterId; 2],
     /// The new primary's promotion. Always set if the clusters have diverged.
     pub promotion: Option<Promotion>,
     /// The old primary as it was read. It guards the role change.
@@ -142,7 +143,7 @@ impl Rejoin<'_> {
         Ok(RejoinState {
             start,
             is_passive,
-            clusters: [facts.old_cluster, facts.new_cluster].map(cluster_id_text),
+            clusters: [facts.old_cluster, facts.new_cluster],
             promotion: facts.promotion.map(|(promotion, _)| promotion),
             old: old_record,
             writes: facts.old_checkpoint.map_or(0, |checkpoint| checkpoint.writes),

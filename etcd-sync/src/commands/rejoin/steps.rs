@@ -102,7 +102,7 @@ impl<'a> RejoinSteps<'a> {
         self.role_changed(rejoining, saved.recorder);
         let [old, new] = &self.state.clusters;
         let message = format!("cluster {old} is now the standby of cluster {new}");
-        Ok(Ended::done(Details::BecameStandby { primary: new.clone() }, message))
+        Ok(Ended::done(Details::BecameStandby { primary: *new }, message))
     }
 
     async fn converge(&mut self, journal: &mut Journal) -> Result<Ended> {
@@ -111,7 +111,7 @@ impl<'a> RejoinSteps<'a> {
         let rejoining = self.rejoining.as_ref().context("the role was not changed yet")?;
         let recorder = match self.recorder.take() {
             Some(recorder) => recorder,
-            None => rejoin.record_writes(&self.backup, &self.state.clusters[0], rejoining.from + 1),
+            None => rejoin.record_writes(&self.backup, self.state.clusters[0], rejoining.from + 1),
         };
         let mut synchronizer = None;
         let hold_and_copy = async {

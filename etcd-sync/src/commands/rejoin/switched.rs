@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
-use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
+use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::rejoin::{ManualSwitch, RejoinRefusal};
@@ -26,8 +26,7 @@ impl Rejoin<'_> {
         let Some(checkpoint) = record.checkpoint.get().context("the new primary's record cannot be used")? else {
             return Ok(None);
         };
-        let old_cluster_id =
-            cluster_id_text(old.identity().await.context("the old primary cannot be read")?.cluster_id);
+        let old_cluster_id = old.identity().await.context("the old primary cannot be read")?.cluster_id;
         if checkpoint.primary != old_cluster_id {
             return Ok(None);
         }

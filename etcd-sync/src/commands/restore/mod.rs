@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::fence::ensure_standby;
-use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
+use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_pair::link::compare::CheckError;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::{keys_for_writes, role};
@@ -87,7 +87,7 @@ async fn find_primary<'a>(
     let checkpoint = check_standby(pair, config, source.head.as_ref(), options.accept_other_cluster).await?;
     // A dry run must be able to list reverted edits while the primary is down.
     let may_be_silent = options.without_primary || options.confirm.dry_run && !source.markers.is_empty();
-    let found = PrimaryLookup::find(&pair.primary, &config.scope, &checkpoint.primary, may_be_silent).await;
+    let found = PrimaryLookup::find(&pair.primary, &config.scope, checkpoint.primary, may_be_silent).await;
     found.or_else(refuse).on_refusal(NOT_RESTORED)
 }
 
@@ -162,9 +162,9 @@ async fn check_standby(
 ) -> Result<Checkpoint> {
     let record = read_snapshot(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     ensure_standby(record.role_value()).or_else(refuse)?;
-    let found = cluster_id_text(pair.standby.identity().await?.cluster_id);
+    let found = pair.standby.identity().await?.cluster_id;
     if let Some(head) = head.filter(|head| head.cluster != found && !accept_other_cluster) {
-        return refuse(RestoreRefusal::OtherCluster { saved: head.cluster.clone(), found });
+        return refuse(RestoreRefusal::OtherCluster { saved: head.cluster, found });
     }
     let Some(checkpoint) = record.checkpoint.get()? else {
         return refuse(RestoreRefusal::NeverSynchronized { link: config.link.clone() });

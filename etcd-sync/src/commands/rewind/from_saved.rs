@@ -8,7 +8,6 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::saved::{Origin, Reason};
-use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::saved::{SavedValue, all_saved};
 use etcd_sync_planner::restore::delete_saved_txn;
@@ -40,9 +39,10 @@ pub(super) async fn read_file(path: &Path, target: Option<&Target>, selection: &
     .context("--from needs saved values, or a regular file with an etcd snapshot")?;
     let mut is_from_pair = target.is_none();
     for etcd in target.into_iter().flat_map(Target::readable_clusters) {
-        is_from_pair |= cluster_id_text(etcd.identity().await?.cluster_id) == head.cluster;
+        is_from_pair |= etcd.identity().await?.cluster_id == head.cluster;
     }
-    let [cluster, at] = [head.cluster, head.at].map(|text| printable(text.as_bytes()));
+    let cluster = head.cluster;
+    let at = printable(head.at.as_bytes());
     let foreign = format!("Cluster {cluster} is not known to belong to this pair. Check that this is the right file.");
     Ok(Offer {
         description: format!("of the values that were saved from cluster {cluster} at {at}"),

@@ -92,7 +92,7 @@ impl Change for Undo<'_> {
                 other_role(record.role_value()).unwrap_or_else(|| "standby".into()),
             ));
         };
-        if old_primary(pair, &promotion.primary).await? == Role::Primary && is_superseded(pair, &record).await? {
+        if old_primary(pair, promotion.primary).await? == Role::Primary && is_superseded(pair, &record).await? {
             return refuse(UndoRefusal::Superseded);
         }
         let others = others(&pair.standby, &pair.keys).await.context("the links of this cluster cannot be read")?;
@@ -169,7 +169,7 @@ impl Undo<'_> {
         }
         let prepared = operation.prepare(&promoted.record).await?;
         let saved = history.save(&written).await?;
-        let old_role = old_primary(&self.pair, &promoted.promotion.primary).await?;
+        let old_role = old_primary(&self.pair, promoted.promotion.primary).await?;
         if let Role::Demoted { token } = &old_role {
             clear_demoted(&self.pair, token).await?;
         }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use common_etcd::Error;
 use etcd_sync_config::Config;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::role;
 use etcd_sync_pair::link::snapshot::read_snapshot;
@@ -25,11 +25,11 @@ use crate::flags::confirm::ConfirmArgs;
 use crate::output::refuse;
 
 /// Reads the old primary's role. Refuses a cluster that is down, is a standby, or has another ID than `cluster`.
-pub async fn old_primary(pair: &Pair, cluster: &str) -> Result<Role> {
+pub async fn old_primary(pair: &Pair, cluster: ClusterId) -> Result<Role> {
     let read = async {
         let identity = pair.primary.identity().await?;
         let role = role(&pair.primary).await?;
-        Ok::<_, Error>((cluster_id_text(identity.cluster_id), role))
+        Ok::<_, Error>((identity.cluster_id, role))
     };
     let (found, role) = match tokio::time::timeout(PRIMARY_TIMEOUT, read).await {
         Ok(Ok(found)) => found,

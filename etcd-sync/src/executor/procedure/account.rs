@@ -6,9 +6,9 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use common_runtime::clock::now_ms;
 use etcd_sync_compare::check::Report;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision, from_printable};
 use etcd_sync_core::etcd::request::ReadRange;
-use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_inspect::damage::Scanner;
 use etcd_sync_inspect::links::links;
 use etcd_sync_pair::link::pair::Pair;
@@ -111,9 +111,9 @@ pub async fn add_final_comparison(account: &mut Account, pair: &Pair, link: &str
 }
 
 /// Adds the current revision of a primary that still answers. `cluster` is the ID in the checkpoint.
-pub async fn add_live_revision(account: &mut Account, pair: &Pair, cluster: &str) {
+pub async fn add_live_revision(account: &mut Account, pair: &Pair, cluster: ClusterId) {
     if let Ok(Ok(identity)) = timeout(PRIMARY_TIMEOUT, pair.primary.identity()).await
-        && cluster_id_text(identity.cluster_id) == cluster
+        && identity.cluster_id == cluster
     {
         account.add_primary_revision(identity.revision, now_ms());
     }

@@ -184,7 +184,7 @@ impl<'a> BecomePrimary<'a> {
             promoted_revision: None,
             run: request.run.to_owned(),
             how: request.how,
-            primary: last.primary.clone(),
+            primary: last.primary,
             revision: last.revision,
             offset: last.offset,
             at_ms: now_ms(),

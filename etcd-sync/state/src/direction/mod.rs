@@ -9,10 +9,11 @@ mod serving;
 mod tests;
 mod text;
 
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Direction, Side, Sides};
-use etcd_sync_core::link::state::{BadRecord, Checkpoint, Phase, cluster_id_text};
+use etcd_sync_core::link::state::{BadRecord, Checkpoint, Phase};
 
 use crate::snapshot::ClusterSnapshot;
 
@@ -22,8 +23,7 @@ pub use self::serving::{NotServing, may_serve, serving_side};
 /// One cluster, and the link's record in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterRecord {
-    /// The cluster ID, in hexadecimal.
-    pub id: String,
+    pub id: ClusterId,
     pub role: Role,
     /// The source cluster and revision in the last checkpoint, which survives a promotion.
     pub checkpoint: Option<CheckpointSource>,
@@ -38,7 +38,7 @@ pub struct ClusterRecord {
 
 impl ClusterRecord {
     /// Summarizes a snapshot. The kind of its open run is in the journal, so the caller adds it.
-    pub fn of(id: u64, snapshot: &ClusterSnapshot) -> ClusterRecord {
+    pub fn of(id: ClusterId, snapshot: &ClusterSnapshot) -> ClusterRecord {
         let promotion = snapshot.promotion.known().zip(snapshot.promoted_at());
         let promotion = promotion.map(|(promotion, revision)| PromotedAt { revision, at_ms: promotion.at_ms });
         ClusterRecord {
@@ -49,21 +49,18 @@ impl ClusterRecord {
     }
 
     /// Builds the record of a cluster without an open run or a rejoin.
-    pub fn new(id: u64, role: Role, checkpoint: Option<&Checkpoint>, promotion: Option<PromotedAt>) -> ClusterRecord {
+    pub fn new(
+        id: ClusterId,
+        role: Role,
+        checkpoint: Option<&Checkpoint>,
+        promotion: Option<PromotedAt>,
+    ) -> ClusterRecord {
         let checkpoint = checkpoint.map(|last| CheckpointSource {
-            id: last.primary.clone(),
+            id: last.primary,
             revision: last.revision,
             is_complete: last.phase == Phase::Streaming,
         });
-        ClusterRecord {
-            id: cluster_id_text(id),
-            role,
-            checkpoint,
-            promotion,
-            open_run: None,
-            has_rejoined: false,
-            unreadable: None,
-        }
+        ClusterRecord { id, role, checkpoint, promotion, open_run: None, has_rejoined: false, unreadable: None }
     }
 
     /// Whether the link has ever copied into this cluster. An unreadable record counts as a checkpoint.
@@ -75,8 +72,7 @@ impl ClusterRecord {
 /// The cluster that a checkpoint names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckpointSource {
-    /// The cluster ID, in hexadecimal.
-    pub id: String,
+    pub id: ClusterId,
     /// The last revision of that cluster that was applied.
     pub revision: Revision,
     /// No first sync or resync is in progress.

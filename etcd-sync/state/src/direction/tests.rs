@@ -5,7 +5,7 @@ type Clusters = Sides<Option<ClusterRecord>>;
 
 fn cluster(id: &str, role: Role) -> ClusterRecord {
     ClusterRecord {
-        id: id.into(),
+        id: id.parse().unwrap(),
         role,
         checkpoint: None,
         promotion: None,
@@ -17,7 +17,7 @@ fn cluster(id: &str, role: Role) -> ClusterRecord {
 
 fn standby(id: &str, of: &str) -> ClusterRecord {
     ClusterRecord {
-        checkpoint: Some(CheckpointSource { id: of.into(), revision: 10, is_complete: true }),
+        checkpoint: Some(CheckpointSource { id: of.parse().unwrap(), revision: 10, is_complete: true }),
         ..cluster(id, Role::Standby)
     }
 }
@@ -25,7 +25,7 @@ fn standby(id: &str, of: &str) -> ClusterRecord {
 /// A cluster that had copied revision `copied` of `over` when it was promoted at its own revision `revision`.
 fn promoted(id: &str, over: &str, copied: Revision, revision: Revision, at_ms: u64) -> ClusterRecord {
     ClusterRecord {
-        checkpoint: Some(CheckpointSource { id: over.into(), revision: copied, is_complete: true }),
+        checkpoint: Some(CheckpointSource { id: over.parse().unwrap(), revision: copied, is_complete: true }),
         promotion: Some(PromotedAt { revision, at_ms }),
         ..cluster(id, Role::Primary)
     }
@@ -40,11 +40,11 @@ fn roles(primary: Option<&ClusterRecord>, standby: Option<&ClusterRecord>) -> Ro
 }
 
 fn every_record(id: &str, peer: &str) -> Vec<Option<ClusterRecord>> {
-    let followed = |id: &str, revision| Some(CheckpointSource { id: id.into(), revision, is_complete: true });
+    let followed = |id: &str, revision| Some(CheckpointSource { id: id.parse().unwrap(), revision, is_complete: true });
     let promoted = |at_ms| Some(PromotedAt { revision: 20, at_ms });
     let mut all = vec![None];
     for role in [Role::None, Role::Standby, Role::Primary, demoted(), Role::Other("x".into())] {
-        for checkpoint in [None, followed(peer, 10), followed(peer, 30), followed("third", 30)] {
+        for checkpoint in [None, followed(peer, 10), followed(peer, 30), followed("c", 30)] {
             for promotion in [None, promoted(1), promoted(2)] {
                 for open_run in [None, Some(OpenRun::Copy), Some(OpenRun::Other)] {
                     let role = role.clone();
@@ -140,11 +140,11 @@ fn each_rejoin_reverses_the_direction() {
         (Some(&rejoining), Some(&b), Reversed, Stage::Rejoining, Reversed),
         (Some(&standby("a", "b")), Some(&b), Reversed, Stage::Replicating, Reversed),
         (Some(&standby("a", "b")), None, Reversed, Stage::SourceUnreachable, Reversed),
-        (Some(&standby("a", "third")), Some(&b), Reversed, Stage::OtherSource, Reversed),
+        (Some(&standby("a", "c")), Some(&b), Reversed, Stage::OtherSource, Reversed),
         (Some(&standby("a", "b")), Some(&b_demoted), Reversed, Stage::Replicating, Configured),
         (Some(&a), Some(&b_demoted), Reversed, Stage::Promoted, Configured),
         (Some(&a), Some(&b), Reversed, Stage::TwoPrimaries, Configured),
-        (Some(&a), Some(&cluster("rebuilt", Role::None)), Reversed, Stage::TwoPrimaries, Configured),
+        (Some(&a), Some(&cluster("d", Role::None)), Reversed, Stage::TwoPrimaries, Configured),
         (Some(&a), Some(&standby("b", "a")), Configured, Stage::Replicating, Configured),
     ] {
         let roles = roles(primary, other);

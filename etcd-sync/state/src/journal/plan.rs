@@ -3,6 +3,7 @@
 use std::fmt;
 
 use common_text::count;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_undo_log::Moment;
 use serde::{Deserialize, Serialize, Serializer};
@@ -56,7 +57,7 @@ pub enum Action {
     FindDivergence { revision: Option<Revision> },
     Save { values: u64, file: String },
     SaveReplaced,
-    BecomeStandby { cluster: Option<String>, primary: String },
+    BecomeStandby { cluster: Option<ClusterId>, primary: ClusterId },
     Copy { deletions: u64, overwrites: u64, creations: u64 },
     ResumeCopy,
     StopDiscardedWriters { endpoints: String, command: Option<String> },

@@ -1,5 +1,6 @@
 use std::collections::HashSet;
 
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::role::PromotionKind;
 
@@ -21,7 +22,7 @@ fn promotion(run: &str) -> Promotion {
         promoted_revision: None,
         run: run.into(),
         how: PromotionKind::Failover,
-        primary: "c1".into(),
+        primary: ClusterId(0xc1),
         revision: 7,
         offset: 0,
         at_ms: 1,
@@ -29,7 +30,7 @@ fn promotion(run: &str) -> Promotion {
 }
 
 fn rejoining() -> Rejoining {
-    let primary = "c2".to_owned();
+    let primary = ClusterId(0xc2);
     Rejoining { format: Rejoining::FORMAT, primary, from: 140, file: String::new(), saved: 0, at_ms: 1, done: false }
 }
 
@@ -119,7 +120,7 @@ fn rejoin_treats_existing_keys_as_synchronized() {
     let other = StateKeys::new("other");
     let first = resync().checkpoint(&rejoining());
     assert_eq!((first.phase, first.seen, first.base, first.writes), (Phase::Resync, 140, 0, 4));
-    assert_eq!((first.accepted_deletions, &first.primary[..]), (Some(7), "c2"));
+    assert_eq!((first.accepted_deletions, first.primary), (Some(7), ClusterId(0xc2)));
     let ops = rejoin().with_reset_of(&other).ops(&[]);
     assert!(ops.contains(&put(&keys().checkpoint, first.encode())));
     for key in [&keys().copied, &keys().condition, &other.checkpoint] {

@@ -6,6 +6,7 @@ use common_text::count;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value, json};
 
+use crate::etcd::cluster_id::ClusterId;
 use crate::etcd::kv::Revision;
 use crate::link::history::{Contradiction, KeyConflict};
 
@@ -15,8 +16,8 @@ use crate::link::history::{Contradiction, KeyConflict};
 pub enum Evidence {
     /// The primary's cluster ID differs from the checkpoint's.
     OtherCluster {
-        recorded: String,
-        found: String,
+        recorded: ClusterId,
+        found: ClusterId,
     },
     /// The primary's Raft status contradicts the history record.
     PrimaryRaft {

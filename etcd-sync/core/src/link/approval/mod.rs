@@ -9,6 +9,8 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::etcd::cluster_id::ClusterId;
+
 pub use self::evidence::{BrakeTrigger, Evidence};
 use super::history::RaftMark;
 use super::state::BadRecord;
@@ -179,8 +181,8 @@ pub struct ApprovalRequest {
     pub topic: Topic,
     #[serde(flatten, with = "evidence")]
     pub evidence: Evidence,
-    /// The primary's cluster id, in hexadecimal, as found.
-    pub primary: String,
+    /// The primary's cluster id, as found.
+    pub primary: ClusterId,
     /// The expected losses, if the leader has counted them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub losses: Option<Losses>,
@@ -212,8 +214,8 @@ pub struct Approval {
     /// Copied from the request. An approval of the brake or of a different history needs an exact match.
     #[serde(flatten, with = "evidence")]
     pub evidence: Evidence,
-    /// The primary's cluster id, in hexadecimal.
-    pub primary: String,
+    /// The primary's cluster id.
+    pub primary: ClusterId,
     /// The primary's Raft position at the time of the approval. A later restore invalidates the approval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub primary_raft: Option<RaftMark>,
@@ -257,7 +259,7 @@ impl Approval {
     }
 
     /// Whether the approval is for this primary and has not expired. A clock that is behind does not invalidate it.
-    pub fn is_valid(&self, primary: &str, now_ms: u64) -> bool {
+    pub fn is_valid(&self, primary: ClusterId, now_ms: u64) -> bool {
         self.primary == primary && now_ms < self.given_ms.saturating_add(APPROVAL_TTL_MS)
     }
 
@@ -275,7 +277,7 @@ impl Approval {
 
     /// Whether the approval is for this request, and has not expired.
     pub fn approves(&self, request: &ApprovalRequest, now_ms: u64) -> bool {
-        self.is_valid(&request.primary, now_ms)
+        self.is_valid(request.primary, now_ms)
             && self.evidence_on(request.topic).any(|approved| approved.is_same_incident(&request.evidence))
     }
 
@@ -326,7 +328,7 @@ mod tests {
                 contradiction: Contradiction::IndexBack { now: index, seen: 649 },
                 from: from.into(),
             },
-            primary: "c1".into(),
+            primary: ClusterId(0xc1),
             losses: None,
             asked_ms: 1,
             holder: "h".into(),
@@ -337,7 +339,7 @@ mod tests {
             resync: false,
             topic: Topic::StandbyRestored,
             evidence: request(8, "2026-01-02T00:00:00Z").evidence,
-            primary: "c1".into(),
+            primary: ClusterId(0xc1),
             primary_raft: None,
             groups: vec![],
             earlier: vec![],
@@ -370,7 +372,7 @@ mod tests {
             format: ApprovalRequest::FORMAT,
             topic: Topic::Deletions,
             evidence: Evidence::DeletionLimit,
-            primary: "c1".into(),
+            primary: ClusterId(0xc1),
             losses: Some(losses.clone()),
             asked_ms: 1,
             holder: "h".into(),
@@ -382,7 +384,7 @@ mod tests {
             resync: false,
             topic: Topic::Deletions,
             evidence: Evidence::DeletionLimit,
-            primary: "c1".into(),
+            primary: ClusterId(0xc1),
             primary_raft: None,
             groups: losses.groups.into_keys().collect(),
             earlier: vec![],
@@ -396,20 +398,20 @@ mod tests {
         let broad_approval = Approval { groups: vec![group], ..approval.clone() };
         assert!(broad_approval.covers(&scope(), b"/registry/configmaps/other/c"));
         assert!(!broad_approval.covers(&scope(), b"/registry/secrets/other/c"));
-        assert!(approval.is_valid("c1", APPROVAL_TTL_MS) && !approval.is_valid("c2", 2));
-        assert!(!approval.is_valid("c1", 1 + APPROVAL_TTL_MS));
+        assert!(approval.is_valid(ClusterId(0xc1), APPROVAL_TTL_MS) && !approval.is_valid(ClusterId(0xc2), 2));
+        assert!(!approval.is_valid(ClusterId(0xc1), 1 + APPROVAL_TTL_MS));
     }
 
     #[test]
     fn approval_includes_the_evidence_of_earlier_approvals() {
-        let other = Evidence::OtherCluster { recorded: "c0".into(), found: "c1".into() };
+        let other = Evidence::OtherCluster { recorded: ClusterId(0xc0), found: ClusterId(0xc1) };
         let mut approval = Approval {
             format: Approval::FORMAT,
             losses_max: None,
             resync: false,
             topic: Topic::EmptyPrimary,
             evidence: Evidence::EmptyPrimary,
-            primary: "c1".into(),
+            primary: ClusterId(0xc1),
             primary_raft: None,
             groups: vec![],
             earlier: vec![EarlierApproval { topic: Topic::OtherPrimary, evidence: other.clone() }],

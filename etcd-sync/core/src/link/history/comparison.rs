@@ -104,6 +104,7 @@ pub fn unchanged_keys(record: &HistoryRecord, observed: &ObservedKeys) -> (Vec<C
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::etcd::cluster_id::ClusterId;
 
     fn record() -> HistoryRecord {
         let changed = |key: &str, revision, standby_revision| Changed {
@@ -115,7 +116,7 @@ mod tests {
         let created = |key: &str, revision, standby_revision| Created { key: key.into(), revision, standby_revision };
         HistoryRecord {
             format: HistoryRecord::FORMAT,
-            primary: "c1".into(),
+            primary: ClusterId(0xc1),
             primary_raft: None,
             standby_raft: None,
             revision: 100,

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::raft::RaftMark;
+use crate::etcd::cluster_id::ClusterId;
 use crate::etcd::kv::Revision;
 use crate::link::state::BadRecord;
 
@@ -36,8 +37,8 @@ pub struct Created {
 #[serde(rename_all = "camelCase")]
 pub struct HistoryRecord {
     pub format: u32,
-    /// The primary's cluster id, in hexadecimal.
-    pub primary: String,
+    /// The primary's cluster id.
+    pub primary: ClusterId,
     /// `None` if the primary's members could not be queried individually.
     pub primary_raft: Option<RaftMark>,
     pub standby_raft: Option<RaftMark>,

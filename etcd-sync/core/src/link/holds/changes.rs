@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 
-use super::{DURATION_SECONDS, HOLDER, HoldRecord, LABEL, Selection, Slot, Slots, namespace_and_name};
+use super::{DURATION_SECONDS, HOLDER, HoldRecord, LABEL, Selection, Slot, Slots, is_own, namespace_and_name};
 use crate::etcd::kv::{KeyValue, Revision};
 use crate::etcd::request::{Compare, Op};
 use crate::link::own_object::{encrypt, new_uid};
@@ -75,7 +75,7 @@ impl Planner {
                 continue;
             };
             let mut change = Change { key: key.clone(), ..Change::default() };
-            if slot.lease.as_ref().is_some_and(|lease| lease.holder == HOLDER) {
+            if slot.lease.as_ref().is_some_and(is_own) {
                 record.step_down_seconds = self.time_step_down(key, record, monotonic_ms);
             } else {
                 self.step_down_ends_ms.remove(key);
@@ -115,7 +115,7 @@ impl Planner {
 
 /// The write that renews a Lease, if it is a hold.
 pub fn renew(key: &Bytes, slot: &Slot, renewal: Renewal<'_>) -> Result<Option<Change>, Unencryptable> {
-    if slot.lease.as_ref().is_none_or(|lease| lease.holder != HOLDER) {
+    if !slot.lease.as_ref().is_some_and(is_own) {
         return Ok(None);
     }
     let compares = vec![unchanged(key, slot.lease_revision)];

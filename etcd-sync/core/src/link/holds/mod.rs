@@ -75,7 +75,7 @@ impl Slot {
     /// `promoted_at`, the revision at which the cluster became the primary.
     pub fn is_hold(&self, promoted_at: Option<Revision>) -> bool {
         match &self.lease {
-            Some(lease) => lease.holder == HOLDER,
+            Some(lease) => is_own(lease),
             None => self.lease_revision > 0 && promoted_at.is_none_or(|revision| self.lease_revision < revision),
         }
     }
@@ -83,7 +83,7 @@ impl Slot {
 
 /// Whether a stored value is a hold.
 pub fn is_hold(keyring: &Keyring, stored: &KeyValue) -> bool {
-    decode(keyring, stored).is_some_and(|lease| lease.holder == HOLDER)
+    decode(keyring, stored).as_ref().is_some_and(is_own)
 }
 
 /// The name of a hold as `NAMESPACE/LEASE`, for display.
@@ -100,4 +100,9 @@ fn namespace_and_name(key: &[u8]) -> (String, String) {
 
 fn decode(keyring: &Keyring, stored: &KeyValue) -> Option<Lease> {
     Lease::decode(&keyring.decrypt(&stored.key, &stored.value).ok()?)
+}
+
+/// Whether etcd-sync is the holder.
+fn is_own(lease: &Lease) -> bool {
+    lease.holder == HOLDER
 }

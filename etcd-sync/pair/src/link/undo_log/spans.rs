@@ -6,6 +6,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_runtime::clock::now_ms;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
@@ -70,7 +71,7 @@ impl Reader<'_> {
         let mut interruption = None;
         if let Some((span, latest)) = log.head.span.zip(log.latest()) {
             let segments = self.read_stored(&log, span, log.head.bytes).await?;
-            let current = self.read_current(part(span.earliest, latest, &log.head.primary, segments), span).await?;
+            let current = self.read_current(part(span.earliest, latest, log.head.primary, segments), span).await?;
             interruption = current.first().and_then(|first| first.ending).map(Ending::gap_reason);
             parts.extend(current);
         }
@@ -81,7 +82,7 @@ impl Reader<'_> {
         let mut parts = Vec::new();
         for (index, ended) in log.head.ended.iter().enumerate().filter(|(_, ended)| !ended.has_expired(now_ms())) {
             let segments = self.read_stored(log, ended.span, ended.bytes).await?;
-            let mut part = part(ended.span.earliest, ended.latest, &ended.primary, segments);
+            let mut part = part(ended.span.earliest, ended.latest, ended.primary, segments);
             if ended.has_unstored {
                 self.add_unstored(&mut part, ended.span.cursor, ended.end).await?;
             }
@@ -118,7 +119,7 @@ impl Reader<'_> {
             let Some(next) = next.ok().filter(|next| !next.is_in_resync()) else { break };
             let earliest = Moment::of(next.checkpoint());
             parts.push(current);
-            current = part(earliest, earliest, &next.checkpoint().primary, Vec::new());
+            current = part(earliest, earliest, next.checkpoint().primary, Vec::new());
         }
         parts.push(current);
         Ok(parts)
@@ -150,7 +151,7 @@ impl Reader<'_> {
     }
 }
 
-fn part(earliest: Moment, latest: Moment, primary: &str, segments: Vec<Bytes>) -> Part {
+fn part(earliest: Moment, latest: Moment, primary: ClusterId, segments: Vec<Bytes>) -> Part {
     let log = UndoLog { earliest, latest: latest.revision, complete_ms: latest.at_ms, resync_revision: 0, segments };
     Part { log, primary: primary.to_owned(), ending: None }
 }

@@ -5,12 +5,12 @@ use etcd_sync_core::link::foreign::DamageKind;
 use etcd_sync_core::link::state::PrimaryContact;
 use etcd_sync_state::findings::comparison::Comparison;
 use etcd_sync_state::findings::filtered::{Cause as FilterCause, FilteredFact};
+use etcd_sync_state::fixture::checkpoint;
 use etcd_sync_state::journal::account::*;
 use etcd_sync_state::journal::{Action, Command, Details, Loss, Outcome, PlannedStep, Run};
 use serde_json::json;
 
 use crate::procedure::{loss_report, run_report};
-use etcd_sync_state::fixture::checkpoint;
 
 fn caught_up() -> Account {
     Account::at(Loss::new(&checkpoint(), Some(PrimaryContact { revision: 1, at_ms: 0, stalled: false }), 0))

@@ -1,3 +1,4 @@
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_undo_log::EntryKind::{self, Deleted, Marked, Updated};
 use etcd_sync_undo_log::{Commit, Entry, History, Moment, Part, Segment, UndoLog, Version};
 
@@ -14,7 +15,7 @@ fn printed(changes: impl IntoIterator<Item = (u64, EntryKind, KeyValue)>) -> Vec
     }
     let earliest = Moment { revision: 10, at_ms: 0 };
     let log = UndoLog { earliest, latest: 99, complete_ms: 0, resync_revision: 0, segments: vec![segment.compress()] };
-    let history = &History::of(Part { log, primary: String::new(), ending: None });
+    let history = &History::of(Part { log, primary: ClusterId::UNKNOWN, ending: None });
     let scope =
         &Scope::new(&ScopeConfig { plain_prefixes: vec!["/gateway/".into()], ..ScopeConfig::default() }).unwrap();
     let bursts = find(Source { history, scope, keyring: &Keyring::none(), is_former: false, braked_ms: None }).unwrap();

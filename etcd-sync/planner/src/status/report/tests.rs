@@ -32,7 +32,7 @@ fn streaming() -> Status {
         has_gate: false,
         rewind: Reach::default(),
         copied: Some(json!({ "done": 3, "total": 8 })),
-        primary: Ok(Head { cluster: "c1".into(), revision: 160 }),
+        primary: Ok(Head { cluster: ClusterId(0xc1), revision: 160 }),
         contact_ms: Some(2_000),
         standby_revision: 40,
         now_ms: 2_500,
@@ -132,7 +132,7 @@ fn status_shows_approvals_and_saved_values() {
         format: ApprovalRequest::FORMAT,
         topic: Topic::OtherHistory,
         evidence: Evidence::WitnessMissing { key: "/a".into(), revision: 1 },
-        primary: "c1".into(),
+        primary: ClusterId(0xc1),
         losses: None,
         asked_ms: 500,
         holder: "pod-a".into(),
@@ -143,7 +143,7 @@ fn status_shows_approvals_and_saved_values() {
         resync: false,
         topic: Topic::OtherHistory,
         evidence: Evidence::WitnessMissing { key: "/a".into(), revision: 1 },
-        primary: "c1".into(),
+        primary: ClusterId(0xc1),
         primary_raft: None,
         groups: vec![],
         earlier: vec![],
@@ -167,7 +167,7 @@ fn status_shows_approvals_and_saved_values() {
     );
     for other in [
         Approval { evidence: Evidence::WitnessMissing { key: "/a".into(), revision: 2 }, ..approval.clone() },
-        Approval { primary: "c2".into(), ..approval },
+        Approval { primary: ClusterId(0xc2), ..approval },
     ] {
         let table = Status { approval: Some(other), ..pending.clone() }.table(Palette::PLAIN);
         assert!(table.contains("run `etcd-sync accept`"), "{table}");

@@ -16,7 +16,6 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::approval::{Evidence, Topic};
-use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::NAMESPACES;
@@ -87,8 +86,8 @@ impl Brake {
         if limits.is_off() {
             return Ok(());
         }
-        let primary = cluster_id_text(start.primary_cluster);
-        let approval = start.history.approval_for(Topic::Brake, &primary, start.now.unix_ms);
+        let primary = start.primary_cluster;
+        let approval = start.history.approval_for(Topic::Brake, primary, start.now.unix_ms);
         let is_approved =
             |evidence: &Evidence| approval.is_some_and(|approval| approval.matches(Topic::Brake, evidence));
         if let Some(SessionRefusal::Brake { evidence, losses }) = &start.carried.brake.stopped {
@@ -231,7 +230,7 @@ impl Brake {
         let is_used = shared.ctx.now.ms >= at_ms + WINDOW_MS
             && shared.is_idle()
             && shared.standby.checkpoint.revision >= revision;
-        if !is_used && approval.is_valid(&shared.standby.checkpoint.primary, shared.ctx.now.unix_ms) {
+        if !is_used && approval.is_valid(shared.standby.checkpoint.primary, shared.ctx.now.unix_ms) {
             return false;
         }
         shared.history.approval = None;

@@ -13,7 +13,6 @@ use common_kube::{Cluster, Error as ClusterError};
 use common_runtime::clock::now_ms;
 use common_text::causes;
 use etcd_sync_config::{Config, Connection, ConnectionFiles, certificates};
-use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_kube_api::cert_manager;
 use etcd_sync_kube_api::secrets::{self, StoredSecret, TlsPair, WriteOutcome};
 use etcd_sync_planner::bootstrap::Link;
@@ -103,7 +102,7 @@ pub async fn prepare(config: &mut Config, options: &BootstrapArgs, link: Option<
     if let Some(link) = link.filter(|link| link.is_receiving(now_ms())) {
         let etcd = connection(config, &created.identity, "made")?.etcd()?;
         let found = etcd.identity().await.context("the primary's etcd cannot be read with the new certificate")?;
-        link.ensure_same_primary(&cluster_id_text(found.cluster_id), now_ms()).or_else(refuse)?;
+        link.ensure_same_primary(found.cluster_id, now_ms()).or_else(refuse)?;
     }
     // cert-manager needs the CA's key in the CA's Secret. The key cannot be added if a user created that Secret.
     let may_issue = client_secret.is_none()

@@ -6,8 +6,9 @@ use anyhow::{Context, Result};
 use axum::http::Uri;
 use common_kube::ApiServer;
 use etcd_sync_config::Config;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
-use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
+use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::procedure::liveness::{Liveness, Server};
 use futures_util::future::join_all;
@@ -28,7 +29,7 @@ pub async fn probe_addresses(config: &Config, recorded: &PrimaryAddresses) -> Li
     // The standby's own endpoints are skipped too, because two clusters can have the same ID.
     let configured = [config.primary.endpoints(), config.standby.endpoints()].concat();
     let endpoints = recorded.endpoints.iter().filter(|endpoint| !configured.contains(endpoint));
-    let members = join_all(endpoints.map(|endpoint| probe_endpoint(config, endpoint, &recorded.primary)));
+    let members = join_all(endpoints.map(|endpoint| probe_endpoint(config, endpoint, recorded.primary)));
     let api_server = match (&config.api_servers.primary, &recorded.api_server) {
         (Some(server), Some(url)) if server.url != *url => Some(ApiServer { url: url.clone(), ..server.clone() }),
         _ => None,
@@ -42,13 +43,13 @@ pub async fn probe_addresses(config: &Config, recorded: &PrimaryAddresses) -> Li
     }
 }
 
-async fn probe_endpoint(config: &Config, endpoint: &str, primary_id: &str) -> Liveness {
+async fn probe_endpoint(config: &Config, endpoint: &str, primary_id: ClusterId) -> Liveness {
     let member = match config.primary.at(endpoint).etcd() {
         Ok(member) => member,
         Err(error) => return Liveness::Unknown(format!("its recorded address {endpoint} cannot be probed: {error}")),
     };
     let recognize = |id| {
-        if cluster_id_text(id) == primary_id {
+        if id == primary_id {
             Liveness::Serving(Server::RecordedEtcd(endpoint.to_owned()))
         } else {
             Liveness::Unreachable

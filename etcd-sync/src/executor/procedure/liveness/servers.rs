@@ -5,6 +5,7 @@ use common_etcd::{Error, Etcd};
 use common_kube::{ApiServer, Cluster};
 use common_runtime::retry;
 use etcd_sync_config::Connection;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_inspect::reconnect::{BROKEN_PAUSE, BROKEN_TRIES};
 use etcd_sync_planner::procedure::liveness::{Liveness, Server};
 use futures_util::future::join_all;
@@ -54,7 +55,7 @@ pub async fn probe_etcd(primary: &Connection) -> Liveness {
 
 /// Probes one etcd member. A broken connection is retried, and with TLS it does not count as an outage: the server may
 /// have rejected the client certificate. `recognize` gets the cluster ID of a member that serves.
-pub async fn probe_member(endpoint: &str, member: &Etcd, recognize: impl Fn(u64) -> Liveness) -> Liveness {
+pub async fn probe_member(endpoint: &str, member: &Etcd, recognize: impl Fn(ClusterId) -> Liveness) -> Liveness {
     let mut last_failure = None;
     let asked = async {
         for _ in 0..BROKEN_TRIES {

@@ -149,7 +149,7 @@ pub(super) async fn record_final_loss(context: &Context<'_>, journal: &mut Journ
             account.add_primary_revision(seen.revision, seen.at_ms);
         }
         if journal.run().accepted.live_primary {
-            add_live_revision(&mut account, &context.pair, &checkpoint.primary).await;
+            add_live_revision(&mut account, &context.pair, checkpoint.primary).await;
         }
         // Read the ledgers again, because the synchronizer may have reverted and saved more edits.
         let mut ledgers = ledgers(&context.pair, &mut account).await;

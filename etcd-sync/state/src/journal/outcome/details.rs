@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::state::Phase;
 use serde::{Deserialize, Serialize};
@@ -119,7 +120,7 @@ pub enum Details {
     /// The role cannot change until these links have saved their values.
     LinksNotSaved { links: Vec<String> },
     /// The cluster is the standby of the cluster with the ID `primary`.
-    BecameStandby { primary: String },
+    BecameStandby { primary: ClusterId },
     /// The copy reached the primary's `revision`. The other fields describe clients' writes during the command.
     Converged {
         revision: Revision,

@@ -80,7 +80,9 @@ async fn rows_record_replication_state_and_primary_alias_moves_on_failover() -> 
         (&primary.cluster[..], primary.local, &standby.cluster[..], standby.local) == (PRIMARY, false, STANDBY, true)
     );
     let replicated = checkpoint(&standby)?;
-    ensure!((&replicated.scope, &replicated.primary) == (&primary.scope_fingerprint, &primary.etcd_cluster_id));
+    ensure!(
+        (&replicated.scope, &replicated.primary.to_string()) == (&primary.scope_fingerprint, &primary.etcd_cluster_id)
+    );
 
     std::fs::write(&rules, "exclude configmaps name=c1\n")?;
     await_row(&catalog, &kept, "is excluded", |row| row.in_scope == Some(false) && row.scope_rule.contains("name=c1"))

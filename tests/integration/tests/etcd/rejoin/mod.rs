@@ -14,12 +14,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::rejoining::{Rejoining, Resync};
 use etcd_sync_core::link::role::{Promotion, PromotionKind};
-use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_STANDBY, cluster_id_text};
+use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_STANDBY};
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_harness::compare::{await_true, dump};
 use etcd_sync_harness::daemon::{Output, run_command, run_command_with};
@@ -75,7 +76,7 @@ async fn promote_and_reverse(link: Link) -> Result<Link> {
         promoted_revision: None,
         run: "test".into(),
         how: PromotionKind::Failover,
-        primary: record.primary.clone(),
+        primary: record.primary,
         revision: record.revision,
         offset: record.offset,
         at_ms: 1,
@@ -278,7 +279,7 @@ async fn rejoin_applies_deletion_limit_to_deletions_beyond_those_confirmed() -> 
     delete_all(&link.primary.client(), &config_keys(400)).await?;
     let rejoining = Rejoining {
         format: Rejoining::FORMAT,
-        primary: cluster_id_text(link.primary.client().cluster_id().await?),
+        primary: ClusterId(link.primary.client().cluster_id().await?),
         from: link.standby.revision().await?,
         file: String::new(),
         saved: 0,
