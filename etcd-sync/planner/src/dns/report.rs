@@ -148,6 +148,7 @@ pub struct ReportJson<'a> {
     verdict: &'a str,
     summary: String,
     answers: Vec<AnswerJson<'a>>,
+    /// Always empty. It stays for the programs that read it.
     further: [(); 0],
 }
 

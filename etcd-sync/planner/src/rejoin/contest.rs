@@ -54,7 +54,7 @@ impl WritesOfBoth {
         let cluster = |index: usize| {
             let CappedList { first, count } = &self.writes[index];
             let keys: Vec<_> = first.iter().map(|(verb, key)| WriteJson { key, change: verb }).collect();
-            WritesJson { endpoint: &self.endpoints[index], count, keys }
+            WritesJson { endpoint: &self.endpoints[index], count: *count, keys }
         };
         WritesOfBothJson { reclaimed: cluster(0), promoted: cluster(1) }
     }
@@ -70,12 +70,12 @@ pub struct WritesOfBothJson<'a> {
 #[derive(Serialize)]
 struct WriteJson<'a> {
     key: &'a str,
-    change: &'a &'a str,
+    change: &'a str,
 }
 
 #[derive(Serialize)]
 struct WritesJson<'a> {
     endpoint: &'a str,
-    count: &'a u64,
+    count: u64,
     keys: Vec<WriteJson<'a>>,
 }

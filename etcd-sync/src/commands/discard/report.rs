@@ -52,7 +52,7 @@ impl Report for DiscardReport {
             run: self.run.as_ref(),
             skipped: self.skipped.as_deref(),
             refused: SetOnFailure,
-            error: self.attempt.as_ref().map(|attempt| &attempt.error),
+            error: self.attempt.as_ref().and_then(|attempt| attempt.error.as_deref()),
             result: self.attempt.as_ref().map(|attempt| attempt.done.json()),
             left_to_you: &self.manual_tasks,
         })
@@ -67,7 +67,7 @@ struct DiscardJson<'a> {
     run: Option<&'a Run>,
     skipped: Option<&'a str>,
     refused: SetOnFailure,
-    error: Option<&'a Option<String>>,
+    error: Option<&'a str>,
     result: Option<OutcomeJson<'a>>,
     left_to_you: &'a [ManualTask],
 }

@@ -180,7 +180,7 @@ async fn values_saved_in_a_pod_outlive_the_pod() -> Result<()> {
     }
     let output = in_pod(&["--yes"]).await?;
     ensure!(
-        output.code == Some(1) && output.stderr.contains("use --backup FILE on a persistent volume"),
+        output.code == Some(1) && output.stderr.contains("pass --backup FILE on a persistent volume"),
         "{}",
         output.stderr
     );
