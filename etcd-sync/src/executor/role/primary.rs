@@ -76,7 +76,7 @@ impl<'a> BecomePrimary<'a> {
     }
 
     /// Promotes the standby, unless this run has done so already. `validate` can refuse a snapshot and its checkpoint.
-    /// It is called again if the cluster changes before the commit. [`BecomePrimary::activate`] must follow.
+    /// `validate` runs again if the cluster changes before the commit. [`BecomePrimary::activate`] must follow.
     pub async fn promote(
         &self,
         request: PromotionRequest<'_>,
