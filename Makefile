@@ -110,7 +110,7 @@ demo-catalog: ## Search the pods of a killed primary with the catalog
 	@demo/catalog
 
 .PHONY: clusters
-clusters: etcd-3.6 kubernetes-1.36 kwok helm net require-rust ## Two management clusters to try things on, with the chart installed, until Ctrl-C (as root)
+clusters: etcd-3.6 kubernetes-1.34 kwok helm net require-rust ## Two management clusters to try things on, with the chart installed, until Ctrl-C (as root)
 	cargo build --locked --workspace --bins
 	"$${CARGO_TARGET_DIR:-target}/debug/clusters" "$${CLUSTERS:-/tmp/clusters}"
 
@@ -233,7 +233,7 @@ soak-checkout:
 	$(MAKE) install demo demo-catalog DESTDIR='$(CURDIR)/target/installed'
 
 .PHONY: bench
-bench: etcd-3.6 etcd-3.7 toxiproxy kubernetes-1.36 require-rust ## Measure beside etcdctl make-mirror and raw clients, into docs/benchmarks/README.md
+bench: etcd-3.6 etcd-3.7 toxiproxy kubernetes-1.34 require-rust ## Measure beside etcdctl make-mirror and raw clients, into docs/benchmarks/README.md
 	@scripts/require postgres
 	cargo build --locked --release $(PROGRAMS:%=-p %) -p etcd-sync-benches
 	"$${CARGO_TARGET_DIR:-target}/release/etcd-sync-benches"
@@ -271,7 +271,7 @@ structure: ## Check dependencies between crates, pure code, import cycles, and s
 words: ## Words that were replaced, in texts and identifiers (scripts/words.txt)
 	@scripts/words
 
-TOOLS := etcd demo-etcd-3.6 etcd-3.6 etcd-3.7 kubernetes kubernetes-1.36 kwok prometheus helm kubeconform crds toxiproxy informer pool-operator cert-manager crane actionlint
+TOOLS := etcd demo-etcd-3.6 etcd-3.6 etcd-3.7 kubernetes kubernetes-1.34 kwok prometheus helm kubeconform crds toxiproxy informer pool-operator cert-manager crane actionlint
 .PHONY: $(TOOLS)
 $(TOOLS):
 	@scripts/require go

@@ -8,7 +8,7 @@ set -euo pipefail
 cd "$(dirname "$0")"
 
 tools=(etcd-3.6 etcd-3.5 etcd-3.7 etcd-3.5.21 etcd-3.6.5 demo-etcd-3.6
-  kubernetes-1.36 kubernetes-1.31 kubernetes-1.34 kubernetes-1.37 kubeadm-1.34 coredns-1
+  kubernetes-1.34 kubernetes-1.31 kubernetes-1.36 kubernetes-1.37 kubeadm-1.34 coredns-1
   kwok-0.8 informer-0.36 pool-operator-0.36 cert-manager-1.21 helm-4.3 helm-3.22 prometheus-0.315 go-template-1
   kubeconform-0.8 crds-1 testdata-1 schema-1 toxiproxy-2.12 cluster-api-1.14 flux-1.9
   crane-0.22 actionlint-1.7 cargo-nextest-0.9.132 cargo-deny-0.19.0)
@@ -83,13 +83,35 @@ build_kubernetes_programs() {
   done
 }
 
+# Programs that conda-forge has not supplied are built from source.
 build_kubernetes() {
   local line="$1" dir
-  dir="$cache/kubernetes-$(pinned_version "kubernetes-$line" k8s.io/kubernetes)"
+  dir="$(ready_kubernetes "$line")"
   build_kubernetes_programs "$line" "$dir" kube-apiserver kube-controller-manager kubectl
-  # Our own program over the module's packages: an object of every kind.
-  build_program "kubernetes-$line" ../kubernetes-1.36/objects/main.go "$dir/objects" -ldflags "-s -w"
+  build_objects "$line" "$dir"
   echo "kubernetes-$line $dir"
+}
+
+# Prints the directory for the programs of a release line, and installs conda-forge's builds there if it has any.
+ready_kubernetes() {
+  local dir="$cache/kubernetes-$1"
+  [ -d "$dir" ] || from_conda_forge "$dir" kubernetes-{server,node,client}="$1" 2>/dev/null ||
+    echo "conda-forge did not supply Kubernetes $1, so it is built from source" >&2
+  echo "$dir/bin"
+}
+
+# Our own program, which prints an object of every kind from Kubernetes' test data. It is built with data.go alone, because the
+# rest of that package and its CRD fixtures import the whole API server.
+build_objects() {
+  local module="kubernetes-$1" dir="$2" sources="$2/objects-sources.$$"
+  [ -x "$dir/objects" ] && return
+  mkdir -p "$sources"
+  sed -e 's/^package etcd$/package main/' -e '\|/fixtures"$|d' -e 's/fixtures\.AllowAllSchema()/nil/' \
+    "$(module_source "$module" k8s.io/kubernetes)/test/integration/etcd/data.go" >"$sources/data.go"
+  sed -e '\|/integration/etcd"$|d' -e 's/etcd\.Get/Get/' kubernetes-1.36/objects/main.go >"$sources/main.go"
+  (cd "$module" && CGO_ENABLED=0 go build -gcflags "all=-N -l -dwarf=false" -o "$sources/objects" "$sources"/*.go)
+  mv "$sources/objects" "$dir/objects"
+  rm -r "$sources"
 }
 
 build_kwok() {
@@ -270,12 +292,12 @@ from_conda_forge() {
   mv "$dir.$$" "$dir"
 }
 
-# All programs of a kubeadm node. Those that conda-forge has not supplied are built from source.
+# All programs of a kubeadm node.
 build_kubeadm() {
-  local line="$1" dir="$cache/kubeadm-$1"
-  [ -d "$dir" ] || from_conda_forge "$dir" kubernetes-{server,node,client}="$line" || true
-  build_kubernetes_programs "$line" "$dir/bin" kubeadm kubelet kubectl kube-{apiserver,controller-manager,scheduler,proxy}
-  echo "kubeadm-$line $dir/bin"
+  local line="$1" dir
+  dir="$(ready_kubernetes "$line")"
+  build_kubernetes_programs "$line" "$dir" kubeadm kubelet kubectl kube-{apiserver,controller-manager,scheduler,proxy}
+  echo "kubeadm-$line $dir"
 }
 
 build_coredns() {

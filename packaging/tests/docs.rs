@@ -381,9 +381,12 @@ fn contains_phrase(text: &str, phrase: &str) -> bool {
 fn defines(source: &str, owner: &str, name: &str) -> bool {
     let keywords = ["fn", "struct", "enum", "trait", "const", "type", "mod"];
     let is_type = owner.starts_with(|first: char| first.is_uppercase());
-    let implements =
-        ["impl", "impl<'a>", "impl<T>", "for"].iter().any(|word| contains_phrase(source, &format!("{word} {owner}")));
-    keywords.iter().any(|keyword| contains_phrase(source, &format!("{keyword} {name}"))) && (implements || !is_type)
+    let follows_any =
+        |words: &[&str], item: &str| words.iter().any(|word| contains_phrase(source, &format!("{word} {item}")));
+    // Most sources lack the name, and this search is much faster than the others.
+    source.contains(name)
+        && follows_any(&keywords, name)
+        && (!is_type || follows_any(&["impl", "impl<'a>", "impl<T>", "for"], owner))
 }
 
 #[test]

@@ -49,45 +49,53 @@ impl EtcdVersion {
 }
 
 /// A Kubernetes release line that tests run; each is pinned to one release under `tools/`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KubernetesVersion {
-    #[default]
-    V1_36,
     /// The oldest supported line; only in `make soak`.
     V1_31,
+    /// The programs of 1.34 with `--emulated-version=1.33`: the APIs, feature gates and storage versions of 1.33.
+    Emulated1_33,
+    /// The newest line of which conda-forge has a ready build.
+    V1_34,
+    /// Only in `make soak`.
+    V1_36,
     /// The newest supported line; only in `make soak`.
     V1_37,
-    /// Built only by `make soak`.
-    V1_34,
-    /// The programs of 1.36 with `--emulated-version=1.34`: the APIs, feature gates and storage versions of 1.34.
-    Emulated1_34,
+}
+
+impl Default for KubernetesVersion {
+    /// Kubernetes 1.36 in `make soak`, and otherwise 1.34, which need not be compiled.
+    fn default() -> KubernetesVersion {
+        if crate::soak::is_enabled() { KubernetesVersion::V1_36 } else { KubernetesVersion::V1_34 }
+    }
 }
 
 impl KubernetesVersion {
-    /// Kubernetes 1.34: the real release in `make soak`, and otherwise its emulation, which needs no second build.
+    /// A release before the default one: 1.34 in `make soak`, and otherwise an emulation, which needs no second build.
     pub fn older() -> KubernetesVersion {
-        if crate::soak::is_enabled() { KubernetesVersion::V1_34 } else { KubernetesVersion::Emulated1_34 }
+        if crate::soak::is_enabled() { KubernetesVersion::V1_34 } else { KubernetesVersion::Emulated1_33 }
     }
 
     /// The flag that makes kube-apiserver and kube-controller-manager emulate this release, if they need one.
     pub fn emulation_flag(self) -> Option<String> {
-        (self == KubernetesVersion::Emulated1_34).then(|| format!("--emulated-version={}", self.line()))
+        (self == KubernetesVersion::Emulated1_33).then(|| format!("--emulated-version={}", self.line()))
     }
 
     /// The release line as `tools/build.sh` prints it.
     pub fn line(self) -> &'static str {
         match self {
             KubernetesVersion::V1_31 => "1.31",
+            KubernetesVersion::Emulated1_33 => "1.33",
+            KubernetesVersion::V1_34 => "1.34",
             KubernetesVersion::V1_36 => "1.36",
             KubernetesVersion::V1_37 => "1.37",
-            KubernetesVersion::V1_34 | KubernetesVersion::Emulated1_34 => "1.34",
         }
     }
 
     /// The directory with `kube-apiserver`, `kube-controller-manager`, `kubectl` and `objects`, which prints a sample
-    /// of every kind. Override it with `ETCD_SYNC_KUBERNETES_1_36` or `_1_34`.
+    /// of every kind. Override it with `ETCD_SYNC_KUBERNETES_1_34` or `_1_36`.
     pub fn directory(self) -> Result<PathBuf> {
-        let programs = if self == KubernetesVersion::Emulated1_34 { KubernetesVersion::V1_36 } else { self };
+        let programs = if self == KubernetesVersion::Emulated1_33 { KubernetesVersion::V1_34 } else { self };
         find("kubernetes", programs.line(), "kube-apiserver")
     }
 

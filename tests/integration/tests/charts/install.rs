@@ -17,12 +17,12 @@ use crate::{CHART, NAMESPACE, file, object, plugin, template, value_files};
 const VIP: &str = "--set=active_cluster_vip=192.0.2.10";
 
 #[tokio::test]
-async fn chart_and_plugin_install_on_1_36() -> Result<()> {
-    check_chart_and_plugin(KubernetesVersion::V1_36, HelmVersion::V4_3).await
+async fn chart_and_plugin_install_on_the_default_release() -> Result<()> {
+    check_chart_and_plugin(KubernetesVersion::default(), HelmVersion::V4_3).await
 }
 
 #[tokio::test]
-async fn helm_3_manages_a_release_on_1_34() -> Result<()> {
+async fn helm_3_manages_a_release_on_an_older_kubernetes() -> Result<()> {
     let fixture = Fixture::start(KubernetesVersion::older()).await?;
     fixture.namespace(NAMESPACE, &json!({})).await?;
     check_release_lifecycle(&fixture, &Helm::with_helm_version(HelmVersion::V3_22)?)

@@ -20,7 +20,11 @@ async fn plan_reports_exactly_the_existing_conflicts() -> Result<()> {
     // differ.
     options.standby.service_cidr = PlaneOptions::default().service_cidr;
     options.primary.version = KubernetesVersion::older();
-    options.standby.version = KubernetesVersion::V1_36;
+    for plane in [&mut options.primary, &mut options.standby] {
+        let device_classes =
+            ["--feature-gates=DynamicResourceAllocation=true", "--runtime-config=resource.k8s.io/v1beta2=true"];
+        plane.apiserver_args.extend(device_classes.map(str::to_owned));
+    }
     let pair = KubePair::start(options).await?;
     let outcome = create_and_check_conflicts(&pair).await;
     pair.explain(None, outcome)
@@ -35,8 +39,7 @@ async fn create_and_check_conflicts(pair: &KubePair) -> Result<()> {
     for api in [primary, standby] {
         let account = "/api/v1/namespaces/apps/serviceaccounts/default";
         await_true("the namespace is set up", WAIT_TIMEOUT, || async { Ok(api.get(account).await?.is_some()) }).await?;
-        let class = json!({"driverName": "csi.example.com", "parameters": {"a": "b"}});
-        api.create(&with_fields(object("storage.k8s.io/v1", "VolumeAttributesClass", None, "fast"), class)).await?;
+        api.create(&object("resource.k8s.io/v1beta2", "DeviceClass", None, "fast")).await?;
     }
     create_owner_conflicts(primary, standby).await?;
     create_service_conflicts(primary, standby).await?;
@@ -61,10 +64,10 @@ async fn create_and_check_conflicts(pair: &KubePair) -> Result<()> {
             "other-uid",
             vec![
                 "configmaps/apps/owner",
+                "deviceclasses/fast",
                 "namespaces/apps",
                 "persistentvolumeclaims/apps/data",
                 "serviceaccounts/apps/default",
-                "volumeattributesclasses/fast",
             ],
         ),
         ("owner-absent", vec!["configmaps/apps/chained"]),
@@ -77,7 +80,7 @@ async fn create_and_check_conflicts(pair: &KubePair) -> Result<()> {
         ("conversion-webhook", vec!["apiextensions.k8s.io/customresourcedefinitions/converted.acme.example"]),
         ("namespace-deleting", vec!["namespaces/going"]),
         ("crd-deleting", vec!["apiextensions.k8s.io/customresourcedefinitions/goings.acme.example"]),
-        ("storage-version", vec!["volumeattributesclasses/fast"]),
+        ("storage-version", vec!["deviceclasses/fast"]),
         ("custom-version", vec!["acme.example/widgets/apps/old"]),
     ];
     let expected = expected.map(|(kind, keys)| (kind.to_owned(), keys.into_iter().map(str::to_owned).collect()));

@@ -39,7 +39,7 @@ resources:
 ";
 
 #[tokio::test]
-async fn all_values_decrypt_and_decode_1_34() -> Result<()> {
+async fn all_values_decrypt_and_decode_in_an_older_release() -> Result<()> {
     let etcd = Cluster::start(ClusterOptions::default()).await?;
     let encryption = Some(PROVIDERS.to_owned());
     let options = PlaneOptions { version: KubernetesVersion::older(), encryption, ..PlaneOptions::default() };

@@ -10,7 +10,7 @@ use serde_json::json;
 
 #[tokio::test]
 async fn control_plane_serves_collects_garbage_and_restarts() -> Result<()> {
-    check_control_plane(KubernetesVersion::V1_36, EtcdVersion::V3_6).await
+    check_control_plane(KubernetesVersion::default(), EtcdVersion::V3_6).await
 }
 
 #[tokio::test]

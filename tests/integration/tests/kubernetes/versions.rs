@@ -14,14 +14,20 @@ const OWNERS: usize = 24;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn older_primary_replicates_to_newer_standby() -> Result<()> {
-    check_mixed_versions((KubernetesVersion::older(), EtcdVersion::V3_5), (KubernetesVersion::V1_36, EtcdVersion::V3_6))
-        .await
+    check_mixed_versions(
+        (KubernetesVersion::older(), EtcdVersion::V3_5),
+        (KubernetesVersion::default(), EtcdVersion::V3_6),
+    )
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn newer_primary_replicates_to_older_standby() -> Result<()> {
-    check_mixed_versions((KubernetesVersion::V1_36, EtcdVersion::V3_6), (KubernetesVersion::older(), EtcdVersion::V3_5))
-        .await
+    check_mixed_versions(
+        (KubernetesVersion::default(), EtcdVersion::V3_6),
+        (KubernetesVersion::older(), EtcdVersion::V3_5),
+    )
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -39,7 +39,8 @@ resources:
 async fn decoded_objects_match_api_server_with_kms_and_cbor() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let plugin = KmsPlugin::start(folder.path())?;
-    let site = Site::start(KubernetesVersion::V1_36, &plugin.config(&["*.*"]), "AllAlpha=true,AllBeta=true").await?;
+    let site =
+        Site::start(KubernetesVersion::default(), &plugin.config(&["*.*"]), "AllAlpha=true,AllBeta=true").await?;
     let compared = site.compare_all(Encoding::Cbor).await?;
     let missing: Vec<_> = built_in_kinds().iter().filter(|kind| !compared.contains(&kind.resource)).collect();
     ensure!(missing.is_empty(), "no object of these kinds was compared: {missing:?}");
@@ -51,7 +52,7 @@ async fn decoded_objects_match_api_server_with_kms_and_cbor() -> Result<()> {
 
 #[tokio::test]
 async fn decoded_objects_match_api_server_1_34_with_static_keys() -> Result<()> {
-    let site = Site::start(KubernetesVersion::older(), STATIC_KEYS, "").await?;
+    let site = Site::start(KubernetesVersion::V1_34, STATIC_KEYS, "").await?;
     let compared = site.compare_all(Encoding::Json).await?;
     ensure!(compared.len() > 55, "only {} resources were compared", compared.len());
 
