@@ -8,6 +8,7 @@ use etcd_sync_core::etcd::kv::{Event, KeyRange};
 use etcd_sync_core::etcd::request::{Op, Page, ReadRange};
 use etcd_sync_core::link::fence::{Fence, mark};
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_harness::client::Client;
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::link::registry;
@@ -33,7 +34,7 @@ impl Standby<'_> {
         let mut init = init_role(&keys);
         init.success.extend([put(leader_key.clone(), Bytes::new()), put(keys.checkpoint.clone(), CHECKPOINT)]);
         let epoch = client.txn(init).await?.revision;
-        Ok(Standby { client, fence: Fence { keys, leader_key, epoch } })
+        Ok(Standby { client, fence: Fence { keys, leader_key, epoch: StandbyRevision(epoch) } })
     }
 
     async fn commit(&self, mut ops: Vec<Op>, record: Op) -> Result<()> {

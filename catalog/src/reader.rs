@@ -43,7 +43,7 @@ pub struct Rows<'a> {
 
 /// The wall clock in Unix milliseconds.
 pub fn now_ms() -> i64 {
-    clock::now_ms() as i64
+    clock::now_ms().signed()
 }
 
 /// Parses a row's object.

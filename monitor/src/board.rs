@@ -4,11 +4,13 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use common_runtime::clock::now_ms;
+use common_text::UnixMs;
 use etcd_sync_compare::check::{Report, ResourceCount, SourceRole, WithSourceRole};
 use etcd_sync_compat::output::CheckFields;
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_state::situation::{self, WithSituation};
 use etcd_sync_state::snapshot::ClusterSnapshot;
 use serde::Serialize;
@@ -30,7 +32,7 @@ pub struct StatusBoard {
     /// The command that opens the console pod, to put before suggested commands.
     console: Option<String>,
     check_interval_ms: u64,
-    started_ms: u64,
+    started_ms: UnixMs,
     inner: Mutex<BoardState>,
     events: broadcast::Sender<Event>,
 }
@@ -97,8 +99,11 @@ impl StatusBoard {
         let Ok(checkpoint) = record.checkpoint.get() else { return };
         let is_copying =
             checkpoint.as_ref().is_some_and(|at| at.phase != Phase::Streaming) && !record.candidates.is_empty();
-        let valid_from =
-            if is_copying { record.revision } else { record.role_entry.as_ref().map_or(0, |role| role.mod_revision) };
+        let valid_from = if is_copying {
+            record.revision
+        } else {
+            StandbyRevision(record.role_entry.as_ref().map_or(0, |role| role.mod_revision))
+        };
         let stored_result = record.current_verdict();
         let mut state = self.lock();
         state.history.invalidate_before(valid_from);
@@ -185,7 +190,7 @@ impl StatusBoard {
         report: &Report,
         scope: &etcd_sync_core::scope::Scope,
         limit: usize,
-        ended_ms: u64,
+        ended_ms: UnixMs,
         source_role: Option<&SourceRole>,
         situation: Option<&situation::Report>,
     ) -> serde_json::Result<Vec<u8>> {

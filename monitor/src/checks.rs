@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use common_runtime::clock::now_ms;
 use common_runtime::logging::DETAIL;
 use common_runtime::retry::Backoff;
+use common_text::UnixMs;
 use etcd_sync_compare::check::Report;
 use etcd_sync_pair::link::compare::{Baseline, CompareOptions};
 use etcd_sync_pair::link::pace::{ReadLimiter, ReadThrottle};
@@ -61,8 +62,7 @@ pub enum CheckMode {
 pub struct CompletedCheck {
     /// The result's ID in the history.
     pub id: u64,
-    /// Unix milliseconds.
-    pub ended_ms: u64,
+    pub ended_ms: UnixMs,
     /// The report, or the error message.
     pub report: Result<Arc<Report>, String>,
 }
@@ -281,7 +281,7 @@ impl Worker {
     async fn compare(
         &self,
         number: u64,
-        started_ms: u64,
+        started_ms: UnixMs,
         deep: bool,
         boundaries: &mut PageBoundaries,
     ) -> Result<(Report, Option<Baseline>), String> {

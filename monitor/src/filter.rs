@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common_text::UnixMs;
 use etcd_sync_compare::check::{Finding, FindingDetails};
 use etcd_sync_core::scope::Scope;
 use serde::Serialize;
@@ -27,10 +28,10 @@ pub struct Filter {
     pub reason: String,
     /// A substring of the key.
     pub text: String,
-    /// First seen at this time or before, in Unix milliseconds.
-    pub seen_until_ms: Option<u64>,
+    /// First seen at this time or before.
+    pub seen_until_ms: Option<UnixMs>,
     /// First seen after this time.
-    pub seen_after_ms: Option<u64>,
+    pub seen_after_ms: Option<UnixMs>,
     /// Rows to skip.
     pub offset: usize,
     /// Maximum number of rows to return.
@@ -58,7 +59,7 @@ pub struct Filtered<'a> {
 struct Row<'a> {
     #[serde(flatten)]
     described: FindingDetails<'a>,
-    first_seen_ms: Option<u64>,
+    first_seen_ms: Option<UnixMs>,
 }
 
 /// Applies `filter`; `ids` are the results that the known differences come from.
@@ -67,7 +68,7 @@ pub fn apply<'a>(
     known: &'a CurrentDifferences,
     ids: (Option<u64>, Option<u64>),
     scope: &Scope,
-    since_ms: impl Fn(&Finding) -> Option<u64>,
+    since_ms: impl Fn(&Finding) -> Option<UnixMs>,
 ) -> Filtered<'a> {
     let mut response = Filtered {
         check_id: ids.0,
@@ -102,7 +103,7 @@ pub fn apply<'a>(
 }
 
 impl Filter {
-    fn matches(&self, described: &FindingDetails<'_>, seen_ms: Option<u64>) -> bool {
+    fn matches(&self, described: &FindingDetails<'_>, seen_ms: Option<UnixMs>) -> bool {
         let one = |wanted: &str, found: &str| wanted.is_empty() || found == wanted;
         one(&self.difference, described.difference)
             && one(&self.namespace, described.namespace.unwrap_or(NO_NAMESPACE))

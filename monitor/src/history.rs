@@ -5,8 +5,9 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::Instant;
 
+use common_text::UnixMs;
 use etcd_sync_compare::check::{CappedList, Finding, Replication, Report};
-use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_state::verdict::CheckRecord as StoredResult;
 
 use crate::view::{CheckResult, Consistency};
@@ -22,13 +23,13 @@ pub struct History {
     /// The newest report, deep or not, and its result's number.
     latest: Option<(u64, Arc<Report>)>,
     latest_began: Option<Instant>,
-    latest_ended_ms: u64,
+    latest_ended_ms: UnixMs,
     /// The newest deep report.
     latest_deep: Option<(u64, Arc<Report>)>,
-    latest_deep_ended_ms: u64,
-    last_success_ms: Option<u64>,
+    latest_deep_ended_ms: UnixMs,
+    last_success_ms: Option<UnixMs>,
     /// See [`History::invalidate_before`].
-    valid_from: Revision,
+    valid_from: StandbyRevision,
     counts: HashMap<(Consistency, bool), u64>,
 }
 
@@ -36,14 +37,14 @@ pub struct History {
 #[derive(Debug, Default)]
 struct FirstSeen {
     hasher: RandomState,
-    by_hash: HashMap<u64, u64>,
-    deep_by_hash: HashMap<u64, u64>,
+    by_hash: HashMap<u64, UnixMs>,
+    deep_by_hash: HashMap<u64, UnixMs>,
 }
 
 pub struct FinishedComparison {
     /// The start time on the monotonic clock.
     pub began: Instant,
-    pub started_ms: u64,
+    pub started_ms: UnixMs,
     pub took_ms: u64,
     pub deep: bool,
     /// The report, or the error message.
@@ -82,7 +83,7 @@ impl History {
     }
 
     /// Invalidates the results from before this revision of the standby.
-    pub fn invalidate_before(&mut self, revision: Revision) {
+    pub fn invalidate_before(&mut self, revision: StandbyRevision) {
         self.valid_from = self.valid_from.max(revision);
     }
 
@@ -92,7 +93,7 @@ impl History {
             return;
         }
         let report = Arc::new(verdict.report());
-        let started_ms = verdict.ended_ms.saturating_sub(verdict.took_ms);
+        let started_ms = verdict.ended_ms - verdict.took_ms;
         // ID 0 is free, because this process counts from 1.
         let result = CheckResult::new(0, started_ms, verdict.took_ms, false, &Ok(Arc::clone(&report)));
         if self.results.iter().all(|known| known.verdict == Consistency::Unknown) {
@@ -120,7 +121,7 @@ impl History {
     }
 
     /// The ID, end time and report of the newest (or newest deep) comparison, unless it was invalidated.
-    pub fn last(&self, deep: bool) -> Option<(u64, u64, Arc<Report>)> {
+    pub fn last(&self, deep: bool) -> Option<(u64, UnixMs, Arc<Report>)> {
         let (latest, ended_ms) =
             if deep { (self.latest_deep(), self.latest_deep_ended_ms) } else { (self.latest(), self.latest_ended_ms) };
         let latest = latest.filter(|(_, report)| report.at.standby_revision >= self.valid_from);
@@ -133,7 +134,7 @@ impl History {
     }
 
     /// The end time of the last comparison that produced a report.
-    pub fn last_success_ms(&self) -> Option<u64> {
+    pub fn last_success_ms(&self) -> Option<UnixMs> {
         self.last_success_ms
     }
 
@@ -151,22 +152,22 @@ impl History {
     }
 
     /// The time at which a difference was first seen.
-    pub fn first_seen_ms(&self, finding: &Finding) -> Option<u64> {
+    pub fn first_seen_ms(&self, finding: &Finding) -> Option<UnixMs> {
         let hash = hash(&self.first_seen.hasher, finding);
         self.first_seen.by_hash.get(&hash).or(self.first_seen.deep_by_hash.get(&hash)).copied()
     }
 
     /// The time at which the oldest remaining difference was first seen. Status-only differences are ignored.
-    pub fn oldest_ms(&self) -> Option<u64> {
+    pub fn oldest_ms(&self) -> Option<UnixMs> {
         self.oldest_of(&["missed", "surplus", "mismatched"])
     }
 
     /// Like [`History::oldest_ms`], for missed keys only.
-    pub fn oldest_missed_ms(&self) -> Option<u64> {
+    pub fn oldest_missed_ms(&self) -> Option<UnixMs> {
         self.oldest_of(&["missed"])
     }
 
-    fn oldest_of(&self, kinds: &[&str]) -> Option<u64> {
+    fn oldest_of(&self, kinds: &[&str]) -> Option<UnixMs> {
         let known = self.differences();
         let lists = known.lists().filter(|(name, ..)| kinds.contains(name));
         lists.flat_map(|(_, kept, _)| &kept.first).filter_map(|finding| self.first_seen_ms(finding)).min()
@@ -197,17 +198,22 @@ impl CurrentDifferences {
 
 impl FirstSeen {
     /// Updates the missed and surplus keys, and returns how many were resolved.
-    fn update_key_differences(&mut self, report: &Report, now_ms: u64) -> u64 {
+    fn update_key_differences(&mut self, report: &Report, now_ms: UnixMs) -> u64 {
         update_first_seen(&self.hasher, &mut self.by_hash, [&report.missed, &report.surplus], now_ms)
     }
 
     /// Updates the value and status differences, and returns how many were resolved.
-    fn update_value_differences(&mut self, report: &Report, now_ms: u64) -> u64 {
+    fn update_value_differences(&mut self, report: &Report, now_ms: UnixMs) -> u64 {
         update_first_seen(&self.hasher, &mut self.deep_by_hash, [&report.mismatched, &report.status], now_ms)
     }
 }
 
-fn update_first_seen(hasher: &RandomState, known: &mut HashMap<u64, u64>, kinds: [&CappedList; 2], now_ms: u64) -> u64 {
+fn update_first_seen(
+    hasher: &RandomState,
+    known: &mut HashMap<u64, UnixMs>,
+    kinds: [&CappedList; 2],
+    now_ms: UnixMs,
+) -> u64 {
     let before = std::mem::take(known);
     for finding in kinds.iter().flat_map(|kept| &kept.first) {
         let hash = hash(hasher, finding);
@@ -223,6 +229,7 @@ fn hash(hasher: &RandomState, finding: &Finding) -> u64 {
 #[cfg(test)]
 mod tests {
     use etcd_sync_core::etcd::cluster_id::ClusterId;
+    use etcd_sync_core::revision::PrimaryRevision;
     use std::sync::LazyLock;
     use std::time::Duration;
 
@@ -244,9 +251,9 @@ mod tests {
             last_full_scan_ms: None,
 
             basis: Basis::Checkpoint,
-            primary_revision: 1,
-            standby_revision: 1,
-            primary_head: 1,
+            primary_revision: PrimaryRevision(1),
+            standby_revision: StandbyRevision(1),
+            primary_head: PrimaryRevision(1),
             synchronizer: true,
             paused: None,
             changed: None,
@@ -264,7 +271,7 @@ mod tests {
 
     fn ended(now_ms: u64, deep: bool, report: Result<Arc<Report>, String>) -> FinishedComparison {
         let began = *CLOCK + Duration::from_millis(now_ms);
-        FinishedComparison { began, started_ms: now_ms, took_ms: 1, deep, report }
+        FinishedComparison { began, started_ms: UnixMs(now_ms), took_ms: 1, deep, report }
     }
 
     const SURPLUS: Difference = Difference::Surplus(SurplusReason::Local);
@@ -276,7 +283,7 @@ mod tests {
             .lists()
             .find(|(name, ..)| *name == kind)
             .and_then(|(_, kept, _)| kept.first.iter().find(|one| &*one.key == key));
-        history.first_seen_ms(found?)
+        history.first_seen_ms(found?).map(UnixMs::get)
     }
 
     #[test]
@@ -286,7 +293,7 @@ mod tests {
         let second = add(&mut history, 20, false, &[("/a", Difference::Missed), ("/b", SURPLUS)]);
         assert_eq!((second.missed, second.surplus, second.healed), (1, 1, 0));
         assert_eq!((since(&history, "missed", "/a"), since(&history, "surplus", "/b")), (Some(10), Some(20)));
-        assert_eq!(history.oldest_ms(), Some(10));
+        assert_eq!(history.oldest_ms(), Some(UnixMs(10)));
         assert_eq!(add(&mut history, 30, false, &[("/b", SURPLUS)]).healed, 1);
         add(&mut history, 40, false, &[("/a", Difference::Missed)]);
         assert_eq!(since(&history, "missed", "/a"), Some(40));
@@ -298,7 +305,7 @@ mod tests {
         add(&mut history, 10, true, &[("/v", CHANGED), ("/s", Difference::Mismatched(Drift::Status))]);
         assert_eq!(add(&mut history, 20, false, &[]).healed, 0);
         assert_eq!(since(&history, "mismatched", "/v"), Some(10));
-        assert_eq!(history.oldest_ms(), Some(10));
+        assert_eq!(history.oldest_ms(), Some(UnixMs(10)));
         assert_eq!(add(&mut history, 30, true, &[]).healed, 2);
         assert_eq!(history.oldest_ms(), None);
     }
@@ -319,30 +326,30 @@ mod tests {
         add(&mut history, 10, false, &[("/a", Difference::Missed)]);
         let failed_result = ended(20, false, Err("the primary is away".into()));
         assert_eq!(history.add(failed_result).verdict, Consistency::Unknown);
-        assert_eq!((history.last_success_ms(), since(&history, "missed", "/a")), (Some(11), Some(10)));
+        assert_eq!((history.last_success_ms(), since(&history, "missed", "/a")), (Some(UnixMs(11)), Some(10)));
         let last = |deep| history.last(deep).map(|(id, ended_ms, _)| (id, ended_ms));
-        assert_eq!((last(false), last(true)), (Some((1, 11)), None));
+        assert_eq!((last(false), last(true)), (Some((1, UnixMs(11))), None));
         assert_eq!(history.count(Consistency::Unknown, false), 1);
     }
 
     #[test]
     fn result_of_previous_monitor_is_served_until_replaced_or_invalidated() {
         let mut history = History::default();
-        let on_record = StoredResult::of(&report(false, &[("/a", Difference::Missed)]), ClusterId(0xc1), 9);
+        let on_record = StoredResult::of(&report(false, &[("/a", Difference::Missed)]), ClusterId(0xc1), UnixMs(9));
         history.add(ended(20, false, Err("the primary is away".into())));
         for _ in 0..2 {
             history.adopt_stored(&on_record);
         }
         let last =
             |history: &History| history.last(false).map(|(id, ended_ms, report)| (id, ended_ms, report.missed.count));
-        assert_eq!((last(&history), history.last_success_ms()), (Some((0, 9, 1)), Some(9)));
+        assert_eq!((last(&history), history.last_success_ms()), (Some((0, UnixMs(9), 1)), Some(UnixMs(9))));
         assert_eq!(history.results().map(|result| result.id).collect::<Vec<_>>(), [0, 1]);
         add(&mut history, 30, false, &[]);
         history.adopt_stored(&on_record);
-        assert_eq!(last(&history), Some((2, 31, 0)));
-        history.invalidate_before(1);
+        assert_eq!(last(&history), Some((2, UnixMs(31), 0)));
+        history.invalidate_before(StandbyRevision(1));
         assert!(last(&history).is_some());
-        history.invalidate_before(2);
+        history.invalidate_before(StandbyRevision(2));
         assert_eq!(last(&history), None);
     }
 

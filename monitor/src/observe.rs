@@ -8,9 +8,10 @@ use common_runtime::clock::now_ms;
 use etcd_sync_compare::check::SourceRole;
 use etcd_sync_compat::output::StandbyFields;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::{Revision, printable};
+use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_inspect::situation::Observer;
 use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::lag::Lag;
@@ -109,12 +110,12 @@ async fn source_role(pair: &Pair) -> Result<SourceRole, Error> {
 #[derive(Default)]
 struct CompactionSearch {
     /// The checkpoint to search back from.
-    checkpoint: Mutex<Option<Revision>>,
-    compacted: Mutex<Option<Revision>>,
+    checkpoint: Mutex<Option<PrimaryRevision>>,
+    compacted: Mutex<Option<PrimaryRevision>>,
 }
 
 impl CompactionSearch {
-    fn exchange(&self, checkpoint: Option<Revision>) -> Option<Revision> {
+    fn exchange(&self, checkpoint: Option<PrimaryRevision>) -> Option<PrimaryRevision> {
         *lock(&self.checkpoint) = checkpoint;
         *lock(&self.compacted)
     }
@@ -134,9 +135,9 @@ async fn search_compact_revision(pair: Pair, config: Arc<MonitorConfig>, search:
             continue;
         };
         ticks.tick().await;
-        let compacted = headroom::find_compact_revision(&pair.primary, key.clone(), known, checkpoint).await;
+        let compacted = headroom::find_compact_revision(&pair.primary, key.clone(), known, checkpoint.get()).await;
         known = compacted.unwrap_or(0);
-        *lock(&search.compacted) = compacted;
+        *lock(&search.compacted) = compacted.map(PrimaryRevision);
     }
 }
 
@@ -158,10 +159,10 @@ struct ObserverState {
     standby: view::Standby,
     lag: Lag,
     /// The checkpoint's revision while the standby is streaming.
-    streaming_revision: Option<Revision>,
+    streaming_revision: Option<PrimaryRevision>,
     /// The primary that the standby was synchronized from.
     recorded_primary_id: Option<ClusterId>,
-    compacted: Option<Revision>,
+    compacted: Option<PrimaryRevision>,
     /// When the primary's revision last increased.
     primary_written_at: Option<Duration>,
     /// The role of the old primary; `None`: not known, or not asked.
@@ -191,7 +192,11 @@ impl ObserverState {
     fn possible_loss(&self) -> Option<view::PossibleLoss> {
         let mut loss = self.loss.clone().filter(|_| !self.primary.reachable)?;
         if let Some(revision) = self.primary.revision.filter(|_| self.primary.cluster == self.recorded_primary_id) {
-            loss.observe_primary(PrimaryContact { revision, at_ms: loss.now_ms, stalled: false });
+            loss.observe_primary(PrimaryContact {
+                revision: PrimaryRevision(revision),
+                at_ms: loss.now_ms,
+                stalled: false,
+            });
         }
         // While replication is paused, 0 means unknown, because the leader may not have recorded the last writes.
         let known_revisions = loss.revisions_behind().filter(|known| *known > 0 || self.standby.paused.is_none());
@@ -211,7 +216,7 @@ impl ObserverState {
                     self.lag = Lag::default();
                     self.compacted = None;
                 }
-                self.lag.record_head(now, identity.revision);
+                self.lag.record_head(now, PrimaryRevision(identity.revision));
                 if self.primary.revision.is_some_and(|before| before < identity.revision) {
                     self.primary_written_at = Some(now);
                 }
@@ -237,7 +242,7 @@ impl ObserverState {
             reachable: true,
             error: checkpoint.as_ref().err().map(ToString::to_string),
             cluster: Some(identity.cluster_id),
-            revision: Some(record.revision),
+            revision: Some(record.revision.get()),
             ..standby(&record, checkpoint.as_ref().ok().and_then(Option::as_ref))
         };
         let recorded = checkpoint.as_ref().ok().and_then(Option::as_ref).map(|checkpoint| checkpoint.primary);
@@ -245,7 +250,7 @@ impl ObserverState {
         let streaming = checkpoint.ok().flatten().filter(|checkpoint| checkpoint.phase == Phase::Streaming);
         self.streaming_revision = streaming.as_ref().map(|checkpoint| checkpoint.revision);
         self.loss = streaming.map(|checkpoint| Loss::new(&checkpoint, record.primary_contact.clone(), now_ms()));
-        self.lag.record_applied(self.streaming_revision.unwrap_or(0));
+        self.lag.record_applied(self.streaming_revision.unwrap_or(PrimaryRevision::ZERO));
     }
 
     fn view(&mut self, now: Duration) -> view::Observed {
@@ -319,6 +324,8 @@ fn standby(record: &ClusterSnapshot, checkpoint: Option<&Checkpoint>) -> view::S
 #[cfg(test)]
 mod tests {
     use super::*;
+    use common_text::UnixMs;
+    use etcd_sync_core::etcd::kv::Revision;
 
     fn identity(cluster_id: u64, revision: Revision) -> Result<Identity, String> {
         Ok(Identity { cluster_id: ClusterId(cluster_id), revision, raft_term: 1 })
@@ -329,9 +336,9 @@ mod tests {
         let mut seen = ObserverState::default();
         let at = Duration::from_secs;
         seen.update_primary(at(0), identity(7, 98));
-        seen.streaming_revision = Some(98);
+        seen.streaming_revision = Some(PrimaryRevision(98));
         seen.standby.reachable = true;
-        seen.lag.record_applied(98);
+        seen.lag.record_applied(PrimaryRevision(98));
         seen.update_primary(at(1), identity(7, 100));
         assert_eq!(seen.view(at(1)).lag.revisions, Some(2));
         seen.update_primary(at(3), Err("gone".into()));
@@ -375,14 +382,14 @@ mod tests {
     #[test]
     fn data_loss_window_is_reported_only_if_the_standby_had_caught_up() {
         let loss = Loss {
-            applied_revision: 98,
+            applied_revision: PrimaryRevision(98),
             offset: 0,
             phase: Phase::Streaming,
-            applied_ms: 4_000,
-            seen: Some(PrimaryContact { revision: 98, at_ms: 5_000, stalled: false }),
+            applied_ms: UnixMs(4_000),
+            seen: Some(PrimaryContact { revision: PrimaryRevision(98), at_ms: UnixMs(5_000), stalled: false }),
             compared: None,
             is_rewound: false,
-            now_ms: 9_000,
+            now_ms: UnixMs(9_000),
         };
         for (head, after_ms, known) in [(98, Some(5_000), 0), (100, None, 2)] {
             let mut seen = ObserverState {
@@ -393,7 +400,11 @@ mod tests {
             seen.update_primary(Duration::ZERO, identity(7, head));
             assert_eq!(seen.possible_loss(), None);
             seen.update_primary(Duration::ZERO, Err("gone".into()));
-            let expected = view::PossibleLoss { after_revision: 98, after_ms, known_revisions: Some(known) };
+            let expected = view::PossibleLoss {
+                after_revision: PrimaryRevision(98),
+                after_ms: after_ms.map(UnixMs),
+                known_revisions: Some(known),
+            };
             assert_eq!(seen.possible_loss(), Some(expected));
         }
     }
@@ -403,7 +414,7 @@ mod tests {
         let mut seen = ObserverState { recorded_primary_id: Some(ClusterId(0x7)), ..ObserverState::default() };
         seen.update_primary(Duration::ZERO, identity(7, 100));
         assert!(seen.view(Duration::ZERO).primary.reachable);
-        seen.compacted = Some(50);
+        seen.compacted = Some(PrimaryRevision(50));
         seen.update_primary(Duration::ZERO, identity(8, 200));
         assert_eq!((seen.compacted, seen.lag.revisions()), (None, Some(200)));
         let primary = seen.view(Duration::ZERO).primary;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, Result};
+use common_text::UnixMs;
 use etcd_sync_compare::check::Report;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_pair::link::pair::Pair;
@@ -21,7 +22,7 @@ pub struct ResultWriter {
 
 impl ResultWriter {
     /// Stores the result of a key comparison if it has changed or the stored one is getting old.
-    pub async fn store(&self, pair: &Pair, report: &Report, ended_ms: u64) {
+    pub async fn store(&self, pair: &Pair, report: &Report, ended_ms: UnixMs) {
         let stored = store(pair, report, ended_ms).await;
         if let Err(error) = &stored
             && !self.failed.swap(true, Ordering::Relaxed)
@@ -41,7 +42,7 @@ impl ResultWriter {
 }
 
 /// Stores the result if it is due, and returns whether a write was sent.
-async fn store(pair: &Pair, report: &Report, ended_ms: u64) -> Result<bool> {
+async fn store(pair: &Pair, report: &Report, ended_ms: UnixMs) -> Result<bool> {
     let record = read_snapshot(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let Some((checkpoint, at)) = record.checkpoint.entry().zip(record.checkpoint.get()?) else { return Ok(false) };
     let Some(role) = &record.role_entry else { return Ok(false) };

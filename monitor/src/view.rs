@@ -1,10 +1,12 @@
-//! The JSON types of `/api/state` and the events. Times are Unix milliseconds.
+//! The JSON types of `/api/state` and the events.
 
 use std::sync::Arc;
 
+use common_text::UnixMs;
 use etcd_sync_compare::check::{Basis, Report, ResourceCount, SourceRole};
 use etcd_sync_compat::output::StandbyFields;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_state::situation;
 use etcd_sync_undo_log::Reach;
 use serde::Serialize;
@@ -17,8 +19,8 @@ pub struct State<'a> {
     pub link: &'a str,
     /// The prefix that runs a command in this installation, such as `kubectl exec … --`.
     pub console: Option<&'a str>,
-    pub now_ms: u64,
-    pub started_ms: u64,
+    pub now_ms: UnixMs,
+    pub started_ms: UnixMs,
     pub check_interval_ms: u64,
     pub observed: Option<&'a Observed>,
     /// Oldest first.
@@ -34,7 +36,7 @@ pub struct State<'a> {
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Observed {
-    pub at_ms: u64,
+    pub at_ms: UnixMs,
     pub primary: Primary,
     pub standby: Standby,
     pub lag: Lag,
@@ -60,9 +62,9 @@ pub struct Observed {
 #[serde(rename_all = "camelCase")]
 pub struct PossibleLoss {
     /// The last revision of the primary that was applied completely.
-    pub after_revision: i64,
+    pub after_revision: PrimaryRevision,
     /// A time up to which the standby has every write, if one is known.
-    pub after_ms: Option<u64>,
+    pub after_ms: Option<UnixMs>,
     /// The number of newer revisions that were seen on the primary. `None` if the primary was never observed.
     pub known_revisions: Option<u64>,
 }
@@ -76,7 +78,7 @@ pub struct Primary {
     /// The etcd cluster ID.
     pub cluster: Option<ClusterId>,
     pub revision: Option<i64>,
-    pub compacted_revision: Option<i64>,
+    pub compacted_revision: Option<PrimaryRevision>,
 }
 
 /// The standby's state and the link's record. While it is unreachable, the last known values remain.
@@ -91,7 +93,7 @@ pub struct Standby {
     pub role: Option<String>,
     pub phase: Option<&'static str>,
     pub leader: Option<String>,
-    pub epoch: Option<i64>,
+    pub epoch: Option<StandbyRevision>,
     pub candidates: Vec<String>,
     pub paused: Option<Paused>,
     #[serde(flatten)]
@@ -99,7 +101,7 @@ pub struct Standby {
     pub checkpoint: Option<CheckpointView>,
     pub copied: Option<Copied>,
     /// The synchronizer's last contact with the primary.
-    pub primary_contact_ms: Option<u64>,
+    pub primary_contact_ms: Option<UnixMs>,
     /// A switchover, failover or rejoin is unfinished.
     pub open_run: bool,
 }
@@ -109,15 +111,15 @@ pub struct Standby {
 #[serde(rename_all = "camelCase")]
 pub struct Paused {
     pub why: String,
-    pub since_ms: u64,
+    pub since_ms: UnixMs,
     pub holder: String,
 }
 
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CheckpointView {
-    pub revision: i64,
-    pub written_ms: u64,
+    pub revision: PrimaryRevision,
+    pub written_ms: UnixMs,
 }
 
 /// The progress of a copy, in keys.
@@ -144,7 +146,7 @@ pub struct Headroom {
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Sample {
-    pub at_ms: u64,
+    pub at_ms: UnixMs,
     pub lag_seconds: Option<f64>,
     pub lag_revisions: Option<u64>,
     pub headroom_seconds: Option<f64>,
@@ -155,7 +157,7 @@ pub struct Sample {
 #[serde(rename_all = "camelCase")]
 pub struct Running {
     pub deep: bool,
-    pub started_ms: u64,
+    pub started_ms: UnixMs,
     pub done: u64,
     pub total: u64,
 }
@@ -165,14 +167,14 @@ pub struct Running {
 #[serde(rename_all = "camelCase")]
 pub struct CheckResult {
     pub id: u64,
-    pub started_ms: u64,
+    pub started_ms: UnixMs,
     pub took_ms: u64,
     pub deep: bool,
     pub verdict: Consistency,
     pub error: Option<String>,
     pub basis: Option<Basis>,
-    pub primary_revision: Option<i64>,
-    pub standby_revision: Option<i64>,
+    pub primary_revision: Option<PrimaryRevision>,
+    pub standby_revision: Option<StandbyRevision>,
     pub keys_compared: u64,
     pub missed: u64,
     pub surplus: u64,
@@ -188,7 +190,7 @@ pub struct CheckResult {
 
 impl CheckResult {
     /// Summarizes a comparison's report or error.
-    pub fn new(id: u64, started_ms: u64, took_ms: u64, deep: bool, found: &Result<Arc<Report>, String>) -> Self {
+    pub fn new(id: u64, started_ms: UnixMs, took_ms: u64, deep: bool, found: &Result<Arc<Report>, String>) -> Self {
         let report = found.as_ref().ok();
         let error = found.as_ref().err().cloned();
         let count = |count: fn(&Report) -> u64| report.map_or(0, |report| count(report));

@@ -68,7 +68,7 @@ impl<'a> Context<'a> {
         // so the token was not verified and may be meant for another cluster.
         let has_no_certificate = head.extensions.get::<Peer>().is_some_and(|peer| peer.certificates.is_empty());
         let token = bearer_token(&head.headers).filter(|_| has_no_certificate);
-        let now_ms = common_runtime::clock::now_ms() as i64;
+        let now_ms = common_runtime::clock::now_ms().signed();
         Context { api, user, warnings, now_ms, accept, token, rules: Mutex::default(), parameters }
     }
 

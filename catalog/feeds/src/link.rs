@@ -115,6 +115,7 @@ fn storable(keys: &StateKeys, key: &[u8], value: &[u8]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use etcd_sync_core::revision::PrimaryRevision;
 
     const CHECKPOINT: &[u8] = br#"{"format":1,"primary":"a","phase":"streaming","revision":7,"offset":0,"epoch":1,
         "writes":1,"witness":{"key":"k","revision":7,"deleted":false,"last":true,"hash":"0123abcd"},"scope":"s",
@@ -128,7 +129,7 @@ mod tests {
             update(&mut record, &keys, &keys.role, Some(role.as_bytes()));
             update(&mut record, &keys, &keys.checkpoint, Some(CHECKPOINT));
             let stored = Checkpoint::decode(record.entries["default/checkpoint"].as_bytes()).unwrap();
-            assert_eq!((stored.revision, stored.witness.unwrap().hash), (7, None));
+            assert_eq!((stored.revision, stored.witness.unwrap().hash), (PrimaryRevision(7), None));
             update(&mut record, &keys, &keys.checkpoint, None);
             assert_eq!(record.entries.contains_key("default/checkpoint"), is_kept);
         }

@@ -11,6 +11,7 @@ use etcd_sync_catalog_core::feed::{Feed, FillProgress, Source};
 use etcd_sync_catalog_store::{Error as StoreError, Space};
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::revision::PrimaryRevision;
 use tracing::{info, warn};
 
 use crate::error::Interruption;
@@ -64,7 +65,7 @@ impl Mirror {
     ) -> Result<(), Interruption> {
         let standby = standby.renewed()?;
         let Some((revision, checkpoint)) = last_replicated(site, &standby).await? else { return Ok(()) };
-        if self.finished.is_some_and(|(known, _)| known == checkpoint.revision) {
+        if self.finished.is_some_and(|(known, _)| PrimaryRevision(known) == checkpoint.revision) {
             return Ok(());
         }
         info!(cluster = site.name, "the primary does not answer, so the catalog reads the standby's copies");
@@ -73,7 +74,7 @@ impl Mirror {
         feed.position.timeline += i64::from(revision < feed.position.revision);
         feed.source = Source::Mirror;
         feed.position.revision = revision;
-        feed.last_contact_ms = checkpoint.at_ms.cast_signed();
+        feed.last_contact_ms = checkpoint.at_ms.signed();
         let start_position = feed.position;
         writer.begin_fill(site, true).await?;
 
@@ -95,7 +96,7 @@ impl Mirror {
         }
         writer.sweep("", None, start_position).await?;
         writer.finish_fill(site).await?;
-        self.finished = Some((checkpoint.revision, Instant::now()));
+        self.finished = Some((checkpoint.revision.get(), Instant::now()));
         Ok(())
     }
 }
@@ -113,7 +114,7 @@ async fn last_replicated(
     let (role, head) = standby.get(&site.keys.role).await?;
     let revision = match (Role::of_key(role.as_ref()), standby.get(&site.keys.promotion).await?.0) {
         (Role::Standby, _) => head,
-        (Role::Primary, Some(promotion)) => Promotion::promoted_at(&promotion),
+        (Role::Primary, Some(promotion)) => Promotion::promoted_at(&promotion).get(),
         _ => return Ok(None),
     };
     let page = standby.read(ReadRange::single(site.keys.checkpoint.clone(), false, revision)).await?;

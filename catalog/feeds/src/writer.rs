@@ -193,5 +193,5 @@ impl Writer {
 
 /// The current time as the store takes it, in Unix milliseconds.
 pub(crate) fn now() -> i64 {
-    now_ms().cast_signed()
+    now_ms().signed()
 }

@@ -8,7 +8,6 @@ use etcd_sync_catalog_core::feed::{Feed, Source};
 use etcd_sync_catalog_core::pair::{Comparison, Freshness, Ignore, RowPair, State, partner};
 use etcd_sync_catalog_core::row::StoredRow;
 use serde::Serialize;
-use serde_json::json;
 
 use super::Common;
 use crate::output::{EXIT_ATTENTION, EXIT_NO_VERDICT, Output, Printer, patch, summarize, warn};
@@ -108,7 +107,7 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
             }
         }
     }
-    report.printer.fields(&json!({"feeds": assessed}))?;
+    report.printer.fields(&HeadJson { feeds: &assessed })?;
     for resource in &resources {
         reader.join(feeds, resource, &args.namespaces, |sides| report.add(&sides)).await?;
     }
@@ -197,8 +196,22 @@ impl Report<'_> {
         }
         lines.extend(assessed.iter().map(Freshness::last_seen_message));
         self.printer.footer(lines)?;
-        self.printer.fields(&json!({"summary": self.summary, "notCompared": ["status", "redacted values"]}))?;
+        self.printer.fields(&TailJson { not_compared: ["status", "redacted values"], summary: &self.summary })?;
         self.printer.finish()?;
         Ok(self.summary)
     }
+}
+
+/// The fields of the document before its items.
+#[derive(Serialize)]
+struct HeadJson<'a> {
+    feeds: &'a [Freshness],
+}
+
+/// The fields of the document after its items.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct TailJson<'a> {
+    not_compared: [&'static str; 2],
+    summary: &'a Summary,
 }

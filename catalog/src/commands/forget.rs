@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use common_text::count;
 use etcd_sync_catalog_core::pair::State;
 use etcd_sync_catalog_store::{Access, Store, WriteArgs};
-use serde_json::json;
+use serde::Serialize;
 
 use super::Common;
 use crate::output::{Output, Printer, note};
@@ -55,7 +55,15 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
         printer.lines([format!("Deleted {} of {cluster} and their history.", count(rows, "object"))])?;
         printer.finish()?;
     } else {
-        printer.print_single(&json!({"cluster": cluster, "deletedRows": rows}))?;
+        printer.print_single(&ForgetJson { cluster, deleted_rows: rows })?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// The document of `forget`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ForgetJson<'a> {
+    cluster: &'a str,
+    deleted_rows: u64,
 }

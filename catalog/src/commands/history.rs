@@ -4,12 +4,12 @@ use std::process::ExitCode;
 
 use anyhow::{Result, bail, ensure};
 use etcd_sync_catalog_core::feed::Feed;
-use etcd_sync_catalog_core::pair::{Ignore, changed_fields, comparable};
+use etcd_sync_catalog_core::pair::{Freshness, Ignore, changed_fields, comparable};
 use etcd_sync_catalog_core::query::{At, Query, Start, check_text, format_time, parse_time_or_age};
 use etcd_sync_catalog_core::row::{Position, StoredRow};
 use etcd_sync_catalog_store::Horizon;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::Common;
 use crate::output::{EXIT_ATTENTION, Output, Printer, note, patch, summarize};
@@ -88,7 +88,7 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     let found = match at {
         Some(at) => print_one(printer, versions, at, horizon).await?,
         None => {
-            printer.fields(&json!({"feeds": assessed, "completeSince": format_time(horizon.time_ms)}))?;
+            printer.fields(&HeadJson { complete_since: format_time(horizon.time_ms), feeds: &assessed })?;
             let found = print_all(&mut printer, versions, args.patch && common.output == Output::Table).await?;
             printer.finish()?;
             found
@@ -200,4 +200,12 @@ impl Versions<'_> {
         }
         self.page.next().map(|stored| in_named_version(&self.query, stored)).transpose()
     }
+}
+
+/// The fields of the document before its items.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct HeadJson<'a> {
+    complete_since: String,
+    feeds: &'a [Freshness],
 }

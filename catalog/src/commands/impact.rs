@@ -6,7 +6,6 @@ use anyhow::Result;
 use common_text::count;
 use etcd_sync_catalog_core::pair::{Counts, Freshness, ReplicationState, State, partner};
 use serde::Serialize;
-use serde_json::json;
 
 use super::Common;
 use crate::output::{EXIT_ATTENTION, EXIT_NO_VERDICT, Printer, warn};
@@ -52,8 +51,11 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     feed.excluded_resources.iter().for_each(|resource| warn(&format!("the catalog does not store {resource}")));
 
     let mut printer = Printer::new(common.output, &COLUMNS);
-    printer
-        .fields(&json!({"cluster": feed.cluster, "standby": standby.map(|feed| &feed.cluster), "feeds": assessed}))?;
+    printer.fields(&HeadJson {
+        cluster: &feed.cluster,
+        feeds: &assessed,
+        standby: standby.map(|feed| feed.cluster.as_str()),
+    })?;
     let mut total = Counts::default();
     for resource in reader.resources(&[feed]) {
         let mut group: Option<Group> = None;
@@ -76,7 +78,7 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
         print(&mut printer, group)?;
     }
     printer.footer(footer(&total, &assessed))?;
-    printer.fields(&json!({"total": total}))?;
+    printer.fields(&TailJson { total: &total })?;
     printer.finish()?;
     Ok(if assessed.iter().any(|feed| matches!(feed.state, State::Incomplete | State::Mirrored)) {
         ExitCode::from(EXIT_NO_VERDICT)
@@ -106,4 +108,18 @@ fn footer(total: &Counts, assessed: &[Freshness]) -> Vec<String> {
     lines.push(format!("Workloads that run on the standby, now or after the promotion: {}.", total.would_start));
     lines.extend(assessed.iter().map(Freshness::last_seen_message));
     lines
+}
+
+/// The fields of the document before its items.
+#[derive(Serialize)]
+struct HeadJson<'a> {
+    cluster: &'a str,
+    feeds: &'a [Freshness],
+    standby: Option<&'a str>,
+}
+
+/// The fields of the document after its items.
+#[derive(Serialize)]
+struct TailJson<'a> {
+    total: &'a Counts,
 }

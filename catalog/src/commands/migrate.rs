@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use etcd_sync_catalog_store::{SCHEMA_VERSION, Store};
-use serde_json::json;
+use serde::Serialize;
 
 use super::Common;
 use crate::output::{Output, Printer};
@@ -21,7 +21,13 @@ pub async fn run(common: Common) -> Result<ExitCode> {
         printer.lines([format!("The database is ready. It has schema {SCHEMA_VERSION}.")])?;
         printer.finish()?;
     } else {
-        printer.print_single(&json!({"schema": SCHEMA_VERSION}))?;
+        printer.print_single(&MigrateJson { schema: SCHEMA_VERSION })?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// The document of `migrate`.
+#[derive(Serialize)]
+struct MigrateJson {
+    schema: i64,
 }

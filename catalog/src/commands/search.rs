@@ -9,10 +9,11 @@ use std::process::ExitCode;
 use anyhow::{Result, ensure};
 use etcd_sync_catalog_core::feed::Feed;
 use etcd_sync_catalog_core::kind::GroupResource;
+use etcd_sync_catalog_core::pair::Freshness;
 use etcd_sync_catalog_core::query::{
     self, FieldPath, Operator, Owner, OwnerId, Query, Requirement, SENIORITY_MAX, Waiting, check_text,
 };
-use serde_json::json;
+use serde::Serialize;
 
 use super::Common;
 use crate::output::{EXIT_ATTENTION, Printer, note, warn};
@@ -87,7 +88,7 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
 
     let columns = rows::columns(!args.kind.is_empty() && resources.contains(&rows::events()));
     let mut printer = Printer::new(common.output, columns);
-    printer.fields(&json!({"apiVersion": "v1", "kind": "List", "feeds": assessed}))?;
+    printer.fields(&HeadJson { api_version: "v1", feeds: &assessed, kind: "List" })?;
     let mut found = false;
     for resource in resources {
         let mut matches = reader.rows_of(resource, &query, &args.kind, common.output)?;
@@ -169,4 +170,13 @@ impl Args {
 
 fn requirement(path: &str, operator: Operator) -> Result<Requirement<FieldPath>> {
     Ok(Requirement { key: query::parse_path(path)?, operator })
+}
+
+/// The fields of the document before its items.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct HeadJson<'a> {
+    api_version: &'static str,
+    feeds: &'a [Freshness],
+    kind: &'static str,
 }

@@ -9,7 +9,6 @@ use etcd_sync_catalog_core::feed::Feed;
 use etcd_sync_catalog_core::pair::{ChangeKind, Freshness, Replication, State, partner};
 use etcd_sync_catalog_core::query::{Column, Order, Query, format_time};
 use serde::Serialize;
-use serde_json::json;
 
 use super::Common;
 use crate::output::{EXIT_ATTENTION, EXIT_NO_VERDICT, Printer, note, warn};
@@ -53,17 +52,20 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     let feed = reader.feed(&cluster)?;
     let assessed = reader.check_freshness([feed].into_iter().chain(partner(feed, &reader.feeds)));
     let mut printer = Printer::new(common.output, &COLUMNS);
-    printer.fields(&json!({"cluster": cluster, "feeds": assessed}))?;
+    printer.fields(&HeadJson { cluster: &cluster, feeds: &assessed })?;
     let replication = match reader.replication(feed).await? {
         Ok(replication) => replication,
         Err(reason) => return no_verdict(printer, &cluster, &[reason.to_string()]),
     };
-    let paused_kinds: Vec<_> = replication.paused_kinds.0.keys().collect();
-    printer.fields(&json!({
-        "standby": replication.standby, "checkpoint": replication.applied.revision, "knownUntil": feed.position.revision,
-        "promoted": replication.promoted, "pause": replication.pause, "pausedKinds": paused_kinds,
-        "tooLarge": replication.too_large,
-    }))?;
+    printer.fields(&ReplicationJson {
+        checkpoint: replication.applied.revision,
+        known_until: feed.position.revision,
+        pause: replication.pause.as_deref(),
+        paused_kinds: replication.paused_kinds.0.keys().collect(),
+        promoted: replication.promoted,
+        standby: &replication.standby,
+        too_large: &replication.too_large,
+    })?;
     let counts = print_changes(&mut printer, &reader, feed, &replication, &args.namespaces).await?;
     // The horizon is read last, because the history can be trimmed while the list is printed.
     let gaps = replication.gaps(feed, reader.store.horizon(&cluster).await?.deletions);
@@ -83,7 +85,7 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     } else {
         ("replicated", ExitCode::SUCCESS)
     };
-    printer.fields(&json!({"verdict": verdict, "unknown": gaps}))?;
+    printer.fields(&TailJson { unknown: &gaps, verdict })?;
     printer.finish()?;
     Ok(code)
 }
@@ -175,11 +177,38 @@ fn footer(
 }
 
 fn no_verdict(mut printer: Printer, cluster: &str, reasons: &[String]) -> Result<ExitCode> {
-    printer.fields(&json!({"verdict": "unknown", "unknown": reasons}))?;
+    printer.fields(&TailJson { unknown: reasons, verdict: "unknown" })?;
     printer.finish()?;
     for reason in reasons {
         note(&format!("No verdict for {cluster}: {reason}."));
     }
     note("The command diff compares the stored objects of two clusters without the checkpoint.");
     Ok(ExitCode::from(EXIT_NO_VERDICT))
+}
+
+/// The first fields of the document.
+#[derive(Serialize)]
+struct HeadJson<'a> {
+    cluster: &'a str,
+    feeds: &'a [Freshness],
+}
+
+/// The fields that follow them if the replication is known.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ReplicationJson<'a> {
+    checkpoint: i64,
+    known_until: i64,
+    pause: Option<&'a str>,
+    paused_kinds: Vec<&'a String>,
+    promoted: bool,
+    standby: &'a str,
+    too_large: &'a [String],
+}
+
+/// The fields of the document after its items.
+#[derive(Serialize)]
+struct TailJson<'a> {
+    unknown: &'a [String],
+    verdict: &'static str,
 }

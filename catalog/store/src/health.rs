@@ -29,7 +29,7 @@ impl Store {
     /// Returns all feeds for display. If a database failure blocks a feed, it is reported as the feed's problem.
     pub async fn reported_feeds(&self) -> Result<Vec<Feed>, Error> {
         let mut feeds = self.feeds().await?;
-        let now_ms = clock::now_ms().cast_signed();
+        let now_ms = clock::now_ms().signed();
         let is_inactive = |feed: &Feed, max_ms| feed.ms_since_last_save(now_ms).is_some_and(|silence| silence > max_ms);
         let write_blocker = if feeds.iter().any(|feed| is_inactive(feed, SILENCE_MAX_MS)) {
             self.detect_write_blocker().await?

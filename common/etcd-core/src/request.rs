@@ -78,6 +78,13 @@ pub enum Compare {
     ModRevision { key: Bytes, revision: Revision },
 }
 
+impl Compare {
+    /// Holds if the key does not exist.
+    pub fn absent(key: Bytes) -> Compare {
+        Compare::CreateRevision { key, revision: 0 }
+    }
+}
+
 /// One operation of a transaction.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Op {

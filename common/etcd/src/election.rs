@@ -131,7 +131,7 @@ impl Candidate<'_> {
     async fn put(&self, holder: Bytes) -> Result<Revision, Error> {
         let key = &self.key;
         let txn = Txn {
-            compares: vec![Compare::CreateRevision { key: key.clone(), revision: 0 }],
+            compares: vec![Compare::absent(key.clone())],
             success: vec![Op::Put { key: key.clone(), value: holder, lease: self.lease.id() }],
             failure: vec![Op::Get { key: key.clone() }],
         };

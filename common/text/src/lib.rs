@@ -11,6 +11,7 @@ mod escape;
 pub mod names;
 pub mod style;
 mod table;
+mod unix_ms;
 pub mod yaml;
 
 use std::error::Error;
@@ -18,6 +19,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 pub use escape::{escape, escape_json};
 pub use table::{Columns, table, wide_table};
+pub use unix_ms::UnixMs;
 
 /// The default width of a terminal.
 pub const WIDTH: usize = 80;
@@ -50,9 +52,9 @@ pub fn wrap(text: &str, first: &str, rest: &str) -> String {
     whole
 }
 
-/// Formats Unix milliseconds as `2026-01-02T03:04:05Z`.
-pub fn moment(at_ms: u64) -> String {
-    rfc3339(Duration::from_millis(at_ms))
+/// Formats a time as `2026-01-02T03:04:05Z`.
+pub fn moment(at_ms: UnixMs) -> String {
+    rfc3339(Duration::from_millis(at_ms.get()))
 }
 
 /// Formats Unix seconds as `2026-12-01T10:00:00Z`.
@@ -83,9 +85,9 @@ pub fn age(time: Duration) -> String {
     span(time).split(' ').take(2).collect::<Vec<_>>().join(" ")
 }
 
-/// Formats the time between two Unix millisecond timestamps as `3h 12m ago`.
-pub fn ago(now_ms: u64, then_ms: u64) -> String {
-    format!("{} ago", age(Duration::from_millis(now_ms.saturating_sub(then_ms))))
+/// Formats the time between two moments as `3h 12m ago`.
+pub fn ago(now_ms: UnixMs, then_ms: UnixMs) -> String {
+    format!("{} ago", age(now_ms.since(then_ms)))
 }
 
 /// An age for a column of a table, in its largest unit, as kubectl shows it: `90s`, `12m`, `3d`.
@@ -172,12 +174,15 @@ mod tests {
         assert_eq!([0, 12_345, 59_999, 200_000].map(|time| span(ms(time))), ["0.0 s", "12.3 s", "59.9 s", "3m 20s"]);
         let ages = [300, 11_525_000, 172_799_999, 172_800_000].map(|time| age(ms(time)));
         assert_eq!(ages, ["0.3 s", "3h 12m", "1day 23h", "2 days"]);
-        assert_eq!((ago(62_000, 1_000), ago(0, 9)), ("1m 1s ago".into(), "0.0 s ago".into()));
+        assert_eq!(
+            (ago(UnixMs(62_000), UnixMs(1_000)), ago(UnixMs::ZERO, UnixMs(9))),
+            ("1m 1s ago".into(), "0.0 s ago".into())
+        );
         let short = [0, 119, 120, 7_199, 7_200, 172_799, 172_800].map(|s| short_age(Duration::from_secs(s)));
         assert_eq!(short, ["0s", "119s", "2m", "119m", "2h", "47h", "2d"]);
         assert_eq!(
-            (moment(1_767_323_045_678), date(1_767_323_045)),
-            ("2026-01-02T03:04:05Z".into(), moment(1_767_323_045_000))
+            (moment(UnixMs(1_767_323_045_678)), date(1_767_323_045)),
+            ("2026-01-02T03:04:05Z".into(), moment(UnixMs(1_767_323_045_000)))
         );
         assert_eq!((date(-1), date(i64::MAX)), ("1970-01-01T00:00:00Z".into(), "9999-12-31T23:59:59Z".into()));
         assert_eq!((first(&["a", "b"], 5, 1), first(&["a", "b"], 2, 9)), ("a and 4 more".into(), "a, b".into()));

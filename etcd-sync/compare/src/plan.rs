@@ -10,6 +10,7 @@ use etcd_sync_core::link::provenance::{Origin, OriginBounds};
 use etcd_sync_core::link::waiting::{belongs_to_deferred, waits};
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::object::{self, Header};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::platform::PlatformObjects;
 use etcd_sync_core::scope::{Decision, Reason, Scope};
@@ -242,8 +243,9 @@ impl Plan {
         if scope.decide_kv(kv) != Decision::InScope {
             return KeyAction::Kept;
         }
-        let origin = bounds
-            .map_or(Origin::Local, |bounds| bounds.origin(is_local(&kv.key), kv.create_revision, kv.mod_revision));
+        let origin = bounds.map_or(Origin::Local, |bounds| {
+            bounds.origin(is_local(&kv.key), StandbyRevision(kv.create_revision), StandbyRevision(kv.mod_revision))
+        });
         let (outcome, action) = match origin {
             Origin::Local => (Outcome::KeepLocal, KeyAction::Kept),
             Origin::Synchronized => (Outcome::Delete, KeyAction::Deleted),
@@ -341,7 +343,12 @@ mod tests {
             follow_revision: 9,
         };
         let mut plan = Plan::new(10);
-        let bounds = OriginBounds { base: 0, seen: 7, last_write: 7, session_start: 9 };
+        let bounds = OriginBounds {
+            base: StandbyRevision::ZERO,
+            seen: StandbyRevision(7),
+            last_write: StandbyRevision(7),
+            session_start: StandbyRevision(9),
+        };
         plan.chunk(chunk, &scope, Some(bounds), |key| key.ends_with(b"/local"), |kv| Some(kv.value.clone()));
         let found: Vec<_> = plan.groups().map(|(outcome, _, group)| (outcome, group.count)).collect();
         let expected = [

@@ -134,6 +134,7 @@ fn cluster_id(text: &str) -> Result<ClusterId, String> {
 
 #[cfg(test)]
 mod tests {
+    use common_text::UnixMs;
     use etcd_sync_core::link::approval::{BrakeTrigger, Evidence, Losses};
 
     use super::*;
@@ -151,7 +152,7 @@ mod tests {
     }
 
     fn request_for(refusal: &SessionRefusal) -> ApprovalRequest {
-        refusal.approval_request(ClusterId(0xb2), 0, "leader").unwrap()
+        refusal.approval_request(ClusterId(0xb2), UnixMs::ZERO, "leader").unwrap()
     }
 
     fn all_flags() -> Vec<AcceptFlag> {

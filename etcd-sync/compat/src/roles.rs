@@ -6,6 +6,7 @@ use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, ReadRange, Txn};
 use etcd_sync_core::link::role::{DEMOTED, Promotion, Role};
 use etcd_sync_core::link::state::{PROMOTION, ROLE, StateKeys};
+use etcd_sync_core::revision::StandbyRevision;
 
 /// The value of a link's role key after the migration. An old replica writes only where that key is `standby` or has never existed, so
 /// the marker must never be deleted.
@@ -161,7 +162,9 @@ impl StoredRoles {
 /// Embeds the promotion's revision in its value, because moving it to a new key loses the `mod_revision`.
 fn moved_promotion(stored: &KeyValue) -> Bytes {
     match Promotion::decode(&stored.value) {
-        Ok(promotion) => Promotion { promoted_revision: Some(stored.mod_revision), ..promotion }.encode(),
+        Ok(promotion) => {
+            Promotion { promoted_revision: Some(StandbyRevision(stored.mod_revision)), ..promotion }.encode()
+        }
         Err(_) => stored.value.clone(),
     }
 }

@@ -23,7 +23,7 @@ impl Daemon {
         let mut unseen = Vec::new();
         for flag in &self.run.accept_flags {
             let key = flag.consumed_key(&self.keys);
-            let compares = vec![Compare::CreateRevision { key: key.clone(), revision: 0 }];
+            let compares = vec![Compare::absent(key.clone())];
             let success = vec![Op::Put { key, value: Bytes::new(), lease: 0 }];
             let reply = self.standby.txn(Txn { compares, success, failure: vec![] }).await;
             if reply.map_err(|failure| failure.error().clone())?.succeeded {

@@ -1,6 +1,5 @@
 //! Stores the reason for a pause in the standby, for `status` and the monitor.
 
-use bytes::Bytes;
 use common_etcd::Etcd;
 use common_runtime::Shutdown;
 use common_runtime::clock::now_ms;
@@ -46,10 +45,9 @@ impl ConditionKey<'_> {
     /// Commits under the fence, so a promoted standby is not changed. Returns false if the write must be retried.
     async fn commit(&self, changes: Vec<Op>, stop: &mut Shutdown) -> bool {
         let keys = &self.fence.keys;
-        let absent = |key: &Bytes| Compare::CreateRevision { key: key.clone(), revision: 0 };
         let standby = vec![is_standby(keys)];
         // Also allow the write without a role key, because a link that was paused before its first sync has none.
-        let never_ran = vec![absent(&keys.role), absent(&keys.checkpoint)];
+        let never_ran = vec![Compare::absent(keys.role.clone()), Compare::absent(keys.checkpoint.clone())];
         for mut compares in [standby, never_ran] {
             compares.push(self.fence.is_leader());
             let txn = Txn { compares, success: changes.clone(), failure: vec![] };

@@ -5,10 +5,10 @@ use std::time::Duration;
 use common_etcd::Etcd;
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::state::PrimaryContact;
+use etcd_sync_core::revision::PrimaryRevision;
 use tokio::time::Instant;
 
 /// Minimum time between two records of the contact, when the record is added to a commit. A failover estimates its data
@@ -27,7 +27,7 @@ const OPS_MAX: usize = 8;
 pub(super) struct ContactRecorder {
     /// The latest contact, if it is not recorded yet.
     pub(super) pending: Option<PrimaryContact>,
-    last_write: Option<(Instant, Revision)>,
+    last_write: Option<(Instant, PrimaryRevision)>,
 }
 
 impl ContactRecorder {
@@ -68,10 +68,10 @@ pub(super) async fn record_primary_revision(
 ) -> anyhow::Result<()> {
     let (identity, (stored, _)) = tokio::try_join!(primary.identity(), standby.get(&fence.keys.primary_contact))?;
     let stored = stored.and_then(|kv| serde_json::from_slice::<PrimaryContact>(&kv.value).ok());
-    if identity.cluster_id != cluster || stored.is_some_and(|old| old.revision >= identity.revision) {
+    if identity.cluster_id != cluster || stored.is_some_and(|old| old.revision >= PrimaryRevision(identity.revision)) {
         return Ok(());
     }
-    let new = Some(PrimaryContact { revision: identity.revision, at_ms: now_ms(), stalled: false });
+    let new = Some(PrimaryContact { revision: PrimaryRevision(identity.revision), at_ms: now_ms(), stalled: false });
     if let Some(txn) = (ContactRecorder { pending: new, last_write: None }).txn_if_due(fence) {
         standby.txn(txn).await?;
     }

@@ -13,6 +13,7 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::fence::{Fence, other_role};
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::readable::check_readable;
 use etcd_sync_session::{Encrypted, SessionRefusal};
 use tokio::time::sleep;
@@ -62,8 +63,8 @@ impl Daemon {
             return Ok(false);
         }
         // A stream resumes at this exact revision, but a copy reads the current value.
-        let revision = if phase == Some(Phase::Streaming) { encrypted.revision } else { 0 };
-        let mut read = self.primary.read(ReadRange::single(encrypted.key.clone(), false, revision)).await;
+        let revision = if phase == Some(Phase::Streaming) { encrypted.revision } else { PrimaryRevision::ZERO };
+        let mut read = self.primary.read(ReadRange::single(encrypted.key.clone(), false, revision.get())).await;
         // After a compaction, the standby gets the current value.
         if let Err(Error::Compacted { .. }) = read {
             read = self.primary.read(ReadRange::single(encrypted.key.clone(), false, 0)).await;

@@ -53,7 +53,7 @@ fn current_conditions(snapshot: &Snapshot, expiry_times: ExpiryTimes) -> BTreeMa
         snapshot.paused.clone().map(|(label, why)| (if label == "promoted" { "Promoted" } else { "Paused" }, why));
     let kind = snapshot.paused_kinds.lines().next().map(|line| ("KindPaused", line));
     let sides: Vec<_> = expiry_times
-        .expiring_before((now_ms() / 1_000).cast_signed() + EXPIRES_SOON_S)
+        .expiring_before((now_ms().seconds()).cast_signed() + EXPIRES_SOON_S)
         .map(|side| side.name())
         .collect();
     let expiring = (!sides.is_empty()).then(|| {

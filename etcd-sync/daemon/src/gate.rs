@@ -12,6 +12,7 @@ use etcd_sync_core::etcd::request::Compare;
 use etcd_sync_core::link::fence::{is_primary, is_standby};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::gate::Gates;
 use etcd_sync_pair::link::holds::HoldError;
@@ -111,8 +112,10 @@ impl GateTask {
             }
             // A promotion by hand or by an earlier release leaves the gate. A newer one is intended: an operator sets
             // it on a former primary until the rejoin.
-            Role::Primary if gates.exist_from_before(changed_at).await? && self.is_activated().await? => {
-                let no_open_run = Compare::CreateRevision { key: self.keys.open_run.clone(), revision: 0 };
+            Role::Primary
+                if gates.exist_from_before(StandbyRevision(changed_at)).await? && self.is_activated().await? =>
+            {
+                let no_open_run = Compare::absent(self.keys.open_run.clone());
                 if gates.remove(&[is_primary(&self.keys), no_open_run]).await? {
                     info!("removed the gate kube-public/etcd-sync, because this cluster is the primary");
                 }

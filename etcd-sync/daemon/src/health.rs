@@ -3,9 +3,9 @@
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::state::{Phase, STALLED_MS};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_pair::link::lag::Lag;
 use etcd_sync_session::{Session, Stats};
 use etcd_sync_state::situation::Report;
@@ -34,10 +34,10 @@ struct State {
     /// This cluster serves users, and the other is its standby.
     is_serving_users: bool,
     phase: Option<Phase>,
-    checkpoint: Revision,
+    checkpoint: PrimaryRevision,
     last_progress: LastProgress,
     lag: Lag,
-    compacted: Revision,
+    compacted: PrimaryRevision,
     headroom_known: bool,
     paused_kinds: Paused,
     unreadable: Option<u64>,
@@ -66,7 +66,7 @@ pub struct Snapshot {
     pub paused: Option<(&'static str, String)>,
     /// `None` before the first session.
     pub phase: Option<Phase>,
-    pub checkpoint: Revision,
+    pub checkpoint: PrimaryRevision,
     /// Revisions of the primary not applied yet; `None` while unknown.
     pub lag_revisions: Option<u64>,
     /// Age of the oldest unapplied revision.
@@ -169,7 +169,7 @@ impl Health {
         let applied = match checkpoint.phase {
             Phase::Streaming if session.is_idle() => stats.received_revision.max(checkpoint.revision),
             Phase::Streaming => checkpoint.revision,
-            Phase::FirstSync | Phase::Resync => 0,
+            Phase::FirstSync | Phase::Resync => PrimaryRevision::ZERO,
         };
         state.lag.record_applied(applied);
         let now = self.began.elapsed();
@@ -190,7 +190,7 @@ impl Health {
     }
 
     /// Records the primary's current revision.
-    pub fn update_head(&self, revision: Revision) {
+    pub fn update_head(&self, revision: PrimaryRevision) {
         self.lock().lag.record_head(self.began.elapsed(), revision);
     }
 
@@ -200,12 +200,12 @@ impl Health {
     }
 
     /// The primary's compact revision, as far as it is known.
-    pub fn compacted(&self) -> Revision {
+    pub fn compacted(&self) -> PrimaryRevision {
         self.lock().compacted
     }
 
     /// Records the primary's compact revision, or `None` if it cannot be read.
-    pub fn update_headroom(&self, compacted: Option<Revision>) {
+    pub fn update_headroom(&self, compacted: Option<PrimaryRevision>) {
         let mut state = self.lock();
         state.headroom_known = compacted.is_some();
         if let Some(compacted) = compacted {

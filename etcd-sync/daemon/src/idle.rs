@@ -37,7 +37,7 @@ pub async fn log_when_leader_streams(standby: Etcd, keys: StateKeys, holder: Str
         let is_replicating =
             is_leader_alive && leader.holder != holder && record.role() == Role::Standby && record.condition.is_none();
         if is_replicating && checkpoint.phase == Phase::Streaming {
-            return info!(leader = leader.holder, checkpoint = checkpoint.revision, "Start Sync update");
+            return info!(leader = leader.holder, checkpoint = checkpoint.revision.get(), "Start Sync update");
         }
     }
 }
@@ -52,8 +52,7 @@ impl Daemon {
     /// once.
     pub(super) async fn mark_serving_users(&mut self, fence: &Fence) {
         let mark = Op::Put { key: self.keys.served.clone(), value: Bytes::from_static(b"1"), lease: 0 };
-        let unmarked =
-            [&self.keys.role, &self.keys.served].map(|key| Compare::CreateRevision { key: key.clone(), revision: 0 });
+        let unmarked = [&self.keys.role, &self.keys.served].map(|key| Compare::absent(key.clone()));
         let compares = unmarked.into_iter().chain([fence.is_leader()]).collect();
         if let Err(error) = self.standby.txn(Txn { compares, success: vec![mark], failure: vec![] }).await {
             warn!(%error, "cannot record that this cluster serves users; retrying");

@@ -79,7 +79,7 @@ impl Metrics {
         let leader = snapshot.role == Role::Leader;
         // An unknown value is NaN, so that alerts do not mistake it for zero.
         let known = |value: Option<f64>| value.filter(|_| leader).unwrap_or(f64::NAN);
-        self.0.gauge("etcd_sync_checkpoint_revision", None, known(Some(snapshot.checkpoint as f64)));
+        self.0.gauge("etcd_sync_checkpoint_revision", None, known(Some(snapshot.checkpoint.get() as f64)));
         self.0.gauge("etcd_sync_lag_revisions", None, known(snapshot.lag_revisions.map(|lag| lag as f64)));
         self.0.gauge("etcd_sync_lag_seconds", None, known(snapshot.lag.map(|lag| lag.as_secs_f64())));
         let (revisions, time) = snapshot.headroom.unzip();
@@ -87,7 +87,7 @@ impl Metrics {
         let time = time.map(|time| time.map_or(f64::INFINITY, |time| time.as_secs_f64()));
         self.0.gauge("etcd_sync_history_headroom_seconds", None, known(time));
         let rewind = snapshot.rewind.as_ref();
-        let earliest = rewind.and_then(|reach| reach.earliest).map(|moment| moment.at_ms as f64 / 1e3);
+        let earliest = rewind.and_then(|reach| reach.earliest).map(|moment| moment.at_ms.get() as f64 / 1e3);
         self.0.gauge("etcd_sync_rewind_earliest_timestamp_seconds", None, known(earliest));
         self.0.gauge("etcd_sync_undo_log_bytes", None, known(rewind.map(|reach| reach.bytes as f64)));
         self.0.gauge("etcd_sync_undo_log_full", None, known(rewind.map(|reach| f64::from(reach.full_ms.is_some()))));

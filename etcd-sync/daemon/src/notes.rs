@@ -98,10 +98,10 @@ fn log(note: &Note) {
         ),
         Note::Copied { written, equal } => info!(written, equal, "all values are copied; checking surplus keys"),
         // Do not reword this message, because operators search the log for it.
-        Note::Streaming { revision } => info!(revision, "Start Sync update"),
+        Note::Streaming { revision } => info!(revision = revision.get(), "Start Sync update"),
         Note::Wrote { key, deleted, revision } => {
             let what = if *deleted { "deleted" } else { "put" };
-            info!(target: DETAIL, key = printable(key), revision, "{what}");
+            info!(target: DETAIL, key = printable(key), revision = revision.get(), "{what}");
         }
         Note::KindPaused { reason: why } => warn!("one kind is paused, and all others continue: {why}"),
         Note::TooLarge { key, bytes } => error!(

@@ -15,10 +15,11 @@ use common_etcd::{Etcd, Watch, WatchError, WatchMessage};
 use common_kms::Encryption;
 use common_runtime::retry;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
+use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::foreign::{Damage, DamageKind};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Phase, StateKeys};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_inspect::damage::{History, ScannedHistory};
 use etcd_sync_inspect::saved::SavedStore;
@@ -59,7 +60,7 @@ const UNSAVED_PAUSE: Duration = Duration::from_secs(5);
 pub(super) struct InheritedWatch {
     pub(super) watch: Watch,
     /// The session has read the watch up to this revision, and has recorded the damage in it.
-    pub(super) examined: Revision,
+    pub(super) examined: StandbyRevision,
 }
 
 pub(super) struct Repair {
@@ -74,7 +75,7 @@ pub(super) struct Repair {
 struct PendingRepair {
     before: KeyValue,
     /// See [`Damaged::existed_at`].
-    existed_at: Revision,
+    existed_at: PrimaryRevision,
     kind: DamageKind,
     due: Instant,
     /// The edit is not reverted, because the edited value could not be saved.
@@ -86,7 +87,7 @@ struct RepairState<'a> {
     history: History<'a>,
     tracker: ChangeTracker<'a>,
     /// The revision at which the standby's watch resumes.
-    next_revision: Revision,
+    next_revision: StandbyRevision,
     pending: BTreeMap<Bytes, PendingRepair>,
     /// The number of repairs of each key.
     repair_counts: HashMap<Bytes, u32>,
@@ -144,7 +145,7 @@ impl Repair {
                 Err(error) => error,
             };
             if let Some(WatchError::Compacted { compact_revision, .. }) = error.downcast_ref() {
-                state.next_revision = compact_revision + 1;
+                state.next_revision = StandbyRevision(compact_revision + 1);
                 state.is_complete = false;
             }
             debug!(error = format!("{error:#}"), "reopening the watch on the standby");
@@ -177,10 +178,12 @@ impl Repair {
                     events.iter().for_each(|event| state.tracker.on_event(event));
                     if let Some(last) = events.last().filter(|_| complete) {
                         state.tracker.finish_revision();
-                        state.next_revision = last.revision() + 1;
+                        state.next_revision = StandbyRevision(last.revision() + 1);
                     }
                 }
-                WatchMessage::Progress { revision } => state.next_revision = state.next_revision.max(revision + 1),
+                WatchMessage::Progress { revision } => {
+                    state.next_revision = state.next_revision.max(StandbyRevision(revision + 1))
+                }
             }
         }
     }
@@ -328,7 +331,7 @@ impl RepairState<'_> {
         let is_recorded = |key: &Bytes, kind| kind == DamageKind::Edited && self.reported.contains(key);
         let unrecorded = self.pending.iter().filter(|(key, item)| !is_recorded(key, item.kind));
         let changes = unrecorded.filter_map(|(key, _)| self.tracker.first_change(key));
-        let examined = changes.fold(self.next_revision, Revision::min) - 1;
+        let examined = changes.fold(self.next_revision, StandbyRevision::min) - 1;
         if let Err(error) = self.position.record_if_due(&self.history, examined).await {
             debug!(%error, "cannot record the revision up to which the standby is repaired");
         }

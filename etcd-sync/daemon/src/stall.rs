@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::revision::PrimaryRevision;
 
 /// After more restarts than this without getting further, a copy's repeated work no longer counts as progress.
 const RESTARTS_MAX: u32 = 2;
@@ -12,7 +12,7 @@ const RESTARTS_MAX: u32 = 2;
 pub(super) struct LastProgress {
     at: Duration,
     /// The highest revision that the stream has applied.
-    revision: Revision,
+    revision: PrimaryRevision,
     /// Keys processed by the current attempt to copy.
     done: u64,
     /// Keys processed by the attempt that got furthest.
@@ -33,7 +33,7 @@ impl LastProgress {
     }
 
     /// Records the revision that a stream has applied.
-    pub(super) fn on_stream(&mut self, now: Duration, revision: Revision) {
+    pub(super) fn on_stream(&mut self, now: Duration, revision: PrimaryRevision) {
         if revision > self.revision {
             *self = LastProgress { at: now, revision, ..LastProgress::default() };
         }
@@ -77,10 +77,10 @@ mod tests {
     #[test]
     fn stall_timer_resets_only_when_applied_revision_advances() {
         let mut last = LastProgress::default();
-        last.on_stream(second(1), 7);
-        last.on_stream(second(40), 7);
+        last.on_stream(second(1), PrimaryRevision(7));
+        last.on_stream(second(40), PrimaryRevision(7));
         assert_eq!(last.age(second(41)), second(40));
-        last.on_stream(second(41), 8);
+        last.on_stream(second(41), PrimaryRevision(8));
         assert_eq!(last.age(second(41)), second(0));
     }
 

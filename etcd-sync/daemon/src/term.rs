@@ -10,6 +10,7 @@ use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::fence::{Fence, Fenced};
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_session::{CarryOver, Ended, SessionRefusal};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -28,7 +29,11 @@ const TXN_OPS_MIN: usize = 8;
 impl Daemon {
     /// Runs sessions until the leadership ends.
     pub(super) async fn lead(&mut self, leadership: &Leadership) -> TermEnd {
-        let fence = Fence { keys: self.keys.clone(), leader_key: leadership.key().clone(), epoch: leadership.epoch() };
+        let fence = Fence {
+            keys: self.keys.clone(),
+            leader_key: leadership.key().clone(),
+            epoch: StandbyRevision(leadership.epoch()),
+        };
         let undo_log = self.start_undo_log(&fence);
         self.resume_holds(&fence);
         let end = self.run_sessions(leadership, fence).await;

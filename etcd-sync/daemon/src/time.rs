@@ -11,12 +11,13 @@ pub(super) fn clocks() -> Now {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use common_text::UnixMs;
 
     #[test]
     fn session_timers_use_the_monotonic_clock() {
         let before = clocks();
         // The wall clock counts from 1970, and the monotonic clock from the start of the process.
-        assert!(before.ms < 3_600_000 && before.unix_ms > 1_700_000_000_000, "{before:?}");
+        assert!(before.ms < 3_600_000 && before.unix_ms > UnixMs(1_700_000_000_000), "{before:?}");
         assert!(clocks().ms >= before.ms);
     }
 

@@ -15,6 +15,7 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::foreign::DamageKind;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::object::Header;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_pair::link::record::{damaged_keys, is_link_write};
@@ -152,20 +153,20 @@ pub struct ScannedHistory<'a> {
     /// The changes by other clients.
     pub tracker: ChangeTracker<'a>,
     /// The last revision that was read.
-    pub head: Revision,
+    pub head: StandbyRevision,
     /// False if unexamined history was compacted.
     pub is_complete: bool,
     /// See [`RecordedDamage::LostValueCompacted`].
     lacks_lost_value: bool,
     /// The oldest revision that the tracker's changes depend on.
-    base: Revision,
+    base: StandbyRevision,
 }
 
 impl<'a> History<'a> {
     /// Watches the scope and the state keys. The latter distinguish a synchronizer's revisions from those of other
     /// clients.
-    pub async fn watch(&self, from: Revision) -> Result<Watch, WatchError> {
-        self.standby.watch_ranges(&self.scope.standby_ranges(), from).await
+    pub async fn watch(&self, from: StandbyRevision) -> Result<Watch, WatchError> {
+        self.standby.watch_ranges(&self.scope.standby_ranges(), from.get()).await
     }
 
     /// Reads the unexamined history up to the current revision.
@@ -174,7 +175,7 @@ impl<'a> History<'a> {
     }
 
     /// Starts from a session that has examined the history up to `examined`, and has recorded the damage in it.
-    pub async fn resume_after(&self, examined: Revision) -> Result<ScannedHistory<'a>> {
+    pub async fn resume_after(&self, examined: StandbyRevision) -> Result<ScannedHistory<'a>> {
         let mut baseline = self.read_scan_start().await?;
         baseline.classified_until = baseline.classified_until.max(examined);
         self.scan_up_to(&baseline, examined).await
@@ -185,7 +186,7 @@ impl<'a> History<'a> {
         self.await_leader().await?;
         let baseline = self.read_scan_start().await?;
         let head = self.head().await?;
-        let is_new = baseline.ledger_revision == 0;
+        let is_new = baseline.ledger_revision == StandbyRevision::ZERO;
         let next = baseline.classified_until + 1;
         let mut tracker = ChangeTracker::new(self.scope, self.keys, baseline);
         if self.locate_recorded(&mut tracker).await? == RecordedDamage::LostValueCompacted {
@@ -199,24 +200,26 @@ impl<'a> History<'a> {
     }
 
     /// Extends the scan up to `head`. Fails if a compaction has removed values that the tracker may need.
-    async fn extend(&self, scanned: &mut ScannedHistory<'a>, head: Revision) -> Result<()> {
+    async fn extend(&self, scanned: &mut ScannedHistory<'a>, head: StandbyRevision) -> Result<()> {
         self.track_changes_between(scanned.head + 1, head, &mut scanned.tracker).await?;
-        self.standby.read(ReadRange::single(self.keys.checkpoint.clone(), true, scanned.base.max(1))).await?;
+        self.standby
+            .read(ReadRange::single(self.keys.checkpoint.clone(), true, scanned.base.max(StandbyRevision(1)).get()))
+            .await?;
         scanned.head = head;
         Ok(())
     }
 
-    async fn head(&self) -> Result<Revision> {
-        Ok(self.standby.identity().await.context("the standby cannot be read")?.revision)
+    async fn head(&self) -> Result<StandbyRevision> {
+        Ok(StandbyRevision(self.standby.identity().await.context("the standby cannot be read")?.revision))
     }
 
-    async fn scan_up_to(&self, baseline: &TrackerBaseline, head: Revision) -> Result<ScannedHistory<'a>> {
+    async fn scan_up_to(&self, baseline: &TrackerBaseline, head: StandbyRevision) -> Result<ScannedHistory<'a>> {
         let classified_until = baseline.classified_until;
-        let is_new = baseline.ledger_revision == 0;
+        let is_new = baseline.ledger_revision == StandbyRevision::ZERO;
         let empty = ChangeTracker::new(self.scope, self.keys, baseline.clone());
         let mut located = empty.clone();
         let recorded = self.locate_recorded(&mut located).await?;
-        let oldest = (head - REVISIONS_MAX).max(1);
+        let oldest = (head - REVISIONS_MAX).max(StandbyRevision(1));
         let (initial, mut from) = match recorded {
             RecordedDamage::NeedsWatch => (empty, oldest),
             RecordedDamage::Located | RecordedDamage::LostValueCompacted => (located, oldest.max(classified_until + 1)),
@@ -227,11 +230,13 @@ impl<'a> History<'a> {
                 Ok(()) => {
                     let is_complete = is_new || from <= classified_until + 1;
                     let lacks_lost_value = recorded == RecordedDamage::LostValueCompacted;
-                    let base = initial.changed().iter().map(|(_, first)| *first).fold(from, Revision::min) - 1;
+                    let base = initial.changed().iter().map(|(_, first)| *first).fold(from, StandbyRevision::min) - 1;
                     return Ok(ScannedHistory { tracker, head, is_complete, lacks_lost_value, base });
                 }
                 // Start after the compact revision, so that the value before each change is still readable.
-                Err(WatchError::Compacted { compact_revision, .. }) => from = compact_revision.max(from) + 1,
+                Err(WatchError::Compacted { compact_revision, .. }) => {
+                    from = StandbyRevision(compact_revision.max(from.get()) + 1)
+                }
                 Err(error) => return Err(error).context("the standby's history cannot be read"),
             }
         }
@@ -240,17 +245,18 @@ impl<'a> History<'a> {
     async fn read_scan_start(&self) -> Result<TrackerBaseline> {
         let record = read_snapshot(self.standby, self.keys).await.context("the standby's record cannot be read")?;
         let checkpoint = record.checkpoint.get()?;
-        let (seen, position) = checkpoint.as_ref().map_or((0, 0), |checkpoint| (checkpoint.seen, checkpoint.revision));
+        let (seen, position) =
+            checkpoint.as_ref().map(|checkpoint| (checkpoint.seen, checkpoint.revision)).unwrap_or_default();
         let damaged = damaged_keys(self.standby, self.keys).await?.into_keys().collect();
-        let classified_until = checkpoint.map_or(0, |checkpoint| examined_revision(&record, &checkpoint));
-        let last_commit = record.checkpoint.mod_revision();
+        let classified_until = checkpoint.map(|checkpoint| examined_revision(&record, &checkpoint)).unwrap_or_default();
+        let last_commit = StandbyRevision(record.checkpoint.mod_revision());
         Ok(TrackerBaseline { ledger_revision: seen, classified_until, last_commit, damaged, position })
     }
 
     async fn track_changes_between(
         &self,
-        from: Revision,
-        head: Revision,
+        from: StandbyRevision,
+        head: StandbyRevision,
         tracker: &mut ChangeTracker<'_>,
     ) -> Result<(), WatchError> {
         if from > head {
@@ -259,11 +265,14 @@ impl<'a> History<'a> {
         let mut watch = self.watch(from).await?;
         loop {
             match watch.next().await? {
-                WatchMessage::Progress { revision } if revision >= head => break,
+                WatchMessage::Progress { revision } if StandbyRevision(revision) >= head => break,
                 WatchMessage::Progress { .. } => {}
                 WatchMessage::Events { events, .. } => {
-                    events.iter().filter(|event| event.revision() <= head).for_each(|event| tracker.on_event(event));
-                    if events.last().is_some_and(|event| event.revision() > head) {
+                    events
+                        .iter()
+                        .filter(|event| StandbyRevision(event.revision()) <= head)
+                        .for_each(|event| tracker.on_event(event));
+                    if events.last().is_some_and(|event| StandbyRevision(event.revision()) > head) {
                         break;
                     }
                 }
@@ -342,12 +351,12 @@ impl<'a> History<'a> {
         &self,
         tracker: &ChangeTracker<'_>,
         key: &Bytes,
-        revision: Revision,
+        revision: StandbyRevision,
     ) -> Result<Past<Damaged>> {
         let past = tokio::try_join!(
-            read_past(self.standby, key.clone(), revision - 1),
-            read_past(self.standby, self.keys.local_entry(key), revision - 1),
-            read_past(self.standby, self.keys.checkpoint.clone(), revision - 1)
+            read_past(self.standby, key.clone(), (revision - 1).get()),
+            read_past(self.standby, self.keys.local_entry(key), (revision - 1).get()),
+            read_past(self.standby, self.keys.checkpoint.clone(), (revision - 1).get())
         )?;
         let (Past::Read(before), Past::Read(local_entry), Past::Read(checkpoint)) = past else {
             let is_local = self.is_local_now(tracker, key, revision).await?;
@@ -359,7 +368,8 @@ impl<'a> History<'a> {
         // An entry that is older than the object is about an earlier object of that name.
         let is_for_this_object = |entry: KeyValue| entry.mod_revision >= created;
         let read_edited_entry = async || get_current(self.standby, self.keys.edited_entry(key)).await;
-        let may_be_copy = tracker.may_be_copy(created) || read_edited_entry().await?.is_some_and(is_for_this_object);
+        let may_be_copy =
+            tracker.may_be_copy(StandbyRevision(created)) || read_edited_entry().await?.is_some_and(is_for_this_object);
         let checkpoint = checkpoint.and_then(|kv| Checkpoint::decode(&kv.value).ok());
         if !may_be_copy || self.is_unlisted_local(&before, checkpoint.as_ref()).await? {
             return Ok(Past::Read(None));
@@ -368,26 +378,30 @@ impl<'a> History<'a> {
     }
 
     /// Whether the current state proves that the change at `revision` created or changed a local key.
-    async fn is_local_now(&self, tracker: &ChangeTracker<'_>, key: &Bytes, revision: Revision) -> Result<bool> {
+    async fn is_local_now(&self, tracker: &ChangeTracker<'_>, key: &Bytes, revision: StandbyRevision) -> Result<bool> {
         let (current, local_entry, edited_entry) = tokio::try_join!(
             get_current(self.standby, key.clone()),
             get_current(self.standby, self.keys.local_entry(key)),
             get_current(self.standby, self.keys.edited_entry(key))
         )?;
-        let is_local_object = |kv: KeyValue| kv.create_revision <= revision && !tracker.may_be_copy(kv.create_revision);
+        let is_local_object = |kv: KeyValue| {
+            StandbyRevision(kv.create_revision) <= revision && !tracker.may_be_copy(StandbyRevision(kv.create_revision))
+        };
         Ok(edited_entry.is_none() && (local_entry.is_some() || current.is_some_and(is_local_object)))
     }
 
     /// Whether an object is local although the ledger did not list it at the time of `checkpoint`. The leader writes an
     /// entry only after its watch reports the creation, and may write none if the object is already deleted by then.
     async fn is_unlisted_local(&self, object: &KeyValue, checkpoint: Option<&Checkpoint>) -> Result<bool> {
-        if checkpoint.is_some_and(|checkpoint| object.create_revision <= checkpoint.seen) {
+        if checkpoint.is_some_and(|checkpoint| StandbyRevision(object.create_revision) <= checkpoint.seen) {
             return Ok(false);
         }
         let is_streaming = checkpoint.is_some_and(|checkpoint| checkpoint.phase == Phase::Streaming);
-        let is_written_by_link = |revision: Revision| is_link_write(self.standby, self.keys, revision);
-        let writes =
-            tokio::try_join!(is_written_by_link(object.create_revision), is_written_by_link(object.mod_revision));
+        let is_written_by_link = |revision: StandbyRevision| is_link_write(self.standby, self.keys, revision);
+        let writes = tokio::try_join!(
+            is_written_by_link(StandbyRevision(object.create_revision)),
+            is_written_by_link(StandbyRevision(object.mod_revision))
+        );
         match writes.context("the standby cannot be read")? {
             (Some(true), _) | (_, Some(true)) => Ok(false),
             (Some(false), Some(false)) if is_streaming => Ok(true),

@@ -16,6 +16,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::platform::PlatformObjects;
 use etcd_sync_core::scope::{Decision, Scope};
@@ -64,7 +65,7 @@ pub async fn gather(
     let finished = finished_keys(standby, &keys).await?.into_iter().collect();
     let checkpoint = record.checkpoint.known();
     let cluster = source.cluster_id;
-    let at = checkpoint.as_ref().map_or(0, |record| record.revision);
+    let at = checkpoint.as_ref().map_or(0, |record| record.revision.get());
     let is_local = |kv: &KeyValue| local_keys.contains(&kv.key);
     // Live copies of volumes force a resync, which makes them waiting objects.
     let has_volumes = has_live_volume_copies(standby, scope, checkpoint.as_ref(), is_local).await?;
@@ -81,7 +82,7 @@ pub async fn gather(
     };
     // Run concurrently, because each takes at least one round trip to the other site.
     let (history, witness_recognized, primary_is_empty, primary_standby_links, diverged, same_identity, swapped) = tokio::try_join!(
-        history::gather(primary, standby, &keys, &record, cluster, at, carried.primary_reading),
+        history::gather(primary, standby, &keys, &record, cluster, PrimaryRevision(at), carried.primary_reading),
         witness,
         is_empty(primary, scope),
         links::standby_links(primary),
@@ -90,7 +91,7 @@ pub async fn gather(
         async { Ok(!record.checkpoint.exists() && are_swapped(primary, standby, scope).await?) },
     )?;
     let behind = checkpoint.as_ref().filter(|record| record.phase == Phase::Streaming);
-    let behind = behind.map_or(0, |record| source.revision - record.revision);
+    let behind = behind.map_or(0, |record| PrimaryRevision(source.revision) - record.revision);
     let mut carried = carried.clone();
     if behind >= PROBE_BACKLOG_MIN && carried.catch_up.changes(behind) < backlog_min {
         carried.catch_up = estimate_changes(primary, scope, source.revision, carried.catch_up).await;
@@ -106,7 +107,7 @@ pub async fn gather(
         skew: Skew { served: None, recorded: paused.clone(), paused, format },
         fence,
         last_write: record.last_write(),
-        copied_revision: record.copied.as_ref().map_or(0, |kv| kv.mod_revision),
+        copied_revision: record.copied.as_ref().map_or(StandbyRevision::ZERO, |kv| StandbyRevision(kv.mod_revision)),
         commit_log,
         overwrites: Overwrites::default(),
         role: record.role_entry.map(|kv| kv.value),
@@ -121,7 +122,7 @@ pub async fn gather(
         standby_cluster: target.cluster_id,
         primary_cluster: source.cluster_id,
         same_identity,
-        primary_revision: source.revision,
+        primary_revision: PrimaryRevision(source.revision),
         standby_keys,
         primary_is_empty,
         swapped,
@@ -148,7 +149,7 @@ pub async fn refusal(pair: &Pair, scope: &Scope) -> Result<Option<SessionRefusal
 /// Reads the facts that a new leader would start with, without joining the election.
 pub async fn preview(pair: &Pair, scope: &Scope) -> Result<Start, Error> {
     let sides = Sides { primary: &pair.primary, standby: &pair.standby };
-    let no_leader = Fence { keys: pair.keys.clone(), leader_key: Bytes::new(), epoch: 0 };
+    let no_leader = Fence { keys: pair.keys.clone(), leader_key: Bytes::new(), epoch: StandbyRevision::ZERO };
     gather(sides, scope, no_leader, false, &CarryOver::default(), RESYNC_BACKLOG_MIN, Now { ms: 0, unix_ms: now_ms() })
         .await
 }

@@ -1,7 +1,6 @@
 //! Decides which waiting objects can safely be activated after a promotion.
 
 use bytes::Bytes;
-
 use etcd_sync_compare::conflicts::{NeededClaim, needed_claim};
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
@@ -100,7 +99,7 @@ pub fn activation_txn(keys: &StateKeys, waiting: &[(KeyValue, ActivationDecision
     for (KeyValue { key, value, mod_revision, .. }, decision) in waiting {
         let entry = keys.waiting_entry(key);
         if *decision == ActivationDecision::Activate {
-            compares.push(Compare::CreateRevision { key: key.clone(), revision: 0 });
+            compares.push(Compare::absent(key.clone()));
             success.push(Op::Put { key: key.clone(), value: value.clone(), lease: 0 });
         }
         compares.push(Compare::ModRevision { key: entry.clone(), revision: *mod_revision });

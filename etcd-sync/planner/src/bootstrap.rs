@@ -1,5 +1,6 @@
 //! Decides whether the chart's bootstrap Job lets an installation or upgrade proceed.
 
+use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
@@ -66,7 +67,7 @@ impl Link {
     }
 
     /// Whether a synchronizer had contact with the primary a moment ago.
-    pub fn is_receiving(&self, now_ms: u64) -> bool {
+    pub fn is_receiving(&self, now_ms: UnixMs) -> bool {
         is_receiving(self.contact.as_ref(), self.has_synchronizer, now_ms)
     }
 
@@ -76,7 +77,7 @@ impl Link {
     }
 
     /// Refuses to point a running synchronizer at a cluster (`found`) other than its recorded primary.
-    pub fn ensure_same_primary(&self, found: ClusterId, now_ms: u64) -> Result<(), BootstrapRefusal> {
+    pub fn ensure_same_primary(&self, found: ClusterId, now_ms: UnixMs) -> Result<(), BootstrapRefusal> {
         match &self.checkpoint {
             Some(Checkpoint { primary, .. }) if self.is_receiving(now_ms) && *primary != found => {
                 Err(BootstrapRefusal::OtherPrimary { connected: *primary, found: found.to_owned() })
@@ -86,7 +87,7 @@ impl Link {
     }
 
     /// Whether this link of a standby copies from the cluster `primary` now.
-    pub fn copies_from(&self, primary: ClusterId, now_ms: u64) -> bool {
+    pub fn copies_from(&self, primary: ClusterId, now_ms: UnixMs) -> bool {
         self.role == Role::Standby
             && self.is_receiving(now_ms)
             && self.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.primary == primary)
@@ -105,7 +106,7 @@ pub enum PreflightDecision {
 pub fn evaluate_preflight(
     why: Option<String>,
     link: &Link,
-    now_ms: u64,
+    now_ms: UnixMs,
 ) -> Result<PreflightDecision, BootstrapRefusal> {
     match why {
         None => Ok(PreflightDecision::Passed),
@@ -120,13 +121,18 @@ pub fn evaluate_preflight(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use etcd_sync_core::revision::PrimaryRevision;
     use etcd_sync_state::fixture::checkpoint;
 
     const NOW_MS: u64 = 1_000_000;
 
     fn link(role: Role, phase: Phase, contact_ms: Option<u64>) -> Link {
         let checkpoint = Checkpoint { phase, ..checkpoint() };
-        let contact = contact_ms.map(|at_ms| PrimaryContact { revision: 1, at_ms, stalled: false });
+        let contact = contact_ms.map(|at_ms| PrimaryContact {
+            revision: PrimaryRevision(1),
+            at_ms: UnixMs(at_ms),
+            stalled: false,
+        });
         Link { role, checkpoint: Some(checkpoint), contact, has_synchronizer: true }
     }
 
@@ -134,36 +140,42 @@ mod tests {
     fn running_link_refuses_a_different_primary() {
         let running = link(Role::Standby, Phase::Streaming, Some(NOW_MS - 1_000));
         assert!(
-            running.ensure_same_primary(ClusterId(0xc1), NOW_MS).is_ok()
-                && running.ensure_same_primary(ClusterId(0xc2), NOW_MS).is_err()
+            running.ensure_same_primary(ClusterId(0xc1), UnixMs(NOW_MS)).is_ok()
+                && running.ensure_same_primary(ClusterId(0xc2), UnixMs(NOW_MS)).is_err()
         );
         let silent = link(Role::Standby, Phase::Streaming, Some(NOW_MS - 30_000));
-        assert!(silent.ensure_same_primary(ClusterId(0xc2), NOW_MS).is_ok());
+        assert!(silent.ensure_same_primary(ClusterId(0xc2), UnixMs(NOW_MS)).is_ok());
         let stopped = Link { has_synchronizer: false, ..running.clone() };
         assert!(
-            stopped.ensure_same_primary(ClusterId(0xc2), NOW_MS).is_ok()
-                && !stopped.copies_from(ClusterId(0xc1), NOW_MS)
+            stopped.ensure_same_primary(ClusterId(0xc2), UnixMs(NOW_MS)).is_ok()
+                && !stopped.copies_from(ClusterId(0xc1), UnixMs(NOW_MS))
         );
-        assert!(running.copies_from(ClusterId(0xc1), NOW_MS) && !running.copies_from(ClusterId(0xc2), NOW_MS));
+        assert!(
+            running.copies_from(ClusterId(0xc1), UnixMs(NOW_MS))
+                && !running.copies_from(ClusterId(0xc2), UnixMs(NOW_MS))
+        );
     }
 
     #[test]
     fn failed_preflight_blocks_install_only_if_replicating_or_about_to_copy() {
         let fails = || Some("it fails".to_owned());
         let running = link(Role::Standby, Phase::Streaming, Some(NOW_MS));
-        assert_eq!(evaluate_preflight(None, &running, NOW_MS), Ok(PreflightDecision::Passed));
+        assert_eq!(evaluate_preflight(None, &running, UnixMs(NOW_MS)), Ok(PreflightDecision::Passed));
         assert!(matches!(
-            evaluate_preflight(fails(), &running, NOW_MS),
+            evaluate_preflight(fails(), &running, UnixMs(NOW_MS)),
             Err(BootstrapRefusal::FailsWhileReceiving { .. })
         ));
         let silent = link(Role::Standby, Phase::Streaming, None);
-        assert_eq!(evaluate_preflight(fails(), &silent, NOW_MS), Ok(PreflightDecision::FailureIgnored));
+        assert_eq!(evaluate_preflight(fails(), &silent, UnixMs(NOW_MS)), Ok(PreflightDecision::FailureIgnored));
         assert_eq!(
-            evaluate_preflight(fails(), &link(Role::Primary, Phase::FirstSync, None), NOW_MS),
+            evaluate_preflight(fails(), &link(Role::Primary, Phase::FirstSync, None), UnixMs(NOW_MS)),
             Ok(PreflightDecision::FailureIgnored)
         );
         let copying = link(Role::Standby, Phase::FirstSync, None);
-        assert_eq!(evaluate_preflight(fails(), &copying, NOW_MS), Err(BootstrapRefusal::Fails("it fails".into())));
+        assert_eq!(
+            evaluate_preflight(fails(), &copying, UnixMs(NOW_MS)),
+            Err(BootstrapRefusal::Fails("it fails".into()))
+        );
         let new = Link { role: Role::None, checkpoint: None, contact: None, has_synchronizer: false };
         assert!(new.is_new() && !new.needs_no_copy());
     }

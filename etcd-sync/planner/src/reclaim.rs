@@ -1,7 +1,7 @@
 //! The plan and the refusals of `etcd-sync undo --reclaim`.
 
 use common_text::style::Palette;
-use common_text::{moment, wrap};
+use common_text::{UnixMs, moment, wrap};
 use serde::Serialize;
 
 use crate::procedure::ManualTask;
@@ -17,8 +17,8 @@ pub struct Plan {
     pub lost: String,
     /// The run whose promotion is overridden.
     pub run: String,
-    /// The time of an earlier reclaim that is still in effect, in Unix milliseconds.
-    pub reclaimed_at_ms: Option<u64>,
+    /// The time of an earlier reclaim that is still in effect.
+    pub reclaimed_at_ms: Option<UnixMs>,
     /// The nodes of the demoted cluster.
     pub cordons: Cordons,
 }
@@ -102,7 +102,7 @@ impl Plan {
 pub struct PlanJson<'a> {
     reclaimed: bool,
     primary: &'a str,
-    reclaimed_earlier_at_ms: Option<u64>,
+    reclaimed_earlier_at_ms: Option<UnixMs>,
     overridden_run: &'a str,
     loss: LossJson<'a>,
     left_to_you: Vec<ManualTask>,

@@ -39,7 +39,7 @@ pub fn classify(scope: &Scope, key: &[u8], header: Option<&Header>) -> Uninstall
 
 /// Writes waiting values to their keys, if those are absent and the cluster is a standby.
 pub fn copy_into_place(keys: &StateKeys, waiting: &[KeyValue]) -> Txn {
-    let absent = waiting.iter().map(|kv| Compare::CreateRevision { key: kv.key.clone(), revision: 0 });
+    let absent = waiting.iter().map(|kv| Compare::absent(kv.key.clone()));
     let put = |kv: &KeyValue| Op::Put { key: kv.key.clone(), value: kv.value.clone(), lease: 0 };
     Txn {
         compares: absent.chain([is_standby(keys)]).collect(),

@@ -26,9 +26,9 @@ pub async fn verify_witness(primary: &Etcd, witness: &Witness) -> Result<Option<
             Err(error) => Err(error),
         }
     };
-    let Some(at) = read(witness.revision).await? else { return Ok(None) };
+    let Some(at) = read(witness.revision.get()).await? else { return Ok(None) };
     let before = match (&at, witness.deleted) {
-        (None, true) => match read(witness.revision - 1).await? {
+        (None, true) => match read((witness.revision - 1).get()).await? {
             Some(before) => before,
             None => return Ok(None),
         },

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::approval::{ALL_NAMESPACES, Approval, ApprovalRequest, EarlierApproval, GROUPS_MAX, Group};
@@ -19,8 +20,7 @@ pub struct Grant<'a> {
     pub earlier: Option<&'a Approval>,
     /// The user and host, or the flag.
     pub by: &'a str,
-    /// Unix milliseconds.
-    pub now_ms: u64,
+    pub now_ms: UnixMs,
 }
 
 impl Grant<'_> {
@@ -67,9 +67,11 @@ impl Grant<'_> {
 /// Builds the transaction that stores an encoded approval, if the request still has `request_revision`. `has_role` is
 /// false until the cluster's first session starts.
 pub fn approval_txn(keys: &StateKeys, has_role: bool, request_revision: Revision, value: Bytes) -> Txn {
-    let absent = |key: &Bytes| Compare::CreateRevision { key: key.clone(), revision: 0 };
-    let mut compares =
-        if has_role { vec![is_standby(keys)] } else { vec![absent(&keys.role), absent(&keys.checkpoint)] };
+    let mut compares = if has_role {
+        vec![is_standby(keys)]
+    } else {
+        vec![Compare::absent(keys.role.clone()), Compare::absent(keys.checkpoint.clone())]
+    };
     compares.push(Compare::ModRevision { key: keys.approval_request.clone(), revision: request_revision });
     let gets = [&keys.role, &keys.approval_request, &keys.checkpoint];
     Txn {

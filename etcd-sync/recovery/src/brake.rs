@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use common_text::{count, quoted};
-use etcd_sync_core::etcd::kv::{Revision, printable};
+use common_text::{UnixMs, count, quoted};
+use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::approval::{ApprovalRequest, BrakeTrigger, Evidence};
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_undo_log::{Damaged, EarlierValue, EntryKind, History, Version};
 
@@ -54,13 +55,13 @@ impl UnrelatedDeletions {
 }
 
 /// The revision before the first deletion that the standby received at or after this time, if there is one.
-pub fn before_deletions_since(history: &History, since_ms: u64) -> Result<Option<Revision>, Damaged> {
+pub fn before_deletions_since(history: &History, since_ms: UnixMs) -> Result<Option<PrimaryRevision>, Damaged> {
     let mut found = None;
     history.for_each_commit(|commit| {
         let deletion = commit.changes().find(|entry| matches!(entry.kind(), EntryKind::Marked | EntryKind::Deleted));
-        found = found.or(deletion.filter(|_| commit.at_ms >= since_ms).map(|entry| entry.revision));
+        found = found.or(deletion.filter(|_| UnixMs(commit.at_ms) >= since_ms).map(|entry| entry.revision));
     })?;
-    Ok(found.map(|revision| history.before(revision)))
+    Ok(found.map(|revision| history.before(PrimaryRevision(revision))))
 }
 
 /// The revision to which a failover should return, if deletions of the mistake have passed the brake. Those are the ones
@@ -70,7 +71,7 @@ pub fn before_mistake(
     scope: &Scope,
     keyring: &Keyring,
     request: &ApprovalRequest,
-) -> Result<Option<Revision>, Damaged> {
+) -> Result<Option<PrimaryRevision>, Damaged> {
     let Evidence::Brake { applied, .. } = request.evidence else { return Ok(None) };
     let all = deletions::find(history, scope, keyring)?;
     let mut mistake: Vec<&Deletion> = Vec::new();
@@ -82,7 +83,7 @@ pub fn before_mistake(
         mistake.push(deletion);
     }
     // A moment brings back the keys that were deleted after it, except those that were also created after it.
-    let mut created: Vec<Revision> = mistake.iter().map(|one| one.created).collect();
+    let mut created: Vec<PrimaryRevision> = mistake.iter().map(|one| one.created).collect();
     created.sort_unstable();
     let scored = mistake.iter().enumerate().map(|(later, one)| {
         let created_later = created.len() - created.partition_point(|revision| *revision < one.start.revision);
@@ -96,7 +97,7 @@ pub fn uninstalled_releases(
     history: &History,
     scope: &Scope,
     keyring: &Keyring,
-    since_ms: u64,
+    since_ms: UnixMs,
 ) -> Result<Vec<(Bytes, EarlierValue)>, Damaged> {
     let recent = deletions::find(history, scope, keyring)?.into_iter().filter(|one| one.start.at_ms >= since_ms);
     let record = |one: Deletion| {

@@ -3,8 +3,10 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use common_text::UnixMs;
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_undo_log::{Commit, Damaged, Entry, EntryKind, History, Moment};
 
@@ -28,7 +30,7 @@ pub struct Deletion {
     pub leads: Vec<Group>,
     pub memberships: Vec<Group>,
     /// The revision that created the key, or 0 if that precedes the log.
-    pub created: Revision,
+    pub created: PrimaryRevision,
     pub is_late: bool,
     /// For a Helm release, its record before the uninstallation.
     pub record: Option<Bytes>,
@@ -63,7 +65,7 @@ struct Finder<'a> {
     found: Vec<Deletion>,
     /// The indexes of the deletions that have not ended, by key.
     open: HashMap<Bytes, usize>,
-    created: HashMap<Bytes, Revision>,
+    created: HashMap<Bytes, PrimaryRevision>,
     /// The last edit of each Helm release. The log has only replaced values, so the next change shows what it did.
     edits: HashMap<Group, Edit>,
 }
@@ -76,7 +78,7 @@ struct Edit {
 
 impl Finder<'_> {
     fn add(&mut self, entry: &Entry, commit: &Commit) {
-        let at = Moment { revision: entry.revision, at_ms: commit.at_ms };
+        let at = Moment { revision: PrimaryRevision(entry.revision), at_ms: UnixMs(commit.at_ms) };
         if let Some(release) = relations::recorded_release(self.scope, &entry.key) {
             self.follow_release(release, entry, commit);
         }
@@ -89,7 +91,9 @@ impl Finder<'_> {
         match (index, kind) {
             (Some(index), EntryKind::Marked) => _ = self.open.insert(self.found[index].key.clone(), index),
             (Some(index), _) => self.found[index].end = Some(at),
-            (None, EntryKind::Created) => _ = self.created.insert(Bytes::copy_from_slice(&entry.key), entry.revision),
+            (None, EntryKind::Created) => {
+                _ = self.created.insert(Bytes::copy_from_slice(&entry.key), PrimaryRevision(entry.revision))
+            }
             (None, _) => {}
         }
     }
@@ -123,12 +127,12 @@ impl Finder<'_> {
             relations::is_release_record(scope, key) && matches!(status, Some("deployed" | "uninstalling"));
         Deletion {
             key: key.clone(),
-            start: Moment { revision: entry.revision, at_ms: commit.at_ms },
+            start: Moment { revision: PrimaryRevision(entry.revision), at_ms: UnixMs(commit.at_ms) },
             end: None,
             cascades: is_release || object::is_container(scope, key),
             leads: relations::led_by(scope, key, header.as_ref()),
             memberships: relations::memberships(scope, keyring, &previous, header.as_ref()),
-            created: self.created.get(key).copied().unwrap_or(0),
+            created: self.created.get(key).copied().unwrap_or(PrimaryRevision::ZERO),
             is_late: is_late(commit),
             record: None,
         }

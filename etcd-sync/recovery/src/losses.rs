@@ -9,6 +9,7 @@ use etcd_sync_core::link::provenance::{Origin, OriginBounds};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::object::object_key::namespace_of;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::content::{self, Kinds, NAMESPACES};
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_session::{crd_objects_directory, directory_of};
@@ -85,10 +86,10 @@ pub enum Replaced {
     /// All values, because the revisions of the two histories cannot be compared.
     All,
     /// Values of keys that the primary has recreated since this revision.
-    Recreated(Revision),
+    Recreated(PrimaryRevision),
     /// Values that the primary last changed at or before `floor`, so that older data replaces newer data.
     ByOlder {
-        floor: Revision,
+        floor: PrimaryRevision,
         /// Ignore keys that other clients edited on the standby, because a repair is not a loss.
         unedited_only: bool,
     },
@@ -98,7 +99,9 @@ impl Replaced {
     pub fn of(request: &ApprovalRequest, checkpoint: &Checkpoint) -> Self {
         // If the checkpoint's revision is only partly applied, use the revision before it.
         let floor = checkpoint.revision - Revision::from(checkpoint.offset > 0);
-        let is_same = checkpoint.primary == request.primary && floor > 0 && checkpoint.phase != Phase::FirstSync;
+        let is_same = checkpoint.primary == request.primary
+            && floor > PrimaryRevision::ZERO
+            && checkpoint.phase != Phase::FirstSync;
         match request.topic {
             Topic::Deletions | Topic::Brake if is_same => Replaced::ByOlder { floor, unedited_only: true },
             Topic::Unproved if is_same => Replaced::ByOlder { floor, unedited_only: false },
@@ -117,7 +120,11 @@ impl LossClassifier<'_> {
         }
         let Some(primary) = primary else {
             let in_ledger = self.local.contains(&standby.key);
-            return match self.origin_bounds.origin(in_ledger, standby.create_revision, standby.mod_revision) {
+            return match self.origin_bounds.origin(
+                in_ledger,
+                StandbyRevision(standby.create_revision),
+                StandbyRevision(standby.mod_revision),
+            ) {
                 Origin::Local => None,
                 Origin::Synchronized => Some(Loss::Deleted),
                 Origin::NeedsLookup => Some(Loss::Undecided),
@@ -125,9 +132,9 @@ impl LossClassifier<'_> {
         };
         let counts_as_lost = match self.replaced {
             Replaced::All => true,
-            Replaced::Recreated(since) => primary.create_revision > since,
+            Replaced::Recreated(since) => PrimaryRevision(primary.create_revision) > since,
             Replaced::ByOlder { floor, unedited_only } => {
-                primary.mod_revision <= floor && (!unedited_only || self.is_untouched(standby))
+                PrimaryRevision(primary.mod_revision) <= floor && (!unedited_only || self.is_untouched(standby))
             }
         };
         let is_replaced = counts_as_lost
@@ -142,7 +149,7 @@ impl LossClassifier<'_> {
     }
 
     fn is_untouched(&self, standby: &KeyValue) -> bool {
-        standby.mod_revision <= self.origin_bounds.seen
+        StandbyRevision(standby.mod_revision) <= self.origin_bounds.seen
             && !self.edited.contains(&standby.key)
             && !self.local.contains(&standby.key)
     }

@@ -58,6 +58,8 @@ pub fn record_edits_txn(keys: &StateKeys, entries: &[(Bytes, Option<Damage>)]) -
 mod tests {
     use etcd_sync_core::etcd::kv::KeyValue;
     use etcd_sync_core::link::foreign::DamageKind;
+    use etcd_sync_core::revision::PrimaryRevision;
+    use etcd_sync_core::revision::StandbyRevision;
 
     use super::*;
 
@@ -67,10 +69,10 @@ mod tests {
         Damaged {
             before,
             damage_kind: touch,
-            current_revision: 2,
+            current_revision: StandbyRevision(2),
             edit: edit.map(|size| vec![0; size].into()),
             finished: None,
-            existed_at: 0,
+            existed_at: PrimaryRevision::ZERO,
         }
     }
 

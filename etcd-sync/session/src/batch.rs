@@ -5,7 +5,7 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_undo_log::{Change, ChangeKind, Version};
 
 /// One change to make on the standby.
@@ -44,7 +44,7 @@ pub enum LiveAction {
     Delete,
     /// Delete the object only if the given revision, at which the primary created it, is already applied. Otherwise the
     /// object cannot be a synchronized copy.
-    DeleteIfApplied(Revision),
+    DeleteIfApplied(PrimaryRevision),
 }
 
 impl Write {
@@ -56,13 +56,13 @@ impl Write {
     }
 
     /// The entry for this write in a manifest. `put_kind` applies if the write has a value.
-    fn change(&self, revision: Revision, put_kind: ChangeKind) -> Change {
+    fn change(&self, revision: PrimaryRevision, put_kind: ChangeKind) -> Change {
         let kind = match self {
             Write::Put { .. } | Write::Wait { .. } => put_kind,
             Write::Delete { .. } | Write::DeleteLive { .. } => ChangeKind::Deleted,
             Write::DeleteWaiting { .. } => ChangeKind::LeftScope,
         };
-        Change { revision, key: self.key().clone(), kind: kind.into(), ..Change::default() }
+        Change { revision: revision.get(), key: self.key().clone(), kind: kind.into(), ..Change::default() }
     }
 
     fn into_version(self) -> Option<Version> {
@@ -128,11 +128,11 @@ pub struct Batch {
     /// Changes, each key at most once.
     pub writes: Vec<Write>,
     /// The revision reached.
-    pub revision: Revision,
+    pub revision: PrimaryRevision,
     /// Number of applied changes of `revision`, or 0 if all are applied.
     pub offset: u64,
     /// The last change that is not filtered, with its revision.
-    pub last: Option<(Revision, Write)>,
+    pub last: Option<(PrimaryRevision, Write)>,
     /// Every change with its revision, if the batcher [lists them](Batcher::list_changes).
     pub changes: Vec<Change>,
 }
@@ -142,9 +142,9 @@ pub struct Batch {
 pub struct Batcher {
     queue: VecDeque<Queued>,
     queued_bytes: usize,
-    revision: Revision,
+    revision: PrimaryRevision,
     index: u64,
-    skip: Option<(Revision, u64)>,
+    skip: Option<(PrimaryRevision, u64)>,
     /// The last batch ended inside a revision, so another batch must complete it.
     is_mid_revision: bool,
     lists_changes: bool,
@@ -153,7 +153,7 @@ pub struct Batcher {
 
 #[derive(Debug)]
 struct Queued {
-    revision: Revision,
+    revision: PrimaryRevision,
     /// Position inside its revision, counted from 1.
     index: u64,
     write: Option<Write>,
@@ -165,7 +165,7 @@ struct Queued {
 impl Batcher {
     /// Resumes after a checkpoint's position. With an offset, the watch starts at `revision` itself, and the first
     /// `offset` changes are skipped.
-    pub fn resume(revision: Revision, offset: u64) -> Self {
+    pub fn resume(revision: PrimaryRevision, offset: u64) -> Self {
         let skip = (offset > 0).then_some((revision, offset));
         let queue = VecDeque::new();
         let is_mid_revision = offset > 0;
@@ -192,12 +192,12 @@ impl Batcher {
     }
 
     /// Queues one change in the primary's order; `None` for a change that is filtered but still moves the position.
-    pub fn push(&mut self, revision: Revision, write: Option<Write>) {
+    pub fn push(&mut self, revision: PrimaryRevision, write: Option<Write>) {
         self.push_change(revision, write, ChangeKind::Updated);
     }
 
     /// Like [`Batcher::push`]. If the write has a value, `kind` says how the primary's change led to it.
-    pub fn push_change(&mut self, revision: Revision, write: Option<Write>, kind: ChangeKind) {
+    pub fn push_change(&mut self, revision: PrimaryRevision, write: Option<Write>, kind: ChangeKind) {
         if revision != self.revision {
             self.end_revision();
             self.revision = revision;
@@ -225,7 +225,7 @@ impl Batcher {
     }
 
     /// The revision of the last pushed change, or initially that of the checkpoint.
-    pub fn revision(&self) -> Revision {
+    pub fn revision(&self) -> PrimaryRevision {
         self.revision
     }
 
@@ -314,7 +314,8 @@ impl Batcher {
     }
 
     fn take(&mut self, count: usize) -> Batch {
-        let mut batch = Batch { writes: Vec::new(), revision: 0, offset: 0, last: None, changes: Vec::new() };
+        let mut batch =
+            Batch { writes: Vec::new(), revision: PrimaryRevision::ZERO, offset: 0, last: None, changes: Vec::new() };
         // For each key, the indexes of its write and of its last change.
         let mut place: HashMap<Bytes, (usize, usize)> = HashMap::new();
         for queued in self.queue.drain(..count) {

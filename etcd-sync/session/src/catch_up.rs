@@ -2,6 +2,7 @@
 //! sends the first event, including keys out of scope (`syncWatchers` in server/storage/mvcc/watchable_store.go).
 
 use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::revision::PrimaryRevision;
 
 use super::Ended;
 
@@ -53,22 +54,28 @@ impl CatchUp {
 #[derive(Debug)]
 pub(super) struct Backlog {
     estimate: CatchUp,
-    from: Revision,
+    from: PrimaryRevision,
     /// The primary's revision when the session began.
-    until: Revision,
+    until: PrimaryRevision,
     changes_min: u64,
     /// A resync was already considered, and found to be more expensive.
     is_decided: bool,
 }
 
 impl Backlog {
-    pub(super) fn new(estimate: CatchUp, from: Revision, until: Revision, changes_min: u64, is_decided: bool) -> Self {
+    pub(super) fn new(
+        estimate: CatchUp,
+        from: PrimaryRevision,
+        until: PrimaryRevision,
+        changes_min: u64,
+        is_decided: bool,
+    ) -> Self {
         Backlog { estimate, from, until, changes_min, is_decided }
     }
 
     /// Records progress: `events` changes in total, up to revision `received`. Ends the session if the rest is long
     /// enough to consider a resync.
-    pub(super) fn on_received(&mut self, events: u64, received: Revision) -> Result<(), Ended> {
+    pub(super) fn on_received(&mut self, events: u64, received: PrimaryRevision) -> Result<(), Ended> {
         self.estimate.failed_watches = 0;
         if self.is_decided || events < self.changes_min || received >= self.until {
             return Ok(());
@@ -80,7 +87,7 @@ impl Backlog {
         Err(Ended::restart("the backlog is much longer than estimated from its revisions"))
     }
 
-    pub(super) fn on_watch_broke(&mut self, received: Revision) {
+    pub(super) fn on_watch_broke(&mut self, received: PrimaryRevision) {
         let received_nothing = received <= self.from && self.until > self.from;
         self.estimate.failed_watches = if received_nothing { self.estimate.failed_watches + 1 } else { 0 };
     }
@@ -106,9 +113,10 @@ mod tests {
 
     #[test]
     fn large_revisions_raise_the_estimate_and_end_the_session() {
-        let mut backlog = Backlog::new(CatchUp::default(), 1_000, 41_000, 1_000, false);
-        assert_eq!(backlog.on_received(900, 1_009), Ok(()));
-        assert!(backlog.on_received(1_000, 1_010).is_err());
+        let mut backlog =
+            Backlog::new(CatchUp::default(), PrimaryRevision(1_000), PrimaryRevision(41_000), 1_000, false);
+        assert_eq!(backlog.on_received(900, PrimaryRevision(1_009)), Ok(()));
+        assert!(backlog.on_received(1_000, PrimaryRevision(1_010)).is_err());
         assert_eq!(backlog.estimate().changes(400), 40_000);
         assert!(backlog.estimate().prefers_copy(40_000, Some(4_000_000)));
         assert!(!backlog.estimate().prefers_copy(40_000, Some(4_000_001)));
@@ -116,15 +124,17 @@ mod tests {
 
     #[test]
     fn resync_is_not_reconsidered_once_rejected() {
-        let mut backlog = Backlog::new(CatchUp::default(), 1_000, 41_000, 1_000, true);
-        assert_eq!(backlog.on_received(1_000_000, 1_010), Ok(()));
+        let mut backlog =
+            Backlog::new(CatchUp::default(), PrimaryRevision(1_000), PrimaryRevision(41_000), 1_000, true);
+        assert_eq!(backlog.on_received(1_000_000, PrimaryRevision(1_010)), Ok(()));
     }
 
     #[test]
     fn small_remaining_backlog_is_streamed_without_a_resync() {
-        let mut backlog = Backlog::new(CatchUp::default(), 1_000, 1_019, 1_000, false);
-        assert_eq!(backlog.on_received(1_000, 1_010), Ok(()), "900 changes are left");
-        assert_eq!(backlog.on_received(10_000, 1_019), Ok(()));
+        let mut backlog =
+            Backlog::new(CatchUp::default(), PrimaryRevision(1_000), PrimaryRevision(1_019), 1_000, false);
+        assert_eq!(backlog.on_received(1_000, PrimaryRevision(1_010)), Ok(()), "900 changes are left");
+        assert_eq!(backlog.on_received(10_000, PrimaryRevision(1_019)), Ok(()));
     }
 
     #[test]
@@ -132,15 +142,15 @@ mod tests {
         let mut estimate = CatchUp::default();
         for broken in 1..=2 {
             assert!(!estimate.prefers_copy(5_000, None), "after {} watches", broken - 1);
-            let mut backlog = Backlog::new(estimate, 1_000, 6_000, 1_000, false);
-            backlog.on_watch_broke(1_000);
+            let mut backlog = Backlog::new(estimate, PrimaryRevision(1_000), PrimaryRevision(6_000), 1_000, false);
+            backlog.on_watch_broke(PrimaryRevision(1_000));
             estimate = backlog.estimate();
         }
         assert!(estimate.prefers_copy(5_000, None));
         assert!(!estimate.prefers_copy(999, None), "it is short");
-        let mut backlog = Backlog::new(estimate, 1_000, 6_000, 1_000, false);
-        assert_eq!(backlog.on_received(1, 1_001), Ok(()));
-        backlog.on_watch_broke(1_001);
+        let mut backlog = Backlog::new(estimate, PrimaryRevision(1_000), PrimaryRevision(6_000), 1_000, false);
+        assert_eq!(backlog.on_received(1, PrimaryRevision(1_001)), Ok(()));
+        backlog.on_watch_broke(PrimaryRevision(1_001));
         assert!(!backlog.estimate().prefers_copy(5_000, None));
     }
 
@@ -148,8 +158,8 @@ mod tests {
     fn watch_failures_without_a_backlog_are_not_counted() {
         let mut estimate = CatchUp::default();
         for _ in 0..5 {
-            let mut backlog = Backlog::new(estimate, 1_000, 1_000, 1_000, false);
-            backlog.on_watch_broke(1_000);
+            let mut backlog = Backlog::new(estimate, PrimaryRevision(1_000), PrimaryRevision(1_000), 1_000, false);
+            backlog.on_watch_broke(PrimaryRevision(1_000));
             estimate = backlog.estimate();
         }
         assert!(!estimate.prefers_copy(5_000, None));

@@ -11,7 +11,7 @@ use etcd_sync_core::link::waiting::{belongs_to_deferred, waits};
 use etcd_sync_core::object::encryption::Undecryptable;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::object::{self, Header, Owner};
-use etcd_sync_core::scope::platform::Membership;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::readable::check_entry;
 use etcd_sync_core::scope::{Decision, Reason, Scope, content};
 use etcd_sync_core::walk::{Chunk, ReadTicket, Walk};
@@ -169,7 +169,8 @@ impl Classifier<'_> {
         let key = printable(&kv.key);
         let why = why.to_string();
         if is_container || is_transient || !can_record {
-            let encrypted = Encrypted { key: Bytes::copy_from_slice(&kv.key), revision: kv.mod_revision };
+            let encrypted =
+                Encrypted { key: Bytes::copy_from_slice(&kv.key), revision: PrimaryRevision(kv.mod_revision) };
             return Err(Ended::Refused(SessionRefusal::Undecryptable { key, why, encrypted }));
         }
         self.schema.pause_kind(self.out, &name.resource_name(), Pause::Unreadable { key, problem: why })?;
@@ -187,14 +188,15 @@ impl Classifier<'_> {
         if !self.schema.skew.paused.has_unreadable_resource() {
             return false;
         }
-        let is_new = kv.create_revision > self.standby.checkpoint.applied() || self.standby.waiting.contains(&kv.key);
+        let is_new = PrimaryRevision(kv.create_revision) > self.standby.checkpoint.applied()
+            || self.standby.waiting.contains(&kv.key);
         let owners = content::owners(header);
         is_new && !owners.is_empty() && owners.iter().all(is_withheld)
     }
 
     fn skip_paused(&mut self, key: &[u8]) {
         // Record the key as edited, because its copy is no longer evidence of the primary's history.
-        self.standby.edited.add_edited(Bytes::copy_from_slice(key), 0);
+        self.standby.edited.add_edited(Bytes::copy_from_slice(key), StandbyRevision::ZERO);
         *self.out.stats.skipped.entry("paused_kind").or_default() += 1;
     }
 
@@ -227,9 +229,7 @@ impl Classifier<'_> {
     /// them. The copies of those that have left their cluster stay.
     fn copy_joined(&mut self, moved: Vec<Bytes>) {
         let platform = &self.schema.kinds.platform;
-        let has_joined = |key: &Bytes| {
-            self.ctx.scope.depends_on_membership(key) && platform.membership_of_key(key) == Membership::Workload
-        };
+        let has_joined = |key: &Bytes| self.ctx.scope.depends_on_membership(key) && platform.is_workload(key);
         self.standby.dependents_to_recheck.extend(moved.into_iter().filter(has_joined));
     }
 
@@ -299,5 +299,5 @@ pub(super) fn member_of(kv: &KeyValue, header: &Header, owners: Vec<Owner>) -> M
     let key = kv.key.clone();
     let value = kv.value.clone();
     let revision = kv.mod_revision;
-    Member { key, value, revision, uid: header.uid.clone(), owners }
+    Member { key, value, revision: PrimaryRevision(revision), uid: header.uid.clone(), owners }
 }

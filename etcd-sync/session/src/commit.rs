@@ -1,11 +1,11 @@
 //! Building and sending the transactions of a session.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::history::Witness;
 use etcd_sync_core::link::paused::Skew;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_undo_log::Manifest;
 use foldhash::HashSet;
@@ -123,7 +123,7 @@ impl Committer<'_> {
 
     /// Commits pending ledger entries and returns `None`. If there are none, returns the standby's revision up to which
     /// the stored ledgers are complete. `watched` is the position of the standby's watch.
-    pub(super) fn try_commit_ledger(&mut self, watched: Revision) -> Option<Revision> {
+    pub(super) fn try_commit_ledger(&mut self, watched: StandbyRevision) -> Option<StandbyRevision> {
         if self.try_commit_paused() {
             return None;
         }
@@ -153,7 +153,7 @@ impl Committer<'_> {
         &mut self,
         batch: Batch,
         witness: Option<Witness>,
-        seen: Revision,
+        seen: StandbyRevision,
         mut changes: Changes,
     ) {
         for write in batch.writes {

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use common_text::UnixMs;
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::foreign::{Damage, DamageKind};
 use etcd_sync_core::link::ledger::Ledger;
 use etcd_sync_core::link::side::Sides;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
 use super::repair_history::RepairHistory;
 
@@ -36,9 +38,9 @@ pub(super) struct RepairQueue {
     pub(super) reads_in_flight: usize,
     pub(super) history: RepairHistory,
     /// Keys with a newer write, each with the revision that the standby's watch must reach to show it.
-    pub(super) superseded: Vec<(Revision, Bytes)>,
+    pub(super) superseded: Vec<(StandbyRevision, Bytes)>,
     /// Edits up to this standby revision may be discarded, because the primary has responded since.
-    pub(super) confirmed: Revision,
+    pub(super) confirmed: StandbyRevision,
     pub(super) probe: Option<Probe>,
     /// Number of edits that this session has saved or tried to save, and their bytes.
     pub(super) saved: (u64, u64),
@@ -48,7 +50,7 @@ pub(super) struct RepairQueue {
 #[derive(Debug)]
 pub(super) struct Probe {
     /// The standby's revision when the probe was sent.
-    pub(super) standby_revision: Revision,
+    pub(super) standby_revision: StandbyRevision,
     pub(super) sent_ms: u64,
     pub(super) is_late: bool,
 }
@@ -63,7 +65,7 @@ pub(super) struct Damaged {
     /// The latest foreign value, if there was room to cache it.
     pub(super) found: Option<Bytes>,
     /// The standby's revision of the latest foreign change.
-    pub(super) changed_at: Revision,
+    pub(super) changed_at: StandbyRevision,
     pub(super) due_ms: u64,
     pub(super) state: State,
     /// The damage is not confirmed: only the status may differ.
@@ -71,7 +73,7 @@ pub(super) struct Damaged {
     /// An earlier session recorded the damage.
     pub(super) is_inherited: bool,
     /// The primary's revision since which reads have found the key absent.
-    pub(super) absent_at: Option<Revision>,
+    pub(super) absent_at: Option<PrimaryRevision>,
 }
 
 impl Damaged {
@@ -81,7 +83,7 @@ impl Damaged {
             was_edited: false,
             wanted: None,
             found: None,
-            changed_at: 0,
+            changed_at: StandbyRevision::ZERO,
             due_ms: u64::MAX,
             state,
             needs_comparison: false,
@@ -96,7 +98,7 @@ impl Damaged {
             (State::Deleted, _) => false,
             // The correct value will be read from the primary anyway.
             (_, None) => true,
-            (_, Some(_)) => found.is_some_and(|kv| kv.mod_revision == self.changed_at),
+            (_, Some(_)) => found.is_some_and(|kv| StandbyRevision(kv.mod_revision) == self.changed_at),
         }
     }
 }
@@ -111,9 +113,9 @@ pub(super) enum State {
     /// Both sides are being read to find the correct value.
     Reading(Sides<Option<ReadResult>>),
     /// A repair of the change at this revision is in flight.
-    Sent(Revision),
+    Sent(StandbyRevision),
     /// The key was written again at or before this revision, and the watch has not delivered that yet.
-    Superseded(Revision),
+    Superseded(StandbyRevision),
     /// The key was deleted. It will be copied again from the primary.
     Deleted,
 }
@@ -176,9 +178,10 @@ impl RepairQueue {
     }
 
     /// Schedules a comparison with the primary for a key that changed at `revision` of the standby.
-    pub(super) fn schedule_comparison(&mut self, key: &Bytes, revision: Revision, now_ms: u64) {
+    pub(super) fn schedule_comparison(&mut self, key: &Bytes, revision: StandbyRevision, now_ms: u64) {
         if self.keys.len() < DAMAGED_MAX && !self.keys.contains_key(key) {
-            let damaged = Damaged::without_cached_values(Damage::new(DamageKind::Edited, 0, 0), State::Waiting);
+            let damaged =
+                Damaged::without_cached_values(Damage::new(DamageKind::Edited, UnixMs::ZERO, 0), State::Waiting);
             self.insert(key, Damaged { changed_at: revision, due_ms: now_ms, needs_comparison: true, ..damaged });
         }
     }
@@ -226,7 +229,7 @@ impl RepairQueue {
     }
 
     /// Drops the damage once the standby's watch reaches `revision`, unless it shows another foreign change.
-    pub(super) fn supersede(&mut self, key: &Bytes, revision: Revision) {
+    pub(super) fn supersede(&mut self, key: &Bytes, revision: StandbyRevision) {
         self.superseded.push((revision, key.clone()));
         self.delay(key, u64::MAX, State::Superseded(revision));
     }
@@ -234,7 +237,7 @@ impl RepairQueue {
     /// Ends the repair of a key whose value at `revision` is correct. The key stays tracked until the standby's watch
     /// reaches that revision. Otherwise a late event would be mistaken for the first foreign change, and its previous
     /// value, which is also foreign, for the correct value.
-    pub(super) fn finish_without_repair(&mut self, key: &Bytes, revision: Revision) {
+    pub(super) fn finish_without_repair(&mut self, key: &Bytes, revision: StandbyRevision) {
         let Some(damaged) = self.keys.get_mut(key) else { return };
         damaged.changed_at = damaged.changed_at.max(revision);
         self.supersede(key, revision);

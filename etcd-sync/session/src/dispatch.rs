@@ -15,6 +15,7 @@ use etcd_sync_core::link::paused::{Pause, Skew};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::link::tally::NamespaceCounts;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 
 use self::opening::Opening;
@@ -166,9 +167,9 @@ impl Session {
                 }
                 stage => debug_assert!(false, "the standby is not watched while {}", stage.name()),
             },
-            Input::Progress { side: Side::Primary, revision } => shared.out.update_received(revision),
+            Input::Progress { side: Side::Primary, revision } => shared.out.update_received(PrimaryRevision(revision)),
             Input::Progress { side: Side::Standby, revision } => match &mut self.stage {
-                Stage::Streaming(streaming) => streaming.on_standby_progress(revision),
+                Stage::Streaming(streaming) => streaming.on_standby_progress(StandbyRevision(revision)),
                 stage => debug_assert!(false, "the standby is not watched while {}", stage.name()),
             },
             Input::WatchCompacted { side: Side::Primary } => return Err(Ended::PRIMARY_COMPACTED),
@@ -177,7 +178,7 @@ impl Session {
                 (Stage::Copying(copying), Side::Primary) => copying.on_watch_closed(shared)?,
                 (Stage::Sweeping(sweeping), Side::Standby) => sweeping.watch_standby(&shared.ctx, &mut shared.out),
                 (Stage::Sweeping(_), Side::Primary) if shared.feed.revision_complete => {
-                    shared.out.watch(&shared.ctx, Side::Primary, shared.out.stats.received_revision + 1);
+                    shared.out.watch(&shared.ctx, Side::Primary, (shared.out.stats.received_revision + 1).get());
                 }
                 (Stage::Streaming(streaming), Side::Primary) => {
                     streaming.on_watch_broke(&shared.out.stats);
@@ -399,7 +400,7 @@ impl Stage {
 fn refuse_unreadable<'a>(pauses: impl Iterator<Item = &'a Pause>) -> Result<(), SessionRefusal> {
     for pause in pauses {
         if let Pause::Unreadable { key, problem } = pause {
-            let encrypted = Encrypted { key: key.clone().into(), revision: 0 };
+            let encrypted = Encrypted { key: key.clone().into(), revision: PrimaryRevision::ZERO };
             return Err(SessionRefusal::Undecryptable { key: key.clone(), why: problem.clone(), encrypted });
         }
     }

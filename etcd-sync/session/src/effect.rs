@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::pager::StreamId;
 use etcd_sync_core::etcd::request::{Page, ReadRange, Txn, TxnReply};
@@ -11,6 +12,7 @@ use etcd_sync_core::link::history::RaftReading;
 use etcd_sync_core::link::paused::Pause;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::tally::NamespaceCounts;
+use etcd_sync_core::revision::PrimaryRevision;
 
 use super::refusal::SessionRefusal;
 
@@ -90,10 +92,10 @@ pub enum Input {
         side: Side,
         reading: RaftReading,
     },
-    /// The primary had no change after `revision` at this time, in Unix milliseconds.
+    /// The primary had no change after `revision` at this time.
     PrimaryHead {
-        revision: Revision,
-        at_ms: u64,
+        revision: PrimaryRevision,
+        at_ms: UnixMs,
     },
     /// The standby refused a commit for its size; nothing of it was applied.
     CommitTooLarge {
@@ -191,14 +193,14 @@ pub enum Note {
     /// Streaming has started.
     Streaming {
         /// The primary's revision that the standby is consistent with.
-        revision: Revision,
+        revision: PrimaryRevision,
     },
     /// One key was written (only with detailed logs).
     Wrote {
         key: Bytes,
         deleted: bool,
         /// The primary's revision of the change, or 0 during a copy.
-        revision: Revision,
+        revision: PrimaryRevision,
     },
     /// The key was skipped, because its value exceeds the standby's request size limit.
     TooLarge {
@@ -292,5 +294,5 @@ pub struct Stats {
     /// Size of the ledger of local keys.
     pub local_keys: u64,
     /// The primary's revision up to which every change was received.
-    pub received_revision: Revision,
+    pub received_revision: PrimaryRevision,
 }

@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::object::Owner;
+use etcd_sync_core::revision::PrimaryRevision;
 use foldhash::{HashMap, HashSet};
 
 /// Approximate overhead of an object in the maps. It can exceed the size of a small value.
@@ -18,7 +18,7 @@ pub struct Member {
     pub key: Bytes,
     pub value: Bytes,
     /// The primary's revision of this value.
-    pub revision: Revision,
+    pub revision: PrimaryRevision,
     pub uid: String,
     /// The owners, including those that only an annotation implies.
     pub owners: Vec<Owner>,
@@ -44,7 +44,7 @@ pub struct UnbufferedOwner {
     /// The key of a dependent.
     pub dependent: Bytes,
     /// The newest revision of a dependent: the owner is older, or the dependent is an orphan.
-    pub revision: Revision,
+    pub revision: PrimaryRevision,
 }
 
 /// The buffered objects and their ownership graph.
@@ -279,7 +279,7 @@ mod tests {
         Member {
             key: Bytes::copy_from_slice(format!("/registry/configmaps/apps/{name}").as_bytes()),
             value: Bytes::from_static(b"value"),
-            revision: 1,
+            revision: PrimaryRevision(1),
             uid: name.to_owned(),
             owners: owners.iter().map(owner).collect(),
         }

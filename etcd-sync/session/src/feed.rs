@@ -1,8 +1,8 @@
 //! The primary's changes that are received but not committed to the standby yet.
 
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::history::Witness;
 use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_core::revision::PrimaryRevision;
 
 use super::catch_up::CatchUp;
 use super::manifest::PrimaryHeads;
@@ -14,11 +14,11 @@ use crate::batch::Batcher;
 pub(super) struct PrimaryFeed {
     pub(super) batcher: Batcher,
     /// The primary's newest revision before a copy begins. The copy's watch starts after it.
-    pub(super) primary_revision: Revision,
+    pub(super) primary_revision: PrimaryRevision,
     /// False while only a part of the last revision was received.
     pub(super) revision_complete: bool,
     /// The newest revision with a change that is in scope by key, but filtered by content.
-    pub(super) filtered_at: Revision,
+    pub(super) filtered_at: PrimaryRevision,
     pub(super) catch_up: CatchUp,
     pub(super) heads: PrimaryHeads,
 }
@@ -29,7 +29,7 @@ impl PrimaryFeed {
             batcher: Batcher::resume(checkpoint.revision, checkpoint.offset),
             primary_revision: start.primary_revision,
             revision_complete: true,
-            filtered_at: 0,
+            filtered_at: PrimaryRevision::ZERO,
             catch_up: start.carried.catch_up,
             heads: PrimaryHeads::new(start.primary_revision, start.now.unix_ms),
         }

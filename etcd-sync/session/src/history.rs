@@ -1,11 +1,12 @@
 //! Tracks whether both clusters still have the recorded history, and holds the operator's approval.
 
-use etcd_sync_core::etcd::kv::{Event, Revision};
+use etcd_sync_core::etcd::kv::Event;
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::approval::{Approval, Evidence, Topic};
 use etcd_sync_core::link::history::RaftReading;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
 use super::context::Context;
 use super::identity::Identity;
@@ -28,7 +29,7 @@ impl HistoryState {
         let Start { history, now, .. } = start;
         // The session resumes, or the recorded lists belong to the same history.
         let is_same_history = history.record.as_ref().is_some_and(|record| record.primary == checkpoint.primary)
-            && checkpoint.revision > 0;
+            && checkpoint.revision > PrimaryRevision::ZERO;
         HistoryState {
             identity: Identity::new(history, is_same_history, now.ms),
             trust,
@@ -66,7 +67,7 @@ impl HistoryState {
     pub(super) fn record_ops(&mut self, ctx: &Context, checkpoint: &Checkpoint) -> Vec<Op> {
         let consistent = match checkpoint.phase {
             Phase::Streaming => checkpoint.applied(),
-            Phase::FirstSync | Phase::Resync if self.trust == Trust::NOTHING => 0,
+            Phase::FirstSync | Phase::Resync if self.trust == Trust::NOTHING => PrimaryRevision::ZERO,
             Phase::FirstSync | Phase::Resync => self.trust.floor,
         };
         let primary = checkpoint.primary;
@@ -80,10 +81,10 @@ impl HistoryState {
     }
 
     /// Records a watch event for a key in scope.
-    pub(super) fn update_recent(&mut self, event: &Event, standby_revision: Revision, now_ms: u64) {
+    pub(super) fn update_recent(&mut self, event: &Event, standby_revision: StandbyRevision, now_ms: u64) {
         match event {
             Event::Put(kv) => self.identity.recent.update_put(kv, standby_revision, now_ms),
-            Event::Delete { key, revision } => self.identity.recent.update_delete(key, *revision),
+            Event::Delete { key, revision } => self.identity.recent.update_delete(key, PrimaryRevision(*revision)),
         }
     }
 

@@ -1,11 +1,13 @@
 //! Maintains the evidence that identifies both clusters' histories, so that a restore can be detected.
 
+use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::{Event, Revision};
+use etcd_sync_core::etcd::kv::Event;
 use etcd_sync_core::link::history::{
     Contradiction, HistoryRecord, Observer, RaftMark, RaftReading, Recent, Witness, unchanged_keys,
 };
 use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_core::revision::PrimaryRevision;
 
 use super::HistoryFacts;
 
@@ -54,12 +56,12 @@ impl Identity {
             self.last_event = None;
             return;
         };
-        self.last_event = Witness::new(last.key(), last.revision(), last.value(), true);
+        self.last_event = Witness::new(last.key(), PrimaryRevision(last.revision()), last.value(), true);
     }
 
     /// The last received event as the witness for a checkpoint at `revision`, if it is the last change up to that
     /// revision.
-    pub(super) fn witness_at(&self, revision: Revision, received: Revision) -> Option<&Witness> {
+    pub(super) fn witness_at(&self, revision: PrimaryRevision, received: PrimaryRevision) -> Option<&Witness> {
         self.last_event.as_ref().filter(|last| last.revision == revision || received <= revision)
     }
 
@@ -82,10 +84,10 @@ impl Identity {
     pub(super) fn write(
         &mut self,
         primary: ClusterId,
-        revision: Revision,
-        consistent: Revision,
+        revision: PrimaryRevision,
+        consistent: PrimaryRevision,
         now_ms: u64,
-        unix_ms: u64,
+        unix_ms: UnixMs,
     ) -> HistoryRecord {
         let (changed, created) = self.recent.lists(revision);
         let raft = self.raft();

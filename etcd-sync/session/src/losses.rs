@@ -1,11 +1,12 @@
 //! Guards the deletions and overwrites of a copy. Each is proved correct, approved, saved first, or refused.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision, printable};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
 use etcd_sync_core::etcd::request::{Op, Page};
 use etcd_sync_core::link::approval::{Evidence, Losses};
 use etcd_sync_core::link::provenance::Origin;
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use foldhash::HashMap;
 
 use super::batch::Write;
@@ -114,7 +115,7 @@ impl LossPolicy<'_> {
     /// Whether no other client has changed the synchronized key. The record of edits is complete up to `seen`.
     fn is_untouched(&self, standby: &KeyValue) -> bool {
         !self.history.trust.edits_unknown
-            && standby.mod_revision <= self.standby.origins.revision_bounds.seen
+            && StandbyRevision(standby.mod_revision) <= self.standby.origins.revision_bounds.seen
             && self.standby.edited.is_untouched(&standby.key)
             && !self.standby.ledger.contains(&standby.key)
     }
@@ -126,16 +127,18 @@ impl LossPolicy<'_> {
 
     /// Whether the primary's value is no newer than the synchronized data.
     pub(super) fn is_older(&self, primary: &KeyValue) -> bool {
-        primary.mod_revision <= self.history.trust.floor
+        PrimaryRevision(primary.mod_revision) <= self.history.trust.floor
     }
 
     /// Refuses if an older value of the primary, which differs from the standby's, proves a different history.
     pub(super) fn check_older_value(&self, primary: &KeyValue, standby: &KeyValue) -> Result<(), Ended> {
-        let is_proof = self.history.trust.proves_by_value && primary.mod_revision > self.history.trust.proved;
+        let is_proof =
+            self.history.trust.proves_by_value && PrimaryRevision(primary.mod_revision) > self.history.trust.proved;
         if !is_proof || !self.is_untouched(standby) {
             return Ok(());
         }
-        let evidence = Evidence::ValueDiffers { key: printable(&primary.key), revision: primary.mod_revision };
+        let evidence =
+            Evidence::ValueDiffers { key: printable(&primary.key), revision: PrimaryRevision(primary.mod_revision) };
         Err(Ended::Refused(SessionRefusal::OtherHistory { evidence }))
     }
 
@@ -145,7 +148,7 @@ impl LossPolicy<'_> {
     }
 
     /// Whether the standby's value, last changed at `mod_revision`, must be saved before it is removed.
-    pub(super) fn must_save(&self, key: &Bytes, mod_revision: Revision) -> bool {
+    pub(super) fn must_save(&self, key: &Bytes, mod_revision: StandbyRevision) -> bool {
         let came_into_scope = self.history.trust.other_scope && self.standby.edited.is_untouched(key);
         let is_proved = self.history.trust.covers(mod_revision) && !came_into_scope;
         !is_proved && !self.is_covered(key)
@@ -191,7 +194,7 @@ impl LossGuard<'_> {
             self.tally.unapproved.add_overwrite(&self.policy.ctx.scope, &standby.key);
             self.guard_losses()?;
         }
-        if self.policy.must_save(&standby.key, standby.mod_revision) {
+        if self.policy.must_save(&standby.key, StandbyRevision(standby.mod_revision)) {
             self.save_with_write(standby)?;
         }
         Ok(())
@@ -222,9 +225,9 @@ impl LossGuard<'_> {
     /// Holds a value that only the standby has, in case the primary writes its key before the sweep saves it. This is
     /// needed only if revisions cannot be compared. Otherwise, a watched change is newer than every synchronized value.
     pub(super) fn on_surplus(&mut self, standby: &KeyValue) -> Result<(), Ended> {
-        if self.policy.history.trust.floor != Revision::MAX
+        if self.policy.history.trust.floor != PrimaryRevision::MAX
             || self.policy.standby.origin(standby) == Origin::Local
-            || !self.policy.must_save(&standby.key, standby.mod_revision)
+            || !self.policy.must_save(&standby.key, StandbyRevision(standby.mod_revision))
         {
             return Ok(());
         }
@@ -237,7 +240,7 @@ impl LossGuard<'_> {
 
     /// Like [`Self::on_surplus`], for the waiting values in the range of a page. `primary` has the page's keys.
     pub(super) fn on_surplus_waiting(&mut self, range: &KeyRange, primary: &[KeyValue]) -> Result<(), Ended> {
-        if self.policy.history.trust.floor != Revision::MAX {
+        if self.policy.history.trust.floor != PrimaryRevision::MAX {
             return Ok(());
         }
         for (key, _, changed) in self.policy.standby.surplus_waiting(range, primary) {

@@ -7,6 +7,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::provenance::HistoryRead;
 use etcd_sync_core::link::side::Side;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::STATE_ROOT;
 use etcd_sync_core::walk::ReadTicket;
 use foldhash::HashMap;
@@ -124,12 +125,12 @@ impl Output {
     }
 
     /// Records that all changes of the primary up to `revision` were received.
-    pub(super) fn update_received(&mut self, revision: Revision) {
+    pub(super) fn update_received(&mut self, revision: PrimaryRevision) {
         self.stats.received_revision = self.stats.received_revision.max(revision);
     }
 
     /// Counts the writes of an applied transaction. `revision` is the primary's, or 0 for the puts of a copy.
-    pub(super) fn count_writes(&mut self, ctx: &Context, writes: &[Write], revision: Revision) {
+    pub(super) fn count_writes(&mut self, ctx: &Context, writes: &[Write], revision: PrimaryRevision) {
         for write in writes {
             let deleted =
                 matches!(write, Write::Delete { .. } | Write::DeleteLive { .. } | Write::DeleteWaiting { .. });

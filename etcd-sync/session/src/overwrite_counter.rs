@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, HashSet};
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use common_text::UnixMs;
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::approval::Approval;
 use etcd_sync_core::link::own_revisions::OwnRevisions;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::link::waiting::value_waits;
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
 
@@ -21,10 +23,10 @@ pub struct OverwriteCounter<'a> {
     scope: &'a Scope,
     keyring: &'a Keyring,
     kinds: Kinds,
-    base: Revision,
+    base: StandbyRevision,
     own: OwnRevisions,
     approval: Option<Approval>,
-    now_ms: u64,
+    now_ms: UnixMs,
     /// `None` if the copy has already started and overwritten part of the evidence. The result in the checkpoint
     /// applies instead.
     evidence: Option<InstallationEvidence>,

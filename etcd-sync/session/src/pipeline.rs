@@ -3,8 +3,8 @@
 
 use std::collections::VecDeque;
 
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::paused::Skew;
+use etcd_sync_core::revision::StandbyRevision;
 use foldhash::HashMap;
 
 use super::batch::Write;
@@ -33,11 +33,11 @@ pub(super) struct Pipeline {
     /// Shortest round trip of a commit that moved the checkpoint.
     pub(super) fastest_commit_ms: u64,
     /// The standby's revision at the newest applied commit, or at the start of the session.
-    pub(super) last_commit_revision: Revision,
+    pub(super) last_commit_revision: StandbyRevision,
 }
 
 impl Pipeline {
-    pub(super) fn new(standby_revision: Revision) -> Self {
+    pub(super) fn new(standby_revision: StandbyRevision) -> Self {
         Pipeline {
             in_flight: HashMap::default(),
             pipelined: VecDeque::new(),

@@ -2,13 +2,14 @@
 //! overwrites with older data.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::Page;
 use etcd_sync_core::link::approval::Losses;
 use etcd_sync_core::link::provenance::Origin;
 use etcd_sync_core::link::side::Side;
-use etcd_sync_core::scope::content::Kinds;
-use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::walk::{Chunk, Joined, ReadTicket, Walk, WalkOptions, join};
 
 use super::classify::take_page;
@@ -32,14 +33,14 @@ pub(super) struct Planning {
     to_save: (u64, u64),
     synchronized: u64,
     /// The newest revision of the primary a page was read at.
-    newest_page: Revision,
+    newest_page: PrimaryRevision,
 }
 
 impl Planning {
     pub(super) fn new(scope: &Scope, standby: &StandbyState, trust: Trust) -> Self {
         // Compare values here only if no part of the history is proved. Otherwise, as after an ordinary outage, only
         // the copy compares them, so that they are read once.
-        let deep = trust.proved == 0;
+        let deep = trust.proved == PrimaryRevision::ZERO;
         let walk = if deep { walk_with_values(scope, standby) } else { sweep::walk(&standby.ranges(scope)) };
         Planning {
             walk,
@@ -47,7 +48,7 @@ impl Planning {
             losses: Losses::default(),
             to_save: (0, 0),
             synchronized: 0,
-            newest_page: 0,
+            newest_page: PrimaryRevision::ZERO,
         }
     }
 
@@ -64,7 +65,7 @@ impl Planning {
     }
 
     fn count(&mut self, shared: &mut Shared, chunk: Chunk) -> Result<(), Ended> {
-        self.newest_page = self.newest_page.max(chunk.follow_revision);
+        self.newest_page = self.newest_page.max(PrimaryRevision(chunk.follow_revision));
         for (key, _, changed) in shared.standby.surplus_waiting(&chunk.range, &chunk.follow) {
             self.count_deletion(&shared.loss_policy(), &key, changed, 0);
         }
@@ -83,7 +84,12 @@ impl Planning {
                 }
                 Joined::Lead(kv) if shared.standby.origin(&kv) == Origin::Local => {}
                 Joined::Lead(kv) => {
-                    self.count_deletion(&shared.loss_policy(), &kv.key, kv.mod_revision, kv.value.len());
+                    self.count_deletion(
+                        &shared.loss_policy(),
+                        &kv.key,
+                        StandbyRevision(kv.mod_revision),
+                        kv.value.len(),
+                    );
                 }
                 Joined::Follow(primary) if self.compares_values => shared.schema.learn_kind(&shared.ctx, &primary),
                 Joined::Follow(_) => {}
@@ -107,13 +113,13 @@ impl Planning {
         if policy.loses_when_overwritten(standby) {
             self.losses.add_overwrite(&policy.ctx.scope, &standby.key);
         }
-        if policy.must_save(&standby.key, standby.mod_revision) {
+        if policy.must_save(&standby.key, StandbyRevision(standby.mod_revision)) {
             self.add_to_save(standby.value.len());
         }
         Ok(())
     }
 
-    fn count_deletion(&mut self, policy: &LossPolicy<'_>, key: &Bytes, changed: Revision, value_bytes: usize) {
+    fn count_deletion(&mut self, policy: &LossPolicy<'_>, key: &Bytes, changed: StandbyRevision, value_bytes: usize) {
         self.synchronized += 1;
         if !policy.is_covered(key) {
             self.losses.add_deletion(&policy.ctx.scope, key);

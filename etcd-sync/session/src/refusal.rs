@@ -1,14 +1,14 @@
 //! The reasons why a session cannot start or continue.
 
 use bytes::Bytes;
-use common_text::count;
+use common_text::{UnixMs, count};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::approval::{ApprovalRequest, Evidence, Losses, Topic};
 use etcd_sync_core::link::history::Contradiction;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::BadRecord;
+use etcd_sync_core::revision::PrimaryRevision;
 
 use crate::deletion_guard::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 
@@ -16,7 +16,7 @@ use crate::deletion_guard::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Encrypted {
     pub key: Bytes,
-    pub revision: Revision,
+    pub revision: PrimaryRevision,
 }
 
 /// The reason for a pause. The synchronizer writes no data and checks again later.
@@ -250,7 +250,7 @@ impl SessionRefusal {
     }
 
     /// The request to store, or `None` if this refusal cannot be approved. `primary` is the current cluster ID.
-    pub fn approval_request(&self, primary: ClusterId, now_ms: u64, holder: &str) -> Option<ApprovalRequest> {
+    pub fn approval_request(&self, primary: ClusterId, now_ms: UnixMs, holder: &str) -> Option<ApprovalRequest> {
         let (topic, evidence, losses) = self.topic()?;
         let primary = primary.to_owned();
         let holder = holder.to_owned();

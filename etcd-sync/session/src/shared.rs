@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use etcd_sync_core::etcd::kv::Event;
 use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 
 use super::batch::Write;
@@ -87,7 +88,11 @@ impl Shared {
         self.history.identity.on_events(events, complete);
         self.feed.revision_complete = complete;
         if let Some(last) = events.last() {
-            self.out.update_received(if complete { last.revision() } else { last.revision() - 1 });
+            self.out.update_received(if complete {
+                PrimaryRevision(last.revision())
+            } else {
+                PrimaryRevision(last.revision() - 1)
+            });
         }
     }
 

@@ -20,6 +20,7 @@ use etcd_sync_core::link::paused::Skew;
 use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_STANDBY, StateKeys};
 use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::Kinds;
 use etcd_sync_core::scope::platform::PlatformObjects;
@@ -107,9 +108,9 @@ pub struct Start {
     /// Value of the checkpoint key.
     pub checkpoint: Option<Bytes>,
     /// The highest `mod_revision` of the `checkpoint` and `copied` keys, or 0 if both are absent.
-    pub last_write: Revision,
+    pub last_write: StandbyRevision,
     /// The `mod_revision` of the `copied` key, or 0 if it is absent.
-    pub copied_revision: Revision,
+    pub copied_revision: StandbyRevision,
     /// The revisions of earlier copies.
     pub commit_log: CommitLog,
     /// The values that a first sync would replace. See [`super::OverwriteCounter`].
@@ -125,14 +126,14 @@ pub struct Start {
     pub waiting: Waiting,
     pub skew: Skew,
     /// The standby's revision when all this was read.
-    pub standby_revision: Revision,
+    pub standby_revision: StandbyRevision,
     pub standby_cluster: ClusterId,
     pub primary_cluster: ClusterId,
     /// The [`etcd_sync_core::link::state::IDENTITY`], if it is equal on both clusters. That means that one cluster was
     /// restored from a backup of the other.
     pub same_identity: Option<String>,
     /// The primary's newest revision.
-    pub primary_revision: Revision,
+    pub primary_revision: PrimaryRevision,
     /// Number of the standby's keys below the synchronized prefixes. Counted only if the checkpoint can be resumed and
     /// the backlog may reach [`SessionConfig::backlog_min`].
     pub standby_keys: Option<u64>,
@@ -185,10 +186,7 @@ impl Start {
 /// because the role would keep a wrongly named cluster from being used as a primary.
 pub fn init_role(keys: &StateKeys) -> Txn {
     Txn {
-        compares: vec![
-            Compare::CreateRevision { key: keys.role.clone(), revision: 0 },
-            Compare::CreateRevision { key: keys.checkpoint.clone(), revision: 0 },
-        ],
+        compares: vec![Compare::absent(keys.role.clone()), Compare::absent(keys.checkpoint.clone())],
         success: vec![Op::Put { key: keys.role.clone(), value: Bytes::from_static(ROLE_STANDBY), lease: 0 }],
         failure: vec![],
     }
@@ -309,14 +307,16 @@ pub fn decide_start(start: &Start, scope_fingerprint: &str) -> Result<StartMode,
     }
     let same_scope = start.is_upgrade || recorded.as_ref().is_some_and(|recorded| recorded.scope == scope_fingerprint);
     // A resync for a new scope resets `seen` to 0, so such a resync can be recognized after an interruption.
-    let other_scope =
-        !same_scope || recorded.as_ref().is_some_and(|recorded| recorded.phase == Phase::Resync && recorded.seen == 0);
+    let other_scope = !same_scope
+        || recorded
+            .as_ref()
+            .is_some_and(|recorded| recorded.phase == Phase::Resync && recorded.seen == StandbyRevision::ZERO);
     let streamed = recorded.as_ref().is_some_and(|recorded| recorded.phase == Phase::Streaming);
     let trust = match approval_for(Topic::Unproved) {
         Some(_) => Trust::FULL,
         // Keys that came into scope were never synchronized, so their values on the standby may be from any history.
-        None if other_scope && verified.trust.floor > 0 => {
-            Trust { proved: 0, proves_by_value: false, other_scope, ..verified.trust }
+        None if other_scope && verified.trust.floor > PrimaryRevision::ZERO => {
+            Trust { proved: PrimaryRevision::ZERO, proves_by_value: false, other_scope, ..verified.trust }
         }
         None => Trust {
             proves_by_value: verified.trust.proves_by_value && same_scope && streamed,
@@ -332,14 +332,14 @@ pub fn decide_start(start: &Start, scope_fingerprint: &str) -> Result<StartMode,
         mode: recorded.as_ref().map_or(start.mode, |recorded| recorded.mode),
         primary: cluster,
         phase: if first { Phase::FirstSync } else { Phase::Resync },
-        revision: recorded.as_ref().filter(|_| is_comparable).map_or(0, Checkpoint::applied),
+        revision: recorded.as_ref().filter(|_| is_comparable).map_or(PrimaryRevision::ZERO, Checkpoint::applied),
         offset: 0,
         epoch: start.fence.epoch,
         writes: recorded.as_ref().map_or(0, |recorded| recorded.writes) + 1,
         witness: None,
         scope: scope_fingerprint.into(),
         // The ledger does not cover keys that were out of scope, whatever their age.
-        seen: recorded.as_ref().filter(|_| same_scope).map_or(0, |recorded| recorded.seen),
+        seen: recorded.as_ref().filter(|_| same_scope).map_or(StandbyRevision::ZERO, |recorded| recorded.seen),
         own: recorded.as_ref().map(|recorded| recorded.own.clone()).unwrap_or_default(),
         base: recorded.as_ref().map_or(start.standby_revision, |recorded| recorded.base),
         at_ms: start.now.unix_ms,

@@ -10,10 +10,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
+use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::{Compare, Op, Page};
 use etcd_sync_core::link::provenance::{HistoryRead, Origin, OriginLookup};
 use etcd_sync_core::link::side::Side;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_core::walk::{Chunk, Joined, ReadTicket, Walk, WalkOptions, join};
 
@@ -66,12 +67,12 @@ pub(super) struct Sweeping {
     round: u32,
     batches: u32,
     /// The standby's revision at the first page: everything created before it is checked.
-    seen: Option<Revision>,
+    seen: Option<StandbyRevision>,
     /// The newest revision of the primary a page was read at.
-    newest_page: Revision,
+    newest_page: PrimaryRevision,
     /// Keys to delete, with their expected `create_revision`. A recreated key fails the compare, but an edited one does
     /// not.
-    deletes: BTreeMap<Bytes, Revision>,
+    deletes: BTreeMap<Bytes, StandbyRevision>,
     /// Keys to delete whose value is saved first.
     to_save: BTreeMap<Bytes, Saving>,
     live: LiveKeys,
@@ -96,7 +97,7 @@ impl Sweeping {
             round: 0,
             batches: 0,
             seen: None,
-            newest_page: 0,
+            newest_page: PrimaryRevision::ZERO,
             deletes: BTreeMap::new(),
             to_save: BTreeMap::new(),
             live: LiveKeys::default(),
@@ -129,7 +130,7 @@ impl Sweeping {
     /// that the standby compacts the start revision.
     pub(super) fn watch_standby(&self, ctx: &Context, out: &mut Output) {
         if let Some(seen) = self.seen {
-            out.watch(ctx, Side::Standby, seen + 1);
+            out.watch(ctx, Side::Standby, (seen + 1).get());
         }
     }
 
@@ -143,7 +144,13 @@ impl Sweeping {
         self.findings.audit_due
     }
 
-    pub(super) fn on_committed(&mut self, scope: &Scope, standby: &StandbyState, writes: &[Write], revision: Revision) {
+    pub(super) fn on_committed(
+        &mut self,
+        scope: &Scope,
+        standby: &StandbyState,
+        writes: &[Write],
+        revision: StandbyRevision,
+    ) {
         self.live.on_applied(scope, standby, writes, revision);
     }
 
@@ -156,15 +163,15 @@ impl Sweeping {
             let decision = decide(&scope, &event);
             if is_key_in_scope(decision) {
                 self.findings.on_change(&event, true);
-                shared.history.update_recent(&event, 0, shared.ctx.now.ms);
+                shared.history.update_recent(&event, StandbyRevision::ZERO, shared.ctx.now.ms);
             }
             let write = self.write_for(shared, event, decision)?;
             match &write {
                 Some(write) => self.cancel_superseded(shared, write),
-                None if decision == Decision::InScope => shared.feed.filtered_at = revision,
+                None if decision == Decision::InScope => shared.feed.filtered_at = PrimaryRevision(revision),
                 None => {}
             }
-            shared.feed.batcher.push(revision, write);
+            shared.feed.batcher.push(PrimaryRevision(revision), write);
         }
         if complete {
             shared.feed.batcher.end_revision();
@@ -264,10 +271,10 @@ impl Sweeping {
 
     fn on_chunk(&mut self, shared: &mut Shared, chunk: Chunk) -> Result<(), Ended> {
         if self.seen.is_none() {
-            self.seen = Some(chunk.lead_revision);
+            self.seen = Some(StandbyRevision(chunk.lead_revision));
             self.watch_standby(&shared.ctx, &mut shared.out);
         }
-        self.newest_page = self.newest_page.max(chunk.follow_revision);
+        self.newest_page = self.newest_page.max(PrimaryRevision(chunk.follow_revision));
         // A queued change of a surplus key supersedes the page, even if it was received first.
         let waiting = shared.feed.batcher.keys();
         for (key, created, changed) in shared.standby.surplus_waiting(&chunk.range, &chunk.follow) {
@@ -290,18 +297,18 @@ impl Sweeping {
                     self.live.add(&shared.ctx.scope, &shared.standby, &standby);
                     let is_created = shared.standby.origins.is_created_during_copy(&standby);
                     if is_created {
-                        shared.standby.ledger.add(standby.key.clone(), 0, 0);
+                        shared.standby.ledger.add(standby.key.clone(), StandbyRevision::ZERO, StandbyRevision::ZERO);
                         self.findings.audit_due = true;
                     }
                     let is_expected = is_created && is_endpoints(&shared.ctx.scope, &standby.key);
                     if shared.standby.origins.is_edited_during_copy(&standby) && !is_expected {
                         shared.standby.repairs.schedule_comparison(
                             &standby.key,
-                            standby.mod_revision,
+                            StandbyRevision(standby.mod_revision),
                             shared.ctx.now.ms,
                         );
                         // Rewrite any existing entry, so that the pending comparison survives the end of this session.
-                        shared.standby.edited.upsert_edited(standby.key, 0);
+                        shared.standby.edited.upsert_edited(standby.key, StandbyRevision::ZERO);
                     }
                 }
                 Joined::Follow(primary) if shared.standby.waiting.contains(&primary.key) => {}
@@ -328,9 +335,17 @@ impl Sweeping {
         let bounds = shared.standby.origins.revision_bounds;
         let KeyValue { key, create_revision, mod_revision, .. } = kv;
         match origin {
-            Origin::Local => shared.standby.ledger.add(key, 0, 0),
-            Origin::Synchronized => self.queue_deletion(&shared.loss_policy(), key, create_revision, mod_revision),
-            Origin::NeedsLookup => self.resolve_origin(shared, bounds.lookup(key, create_revision, mod_revision)),
+            Origin::Local => shared.standby.ledger.add(key, StandbyRevision::ZERO, StandbyRevision::ZERO),
+            Origin::Synchronized => self.queue_deletion(
+                &shared.loss_policy(),
+                key,
+                StandbyRevision(create_revision),
+                StandbyRevision(mod_revision),
+            ),
+            Origin::NeedsLookup => self.resolve_origin(
+                shared,
+                bounds.lookup(key, StandbyRevision(create_revision), StandbyRevision(mod_revision)),
+            ),
         }
     }
 
@@ -339,8 +354,8 @@ impl Sweeping {
         &mut self,
         policy: &LossPolicy<'_>,
         key: Bytes,
-        create_revision: Revision,
-        mod_revision: Revision,
+        create_revision: StandbyRevision,
+        mod_revision: StandbyRevision,
     ) {
         if policy.must_save(&policy.ctx.object_key(&key), mod_revision) {
             self.to_save.insert(key, Saving::Wanted);
@@ -402,7 +417,7 @@ impl Sweeping {
         for (key, revision) in std::iter::from_fn(|| self.deletes.pop_first()).take(count) {
             let object = shared.ctx.object_key(&key);
             shared.loss_guard().guard_deletion(&object)?;
-            changes.compares.push(Compare::CreateRevision { key: key.clone(), revision });
+            changes.compares.push(Compare::CreateRevision { key: key.clone(), revision: revision.get() });
             changes.ops.push(Op::Delete { key: key.clone() });
             changes.writes.push(shared.standby.deletion(&shared.ctx, key));
         }
@@ -431,10 +446,14 @@ impl Sweeping {
 /// lease.
 fn record_leased(scope: &Scope, state: &mut StandbyState, standby: &[KeyValue]) {
     for kv in standby.iter().filter(|kv| kv.lease != 0) {
-        let is_synchronized = state.origins.own.contains(kv.create_revision)
-            || state.origins.revision_bounds.origin(false, kv.create_revision, kv.mod_revision) == Origin::Synchronized;
+        let is_synchronized = state.origins.own.contains(StandbyRevision(kv.create_revision))
+            || state.origins.revision_bounds.origin(
+                false,
+                StandbyRevision(kv.create_revision),
+                StandbyRevision(kv.mod_revision),
+            ) == Origin::Synchronized;
         if !is_synchronized && scope.in_scope(&kv.key) {
-            state.ledger.add(kv.key.clone(), 0, 0);
+            state.ledger.add(kv.key.clone(), StandbyRevision::ZERO, StandbyRevision::ZERO);
         }
     }
 }

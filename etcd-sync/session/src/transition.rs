@@ -3,8 +3,9 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{Event, Revision};
+use etcd_sync_core::etcd::kv::Event;
 use etcd_sync_core::link::history::Witness;
+use etcd_sync_core::revision::PrimaryRevision;
 
 use super::key_sets::KeySets;
 
@@ -23,16 +24,16 @@ pub(super) struct CopyFindings {
 impl CopyFindings {
     /// Records a watched change of a key in scope.
     pub(super) fn on_change(&mut self, event: &Event, is_newer_than_its_page: bool) {
-        self.update_newest(event.key(), event.revision(), event.value());
+        self.update_newest(event.key(), PrimaryRevision(event.revision()), event.value());
         if is_newer_than_its_page {
             self.key_sets.on_change(event);
         }
     }
 
     /// Records a change in scope, from a page or the watch, as a witness candidate.
-    pub(super) fn update_newest(&mut self, key: &Bytes, revision: Revision, value: Option<&[u8]>) {
-        let newest = self.newest_change.as_ref().map_or(0, |newest| newest.revision);
-        if revision > newest {
+    pub(super) fn update_newest(&mut self, key: &Bytes, revision: PrimaryRevision, value: Option<&[u8]>) {
+        let newest = self.newest_change.as_ref().map_or(0, |newest| newest.revision.get());
+        if revision > PrimaryRevision(newest) {
             // Pages do not show deletions, so this may not be the last change.
             self.newest_change = Witness::new(key, revision, value, false).or(self.newest_change.take());
         }

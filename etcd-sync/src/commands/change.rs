@@ -24,8 +24,8 @@ pub trait Change {
     fn plan_text(&self, plan: &Self::Plan) -> String;
 
     /// The question that confirms the plan, or `None` if there is nothing to do. It can also refuse a plan that the
-    /// operator has seen, even in a dry run.
-    async fn question(&self, plan: &Self::Plan) -> Result<Option<Question>>;
+    /// operator has seen, even in a dry run, and add the operator's answers to the facts.
+    async fn question(&self, facts: &mut Self::Facts, plan: &Self::Plan) -> Result<Option<Question>>;
 
     async fn execute(&self, facts: Self::Facts, plan: &mut Self::Plan) -> Result<Outcome>;
 
@@ -44,13 +44,13 @@ pub trait Change {
 pub async fn run<C: Change>(command: &C, confirm: ConfirmArgs) -> Result<Ending> {
     // The futures are boxed, because an unoptimized build copies them on the stack of every caller.
     let planned = Box::pin(command.read()).await.and_then(|facts| Ok((command.decide(&facts)?, facts)));
-    let (mut plan, facts) = match planned {
+    let (mut plan, mut facts) = match planned {
         Ok(planned) => planned,
         Err(error) => return Ok(C::ending_without_plan(error)),
     };
     show(&command.plan_text(&plan));
     let confirm_and_execute = async {
-        let Some(question) = Box::pin(command.question(&plan)).await?.filter(|_| !confirm.dry_run) else {
+        let Some(question) = Box::pin(command.question(&mut facts, &plan)).await?.filter(|_| !confirm.dry_run) else {
             return command.outcome_of_plan(&plan);
         };
         confirm.ask_question(&question)?.or_refuse()?;

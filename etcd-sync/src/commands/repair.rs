@@ -64,7 +64,7 @@ impl Change for Repair<'_> {
         text(&report.found, KEYS_SHOWN) + if report.is_complete { "" } else { COMPACTION_NOTE }
     }
 
-    async fn question(&self, report: &RepairReport) -> Result<Option<Question>> {
+    async fn question(&self, _: &mut Self::Facts, report: &RepairReport) -> Result<Option<Question>> {
         Ok((!report.found.is_empty()).then(|| Question::for_keys(report.found.len() as u64, "repair them")))
     }
 

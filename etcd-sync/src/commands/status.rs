@@ -9,6 +9,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::BadRecord;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_inspect::links::{Link, demoted_source, others};
 use etcd_sync_inspect::situation::Observer;
 use etcd_sync_pair::link::gate::Gates;
@@ -104,7 +105,7 @@ async fn read_primary(pair: &Pair, is_standby: bool) -> Result<(Head, Option<Str
     let identity = tokio::time::timeout(PRIMARY_TIMEOUT, pair.primary.identity()).await;
     let identity = identity.map_err(|_| HeadError::TimedOut(PRIMARY_TIMEOUT))?;
     let identity = identity.map_err(|error| HeadError::Failed(error.to_string()))?;
-    let head = Head { cluster: identity.cluster_id, revision: identity.revision };
+    let head = Head { cluster: identity.cluster_id, revision: PrimaryRevision(identity.revision) };
     if !is_standby {
         return Ok((head, None));
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use bytes::Bytes;
 use common_text::count;
-use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision, printable};
+use etcd_sync_core::etcd::kv::{Event, KeyValue, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::{is_standby, mark};
 use etcd_sync_core::link::finished::Finished;
@@ -13,6 +13,7 @@ use etcd_sync_core::link::foreign::{self, Damage, DamageKind, Recreated};
 use etcd_sync_core::link::reverted::save_ops;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::content::{self, CRDS, Kinds, NAMESPACES};
 use etcd_sync_core::scope::profiles::Profiles;
 use etcd_sync_core::scope::{Decision, Scope};
@@ -28,12 +29,12 @@ pub struct ChangeTracker<'a> {
     /// The keys that the current revision records as damaged.
     revision_damaged: HashSet<Bytes>,
     is_own_revision: bool,
-    revision: Revision,
-    touched: BTreeMap<Bytes, Revision>,
+    revision: StandbyRevision,
+    touched: BTreeMap<Bytes, StandbyRevision>,
     /// The keys changed since [`ChangeTracker::clear_changed`].
     changed: BTreeSet<Bytes>,
     /// Revisions that synchronizers wrote.
-    written: BTreeSet<Revision>,
+    written: BTreeSet<StandbyRevision>,
     /// The keys on record as damaged whose last change was a repair.
     repaired: BTreeSet<Bytes>,
     unverified: BTreeSet<Bytes>,
@@ -45,15 +46,15 @@ pub struct ChangeTracker<'a> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TrackerBaseline {
     /// The ledger of local keys is complete up to this revision.
-    pub ledger_revision: Revision,
+    pub ledger_revision: StandbyRevision,
     /// The revision up to which other clients' changes were already examined. Those that need repair are in `damaged`.
-    pub classified_until: Revision,
+    pub classified_until: StandbyRevision,
     /// The standby's revision at which the checkpoint was written.
-    pub last_commit: Revision,
+    pub last_commit: StandbyRevision,
     /// Keys on record as damaged.
     pub damaged: HashSet<Bytes>,
     /// The primary's revision in the checkpoint.
-    pub position: Revision,
+    pub position: PrimaryRevision,
 }
 
 impl<'a> ChangeTracker<'a> {
@@ -64,7 +65,7 @@ impl<'a> ChangeTracker<'a> {
             revision_keys: Vec::new(),
             revision_damaged: HashSet::new(),
             is_own_revision: false,
-            revision: 0,
+            revision: StandbyRevision::ZERO,
             touched: BTreeMap::new(),
             changed: BTreeSet::new(),
             written: BTreeSet::new(),
@@ -80,7 +81,7 @@ impl<'a> ChangeTracker<'a> {
     }
 
     /// Adds the first unrepaired change of a damaged key. Call it before the first event.
-    pub fn add_earlier_change(&mut self, key: &Bytes, revision: Revision) {
+    pub fn add_earlier_change(&mut self, key: &Bytes, revision: StandbyRevision) {
         self.changed.insert(key.clone());
         self.touched.insert(key.clone(), revision);
     }
@@ -101,9 +102,9 @@ impl<'a> ChangeTracker<'a> {
 
     /// Applies the next event. Events must arrive in revision order.
     pub fn on_event(&mut self, event: &Event) {
-        if event.revision() != self.revision {
+        if StandbyRevision(event.revision()) != self.revision {
             self.finish_revision();
-            self.revision = event.revision();
+            self.revision = StandbyRevision(event.revision());
         }
         let in_scope = match event {
             Event::Put(kv) => self.scope.decide_kv(kv) == Decision::InScope,
@@ -118,7 +119,7 @@ impl<'a> ChangeTracker<'a> {
         {
             if Damage::decode(&entry.value).is_some() {
                 self.revision_damaged.insert(key);
-            } else if entry.mod_revision > self.baseline.ledger_revision
+            } else if StandbyRevision(entry.mod_revision) > self.baseline.ledger_revision
                 && Recreated::decode(&entry.value).is_some_and(|one| one.existed_at != self.baseline.position)
             {
                 self.unverified.insert(Bytes::copy_from_slice(&key));
@@ -156,7 +157,7 @@ impl<'a> ChangeTracker<'a> {
 
     /// The keys that other clients changed since [`ChangeTracker::clear_changed`], each with the revision of its first unrepaired
     /// change.
-    pub fn changed(&self) -> Vec<(Bytes, Revision)> {
+    pub fn changed(&self) -> Vec<(Bytes, StandbyRevision)> {
         let touched = self.changed.iter().filter_map(|key| self.touched.get_key_value(key));
         touched.map(|(key, at)| (key.clone(), *at)).collect()
     }
@@ -182,7 +183,7 @@ impl<'a> ChangeTracker<'a> {
     }
 
     /// The revision of a key's first unrepaired change.
-    pub fn first_change(&self, key: &Bytes) -> Option<Revision> {
+    pub fn first_change(&self, key: &Bytes) -> Option<StandbyRevision> {
         self.touched.get(key).copied()
     }
 
@@ -194,7 +195,7 @@ impl<'a> ChangeTracker<'a> {
     /// Whether an object created at this revision may be a synchronized copy. This is always true up to the ledger's
     /// revision, so the caller must also check the ledger of local keys. If the history of the creation is compacted,
     /// the caller must check the ledger of edited keys.
-    pub fn may_be_copy(&self, created: Revision) -> bool {
+    pub fn may_be_copy(&self, created: StandbyRevision) -> bool {
         let TrackerBaseline { ledger_revision, classified_until, last_commit, .. } = self.baseline;
         // The last commits are newer than the ledger, and their events may be among those that are not read again.
         created <= ledger_revision.max(last_commit.min(classified_until)) || self.written.contains(&created)
@@ -208,13 +209,13 @@ pub struct Damaged {
     pub before: KeyValue,
     pub damage_kind: DamageKind,
     /// The key's current mod revision, or 0 if it is absent.
-    pub current_revision: Revision,
+    pub current_revision: StandbyRevision,
     /// The value that a repair would destroy. A deleted or marked object has none.
     pub edit: Option<Bytes>,
     /// Set for a Job that the standby has finished. It waits for the promotion, because a repair would run it again.
     pub finished: Option<Finished>,
     /// A revision of the primary that had the object, or 0 if none is known.
-    pub existed_at: Revision,
+    pub existed_at: PrimaryRevision,
 }
 
 impl Damaged {
@@ -232,10 +233,10 @@ impl Damaged {
         is_synchronized.then(|| Damaged {
             before,
             damage_kind: touch,
-            current_revision: now.map_or(0, |kv| kv.mod_revision),
+            current_revision: now.map_or(StandbyRevision::ZERO, |kv| StandbyRevision(kv.mod_revision)),
             edit,
             finished,
-            existed_at: 0,
+            existed_at: PrimaryRevision::ZERO,
         })
     }
 
@@ -243,7 +244,7 @@ impl Damaged {
     #[must_use]
     pub fn with_checkpoint(self, checkpoint: Option<&Checkpoint>) -> Damaged {
         let streaming = checkpoint.filter(|checkpoint| checkpoint.phase == Phase::Streaming);
-        Damaged { existed_at: streaming.map_or(0, Checkpoint::applied), ..self }
+        Damaged { existed_at: streaming.map_or(PrimaryRevision::ZERO, Checkpoint::applied), ..self }
     }
 
     /// Whether the object was deleted, replaced or marked for deletion.
@@ -286,7 +287,7 @@ pub fn json(damaged: &[Damaged]) -> Vec<DamagedJson<'_>> {
 pub fn repair_txn(keys: &StateKeys, profiles: &Profiles, damaged: &[&Damaged]) -> Txn {
     let save = |one: &&Damaged| Some(save_ops(keys, profiles, &one.before.key, one.edit.clone()?, &one.before.value));
     let unchanged =
-        |one: &&Damaged| Compare::ModRevision { key: one.before.key.clone(), revision: one.current_revision };
+        |one: &&Damaged| Compare::ModRevision { key: one.before.key.clone(), revision: one.current_revision.get() };
     let put = |one: &&Damaged| {
         let Damaged { before: KeyValue { key, value, .. }, damage_kind: touch, finished, existed_at, .. } = one;
         let (place, entry) = match (finished, touch) {
@@ -315,6 +316,8 @@ pub struct DamagedJson<'a> {
 
 #[cfg(test)]
 mod tests {
+    use common_text::UnixMs;
+    use etcd_sync_core::etcd::kv::Revision;
     use etcd_sync_core::scope::ScopeConfig;
 
     use super::*;
@@ -340,8 +343,8 @@ mod tests {
             &scope,
             &keys,
             TrackerBaseline {
-                ledger_revision: 4,
-                classified_until: 4,
+                ledger_revision: StandbyRevision(4),
+                classified_until: StandbyRevision(4),
                 damaged: [Bytes::from(a)].into(),
                 ..TrackerBaseline::default()
             },
@@ -360,16 +363,16 @@ mod tests {
             tracker.on_event(&event);
         }
         tracker.finish_revision();
-        assert_eq!(tracker.changed(), [(Bytes::from(a), 3), (Bytes::from(c), 9)]);
+        assert_eq!(tracker.changed(), [(Bytes::from(a), StandbyRevision(3)), (Bytes::from(c), StandbyRevision(9))]);
         tracker.clear_changed();
         assert_eq!(tracker.changed(), []);
         tracker.on_event(&put(a, 10));
         tracker.on_event(&put(b, 11));
         tracker.finish_revision();
         // `a` keeps the revision of its first change. The synchronizer's write has reset `b`.
-        assert_eq!(tracker.changed(), [(Bytes::from(a), 3), (Bytes::from(b), 11)]);
+        assert_eq!(tracker.changed(), [(Bytes::from(a), StandbyRevision(3)), (Bytes::from(b), StandbyRevision(11))]);
         // Revision 4 is covered by the ledger, 8 is a synchronizer's, and 7 is another client's.
-        assert_eq!([4, 8, 7].map(|created| tracker.may_be_copy(created)), [true, true, false]);
+        assert_eq!([4, 8, 7].map(|created| tracker.may_be_copy(StandbyRevision(created))), [true, true, false]);
     }
 
     #[test]
@@ -380,14 +383,17 @@ mod tests {
         let checkpoint = "/etcd-sync/default/checkpoint";
         let baseline = TrackerBaseline { damaged: [Bytes::from(key)].into(), ..TrackerBaseline::default() };
         let mut tracker = ChangeTracker::new(&scope, &keys, baseline);
-        let value = Damage::new(DamageKind::Deleted, 1, 0).encode();
+        let value = Damage::new(DamageKind::Deleted, UnixMs(1), 0).encode();
         let entry = keys.edited_entry(key.as_bytes());
         let record = Event::Put(KeyValue { key: entry, value, create_revision: 7, mod_revision: 7, lease: 0 });
         for event in [delete(key, 5), put(key, 6), record, delete(key, 7), put(checkpoint, 7)] {
             tracker.on_event(&event);
         }
         tracker.finish_revision();
-        assert_eq!((tracker.changed(), tracker.is_repaired(&key.into())), (vec![(key.into(), 5)], false));
+        assert_eq!(
+            (tracker.changed(), tracker.is_repaired(&key.into())),
+            (vec![(key.into(), StandbyRevision(5))], false)
+        );
 
         [put(key, 8), put(checkpoint, 8)].iter().for_each(|event| tracker.on_event(event));
         tracker.finish_revision();
@@ -399,14 +405,18 @@ mod tests {
         let scope = Scope::new(&ScopeConfig::default()).unwrap();
         let keys = StateKeys::new("default");
         let Event::Put(before) = put("/registry/namespaces/apps", 3) else { unreachable!() };
-        let checkpoint = Checkpoint { revision: 50, ..crate::fixture::checkpoint() };
+        let checkpoint = Checkpoint { revision: PrimaryRevision(50), ..crate::fixture::checkpoint() };
         let gone =
             Damaged::classify(&scope, &Keyring::none(), before, None).unwrap().with_checkpoint(Some(&checkpoint));
         for (position, seen, expected) in [(50, 4, 0), (51, 4, 1), (51, 9, 0)] {
             let mut tracker = ChangeTracker::new(
                 &scope,
                 &keys,
-                TrackerBaseline { ledger_revision: seen, position, ..TrackerBaseline::default() },
+                TrackerBaseline {
+                    ledger_revision: StandbyRevision(seen),
+                    position: PrimaryRevision(position),
+                    ..TrackerBaseline::default()
+                },
             );
             for op in repair_txn(&keys, scope.profiles(), &[&gone]).success {
                 let Op::Put { key, value, lease } = op else { unreachable!() };
@@ -435,7 +445,7 @@ mod tests {
         let gone = Damaged::classify(&scope, &Keyring::none(), before.clone(), None).unwrap();
         assert_eq!(
             (gone.damage_kind, gone.current_revision, gone.is_container(&scope)),
-            (DamageKind::Deleted, 0, true)
+            (DamageKind::Deleted, StandbyRevision::ZERO, true)
         );
         assert_eq!(Damaged::classify(&scope, &Keyring::none(), before.clone(), Some(&before)), None);
         let txn = repair_txn(&keys, scope.profiles(), &[&gone]);

@@ -1,7 +1,7 @@
 //! The result of the chart's uninstall hook. It is stored in the standby, because the hook's log does not last.
 
 use bytes::Bytes;
-use common_text::ago;
+use common_text::{UnixMs, ago};
 use etcd_sync_core::link::state::BadRecord;
 use serde::{Deserialize, Serialize};
 
@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 pub struct HookRecord {
     pub format: u32,
-    /// The end of the hook, in Unix milliseconds.
-    pub at_ms: u64,
+    /// The end of the hook.
+    pub at_ms: UnixMs,
     pub result: HookResult,
     /// Whether an uninstall hook has made this cluster the primary, in this attempt or an earlier one.
     pub promoted: bool,
@@ -38,7 +38,7 @@ impl HookRecord {
         BadRecord::decode("result of the uninstall hook", Self::FORMAT, value)
     }
 
-    pub fn text(&self, now_ms: u64) -> String {
+    pub fn text(&self, now_ms: UnixMs) -> String {
         let result = match self.result {
             HookResult::Allowed => "allowed the uninstallation",
             HookResult::AutoscalersCopied => "made the autoscalers live, and allowed the uninstallation",

@@ -1,7 +1,7 @@
 //! The one view of a cluster: its role and its record of a link, at one revision.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest};
 use etcd_sync_core::link::band::BandMark;
 use etcd_sync_core::link::history::HistoryRecord;
@@ -12,6 +12,7 @@ use etcd_sync_core::link::reclaim::{Reclaim, StoredReclaim};
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, Condition, PrimaryContact};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 
 use crate::fact::Fact;
@@ -21,7 +22,7 @@ use crate::verdict::CheckRecord;
 #[derive(Clone, Debug, Default)]
 pub struct ClusterSnapshot {
     /// The cluster's revision at which all fields were read.
-    pub revision: Revision,
+    pub revision: StandbyRevision,
     /// The role key, whose `mod_revision` is that of the last role change. Before the migration, this is a link's key.
     pub role_entry: Option<KeyValue>,
     pub checkpoint: Fact<Checkpoint>,
@@ -46,13 +47,13 @@ pub struct ClusterSnapshot {
     /// The reason why replication is paused.
     pub condition: Option<Condition>,
     /// The revision at which a leader stored the pause, or 0.
-    pub condition_revision: Revision,
+    pub condition_revision: StandbyRevision,
     /// The last contact with the primary that a leader recorded.
     pub primary_contact: Option<PrimaryContact>,
     /// The revision at which a leader stored that contact, or 0.
-    pub contact_revision: Revision,
+    pub contact_revision: StandbyRevision,
     /// The standby's revision up to which it was repaired while no session ran.
-    pub repaired_revision: Option<Revision>,
+    pub repaired_revision: Option<StandbyRevision>,
     /// Whether the standby's API server can read what was copied; `None`: not known yet.
     pub read_back: Option<ReadBack>,
     pub paused_kinds: Paused,
@@ -69,7 +70,7 @@ pub struct Candidate {
     /// The replica's name.
     pub holder: String,
     /// The epoch that the replica has as leader.
-    pub epoch: Revision,
+    pub epoch: StandbyRevision,
 }
 
 impl ClusterSnapshot {
@@ -96,12 +97,12 @@ impl ClusterSnapshot {
     }
 
     /// The cluster's own revision at its promotion.
-    pub fn promoted_at(&self) -> Option<Revision> {
+    pub fn promoted_at(&self) -> Option<StandbyRevision> {
         self.promotion.entry().map(Promotion::promoted_at)
     }
 
     /// The promotion with this link's point of divergence, and the cluster's own revision at that moment.
-    pub fn link_promotion(&self) -> Result<Option<(Promotion, Revision)>, BadRecord> {
+    pub fn link_promotion(&self) -> Result<Option<(Promotion, StandbyRevision)>, BadRecord> {
         let promotion = match (self.promotion.get()?, self.checkpoint.get()?) {
             (Some(promotion), Some(checkpoint)) => Some(promotion.of_link(&checkpoint)),
             (promotion, _) => promotion,
@@ -115,14 +116,14 @@ impl ClusterSnapshot {
         let same_scope = checkpoint.filter(|checkpoint| scope.matches(&checkpoint.scope));
         OriginBounds {
             base: checkpoint.map_or(self.revision, |checkpoint| checkpoint.base),
-            seen: same_scope.map_or(0, |checkpoint| checkpoint.seen),
+            seen: same_scope.map_or(StandbyRevision::ZERO, |checkpoint| checkpoint.seen),
             last_write: self.last_write(),
             session_start: self.revision,
         }
     }
 
     /// The latest write of any synchronizer of the link; 0 when there was none.
-    pub fn last_write(&self) -> Revision {
-        self.checkpoint.mod_revision().max(self.copied.as_ref().map_or(0, |kv| kv.mod_revision))
+    pub fn last_write(&self) -> StandbyRevision {
+        StandbyRevision(self.checkpoint.mod_revision().max(self.copied.as_ref().map_or(0, |kv| kv.mod_revision)))
     }
 }

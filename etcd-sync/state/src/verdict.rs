@@ -4,13 +4,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use common_text::{age, count, moment};
+use common_text::{UnixMs, age, count, moment};
 use etcd_sync_compare::check::{Basis, CappedList, ComparedAt, Difference, Finding, Report, SurplusReason};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, ROLE_STANDBY, StateKeys};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use serde::{Deserialize, Serialize};
 
 use crate::situation;
@@ -35,17 +36,17 @@ pub struct CheckRecord {
     pub format: u32,
     /// The primary's cluster id.
     pub primary: ClusterId,
-    /// When the comparison ended, in Unix milliseconds by the monitor's clock.
-    pub ended_ms: u64,
+    /// When the comparison ended by the monitor's clock.
+    pub ended_ms: UnixMs,
     pub took_ms: u64,
     /// Which state of the primary was compared.
     pub basis: Basis,
     /// A synchronizer was running.
     pub synchronizer: bool,
-    pub primary_revision: Revision,
+    pub primary_revision: PrimaryRevision,
     /// The primary's newest revision at that time.
-    pub primary_head: Revision,
-    pub standby_revision: Revision,
+    pub primary_head: PrimaryRevision,
+    pub standby_revision: StandbyRevision,
     /// Keys compared.
     pub keys: u64,
     /// Differences that were not examined.
@@ -85,7 +86,7 @@ impl CheckRecord {
     /// The format this program reads and writes.
     pub const FORMAT: u32 = 1;
 
-    pub fn of(report: &Report, primary: ClusterId, ended_ms: u64) -> CheckRecord {
+    pub fn of(report: &Report, primary: ClusterId, ended_ms: UnixMs) -> CheckRecord {
         CheckRecord {
             format: Self::FORMAT,
             primary: primary.to_owned(),
@@ -147,7 +148,9 @@ impl CheckRecord {
 
     /// Whether the result is about the primary in `checkpoint`, and the cluster has been its standby ever since.
     pub(crate) fn is_current(&self, role: &KeyValue, checkpoint: &Checkpoint) -> bool {
-        role.value == ROLE_STANDBY && role.mod_revision <= self.standby_revision && checkpoint.primary == self.primary
+        role.value == ROLE_STANDBY
+            && StandbyRevision(role.mod_revision) <= self.standby_revision
+            && checkpoint.primary == self.primary
     }
 
     /// Whether this result should replace the stored one.
@@ -174,7 +177,7 @@ impl CheckRecord {
         copied: Option<&KeyValue>,
     ) -> Option<Txn> {
         let copied = copied.map_or(0, |kv| kv.mod_revision);
-        if role.value != ROLE_STANDBY || role.mod_revision.max(copied) > self.standby_revision {
+        if role.value != ROLE_STANDBY || StandbyRevision(role.mod_revision.max(copied)) > self.standby_revision {
             return None;
         }
         let compares = vec![
@@ -219,14 +222,14 @@ impl Keys {
 }
 
 /// Whether a comparison ended too long before the last contact with the primary. The duration of the outage does not
-/// count. Times are Unix milliseconds.
-pub fn is_old(ended_ms: u64, contact_ms: Option<u64>) -> bool {
-    contact_ms.is_some_and(|contact| contact.saturating_sub(ended_ms) > AGE_MAX_MS)
+/// count.
+pub fn is_old(ended_ms: UnixMs, contact_ms: Option<UnixMs>) -> bool {
+    contact_ms.is_some_and(|contact| contact.ms_since(ended_ms) > AGE_MAX_MS)
 }
 
 /// Describes the time of a comparison, as in `20.0 s before the last contact with the primary`.
-pub fn when(ended_ms: u64, contact_ms: Option<u64>) -> String {
-    match contact_ms.map_or(0, |contact| contact.saturating_sub(ended_ms)) {
+pub fn when(ended_ms: UnixMs, contact_ms: Option<UnixMs>) -> String {
+    match contact_ms.map_or(0, |contact| contact.ms_since(ended_ms)) {
         0 => "at the last contact with the primary".to_owned(),
         before => format!("{} before the last contact with the primary", age(Duration::from_millis(before))),
     }
@@ -235,10 +238,10 @@ pub fn when(ended_ms: u64, contact_ms: Option<u64>) -> String {
 /// Renders the last result while no new check is possible.
 pub struct LastCheckSummary<'a> {
     pub report: &'a Report,
-    /// The end of the comparison, in Unix milliseconds.
-    pub ended_ms: u64,
-    /// The synchronizer's last contact with the primary, in Unix milliseconds.
-    pub contact_ms: Option<u64>,
+    /// The end of the comparison.
+    pub ended_ms: UnixMs,
+    /// The synchronizer's last contact with the primary.
+    pub contact_ms: Option<UnixMs>,
     /// The advice for the pair. `None` if it was replicating when it was last observed.
     pub advice: Option<&'a situation::Report>,
 }
@@ -287,11 +290,11 @@ impl LastCheckSummary<'_> {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LastCheckJson {
-    ended_ms: u64,
-    contact_ms: Option<u64>,
+    ended_ms: UnixMs,
+    contact_ms: Option<UnixMs>,
     consistent: bool,
     complete: bool,
-    primary_revision: Revision,
+    primary_revision: PrimaryRevision,
     keys_compared: u64,
     missed: u64,
     surplus: u64,
@@ -305,6 +308,7 @@ pub struct LastCheckJson {
 mod tests {
     use super::*;
     use crate::fixture::checkpoint;
+    use etcd_sync_core::etcd::kv::Revision;
 
     fn finding(key: &str, difference: Difference) -> Finding {
         Finding { key: key.into(), difference, object: None, undecryptable: false, too_large: None, is_expected: false }
@@ -315,13 +319,13 @@ mod tests {
         CheckRecord {
             format: CheckRecord::FORMAT,
             primary: checkpoint().primary,
-            ended_ms: 1_767_323_045_000,
+            ended_ms: UnixMs(1_767_323_045_000),
             took_ms: 7,
             basis: Basis::Checkpoint,
             synchronizer: true,
-            primary_revision: 12,
-            primary_head: 12,
-            standby_revision: 40,
+            primary_revision: PrimaryRevision(12),
+            primary_head: PrimaryRevision(12),
+            standby_revision: StandbyRevision(40),
             keys: 100,
             unproved: 0,
             undecryptable: 0,
@@ -343,11 +347,11 @@ mod tests {
         report.missed.count = 1_000;
         report.surplus =
             CappedList { first: vec![finding("/b", surplus), finding(&"x".repeat(BYTES_MAX), surplus)], count: 2 };
-        let verdict = CheckRecord::of(&report, ClusterId(0xc1), 5);
+        let verdict = CheckRecord::of(&report, ClusterId(0xc1), UnixMs(5));
         assert_eq!((verdict.missed.first.len(), verdict.missed.count), (KEYS_MAX, 1_000));
         assert_eq!((verdict.surplus.first.len(), verdict.surplus.count), (1, 2));
         assert_eq!(serde_json::from_slice::<CheckRecord>(&verdict.encode()).unwrap(), verdict);
-        assert_eq!(CheckRecord::of(&verdict.report(), ClusterId(0xc1), 5), verdict);
+        assert_eq!(CheckRecord::of(&verdict.report(), ClusterId(0xc1), UnixMs(5)), verdict);
     }
 
     #[test]
@@ -367,14 +371,17 @@ mod tests {
         let later = |by: u64, missed: &[&str]| CheckRecord {
             ended_ms: verdict(&[]).ended_ms + by,
             keys: 101,
-            primary_revision: 13,
+            primary_revision: PrimaryRevision(13),
             ..verdict(missed)
         };
         let is_due = |new: CheckRecord| new.is_due(Some(&verdict(&[])));
         assert!(verdict(&[]).is_due(None) && is_due(later(1, &["/a"])) && is_due(later(REWRITE_INTERVAL_MS, &[])));
         assert!(!is_due(later(REWRITE_INTERVAL_MS - 1, &[])));
         let at_head = |primary_head| CheckRecord { basis: Basis::Head, primary_head, ..verdict(&[]) };
-        assert!(at_head(13).is_due(Some(&at_head(12))) && !at_head(12).is_due(Some(&at_head(12))));
+        assert!(
+            at_head(PrimaryRevision(13)).is_due(Some(&at_head(PrimaryRevision(12))))
+                && !at_head(PrimaryRevision(12)).is_due(Some(&at_head(PrimaryRevision(12))))
+        );
     }
 
     #[test]
@@ -391,9 +398,13 @@ mod tests {
 
     #[test]
     fn check_result_age_is_measured_at_the_last_contact_with_the_primary() {
-        assert!(!is_old(5, None) && !is_old(5, Some(AGE_MAX_MS + 5)) && is_old(5, Some(AGE_MAX_MS + 6)));
-        assert_eq!(when(5_000, Some(25_000)), "20.0 s before the last contact with the primary");
-        assert_eq!(when(5_000, Some(4_000)), "at the last contact with the primary");
+        assert!(
+            !is_old(UnixMs(5), None)
+                && !is_old(UnixMs(5), Some(UnixMs(AGE_MAX_MS + 5)))
+                && is_old(UnixMs(5), Some(UnixMs(AGE_MAX_MS + 6)))
+        );
+        assert_eq!(when(UnixMs(5_000), Some(UnixMs(25_000))), "20.0 s before the last contact with the primary");
+        assert_eq!(when(UnixMs(5_000), Some(UnixMs(4_000))), "at the last contact with the primary");
         let text = |missed: &[&str], before: u64| {
             let verdict = verdict(missed);
             let report = verdict.report();

@@ -1,13 +1,14 @@
 //! Joins the messages of a watch on the standby into whole revisions.
 
-use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
+use etcd_sync_core::etcd::kv::{Event, KeyValue};
+use etcd_sync_core::revision::StandbyRevision;
 
 /// The events of one revision of the standby.
 #[derive(Clone, Debug)]
-pub struct StandbyRevision {
+pub struct RevisionEvents {
     /// The watch has no event between this revision and `revision`.
-    pub after: Revision,
-    pub revision: Revision,
+    pub after: StandbyRevision,
+    pub revision: StandbyRevision,
     /// The events with their previous values. Empty for a progress notification.
     pub events: Vec<(Event, Option<KeyValue>)>,
 }
@@ -15,13 +16,13 @@ pub struct StandbyRevision {
 /// The state of one watch.
 #[derive(Debug)]
 pub struct Assembler {
-    delivered: Revision,
+    delivered: StandbyRevision,
     incomplete: Vec<(Event, Option<KeyValue>)>,
 }
 
 impl Assembler {
     /// For a watch that starts at `from`.
-    pub fn new(from: Revision) -> Assembler {
+    pub fn new(from: StandbyRevision) -> Assembler {
         Assembler { delivered: from - 1, incomplete: Vec::new() }
     }
 
@@ -31,7 +32,7 @@ impl Assembler {
         events: &[Event],
         previous: &[Option<KeyValue>],
         complete: bool,
-    ) -> Vec<StandbyRevision> {
+    ) -> Vec<RevisionEvents> {
         let mut revisions = Vec::new();
         for (index, event) in events.iter().enumerate() {
             if self.incomplete.last().is_some_and(|(last, _)| last.revision() != event.revision()) {
@@ -45,15 +46,19 @@ impl Assembler {
         revisions
     }
 
-    pub fn on_progress(&mut self, revision: Revision) -> StandbyRevision {
+    pub fn on_progress(&mut self, revision: StandbyRevision) -> RevisionEvents {
         let after = self.delivered;
         self.delivered = after.max(revision);
-        StandbyRevision { after, revision: self.delivered, events: Vec::new() }
+        RevisionEvents { after, revision: self.delivered, events: Vec::new() }
     }
 
-    fn finish(&mut self) -> Option<StandbyRevision> {
+    fn finish(&mut self) -> Option<RevisionEvents> {
         let revision = self.incomplete.last()?.0.revision();
-        let after = std::mem::replace(&mut self.delivered, revision);
-        Some(StandbyRevision { after, revision, events: std::mem::take(&mut self.incomplete) })
+        let after = std::mem::replace(&mut self.delivered, StandbyRevision(revision));
+        Some(RevisionEvents {
+            after,
+            revision: StandbyRevision(revision),
+            events: std::mem::take(&mut self.incomplete),
+        })
     }
 }

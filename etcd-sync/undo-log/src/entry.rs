@@ -9,7 +9,7 @@ use prost::Message;
 /// The entries of one revision of the standby.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Commit {
-    /// A time at which the primary had none of these changes, in Unix milliseconds. 0 if unknown.
+    /// A time at which the primary had none of these changes. 0 if unknown.
     #[prost(uint64, tag = "1")]
     pub after_ms: u64,
     /// The time at which the leader sent the primary's changes. 0 if the commit has none.

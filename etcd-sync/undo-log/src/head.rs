@@ -1,9 +1,11 @@
 //! The record that says which moments the undo log can reach.
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::state::BadRecord;
+use etcd_sync_core::revision::StandbyRevision;
 use foldhash::HashSet;
 use serde::{Deserialize, Serialize};
 
@@ -20,14 +22,14 @@ pub struct Head {
     pub span: Option<Span>,
     /// The last interruption of the log.
     pub gap: Option<Gap>,
-    /// The time at which the log last reached its size limit, in Unix milliseconds. It is cleared after one window.
-    pub full_ms: Option<u64>,
+    /// The time at which the log last reached its size limit. It is cleared after one window.
+    pub full_ms: Option<UnixMs>,
     pub window_ms: u64,
     /// The size of the current span's segments.
     pub bytes: u64,
     pub limit_bytes: u64,
     /// Deleted segments that the standby has not compacted yet, as revisions of the standby and sizes.
-    pub uncompacted: Vec<(Revision, u64)>,
+    pub uncompacted: Vec<(StandbyRevision, u64)>,
     /// The cluster ID of the current span's primary.
     #[serde(default)]
     pub primary: ClusterId,
@@ -47,8 +49,7 @@ pub struct Head {
 #[serde(rename_all = "camelCase")]
 pub struct Gap {
     pub reason: GapReason,
-    /// In Unix milliseconds.
-    pub at_ms: u64,
+    pub at_ms: UnixMs,
 }
 
 impl Head {
@@ -65,7 +66,7 @@ impl Head {
 
     pub fn decode(stored: &KeyValue) -> Result<Head, BadRecord> {
         let mut head: Head = BadRecord::decode("undo log", Head::FORMAT, &stored.value)?;
-        head.on_stored(stored.mod_revision);
+        head.on_stored(StandbyRevision(stored.mod_revision));
         Ok(head)
     }
 
@@ -75,7 +76,7 @@ impl Head {
     }
 
     /// Extends the span up to the standby's revision `cursor`, with a segment if there were entries.
-    pub fn extend(&mut self, cursor: Revision, segment: Option<&SegmentInfo>) {
+    pub fn extend(&mut self, cursor: StandbyRevision, segment: Option<&SegmentInfo>) {
         self.span.iter_mut().for_each(|span| span.cursor = span.cursor.max(cursor));
         self.bytes += segment.map_or(0, |segment| segment.bytes);
     }
@@ -95,7 +96,7 @@ impl Head {
 
     /// Moves the cursor past the head's own write, if nothing came in between. Otherwise a compaction of an idle standby
     /// would look like a gap.
-    pub fn on_stored(&mut self, revision: Revision) {
+    pub fn on_stored(&mut self, revision: StandbyRevision) {
         if let Some(span) = self.span.as_mut().filter(|span| span.cursor + 1 == revision) {
             span.cursor = revision;
         }

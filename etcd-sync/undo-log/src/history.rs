@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::revision::PrimaryRevision;
 
 use crate::entry::Commit;
 use crate::log::{Damaged, UndoLog};
@@ -66,7 +67,7 @@ impl History {
         if let Some(Part { log, .. }) = self.parts.last_mut() {
             let reached = next.log.earliest.revision;
             // If the primary was idle, a resync has only repaired the standby.
-            log.resync_revision = if reached > log.latest { reached } else { 0 };
+            log.resync_revision = if reached > log.latest { reached } else { PrimaryRevision::ZERO };
         }
         self.parts.push(next);
     }
@@ -76,7 +77,7 @@ impl History {
     }
 
     /// The time at which the last span before `at_ms` begins, if there is one.
-    pub fn span_start_before(&self, at_ms: u64) -> Option<u64> {
+    pub fn span_start_before(&self, at_ms: UnixMs) -> Option<UnixMs> {
         self.parts.iter().map(|part| part.log.earliest.at_ms).rfind(|start_ms| *start_ms <= at_ms)
     }
 
@@ -99,7 +100,7 @@ impl History {
     }
 
     /// The last revision before this one that can be reconstructed.
-    pub fn before(&self, revision: Revision) -> Revision {
+    pub fn before(&self, revision: PrimaryRevision) -> PrimaryRevision {
         let log = &self.parts[self.index_of(Target::Revision(revision - 1))].log;
         (revision - 1).max(log.earliest.revision).min(log.latest)
     }
@@ -115,16 +116,16 @@ impl History {
     }
 
     /// Like [`UndoLog::replay`]. A key whose first recorded change follows a gap is uncertain, and has no value.
-    pub fn replay(&self, revision: Revision) -> Result<Replayed, Unreachable> {
+    pub fn replay(&self, revision: PrimaryRevision) -> Result<Replayed, Unreachable> {
         self.run(revision, Replay::new(revision, false))
     }
 
     /// Returns the last value of each key that the primary deleted after `revision`.
-    pub fn replay_deletions(&self, revision: Revision) -> Result<Replayed, Unreachable> {
+    pub fn replay_deletions(&self, revision: PrimaryRevision) -> Result<Replayed, Unreachable> {
         self.run(revision, Replay::new(revision, true))
     }
 
-    fn run(&self, revision: Revision, mut replay: Replay) -> Result<Replayed, Unreachable> {
+    fn run(&self, revision: PrimaryRevision, mut replay: Replay) -> Result<Replayed, Unreachable> {
         let mut gap = None;
         for (index, part) in self.parts.iter().enumerate().skip(self.index_of(Target::Revision(revision))) {
             replay.read(&part.log)?;

@@ -1,8 +1,9 @@
 //! The keys of the undo log, below `/etcd-sync/<link>/undo-log/`.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::Revision;
+use common_text::UnixMs;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
 use crate::moment::Moment;
 
@@ -19,11 +20,10 @@ pub struct LogKeys {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentInfo {
     /// The last revision of the standby in the segment.
-    pub cursor: Revision,
+    pub cursor: StandbyRevision,
     /// The standby's position after the segment.
     pub end: Moment,
-    /// In Unix milliseconds.
-    pub written_ms: u64,
+    pub written_ms: UnixMs,
     /// The compressed size.
     pub bytes: u64,
     /// The number of keys that hold the segment.
@@ -50,7 +50,16 @@ impl LogKeys {
         let name = str::from_utf8(key.strip_prefix(&self.segments_prefix[..])?).ok()?;
         let numbers: Vec<u64> = name.split('-').map(|number| number.parse().ok()).collect::<Option<_>>()?;
         let [cursor, revision, at_ms, written_ms, bytes, parts, part] = numbers[..] else { return None };
-        let end = Moment { revision: revision.try_into().ok()?, at_ms };
-        Some((SegmentInfo { cursor: cursor.try_into().ok()?, end, written_ms, bytes, parts }, part))
+        let end = Moment { revision: PrimaryRevision(revision.try_into().ok()?), at_ms: UnixMs(at_ms) };
+        Some((
+            SegmentInfo {
+                cursor: StandbyRevision(cursor.try_into().ok()?),
+                end,
+                written_ms: UnixMs(written_ms),
+                bytes,
+                parts,
+            },
+            part,
+        ))
     }
 }

@@ -45,7 +45,7 @@ mod target;
 #[cfg(test)]
 mod tests;
 
-pub use assembler::{Assembler, StandbyRevision};
+pub use assembler::{Assembler, RevisionEvents};
 pub use entry::{Commit, Entry, EntryKind, Version};
 pub use head::{Gap, Head};
 pub use history::{History, Part, Replayed, Unrecorded};

@@ -1,8 +1,9 @@
 //! One span of the undo log in memory, as a command reads it.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::Revision;
+use common_text::UnixMs;
 use etcd_sync_core::link::state::PrimaryContact;
+use etcd_sync_core::revision::PrimaryRevision;
 
 use crate::entry::Commit;
 use crate::moment::Moment;
@@ -16,11 +17,11 @@ pub const REPLAY_BYTES_MAX: usize = 1 << 30;
 pub struct UndoLog {
     pub earliest: Moment,
     /// The last revision of the primary that the standby has applied completely.
-    pub latest: Revision,
-    /// The last time at which the primary is known to have had no later change, in Unix milliseconds.
-    pub complete_ms: u64,
+    pub latest: PrimaryRevision,
+    /// The last time at which the primary is known to have had no later change.
+    pub complete_ms: UnixMs,
     /// The revision of the changes that a resync has applied after `latest`. 0 if there are none.
-    pub resync_revision: Revision,
+    pub resync_revision: PrimaryRevision,
     /// The compressed segments, oldest first.
     pub segments: Vec<Bytes>,
 }
@@ -31,12 +32,12 @@ pub struct Damaged;
 
 impl UndoLog {
     /// The value of [`UndoLog::complete_ms`] for the checkpoint's position and the leader's last contact with the primary.
-    pub fn complete_until(applied: Moment, contact: Option<&PrimaryContact>) -> u64 {
+    pub fn complete_until(applied: Moment, contact: Option<&PrimaryContact>) -> UnixMs {
         match contact {
             Some(contact) if contact.revision <= applied.revision => contact.at_ms,
             // Revisions out of scope move the checkpoint late, and repairs write it without the primary, so both times count.
             Some(contact) if !contact.stalled => contact.at_ms.min(applied.at_ms),
-            _ => 0,
+            _ => UnixMs::ZERO,
         }
     }
 
@@ -45,7 +46,7 @@ impl UndoLog {
         for segment in &self.segments {
             for mut commit in Segment::commits(segment).ok_or(Damaged)? {
                 if commit.is_resync {
-                    commit.entries.iter_mut().for_each(|entry| entry.revision = self.resync_revision);
+                    commit.entries.iter_mut().for_each(|entry| entry.revision = self.resync_revision.get());
                 }
                 each(commit);
             }

@@ -1,17 +1,17 @@
 //! A point in the primary's history.
 
-use common_text::moment;
-use etcd_sync_core::etcd::kv::Revision;
+use common_text::{UnixMs, moment};
 use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_core::revision::PrimaryRevision;
 use serde::{Deserialize, Serialize};
 
 /// A revision of the primary, and the time at which the standby received it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Moment {
-    pub revision: Revision,
-    /// In Unix milliseconds, by the leader's clock.
-    pub at_ms: u64,
+    pub revision: PrimaryRevision,
+    /// By the leader's clock.
+    pub at_ms: UnixMs,
 }
 
 impl Moment {

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use common_text::{age, moment};
+use common_text::{UnixMs, age, moment};
 use serde::Serialize;
 
 use crate::head::{Gap, Head};
@@ -25,7 +25,7 @@ pub struct Reach {
     /// The resources whose changes are not recorded, because they are paused.
     pub paused_kinds: Vec<String>,
     /// See [`Head::full_ms`].
-    pub full_ms: Option<u64>,
+    pub full_ms: Option<UnixMs>,
     pub window_ms: u64,
     pub bytes: u64,
     pub limit_bytes: u64,
@@ -33,12 +33,12 @@ pub struct Reach {
 
 impl Reach {
     /// `interruption` is a gap that the leader has not recorded yet.
-    pub fn new(head: &Head, interruption: Option<GapReason>, now_ms: u64) -> Reach {
+    pub fn new(head: &Head, interruption: Option<GapReason>, now_ms: UnixMs) -> Reach {
         let Head { span, gap, full_ms, window_ms, limit_bytes, .. } = *head;
         let ended = head.ended.iter().find(|ended| !ended.has_expired(now_ms)).map(|ended| ended.span);
         let oldest = ended.or(span.filter(|_| interruption.is_some())).map(|span| span.earliest);
         let bytes = head.total_bytes();
-        let limits_reach = |gap: &Gap| span.is_none() || now_ms.saturating_sub(gap.at_ms) < window_ms;
+        let limits_reach = |gap: &Gap| span.is_none() || now_ms.ms_since(gap.at_ms) < window_ms;
         let gap = interruption.map(|reason| Gap { reason, at_ms: now_ms }).or(gap.filter(limits_reach));
         let earliest = span.filter(|_| interruption.is_none()).map(|span| span.earliest);
         Reach { enabled: true, earliest, oldest, gap, paused_kinds: Vec::new(), full_ms, window_ms, bytes, limit_bytes }

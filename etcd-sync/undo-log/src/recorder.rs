@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
 use etcd_sync_core::link::fence::is_command;
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact, ROLE_STANDBY, StateKeys};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use foldhash::{HashMap, HashSet};
 
-use crate::assembler::StandbyRevision;
+use crate::assembler::RevisionEvents;
 use crate::entry::{Commit, Entry, EntryKind, Version};
 use crate::keys::LogKeys;
 use crate::log::UndoLog;
@@ -27,7 +29,7 @@ pub struct Recorder {
     scope: Arc<Scope>,
     keys: StateKeys,
     manifest_key: Bytes,
-    seen: Revision,
+    seen: StandbyRevision,
     checkpoint: Checkpoint,
     contact: Option<PrimaryContact>,
     /// The keys whose live objects are not copies.
@@ -37,7 +39,7 @@ pub struct Recorder {
     before_resync: Option<Moment>,
     /// A kind was paused before the running resync, so the values that it replaces may be outdated.
     had_paused_kinds: bool,
-    end: Option<(Ending, Revision)>,
+    end: Option<(Ending, StandbyRevision)>,
 }
 
 /// An event with the scope's decision about its key.
@@ -76,7 +78,7 @@ impl Recorder {
     pub fn new(
         scope: Arc<Scope>,
         keys: &StateKeys,
-        seen: Revision,
+        seen: StandbyRevision,
         checkpoint: Checkpoint,
         contact: Option<PrimaryContact>,
         local: impl IntoIterator<Item = Bytes>,
@@ -97,7 +99,7 @@ impl Recorder {
     }
 
     /// The standby's revision up to which all events are recorded.
-    pub fn seen(&self) -> Revision {
+    pub fn seen(&self) -> StandbyRevision {
         self.seen
     }
 
@@ -120,7 +122,7 @@ impl Recorder {
     }
 
     /// The ending of the span and its revision on the standby, once the recorder has reached it.
-    pub fn end(&self) -> Option<(Ending, Revision)> {
+    pub fn end(&self) -> Option<(Ending, StandbyRevision)> {
         self.end
     }
 
@@ -151,7 +153,7 @@ impl Recorder {
     ///
     /// # Errors
     /// The span has ended. Its entries can still be taken.
-    pub fn observe(&mut self, revision: &StandbyRevision) -> Result<bool, Ending> {
+    pub fn observe(&mut self, revision: &RevisionEvents) -> Result<bool, Ending> {
         if let Some((ending, _)) = self.end {
             return Err(ending);
         }
@@ -167,16 +169,16 @@ impl Recorder {
 
     /// The standby's revision up to which the ledger of local keys was complete at the last checkpoint. The ledger lags, so pass a
     /// new recorder the revisions from there to its start through [`Recorder::track_local`].
-    pub fn ledger_revision(&self) -> Revision {
+    pub fn ledger_revision(&self) -> StandbyRevision {
         self.checkpoint.seen.min(self.seen)
     }
 
     /// Updates the local keys for a revision, without recording it.
-    pub fn track_local(&mut self, revision: &StandbyRevision) {
+    pub fn track_local(&mut self, revision: &RevisionEvents) {
         self.update_local(&self.apply_scope(revision));
     }
 
-    fn apply_scope<'a>(&self, revision: &'a StandbyRevision) -> Vec<ScopedEvent<'a>> {
+    fn apply_scope<'a>(&self, revision: &'a RevisionEvents) -> Vec<ScopedEvent<'a>> {
         let events = revision.events.iter().map(|(event, previous)| ScopedEvent {
             event,
             previous: previous.as_ref(),
@@ -206,7 +208,7 @@ impl Recorder {
         self.local.extend(listed.iter().map(|key| Bytes::copy_from_slice(key)));
     }
 
-    fn record(&mut self, revision: &StandbyRevision) -> Result<(), Ending> {
+    fn record(&mut self, revision: &RevisionEvents) -> Result<(), Ending> {
         let events = self.apply_scope(revision);
         let parsed = self.parse(&events)?;
         if let Some(next) = &parsed.checkpoint {
@@ -240,7 +242,7 @@ impl Recorder {
             return Ok(());
         }
         // A resync that cannot compare the revisions begins at 0.
-        if next.primary != last.primary || next.revision == 0 {
+        if next.primary != last.primary || next.revision == PrimaryRevision::ZERO {
             return Err(Ending::NewHistory);
         }
         match next.phase {
@@ -334,8 +336,8 @@ impl Recorder {
                 is_damaged: self.had_paused_kinds,
             })
         });
-        let after_ms = self.before_resync.map_or(0, |before| before.at_ms);
-        Commit { after_ms, at_ms: self.checkpoint.at_ms, entries: entries.collect(), is_resync: true }
+        let after_ms = self.before_resync.map_or(0, |before| before.at_ms.get());
+        Commit { after_ms, at_ms: self.checkpoint.at_ms.get(), entries: entries.collect(), is_resync: true }
     }
 
     /// The entries for a commit of the primary's changes.
@@ -366,9 +368,13 @@ impl Recorder {
         });
         // A new session has no time for the changes of its backlog, but an earlier leader's last contact precedes them.
         let first = manifest.changes.first().map_or(0, |change| change.revision);
-        let contact_ms = self.contact.as_ref().filter(|contact| contact.revision < first).map(|contact| contact.at_ms);
-        let after_ms = manifest.after_ms.max(contact_ms.unwrap_or(0));
-        Commit { after_ms, at_ms: checkpoint.at_ms, entries: entries.collect(), is_resync: false }
+        let contact_ms = self
+            .contact
+            .as_ref()
+            .filter(|contact| contact.revision < PrimaryRevision(first))
+            .map(|contact| contact.at_ms);
+        let after_ms = manifest.after_ms.max(contact_ms.map_or(0, UnixMs::get));
+        Commit { after_ms, at_ms: checkpoint.at_ms.get(), entries: entries.collect(), is_resync: false }
     }
 
     /// The entry for a write that is not a change of the primary. Changes of local objects have none.

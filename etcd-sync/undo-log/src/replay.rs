@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::revision::PrimaryRevision;
 use foldhash::{HashMap, HashSet};
 
 use crate::entry::{Entry, EntryKind, Version};
@@ -27,7 +27,7 @@ pub struct EarlierValue {
 
 #[derive(Default)]
 pub(crate) struct Replay {
-    revision: Revision,
+    revision: PrimaryRevision,
     /// Ignores creations and edits, so each key gets the value that it had before its deletion.
     only_deletions: bool,
     values: BTreeMap<Bytes, EarlierValue>,
@@ -45,7 +45,7 @@ pub(crate) struct Replay {
 impl UndoLog {
     /// Returns the earlier value of each key that may have changed after `revision`. The standby still has the values of
     /// all other keys.
-    pub fn replay(&self, revision: Revision) -> Result<BTreeMap<Bytes, EarlierValue>, Unreachable> {
+    pub fn replay(&self, revision: PrimaryRevision) -> Result<BTreeMap<Bytes, EarlierValue>, Unreachable> {
         let mut replay = Replay::new(revision, false);
         replay.read(self)?;
         Ok(replay.finish())
@@ -53,7 +53,7 @@ impl UndoLog {
 }
 
 impl Replay {
-    pub(crate) fn new(revision: Revision, only_deletions: bool) -> Replay {
+    pub(crate) fn new(revision: PrimaryRevision, only_deletions: bool) -> Replay {
         Replay { revision, only_deletions, ..Replay::default() }
     }
 
@@ -95,7 +95,7 @@ impl Replay {
     fn apply(&mut self, entry: Entry) {
         let kind = entry.kind();
         match kind {
-            _ if entry.revision <= self.revision => {}
+            _ if PrimaryRevision(entry.revision) <= self.revision => {}
             EntryKind::Marked => _ = self.terminating.insert(Bytes::copy_from_slice(&entry.key)),
             _ => _ = self.terminating.remove(&entry.key),
         }
@@ -119,12 +119,12 @@ impl Replay {
         if self.absent.remove(&entry.key) {
             self.bytes -= size(&entry.key, None);
         }
-        if kind == EntryKind::Deleted && entry.revision <= self.revision {
+        if kind == EntryKind::Deleted && PrimaryRevision(entry.revision) <= self.revision {
             let (key, _) = self.copy(&entry.key, None);
             self.absent.insert(key);
         }
         let is_ignored = self.only_deletions && matches!(kind, EntryKind::Created | EntryKind::Updated);
-        if is_ignored || kind == EntryKind::Repaired || entry.revision <= self.revision {
+        if is_ignored || kind == EntryKind::Repaired || PrimaryRevision(entry.revision) <= self.revision {
             return;
         }
         // Only the leader writes waiting values.

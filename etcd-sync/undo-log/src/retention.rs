@@ -5,7 +5,8 @@
 
 use std::collections::VecDeque;
 
-use etcd_sync_core::etcd::kv::Revision;
+use common_text::UnixMs;
+use etcd_sync_core::revision::StandbyRevision;
 
 use crate::head::{Gap, Head};
 use crate::keys::SegmentInfo;
@@ -30,7 +31,7 @@ pub struct Retention {
     pub head: Head,
     segments: VecDeque<SegmentInfo>,
     /// The time of the first deletion in the last entry of [`Head::uncompacted`].
-    last_entry_ms: u64,
+    last_entry_ms: UnixMs,
 }
 
 impl Retention {
@@ -39,7 +40,7 @@ impl Retention {
         head.ended.retain(|ended| {
             ended.expires_ms.is_none() || ended.bytes == 0 || segments.iter().any(|one| ended.span.contains(one))
         });
-        Retention { head, segments: segments.into(), last_entry_ms: 0 }
+        Retention { head, segments: segments.into(), last_entry_ms: UnixMs::ZERO }
     }
 
     /// The segments of a span, oldest first.
@@ -59,7 +60,7 @@ impl Retention {
     }
 
     /// Begins to record after the standby's revision `cursor`.
-    pub fn begin(&mut self, earliest: Moment, cursor: Revision) {
+    pub fn begin(&mut self, earliest: Moment, cursor: StandbyRevision) {
         self.head.span = Some(Span { earliest, start: cursor, cursor });
         self.head.latest = Some(earliest);
     }
@@ -71,23 +72,23 @@ impl Retention {
     }
 
     /// Extends the log up to the standby's revision `cursor`, with a segment if there were entries.
-    pub fn extend(&mut self, cursor: Revision, segment: Option<SegmentInfo>) {
+    pub fn extend(&mut self, cursor: StandbyRevision, segment: Option<SegmentInfo>) {
         self.head.extend(cursor, segment.as_ref());
         self.segments.extend(segment);
     }
 
     /// Records that the size limit is reached.
-    pub fn on_full(&mut self, now_ms: u64) {
+    pub fn on_full(&mut self, now_ms: UnixMs) {
         if self.head.full_ms.is_none_or(|at_ms| now_ms >= at_ms + UPDATE_INTERVAL_MS) {
             self.head.full_ms = Some(now_ms);
         }
     }
 
     /// Removes and returns the segments that are too old, or that must make room.
-    pub fn trim(&mut self, now_ms: u64) -> Vec<SegmentInfo> {
+    pub fn trim(&mut self, now_ms: UnixMs) -> Vec<SegmentInfo> {
         let mut removed = Vec::new();
         while let Some(oldest) = self.segments.front().copied() {
-            let age_ms = now_ms.saturating_sub(oldest.written_ms);
+            let age_ms = now_ms.ms_since(oldest.written_ms);
             if age_ms < self.head.window_ms {
                 let is_large = age_ms >= PROTECTED_MS && self.head.total_bytes() > self.head.limit_bytes / 2;
                 if !is_large && self.head.ended.len() <= ENDED_SPANS_MAX {
@@ -104,7 +105,7 @@ impl Retention {
         {
             self.head.ended.remove(0);
         }
-        self.head.full_ms.take_if(|at_ms| now_ms.saturating_sub(*at_ms) > self.head.window_ms);
+        self.head.full_ms.take_if(|at_ms| now_ms.ms_since(*at_ms) > self.head.window_ms);
         removed
     }
 
@@ -131,7 +132,7 @@ impl Retention {
     }
 
     /// Ends the current span at the standby's revision `end`. Its segments stay.
-    pub fn end_span(&mut self, ending: Ending, end: Revision, has_unstored: bool, now_ms: u64) {
+    pub fn end_span(&mut self, ending: Ending, end: StandbyRevision, has_unstored: bool, now_ms: UnixMs) {
         let Some((latest, span)) = self.latest().zip(self.head.span.take()) else { return };
         let head = &mut self.head;
         head.gap = Some(Gap { reason: ending.gap_reason(), at_ms: now_ms });
@@ -150,7 +151,7 @@ impl Retention {
     }
 
     /// Ends the log because the standby is short of space, and returns all segments.
-    pub fn give_way(&mut self, now_ms: u64) -> Vec<SegmentInfo> {
+    pub fn give_way(&mut self, now_ms: UnixMs) -> Vec<SegmentInfo> {
         self.head.span = None;
         self.head.gap = Some(Gap { reason: GapReason::Space, at_ms: now_ms });
         self.on_full(now_ms);
@@ -164,7 +165,7 @@ impl Retention {
     }
 
     /// Counts segments that were deleted at a revision of the standby.
-    pub fn on_deleted(&mut self, revision: Revision, bytes: u64, now_ms: u64) {
+    pub fn on_deleted(&mut self, revision: StandbyRevision, bytes: u64, now_ms: UnixMs) {
         let uncompacted = &mut self.head.uncompacted;
         let is_shared = uncompacted.len() >= UNCOMPACTED_MAX || now_ms < self.last_entry_ms + UPDATE_INTERVAL_MS;
         match uncompacted.last_mut().filter(|_| is_shared) {

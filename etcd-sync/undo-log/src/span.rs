@@ -1,7 +1,8 @@
 //! Spans: the parts of the undo log that are recorded without interruption.
 
+use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::revision::StandbyRevision;
 use serde::{Deserialize, Serialize};
 
 use crate::keys::SegmentInfo;
@@ -13,9 +14,9 @@ use crate::moment::Moment;
 pub struct Span {
     pub earliest: Moment,
     /// The segments cover the standby's revisions after this one.
-    pub start: Revision,
+    pub start: StandbyRevision,
     /// The segments cover the standby's revisions up to this one. Later changes are only in the standby's history.
-    pub cursor: Revision,
+    pub cursor: StandbyRevision,
 }
 
 /// A span that takes no more changes. Releases that know only one span ignore it.
@@ -30,14 +31,13 @@ pub struct EndedSpan {
     /// The size of its segments.
     pub bytes: u64,
     pub ending: Ending,
-    /// In Unix milliseconds.
-    pub ended_ms: u64,
+    pub ended_ms: UnixMs,
     /// The standby's revision of the ending.
-    pub end: Revision,
+    pub end: StandbyRevision,
     /// The changes after the cursor did not fit or were too many to read, and are only in the standby's history.
     pub has_unstored: bool,
-    /// The time at which a lease deletes the segments, in Unix milliseconds.
-    pub expires_ms: Option<u64>,
+    /// The time at which a lease deletes the segments.
+    pub expires_ms: Option<UnixMs>,
 }
 
 /// The event that ends a span.
@@ -76,7 +76,7 @@ impl Span {
 }
 
 impl EndedSpan {
-    pub fn has_expired(&self, now_ms: u64) -> bool {
+    pub fn has_expired(&self, now_ms: UnixMs) -> bool {
         self.expires_ms.is_some_and(|expires_ms| expires_ms <= now_ms)
     }
 }

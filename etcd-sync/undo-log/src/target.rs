@@ -3,8 +3,8 @@
 //! etcd has no timestamps. A change was made after the leader last saw the primary without it, and before the leader
 //! applied it. The second time decides, so a moment never includes a change that was made later.
 
-use common_text::moment;
-use etcd_sync_core::etcd::kv::Revision;
+use common_text::{UnixMs, moment};
+use etcd_sync_core::revision::PrimaryRevision;
 
 use crate::log::{Damaged, REPLAY_BYTES_MAX, UndoLog};
 use crate::moment::Moment;
@@ -17,9 +17,8 @@ const UNCERTAINTY_MAX_MS: u64 = 2_000;
 /// The moment that an operator asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// In Unix milliseconds.
-    Time(u64),
-    Revision(Revision),
+    Time(UnixMs),
+    Revision(PrimaryRevision),
 }
 
 /// The reason why a moment cannot be reconstructed.
@@ -28,25 +27,25 @@ pub enum Unreachable {
     #[error("{asked} is before the undo log begins. The earliest moment is --to revision:{} ({})", earliest.revision, moment(earliest.at_ms))]
     TooEarly { asked: Target, earliest: Moment },
     #[error("the standby has not applied revision {asked}. The latest moment is --to revision:{latest}")]
-    NotApplied { asked: Revision, latest: Revision },
+    NotApplied { asked: PrimaryRevision, latest: PrimaryRevision },
     #[error(
         "{} is inside a backlog: the changes after revision {} reached the standby at {}, and etcd does not record when \
          they were made. Find the revision with `etcd-sync rewind list`, and pass --to revision:N",
         moment(*asked_ms), before.revision, moment(*applied_ms)
     )]
-    InBacklog { asked_ms: u64, before: Moment, applied_ms: u64 },
+    InBacklog { asked_ms: UnixMs, before: Moment, applied_ms: UnixMs },
     #[error(
         "{} is after the last moment that the standby is known to have, and the primary may have changed in between. \
          For the standby's latest values, pass --to revision:{} ({})",
         moment(*asked_ms), latest.revision, moment(latest.at_ms)
     )]
-    TooLate { asked_ms: u64, latest: Moment },
+    TooLate { asked_ms: UnixMs, latest: Moment },
     #[error(
         "{} occurs twice in the undo log, because the leader's clock went back. Find the revision with `etcd-sync rewind \
          list`, and pass --to revision:N",
         moment(*asked_ms)
     )]
-    ClockWentBack { asked_ms: u64 },
+    ClockWentBack { asked_ms: UnixMs },
     #[error(
         "the values to restore take more than {} MiB. Choose a later moment",
         REPLAY_BYTES_MAX >> 20
@@ -76,14 +75,14 @@ impl UndoLog {
         }
         let mut at_ms = self.earliest.at_ms;
         self.for_each_commit(|commit| {
-            if commit.changes().next().is_some_and(|first| first.revision <= revision) {
-                at_ms = commit.at_ms;
+            if commit.changes().next().is_some_and(|first| PrimaryRevision(first.revision) <= revision) {
+                at_ms = UnixMs(commit.at_ms);
             }
         })?;
         Ok(Moment { revision, at_ms })
     }
 
-    fn revision_at(&self, asked_ms: u64) -> Result<Revision, Unreachable> {
+    fn revision_at(&self, asked_ms: UnixMs) -> Result<PrimaryRevision, Unreachable> {
         let mut before = self.earliest;
         let mut next = None;
         let mut went_back = false;
@@ -93,11 +92,11 @@ impl UndoLog {
             if commit.is_resync {
                 return;
             }
-            if commit.at_ms > asked_ms {
+            if UnixMs(commit.at_ms) > asked_ms {
                 next.get_or_insert((commit.after_ms, commit.at_ms));
             } else {
                 went_back |= next.is_some();
-                before = Moment { revision: last.revision, at_ms: commit.at_ms };
+                before = Moment { revision: PrimaryRevision(last.revision), at_ms: UnixMs(commit.at_ms) };
             }
         })?;
         let latest = Moment { revision: self.latest, at_ms: self.complete_ms.max(before.at_ms) };
@@ -106,8 +105,8 @@ impl UndoLog {
                 Err(Unreachable::TooEarly { asked: Target::Time(asked_ms), earliest: self.earliest })
             }
             _ if went_back => Err(Unreachable::ClockWentBack { asked_ms }),
-            Some((after_ms, applied_ms)) if after_ms + UNCERTAINTY_MAX_MS < asked_ms => {
-                Err(Unreachable::InBacklog { asked_ms, before, applied_ms })
+            Some((after_ms, applied_ms)) if UnixMs(after_ms + UNCERTAINTY_MAX_MS) < asked_ms => {
+                Err(Unreachable::InBacklog { asked_ms, before, applied_ms: UnixMs(applied_ms) })
             }
             None if latest.at_ms + UNCERTAINTY_MAX_MS < asked_ms => Err(Unreachable::TooLate { asked_ms, latest }),
             _ => Ok(before.revision),

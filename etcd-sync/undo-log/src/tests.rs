@@ -1,6 +1,8 @@
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::state::{Checkpoint, PrimaryContact, StateKeys};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
 use super::*;
 
@@ -20,10 +22,10 @@ fn log(commits: Vec<(u64, u64, Entry)>) -> UndoLog {
         segment.push(&Commit { after_ms, at_ms, entries: vec![entry], is_resync: false });
     }
     UndoLog {
-        earliest: Moment { revision: 10, at_ms: 1_000 },
-        latest,
-        complete_ms: 8_000,
-        resync_revision: 0,
+        earliest: Moment { revision: PrimaryRevision(10), at_ms: UnixMs(1_000) },
+        latest: PrimaryRevision(latest),
+        complete_ms: UnixMs(8_000),
+        resync_revision: PrimaryRevision::ZERO,
         segments: vec![segment.compress()],
     }
 }
@@ -33,41 +35,53 @@ fn update(revision: i64) -> Entry {
 }
 
 fn value_at(log: &UndoLog, revision: i64) -> Option<Bytes> {
-    log.replay(revision).unwrap().remove(&b"a"[..]).unwrap().version.map(|version| version.value)
+    log.replay(PrimaryRevision(revision)).unwrap().remove(&b"a"[..]).unwrap().version.map(|version| version.value)
 }
 
 #[test]
 fn time_resolves_to_the_last_change_that_was_applied_before_it() {
     let log = log(vec![(1_900, 2_000, update(11)), (4_900, 5_000, update(15))]);
-    let revision = |at_ms| log.resolve(Target::Time(at_ms)).map(|moment| moment.revision);
+    let revision = |at_ms| log.resolve(Target::Time(UnixMs(at_ms))).map(|moment| moment.revision.get());
     assert_eq!([1_000, 1_999, 2_000, 4_999, 5_000, 9_000].map(revision), [10, 10, 11, 11, 15, 15].map(Ok));
-    assert_eq!(log.resolve(Target::Revision(13)), Ok(Moment { revision: 13, at_ms: 2_000 }));
+    assert_eq!(
+        log.resolve(Target::Revision(PrimaryRevision(13))),
+        Ok(Moment { revision: PrimaryRevision(13), at_ms: UnixMs(2_000) })
+    );
 }
 
 #[test]
 fn moments_outside_the_log_are_refused() {
     let log = log(vec![(1_900, 2_000, update(11))]);
-    assert!(matches!(log.resolve(Target::Time(999)), Err(Unreachable::TooEarly { .. })));
-    assert!(matches!(log.resolve(Target::Revision(9)), Err(Unreachable::TooEarly { .. })));
-    assert_eq!(log.resolve(Target::Revision(12)), Err(Unreachable::NotApplied { asked: 12, latest: 11 }));
+    assert!(matches!(log.resolve(Target::Time(UnixMs(999))), Err(Unreachable::TooEarly { .. })));
+    assert!(matches!(log.resolve(Target::Revision(PrimaryRevision(9))), Err(Unreachable::TooEarly { .. })));
+    assert_eq!(
+        log.resolve(Target::Revision(PrimaryRevision(12))),
+        Err(Unreachable::NotApplied { asked: PrimaryRevision(12), latest: PrimaryRevision(11) })
+    );
 }
 
 #[test]
 fn time_after_replication_stopped_is_refused() {
     let log = log(vec![(1_900, 2_000, update(11))]);
-    let latest = Moment { revision: 11, at_ms: 8_000 };
-    assert!(log.resolve(Target::Time(10_000)).is_ok());
-    assert_eq!(log.resolve(Target::Time(10_001)), Err(Unreachable::TooLate { asked_ms: 10_001, latest }));
+    let latest = Moment { revision: PrimaryRevision(11), at_ms: UnixMs(8_000) };
+    assert!(log.resolve(Target::Time(UnixMs(10_000))).is_ok());
+    assert_eq!(
+        log.resolve(Target::Time(UnixMs(10_001))),
+        Err(Unreachable::TooLate { asked_ms: UnixMs(10_001), latest })
+    );
 }
 
 #[test]
 fn target_time_is_refused_during_replication_lag_or_if_the_clock_went_back() {
     let backlog = log(vec![(2_000, 60_000, update(11))]);
-    assert!(backlog.resolve(Target::Time(3_000)).is_ok());
-    assert!(matches!(backlog.resolve(Target::Time(30_000)), Err(Unreachable::InBacklog { .. })));
+    assert!(backlog.resolve(Target::Time(UnixMs(3_000))).is_ok());
+    assert!(matches!(backlog.resolve(Target::Time(UnixMs(30_000))), Err(Unreachable::InBacklog { .. })));
 
     let repeated = log(vec![(8_900, 9_000, update(11)), (4_900, 5_000, update(12))]);
-    assert_eq!(repeated.resolve(Target::Time(6_000)), Err(Unreachable::ClockWentBack { asked_ms: 6_000 }));
+    assert_eq!(
+        repeated.resolve(Target::Time(UnixMs(6_000))),
+        Err(Unreachable::ClockWentBack { asked_ms: UnixMs(6_000) })
+    );
 }
 
 #[test]
@@ -78,7 +92,7 @@ fn replay_returns_the_value_that_the_next_change_replaced() {
         (0, 0, entry("a", EntryKind::Deleted, 13, Some("two"))),
     ]);
     assert_eq!([10, 11, 12].map(|revision| value_at(&log, revision)), [None, Some("one".into()), Some("two".into())]);
-    assert!(log.replay(13).unwrap().is_empty());
+    assert!(log.replay(PrimaryRevision(13)).unwrap().is_empty());
 }
 
 #[test]
@@ -109,8 +123,10 @@ fn replay_of_deletions_returns_the_last_value_of_a_key_that_was_created_and_edit
         (0, 0, entry("a", EntryKind::Marked, 13, Some("edited"))),
         (0, 0, entry("a", EntryKind::Deleted, 14, Some("marked"))),
     ]);
-    let values =
-        History::of(Part { log, primary: ClusterId::UNKNOWN, ending: None }).replay_deletions(10).unwrap().values;
+    let values = History::of(Part { log, primary: ClusterId::UNKNOWN, ending: None })
+        .replay_deletions(PrimaryRevision(10))
+        .unwrap()
+        .values;
     assert_eq!(values[&b"a"[..]].version.as_ref().unwrap().value, "edited");
 }
 
@@ -118,7 +134,7 @@ fn replay_of_deletions_returns_the_last_value_of_a_key_that_was_created_and_edit
 fn truncated_segment_is_reported_as_damage() {
     let mut log = log(vec![(0, 0, update(11))]);
     log.segments[0] = log.segments[0].slice(..log.segments[0].len() - 1);
-    assert_eq!(log.replay(10), Err(Unreachable::Damaged(Damaged)));
+    assert_eq!(log.replay(PrimaryRevision(10)), Err(Unreachable::Damaged(Damaged)));
 }
 
 #[test]
@@ -127,11 +143,11 @@ fn concatenated_segments_are_one_segment_and_a_changed_byte_is_damage() {
     let second = log(vec![(0, 0, entry("b", EntryKind::Deleted, 12, Some("old")))]).segments.remove(0);
     let mut bytes = [&both.segments[0][..], &Segment::default().compress(), &second].concat();
     both.segments[0] = bytes.clone().into();
-    assert_eq!(both.replay(10).unwrap().len(), 2);
+    assert_eq!(both.replay(PrimaryRevision(10)).unwrap().len(), 2);
     let value = bytes.windows(3).rposition(|window| window == b"old").unwrap();
     bytes[value] = b'O';
     both.segments[0] = bytes.into();
-    assert_eq!(both.replay(10), Err(Unreachable::Damaged(Damaged)));
+    assert_eq!(both.replay(PrimaryRevision(10)), Err(Unreachable::Damaged(Damaged)));
 }
 
 #[test]
@@ -156,11 +172,18 @@ fn checkpoint_includes_only_a_small_manifest_without_values() {
 fn log_of_a_stalled_link_is_not_complete_at_any_time() {
     let complete_ms = |revision, stalled| {
         UndoLog::complete_until(
-            Moment { revision: 10, at_ms: 4_000 },
-            Some(&PrimaryContact { revision, at_ms: 9_000, stalled }),
+            Moment { revision: PrimaryRevision(10), at_ms: UnixMs(4_000) },
+            Some(&PrimaryContact { revision, at_ms: UnixMs(9_000), stalled }),
         )
     };
-    assert_eq!([complete_ms(10, false), complete_ms(12, false), complete_ms(12, true)], [9_000, 4_000, 0]);
+    assert_eq!(
+        [
+            complete_ms(PrimaryRevision(10), false),
+            complete_ms(PrimaryRevision(12), false),
+            complete_ms(PrimaryRevision(12), true)
+        ],
+        [9_000, 4_000, 0].map(UnixMs)
+    );
 }
 
 #[test]
@@ -169,14 +192,20 @@ fn debug_output_has_no_values() {
 }
 
 fn segment(cursor: i64, written_ms: u64, bytes: u64) -> SegmentInfo {
-    SegmentInfo { cursor, end: Moment { revision: cursor * 10, at_ms: written_ms }, written_ms, bytes, parts: 2 }
+    SegmentInfo {
+        cursor: StandbyRevision(cursor),
+        end: Moment { revision: PrimaryRevision(cursor * 10), at_ms: UnixMs(written_ms) },
+        written_ms: UnixMs(written_ms),
+        bytes,
+        parts: 2,
+    }
 }
 
 /// A log with a window of one hour and a limit of 1,000 bytes.
 fn retention(segments: &[SegmentInfo]) -> Retention {
     let mut retention =
         Retention::new(Head { window_ms: 60 * MINUTE_MS, limit_bytes: 1_000, ..Head::new() }, Vec::new());
-    retention.begin(Moment::default(), 0);
+    retention.begin(Moment::default(), StandbyRevision::ZERO);
     segments.iter().for_each(|segment| retention.extend(segment.cursor, Some(*segment)));
     retention
 }
@@ -185,8 +214,8 @@ fn retention(segments: &[SegmentInfo]) -> Retention {
 fn expired_segments_move_the_earliest_moment_without_a_warning() {
     let segments = [segment(1, 0, 100), segment(2, 30 * MINUTE_MS, 100)];
     let mut retention = retention(&segments);
-    assert_eq!(retention.trim(61 * MINUTE_MS), [segments[0]]);
-    let reach = Reach::new(&retention.head, None, 61 * MINUTE_MS);
+    assert_eq!(retention.trim(UnixMs(61 * MINUTE_MS)), [segments[0]]);
+    let reach = Reach::new(&retention.head, None, UnixMs(61 * MINUTE_MS));
     assert_eq!((reach.earliest, reach.warning(), reach.bytes), (Some(segments[0].end), None, 100));
 }
 
@@ -194,15 +223,15 @@ fn expired_segments_move_the_earliest_moment_without_a_warning() {
 fn size_limit_spares_recent_segments_and_warns_when_it_removes_older_ones() {
     let segments = [segment(1, 0, 400), segment(2, MINUTE_MS, 400)];
     let mut retention = retention(&segments);
-    assert!(retention.trim(5 * MINUTE_MS).is_empty());
-    assert_eq!(retention.trim(20 * MINUTE_MS), [segments[0]]);
-    assert!(Reach::new(&retention.head, None, 20 * MINUTE_MS).warning().is_some());
+    assert!(retention.trim(UnixMs(5 * MINUTE_MS)).is_empty());
+    assert_eq!(retention.trim(UnixMs(20 * MINUTE_MS)), [segments[0]]);
+    assert!(Reach::new(&retention.head, None, UnixMs(20 * MINUTE_MS)).warning().is_some());
 }
 
 #[test]
 fn deleted_segments_count_against_the_limit_until_a_compaction() {
     let mut retention = retention(&[segment(1, 0, 400)]);
-    retention.on_deleted(7, 500, 0);
+    retention.on_deleted(StandbyRevision(7), 500, UnixMs::ZERO);
     assert!(retention.has_room_for(100) && !retention.has_room_for(101));
 }
 
@@ -214,7 +243,7 @@ fn parts_of_an_interrupted_write_are_not_part_of_the_log() {
     let left: Vec<Bytes> = keys.parts(&partial).take(1).collect();
     let stored: Vec<Bytes> = keys.parts(&whole).chain(left.clone()).collect();
     let mut retention = retention(&[whole]);
-    retention.extend(3, None);
+    retention.extend(StandbyRevision(3), None);
     assert_eq!(retention.head.sort_keys(&keys, &stored), (vec![whole], left));
 }
 
@@ -222,18 +251,18 @@ fn parts_of_an_interrupted_write_are_not_part_of_the_log() {
 fn segments_before_a_gap_stay_for_their_window_and_outside_the_span_of_earlier_releases() {
     let segments = [segment(1, 0, 100), segment(5, 30 * MINUTE_MS, 50)];
     let mut retention = retention(&segments[..1]);
-    retention.end_span(GapReason::Compaction.into(), 1, false, MINUTE_MS);
-    let after_gap = Moment { revision: 40, at_ms: 2 * MINUTE_MS };
-    retention.begin(after_gap, 4);
-    retention.extend(5, Some(segments[1]));
+    retention.end_span(GapReason::Compaction.into(), StandbyRevision(1), false, UnixMs(MINUTE_MS));
+    let after_gap = Moment { revision: PrimaryRevision(40), at_ms: UnixMs(2 * MINUTE_MS) };
+    retention.begin(after_gap, StandbyRevision(4));
+    retention.extend(StandbyRevision(5), Some(segments[1]));
     let keys = LogKeys::new(&StateKeys::new("default"));
     let stored: Vec<Bytes> = segments.iter().flat_map(|segment| keys.parts(segment)).collect();
     assert_eq!(retention.head.sort_keys(&keys, &stored).0, segments);
     let as_released = Head { ended: Vec::new(), ..retention.head.clone() };
     assert_eq!((as_released.sort_keys(&keys, &stored).0, as_released.bytes), (vec![segments[1]], 50));
 
-    assert!(retention.trim(59 * MINUTE_MS).is_empty());
-    assert_eq!(retention.trim(62 * MINUTE_MS), [segments[0]]);
+    assert!(retention.trim(UnixMs(59 * MINUTE_MS)).is_empty());
+    assert_eq!(retention.trim(UnixMs(62 * MINUTE_MS)), [segments[0]]);
     assert_eq!((retention.head.span.map(|span| span.earliest), retention.head.ended.len()), (Some(after_gap), 0));
 }
 
@@ -241,7 +270,7 @@ fn segments_before_a_gap_stay_for_their_window_and_outside_the_span_of_earlier_r
 fn two_spans(ending: Ending, primary: u64, revision: i64) -> Vec<History> {
     let first = Part { log: log(vec![(0, 0, update(11))]), primary: ClusterId(1), ending: Some(ending) };
     let mut second = log(vec![(0, 0, entry("b", EntryKind::Deleted, revision + 1, Some("later")))]);
-    second.earliest = Moment { revision, at_ms: 20_000 };
+    second.earliest = Moment { revision: PrimaryRevision(revision), at_ms: UnixMs(20_000) };
     History::split(vec![first, Part { log: second, primary: ClusterId(primary), ending: None }])
 }
 
@@ -256,9 +285,12 @@ fn revisions_of_another_or_a_restored_primary_form_another_history() {
 fn value_from_after_a_gap_is_not_taken_for_the_one_before_it() {
     let gap = Ending::Gap(GapReason::Compaction);
     for (ending, revision, is_known) in [(gap, 20, false), (gap, 11, true), (Ending::Resync, 20, true)] {
-        let Replayed { values, gap } = two_spans(ending, 1, revision)[0].replay(10).unwrap();
+        let Replayed { values, gap } = two_spans(ending, 1, revision)[0].replay(PrimaryRevision(10)).unwrap();
         assert!(values[&b"a"[..]].version.is_some());
         assert_eq!([values[&b"b"[..]].version.is_some(), gap.is_none()], [is_known; 2]);
     }
-    assert!(matches!(two_spans(gap, 1, 20)[0].resolve(Target::Revision(15)), Err(Unreachable::InGap { .. })));
+    assert!(matches!(
+        two_spans(gap, 1, 20)[0].resolve(Target::Revision(PrimaryRevision(15))),
+        Err(Unreachable::InGap { .. })
+    ));
 }

@@ -92,7 +92,7 @@ pub async fn begin(State(server): State<Arc<Server>>, headers: HeaderMap, parame
 
 fn filter_of(parameters: QueryParameters) -> Result<Filter, QueryError> {
     let mut query = QueryParser::new(parameters);
-    let ago = |seconds: usize| now_ms().saturating_sub(seconds as u64 * 1_000);
+    let ago = |seconds: usize| now_ms() - seconds as u64 * 1_000;
     let filter = Filter {
         difference: query.text("difference"),
         namespace: query.text("namespace"),

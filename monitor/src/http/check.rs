@@ -12,8 +12,8 @@ use common_http::auth::Authentication;
 use common_http::host::scheme;
 use common_http::query::{QueryError, QueryParameters, QueryParser, bad_request};
 use common_http::response::{json, text};
-use common_text::moment;
 use common_text::style::Palette;
+use common_text::{UnixMs, moment};
 use etcd_sync_compare::check::{Replication, Report, SourceRole};
 use etcd_sync_state::situation;
 use etcd_sync_state::verdict::{LastCheckJson, LastCheckSummary};
@@ -135,7 +135,7 @@ impl CheckRequest {
     }
 
     /// With `last=1`, inserts the comparison's end time after the first line.
-    fn with_end_time(&self, text: String, ended_ms: u64) -> String {
+    fn with_end_time(&self, text: String, ended_ms: UnixMs) -> String {
         match text.split_once('\n') {
             Some((verdict, rest)) if self.last => {
                 format!("{verdict}\nThis is the last comparison; it ended at {}.\n{rest}", moment(ended_ms))

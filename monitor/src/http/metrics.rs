@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use common_runtime::clock::now_ms;
 use common_runtime::metrics::Registry;
+use common_text::UnixMs;
 use etcd_sync_compare::check::ResourceCount;
 use etcd_sync_compat::output::MONITOR_PAUSED;
 use etcd_sync_config::certificates::ExpiryTimes;
@@ -92,10 +93,10 @@ impl Metrics {
         gauge("etcd_sync_monitor_own_status_keys", deep.map(|report| report.status.count as f64));
         gauge("etcd_sync_monitor_check_duration_seconds", latest.map(|report| report.at.took_ms as f64 / 1_000.0));
         gauge("etcd_sync_monitor_checked_keys", latest.map(|report| report.compared as f64));
-        let age = |oldest: Option<u64>| oldest.map_or(0.0, |since| now_ms().saturating_sub(since) as f64 / 1_000.0);
+        let age = |oldest: Option<UnixMs>| oldest.map_or(0.0, |since| now_ms().ms_since(since) as f64 / 1_000.0);
         gauge("etcd_sync_monitor_oldest_difference_seconds", latest.map(|_| age(history.oldest_ms())));
         gauge("etcd_sync_monitor_oldest_missed_seconds", latest.map(|_| age(history.oldest_missed_ms())));
-        let success = history.last_success_ms().map(|at| at as f64 / 1_000.0);
+        let success = history.last_success_ms().map(|at| at.get() as f64 / 1_000.0);
         gauge("etcd_sync_monitor_last_success_timestamp_seconds", success);
         for verdict in Consistency::ALL {
             for (deep, depth) in [(false, "keys"), (true, "values")] {

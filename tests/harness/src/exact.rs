@@ -10,6 +10,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Scope, ScopeConfig};
 
@@ -97,7 +98,7 @@ impl Link {
             let (found, _) = client.get(&self.keys.checkpoint).await?;
             let Some(found) = found else { return Ok(Some("there is no checkpoint".to_owned())) };
             let Checkpoint { phase, revision: at, offset, .. } = Checkpoint::decode(&found.value)?;
-            let passed = phase == Phase::Streaming && at >= revision && offset == 0;
+            let passed = phase == Phase::Streaming && at >= PrimaryRevision(revision) && offset == 0;
             Ok((!passed).then(|| format!("{} at {at}, offset {offset}", phase.name())))
         })
         .await
@@ -131,7 +132,7 @@ impl Link {
     pub async fn verify_in(&self, scope: &Scope, local: &Keys) -> Result<StandbyState> {
         let primary = self.primary.client();
         let standby = self.standby_state().await?;
-        let mut expected = dump(&primary, &registry(), standby.checkpoint.revision).await?;
+        let mut expected = dump(&primary, &registry(), standby.checkpoint.revision.get()).await?;
         expected.retain(|_, kv| is_synchronized(scope, kv));
         let mut actual = standby.keys.clone();
         for (key, kv) in local {

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_pair::Side;
 
@@ -108,7 +109,8 @@ impl Link {
         await_until("the checkpoint reaches the primary", timeout, || async {
             let Some(checkpoint) = self.checkpoint().await? else { return Ok(Some("no checkpoint".to_owned())) };
             // A non-zero offset means that a revision is only partly applied.
-            let reached = checkpoint.phase == Phase::Streaming && (checkpoint.revision, checkpoint.offset) == (head, 0);
+            let reached = checkpoint.phase == Phase::Streaming
+                && (checkpoint.revision, checkpoint.offset) == (PrimaryRevision(head), 0);
             let phase = checkpoint.phase.name();
             let at = checkpoint.revision;
             Ok((!reached).then(|| format!("{phase} at {at} of {head}")))

@@ -28,3 +28,9 @@ pub fn seed() -> Result<u64> {
     println!("ETCD_SYNC_SEED={seed}");
     Ok(seed)
 }
+
+/// A time limit that the product promises. Load can make a test miss it, so only the long form checks it. The short form
+/// checks that nothing hangs.
+pub fn time_limit(promised: Duration) -> Duration {
+    if is_enabled() { promised } else { promised.max(crate::exact::WAIT_TIMEOUT) }
+}

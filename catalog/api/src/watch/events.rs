@@ -84,7 +84,7 @@ impl Events {
     }
 
     fn writer(&self) -> Writer {
-        let now_ms = common_runtime::clock::now_ms().cast_signed();
+        let now_ms = common_runtime::clock::now_ms().signed();
         Writer::new(ResponseScope::Resource(self.target.clone()), self.format, &self.options, now_ms)
     }
 }

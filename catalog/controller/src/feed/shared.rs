@@ -17,5 +17,5 @@ pub struct Shared {
 
 /// The current time in Unix milliseconds.
 pub fn now_ms() -> i64 {
-    clock::now_ms() as i64
+    clock::now_ms().signed()
 }

@@ -1,11 +1,13 @@
 //! Relates the synchronizer's checkpoint to the rows of its primary.
 
+use common_text::UnixMs;
 use etcd_sync_core::link::approval::{ApprovalRequest, Topic};
 use etcd_sync_core::link::history::{self, HistoryComparison, HistoryRecord, KeyState, ObservedKeys};
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, Condition, Phase};
 use etcd_sync_core::link::too_large::TooLarge;
+use etcd_sync_core::revision::PrimaryRevision;
 use serde::Serialize;
 
 use crate::feed::{Feed, LinkRecord, Source};
@@ -124,7 +126,7 @@ impl Replication {
         let too_large = record.entries.iter().filter(|(_, value)| TooLarge::decode(value.as_bytes()).is_some());
         Ok(Replication {
             standby: standby.cluster.clone(),
-            applied: Position { timeline: feed.position.timeline, revision: checkpoint.applied() },
+            applied: Position { timeline: feed.position.timeline, revision: checkpoint.applied().get() },
             promoted: record.role() != Role::Standby,
             pause: read(record, "condition", serde_json::from_slice::<Condition>)?.map(|condition| condition.paused),
             paused_kinds: read(record, "paused-kinds", serde_json::from_slice)?.unwrap_or_default(),
@@ -144,14 +146,16 @@ impl Replication {
     /// the feed started.
     pub fn check_evidence(&self, feed: &Feed, rows: &[Row]) -> Result<(), NoVerdict> {
         let has_reached = |revision| feed.fill.is_none() && feed.position.revision >= revision;
-        if let Some(witness) = self.checkpoint.witness.as_ref().filter(|witness| has_reached(witness.revision))
-            && rows.iter().any(|row| row.key == witness.key && row.revision < witness.revision)
+        if let Some(witness) = self.checkpoint.witness.as_ref().filter(|witness| has_reached(witness.revision.get()))
+            && rows.iter().any(|row| row.key == witness.key && PrimaryRevision(row.revision) < witness.revision)
         {
             let key = &witness.key;
             let revision = witness.revision;
             return Err(NoVerdict::OtherHistory(format!("{key} lacks the replicated change of revision {revision}")));
         }
-        let Some(record) = self.history.as_ref().filter(|record| has_reached(record.revision)) else { return Ok(()) };
+        let Some(record) = self.history.as_ref().filter(|record| has_reached(record.revision.get())) else {
+            return Ok(());
+        };
         // Rows have no hash of the raw value, so only their revisions can contradict the record.
         let hash = |row: &Row| record.changed.iter().find(|entry| entry.key == row.key).map(|entry| entry.hash.clone());
         let key_state_of = |row: &Row| KeyState {
@@ -227,7 +231,7 @@ fn read<'a, T, E: ToString>(
 
 /// Whether a cluster is a standby, or was promoted after `time_ms`. If so, a checkpoint from that time in the other
 /// cluster is obsolete.
-fn was_standby_since(record: &LinkRecord, time_ms: u64) -> bool {
+fn was_standby_since(record: &LinkRecord, time_ms: UnixMs) -> bool {
     let promotion = record.entries.get("promotion").and_then(|value| Promotion::decode(value.as_bytes()).ok());
     record.role() == Role::Standby || promotion.is_some_and(|promotion| promotion.at_ms > time_ms)
 }
@@ -240,10 +244,9 @@ fn check_history(feed: &Feed, checkpoint: &Checkpoint, request: Option<ApprovalR
         format!("its etcd cluster ID is {}, and the catalog's is {}", checkpoint.primary, feed.etcd_cluster_id)
     } else if let Some(request) = request.filter(indicates_divergence) {
         request.evidence.to_string()
-    } else if feed
-        .timeline_start
-        .is_some_and(|start| checkpoint.applied() < start.revision || (checkpoint.at_ms as i64) < start.time_ms)
-    {
+    } else if feed.timeline_start.is_some_and(|start| {
+        checkpoint.applied() < PrimaryRevision(start.revision) || checkpoint.at_ms.signed() < start.time_ms
+    }) {
         format!("it is older than timeline {} ({})", feed.position.timeline, feed.timeline_reason)
     } else {
         return Ok(());

@@ -36,5 +36,5 @@ pub(crate) struct Entry(pub String, pub Option<(i64, i64)>, pub Option<(i64, i64
 /// The local time in Unix milliseconds. The change log uses it instead of the timestamp that a feed supplies with a
 /// batch.
 fn now_ms() -> i64 {
-    common_runtime::clock::now_ms().cast_signed()
+    common_runtime::clock::now_ms().signed()
 }

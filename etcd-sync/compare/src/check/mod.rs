@@ -13,6 +13,7 @@ mod source;
 mod tests;
 
 use bytes::Bytes;
+use etcd_sync_core::revision::PrimaryRevision;
 use serde::{Deserialize, Serialize};
 
 pub use self::advice::{Advice, Replication};
@@ -24,7 +25,7 @@ pub use self::own::OwnObjects;
 pub use self::report::{Basis, ComparedAt, Report, UnrepairedChanges};
 pub use self::source::{SourceRole, WithSourceRole};
 
-use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
+use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::drift::Drift;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::waiting::Waiting;
@@ -138,7 +139,7 @@ pub struct Suspect {
 #[derive(Clone, Debug, Default)]
 pub struct Comparison {
     deep: bool,
-    applied: Option<Revision>,
+    applied: Option<PrimaryRevision>,
     compared: u64,
     unproved: u64,
     undecryptable: u64,
@@ -163,12 +164,12 @@ impl Comparison {
 
     /// Sets the last revision of the primary that the standby has applied. In the following chunks, a key that the
     /// primary modified later counts as mismatched, so no value needs to be read. A deep check ignores this.
-    pub fn applied_until(&mut self, revision: Option<Revision>) {
+    pub fn applied_until(&mut self, revision: Option<PrimaryRevision>) {
         self.applied = revision.filter(|_| !self.deep);
     }
 
     fn is_unapplied(&self, primary: Option<&KeyValue>) -> bool {
-        self.applied.zip(primary).is_some_and(|(applied, kv)| kv.mod_revision > applied)
+        self.applied.zip(primary).is_some_and(|(applied, kv)| PrimaryRevision(kv.mod_revision) > applied)
     }
 
     /// Compares a chunk led by [`Comparison::LEAD`]. `is_local` consults the ledger. Deferred objects in `waiting`

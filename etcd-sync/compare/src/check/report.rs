@@ -1,11 +1,12 @@
 //! The result of a comparison, as text and JSON.
 
 use common_text::style::{Palette, Tone};
-use common_text::{count, moment};
+use common_text::{UnixMs, count, moment};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::foreign::{Damage, DamageKind};
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::too_large::remedy;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use serde::{Deserialize, Serialize};
 
@@ -28,10 +29,10 @@ pub enum Basis {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ComparedAt {
     pub basis: Basis,
-    pub primary_revision: Revision,
-    pub standby_revision: Revision,
+    pub primary_revision: PrimaryRevision,
+    pub standby_revision: StandbyRevision,
     /// The primary's newest revision at that time.
-    pub primary_head: Revision,
+    pub primary_head: PrimaryRevision,
     /// Whether a synchronizer was running.
     pub synchronizer: bool,
     /// Why replication was paused, if it was.
@@ -42,8 +43,8 @@ pub struct ComparedAt {
     pub changed: Option<UnrepairedChanges>,
     /// Number of revision pairs used. More than one if a compaction interrupted the scan. The last pair is reported.
     pub revision_pairs: u32,
-    /// For an incremental check, the time of the last full scan in Unix milliseconds.
-    pub last_full_scan_ms: Option<u64>,
+    /// For an incremental check, the time of the last full scan.
+    pub last_full_scan_ms: Option<UnixMs>,
     pub took_ms: u64,
 }
 
@@ -51,8 +52,8 @@ pub struct ComparedAt {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnrepairedChanges {
     pub values: u64,
-    /// Time of the earliest change, in Unix milliseconds.
-    pub since_ms: u64,
+    /// Time of the earliest change.
+    pub since_ms: UnixMs,
 }
 
 impl UnrepairedChanges {
@@ -60,7 +61,7 @@ impl UnrepairedChanges {
     pub fn of<'a>(damage: impl IntoIterator<Item = &'a Damage>) -> Option<UnrepairedChanges> {
         let since =
             damage.into_iter().filter(|damage| damage.touch != DamageKind::Deleted).map(|damage| damage.since_ms);
-        let times: Vec<u64> = since.collect();
+        let times: Vec<UnixMs> = since.collect();
         Some(UnrepairedChanges { values: times.len() as u64, since_ms: *times.iter().min()? })
     }
 }
@@ -103,20 +104,20 @@ struct Document<'a, M> {
     basis: Basis,
     moments: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
-    followed_since_ms: Option<u64>,
+    followed_since_ms: Option<UnixMs>,
     synchronizer: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     paused: Option<&'a str>,
     #[serde(skip_serializing_if = "Paused::is_empty")]
     paused_kinds: &'a Paused,
     behind_revisions: Revision,
-    primary_revision: Revision,
-    primary_head_revision: Revision,
-    standby_revision: Revision,
+    primary_revision: PrimaryRevision,
+    primary_head_revision: PrimaryRevision,
+    standby_revision: StandbyRevision,
     keys_compared: u64,
     took_milliseconds: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
-    ended_ms: Option<u64>,
+    ended_ms: Option<UnixMs>,
     deep: bool,
     missed: u64,
     being_deleted: u64,
@@ -148,7 +149,7 @@ struct Detail<'a> {
     #[serde(flatten)]
     described: FindingDetails<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    since_ms: Option<u64>,
+    since_ms: Option<UnixMs>,
 }
 
 impl Report {
@@ -338,8 +339,8 @@ impl Report {
         writer: impl std::io::Write,
         scope: &Scope,
         limit: usize,
-        ended_ms: Option<u64>,
-        since_ms: impl Fn(&Finding) -> Option<u64>,
+        ended_ms: Option<UnixMs>,
+        since_ms: impl Fn(&Finding) -> Option<UnixMs>,
         more: impl Serialize,
     ) -> serde_json::Result<()> {
         fn first(list: &CappedList, limit: usize) -> &[Finding] {

@@ -1,6 +1,8 @@
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::link::foreign::{Damage, DamageKind};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::ScopeConfig;
 
 use super::*;
@@ -20,9 +22,9 @@ fn at() -> ComparedAt {
         paused_kinds: Default::default(),
         last_full_scan_ms: None,
         basis: Basis::Checkpoint,
-        primary_revision: 5,
-        standby_revision: 9,
-        primary_head: 7,
+        primary_revision: PrimaryRevision(5),
+        standby_revision: StandbyRevision(9),
+        primary_head: PrimaryRevision(7),
         synchronizer: true,
         revision_pairs: 1,
         paused: None,
@@ -61,7 +63,14 @@ fn report(deep: bool) -> Report {
 fn json(report: &Report, limit: usize) -> serde_json::Value {
     let mut bytes = Vec::new();
     report
-        .write_json(&mut bytes, &scope(), limit, None, |finding| finding.key.ends_with("missed").then_some(7), ())
+        .write_json(
+            &mut bytes,
+            &scope(),
+            limit,
+            None,
+            |finding| finding.key.ends_with("missed").then_some(UnixMs(7)),
+            (),
+        )
         .unwrap();
     serde_json::from_slice(&bytes).unwrap()
 }
@@ -108,8 +117,11 @@ fn report_warns_if_the_source_is_demoted_or_its_role_is_unknown() {
 fn key_only_check_reports_recorded_value_changes() {
     let damage =
         |touch, since_ms| Damage { touch, since_ms, times: 0, contested: false, manager: None, unsaved: false };
-    let all =
-        [damage(DamageKind::Edited, 9_000), damage(DamageKind::Marked, 5_000), damage(DamageKind::Deleted, 1_000)];
+    let all = [
+        damage(DamageKind::Edited, UnixMs(9_000)),
+        damage(DamageKind::Marked, UnixMs(5_000)),
+        damage(DamageKind::Deleted, UnixMs(1_000)),
+    ];
     let changed = UnrepairedChanges::of(&all);
     let text = |deep| Comparison::new(deep).report(ComparedAt { changed, ..at() }).text(9, "");
     let expected =
@@ -324,7 +336,7 @@ fn deferred_keys_are_listed_separately_from_differences() {
 #[test]
 fn key_only_check_detects_changes_after_the_checkpoint() {
     let mut comparison = Comparison::new(false);
-    comparison.applied_until(Some(5));
+    comparison.applied_until(Some(PrimaryRevision(5)));
     let at = |key: &str, mod_revision| KeyValue { mod_revision, ..kv(&format!("/registry/configmaps/ns/{key}"), "") };
     let chunk = Chunk {
         range: KeyRange::prefix(b"/registry/"),

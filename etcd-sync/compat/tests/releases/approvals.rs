@@ -6,6 +6,7 @@ use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::approval::{BrakeTrigger, Evidence, Topic};
 use etcd_sync_core::link::history::{Contradiction, KeyConflict};
 use etcd_sync_core::link::state::BadRecord;
+use etcd_sync_core::revision::PrimaryRevision;
 use serde_json::{Value, json};
 
 use crate::recording::replay;
@@ -47,15 +48,15 @@ fn released_sentences() -> Vec<(&'static str, Evidence)> {
         ),
         (
             "its revision 5 is not the change of /a that was followed",
-            Evidence::WitnessMissing { key: key(), revision: 5 },
+            Evidence::WitnessMissing { key: key(), revision: PrimaryRevision(5) },
         ),
         (
             "/a has another value at revision 5 than the one that was mirrored",
-            Evidence::ValueDiffers { key: key(), revision: 5 },
+            Evidence::ValueDiffers { key: key(), revision: PrimaryRevision(5) },
         ),
         (
             "it changed /{key} at revision 1 at revision 5, which was never applied here",
-            Evidence::UnappliedChange { key: "/{key} at revision 1".into(), revision: 5 },
+            Evidence::UnappliedChange { key: "/{key} at revision 1".into(), revision: PrimaryRevision(5) },
         ),
         ("the primary has no key in scope", Evidence::EmptyPrimary),
         ("the primary has much less to synchronize than the standby", Evidence::SmallerPrimary),

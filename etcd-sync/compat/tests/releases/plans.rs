@@ -1,6 +1,7 @@
 //! The plans that releases stored as phrases.
 
 use anyhow::Result;
+use common_text::UnixMs;
 use etcd_sync_compat::{plans, records};
 use etcd_sync_planner::procedure::run_report;
 use etcd_sync_state::journal::{Action, Command, Details, Outcome, PlannedStep, Run, SkipReason, Step};
@@ -67,7 +68,7 @@ fn stored_run(command: Command, plan: &str) -> Result<Run> {
     let mut run = json!(Run::new("r".into(), command, "default", Vec::new()));
     run["plan"] = lines.map(|(step, what)| json!({ "step": step, "what": what })).collect();
     let mut run = records::run(run.to_string().as_bytes())?;
-    run.attempt("ada", 0);
+    run.attempt("ada", UnixMs::ZERO);
     Ok(run)
 }
 
@@ -79,8 +80,8 @@ fn written_phrases(run: &Run) -> Result<String> {
 }
 
 fn finish(run: &mut Run, step: Step) {
-    run.begin(step, 0);
-    run.end(Outcome::done(Details::MessageOnly, String::new()), 0);
+    run.begin(step, UnixMs::ZERO);
+    run.end(Outcome::done(Details::MessageOnly, String::new()), UnixMs::ZERO);
 }
 
 #[test]
@@ -207,7 +208,7 @@ fn rejoin_started_by_older_release_resumes_after_role_change() -> Result<()> {
     for step in [Step::FindDivergence, Step::Save, Step::TakeRole] {
         finish(&mut run, step);
     }
-    run.attempt("ada", 1);
+    run.attempt("ada", UnixMs(1));
     assert_eq!(run.next(), Some(Step::Converge));
     assert!(
         run_report::plan_text(&run).contains("copy by difference")

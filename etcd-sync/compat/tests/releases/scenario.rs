@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::{Result, ensure};
 use etcd_sync_core::link::side::Side;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
@@ -93,7 +94,7 @@ impl Recorder<'_> {
         let edited_at = link.standby.put(SURPLUS, object("ConfigMap", SURPLUS, "saved by prune")).await?;
         await_true("the record covers the standby's changes", WAIT_TIMEOUT, || async {
             link.primary.put(SYNCHRONIZED[3], object("ConfigMap", SYNCHRONIZED[3], "second")).await?;
-            Ok(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.seen >= edited_at))
+            Ok(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.seen >= StandbyRevision(edited_at)))
         })
         .await?;
         link.await_caught_up(WAIT_TIMEOUT).await?;

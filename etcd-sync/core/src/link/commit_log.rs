@@ -12,6 +12,7 @@ use bytes::Bytes;
 use super::state::StateKeys;
 use crate::etcd::kv::{KeyValue, Revision};
 use crate::etcd::request::Op;
+use crate::revision::StandbyRevision;
 
 /// Revisions in one entry. Each takes about three bytes.
 const ENTRY_REVISIONS_MAX: usize = 128;
@@ -26,7 +27,7 @@ pub struct CommitLog(BTreeMap<u32, Entry>);
 #[derive(Clone, Debug, Default)]
 struct Entry {
     /// Sorted in ascending order.
-    revisions: Vec<Revision>,
+    revisions: Vec<StandbyRevision>,
     /// The transaction that is writing the entry. If its outcome is unknown, the entry stays reserved until the session
     /// ends.
     writer: Option<u64>,
@@ -43,13 +44,13 @@ impl CommitLog {
     }
 
     /// All recorded revisions, in no order.
-    pub fn revisions(&self) -> impl Iterator<Item = Revision> {
+    pub fn revisions(&self) -> impl Iterator<Item = StandbyRevision> {
         self.0.values().flat_map(|entry| entry.revisions.iter().copied())
     }
 
     /// Removes the revisions up to `seen`. They are no longer needed, because the ledger of local keys is complete up
     /// to that revision.
-    pub fn forget_until(&mut self, seen: Revision) {
+    pub fn forget_until(&mut self, seen: StandbyRevision) {
         self.0.values_mut().for_each(|entry| entry.revisions.retain(|revision| *revision > seen));
     }
 
@@ -63,7 +64,7 @@ impl CommitLog {
     }
 
     /// Frees the entry of a transaction whose outcome is known. `revision` is `None` if it was not applied.
-    pub fn release(&mut self, transaction: u64, revision: Option<Revision>) {
+    pub fn release(&mut self, transaction: u64, revision: Option<StandbyRevision>) {
         if let Some(entry) = self.0.values_mut().find(|entry| entry.writer == Some(transaction)) {
             entry.writer = None;
             entry.revisions.extend(revision);
@@ -71,7 +72,12 @@ impl CommitLog {
     }
 
     /// Removes up to `limit` entries without a needed revision, and returns the operations that delete them.
-    pub fn remove_unneeded(&mut self, keys: &StateKeys, limit: usize, is_needed: impl Fn(Revision) -> bool) -> Vec<Op> {
+    pub fn remove_unneeded(
+        &mut self,
+        keys: &StateKeys,
+        limit: usize,
+        is_needed: impl Fn(StandbyRevision) -> bool,
+    ) -> Vec<Op> {
         let unneeded = self.0.extract_if(.., |_, entry| !entry.revisions.iter().any(|&revision| is_needed(revision)));
         unneeded.take(limit).map(|(number, _)| Op::Delete { key: entry_key(keys, number) }).collect()
     }
@@ -82,14 +88,15 @@ fn entry_key(keys: &StateKeys, number: u32) -> Bytes {
 }
 
 /// Encodes revisions as a JSON array of the distances between them, starting from 0.
-fn encode(revisions: &[Revision]) -> Bytes {
-    let previous = [0].iter().chain(revisions);
-    let gaps: Vec<Revision> = revisions.iter().zip(previous).map(|(revision, previous)| revision - previous).collect();
+fn encode(revisions: &[StandbyRevision]) -> Bytes {
+    let previous = [StandbyRevision::ZERO].iter().chain(revisions);
+    let gaps: Vec<Revision> =
+        revisions.iter().zip(previous).map(|(revision, previous)| *revision - *previous).collect();
     serde_json::to_vec(&gaps).expect("numbers are always valid JSON").into()
 }
 
 /// Returns the revisions in an entry's value, followed by the entry's own.
-fn decode(stored: &KeyValue) -> Option<Vec<Revision>> {
+fn decode(stored: &KeyValue) -> Option<Vec<StandbyRevision>> {
     let mut revisions: Vec<Revision> = serde_json::from_slice(&stored.value).ok()?;
     let mut previous: Revision = 0;
     for revision in &mut revisions {
@@ -97,7 +104,7 @@ fn decode(stored: &KeyValue) -> Option<Vec<Revision>> {
         *revision = previous;
     }
     revisions.push(stored.mod_revision);
-    Some(revisions)
+    Some(revisions.into_iter().map(StandbyRevision).collect())
 }
 
 #[cfg(test)]
@@ -116,14 +123,14 @@ mod tests {
     fn loaded(entries: &[KeyValue]) -> Vec<Revision> {
         let mut log = CommitLog::default();
         entries.iter().for_each(|entry| log.load(&keys(), entry));
-        log.revisions().collect()
+        log.revisions().map(StandbyRevision::get).collect()
     }
 
     #[test]
     fn transactions_without_a_response_are_recorded() {
         let mut log = CommitLog::default();
         log.reserve(&keys(), 1);
-        log.release(1, Some(10));
+        log.release(1, Some(StandbyRevision(10)));
         let second = log.reserve(&keys(), 2);
         let third = log.reserve(&keys(), 3);
         assert_eq!(loaded(&[stored(second, 15), stored(third, 12)]), [10, 15, 12]);
@@ -131,10 +138,11 @@ mod tests {
 
     #[test]
     fn full_log_rejects_transactions_until_old_revisions_are_dropped() {
-        let full_entry = Entry { revisions: (1..).take(ENTRY_REVISIONS_MAX).collect(), writer: None };
+        let full_entry =
+            Entry { revisions: (1..).map(StandbyRevision).take(ENTRY_REVISIONS_MAX).collect(), writer: None };
         let mut log = CommitLog((0..ENTRIES_MAX).map(|number| (number, full_entry.clone())).collect());
         assert!(log.reserve(&keys(), 1).is_none());
-        log.forget_until(127);
+        log.forget_until(StandbyRevision(127));
         assert_eq!(loaded(&[stored(log.reserve(&keys(), 1), 200)]), [128, 200]);
     }
 

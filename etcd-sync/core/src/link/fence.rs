@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 
-use crate::etcd::kv::{Event, KeyValue, Revision, printable};
+use crate::etcd::kv::{Event, KeyValue, printable};
 use crate::etcd::request::{Compare, Op, Txn, TxnReply};
 use crate::link::state::{ROLE_PRIMARY, ROLE_STANDBY, StateKeys};
+use crate::revision::StandbyRevision;
 
 /// The compare in every write to a standby. It fails after the promotion.
 pub fn is_standby(keys: &StateKeys) -> Compare {
@@ -44,7 +45,7 @@ pub struct Fence {
     pub keys: StateKeys,
     pub leader_key: Bytes,
     /// Creation revision of `leader_key`.
-    pub epoch: Revision,
+    pub epoch: StandbyRevision,
 }
 
 /// Why a fenced transaction was refused.
@@ -70,7 +71,7 @@ impl Fence {
     pub fn txn(&self, checkpoint: Option<&Bytes>, success: Vec<Op>) -> Txn {
         let checkpoint = match checkpoint {
             Some(value) => Compare::Value { key: self.keys.checkpoint.clone(), value: value.clone() },
-            None => Compare::CreateRevision { key: self.keys.checkpoint.clone(), revision: 0 },
+            None => Compare::absent(self.keys.checkpoint.clone()),
         };
         let compares = vec![is_standby(&self.keys), self.is_leader(), checkpoint];
         // Read only the keys that `diagnose` needs, to keep the response small.
@@ -80,7 +81,7 @@ impl Fence {
 
     /// The compare that fails once this replica has lost the leadership.
     pub fn is_leader(&self) -> Compare {
-        Compare::CreateRevision { key: self.leader_key.clone(), revision: self.epoch }
+        Compare::CreateRevision { key: self.leader_key.clone(), revision: self.epoch.get() }
     }
 
     /// Finds out which compare of a [`Fence::txn`] failed.
@@ -90,7 +91,7 @@ impl Fence {
             return Fenced::Role { found };
         }
         match get(1) {
-            Some(leader) if leader.create_revision == self.epoch => Fenced::Checkpoint,
+            Some(leader) if StandbyRevision(leader.create_revision) == self.epoch => Fenced::Checkpoint,
             _ => Fenced::Epoch,
         }
     }

@@ -4,13 +4,14 @@
 use std::fmt;
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
 
-use crate::etcd::kv::Revision;
 use crate::link::drift::Drift;
 use crate::object::definition::Definition;
 use crate::object::encryption::Keyring;
 use crate::object::{Header, managers};
+use crate::revision::PrimaryRevision;
 use crate::scope::Scope;
 use crate::scope::content::process_local_reason;
 
@@ -53,8 +54,8 @@ impl fmt::Display for DamageKind {
 #[serde(rename_all = "camelCase")]
 pub struct Damage {
     pub touch: DamageKind,
-    /// Time of the first change, in Unix milliseconds.
-    pub since_ms: u64,
+    /// Time of the first change.
+    pub since_ms: UnixMs,
     /// Number of recent repairs of the key.
     pub times: u32,
     /// Another writer keeps changing the key, so it is repaired only at long intervals.
@@ -69,7 +70,7 @@ pub struct Damage {
 }
 
 impl Damage {
-    pub fn new(touch: DamageKind, since_ms: u64, times: u32) -> Self {
+    pub fn new(touch: DamageKind, since_ms: UnixMs, times: u32) -> Self {
         Damage { touch, since_ms, times, contested: false, manager: None, unsaved: false }
     }
 
@@ -84,7 +85,7 @@ impl Damage {
 
     /// Whether the key may be correct, and only needs a comparison with the primary.
     pub fn needs_comparison(&self) -> bool {
-        self.since_ms == 0
+        self.since_ms == UnixMs::ZERO
     }
 }
 
@@ -94,7 +95,7 @@ impl Damage {
 #[serde(rename_all = "camelCase")]
 pub struct Recreated {
     /// A revision of the primary at which the object existed, or 0 if none is known.
-    pub existed_at: Revision,
+    pub existed_at: PrimaryRevision,
 }
 
 impl Recreated {
@@ -243,7 +244,7 @@ mod tests {
     fn damage_entry_round_trips_and_other_entries_do_not_decode() {
         let damage = Damage {
             touch: DamageKind::Marked,
-            since_ms: 7,
+            since_ms: UnixMs(7),
             times: 2,
             contested: false,
             manager: Some("kubectl".to_owned()),

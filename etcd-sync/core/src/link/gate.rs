@@ -4,7 +4,7 @@
 //! Source: pkg/standby/standby.go in github.com/alauda/cluster-api and github.com/alauda/cluster-api-provider-vsphere.
 
 use bytes::Bytes;
-use common_text::moment;
+use common_text::{UnixMs, moment};
 use serde_json::json;
 
 use super::own_object::{encrypt, new_uid};
@@ -70,7 +70,7 @@ impl<'a> Gate<'a> {
 
     /// The stored value, encrypted like `sample`, a ConfigMap that the API server has written. Returns `None` if the key
     /// for that is unknown, because one unreadable ConfigMap would keep the API server from listing the others.
-    pub fn value(&self, keyring: &Keyring, sample: Option<&KeyValue>, now_ms: u64) -> Option<Bytes> {
+    pub fn value(&self, keyring: &Keyring, sample: Option<&KeyValue>, now_ms: UnixMs) -> Option<Bytes> {
         let key = self.key();
         let mut metadata = json!({
             "name": NAME,
@@ -104,7 +104,7 @@ mod tests {
         let of_chart = r#"{"kind": "ConfigMap", "metadata": {"labels": {"app.kubernetes.io/name": "etcd-sync"}}}"#;
         for gate in Gate::all(&["/registry/".to_owned()]) {
             let under_gate = |value| stored(gate.key(), value);
-            assert!(gate.is_removable(&keyring, &under_gate(gate.value(&keyring, None, 1).unwrap())));
+            assert!(gate.is_removable(&keyring, &under_gate(gate.value(&keyring, None, UnixMs(1)).unwrap())));
             assert_eq!(gate.is_removable(&keyring, &under_gate(of_chart.into())), gate.place == Place::Public);
         }
     }
@@ -113,6 +113,6 @@ mod tests {
     fn no_gate_is_written_beside_values_with_an_unknown_key() {
         let sample = stored("/registry/configmaps/kube-system/a".into(), "k8s:enc:aescbc:v1:key1:secret".into());
         let gate = Gate { prefix: "/registry/", place: Place::Public };
-        assert_eq!(gate.value(&Keyring::none(), Some(&sample), 1), None);
+        assert_eq!(gate.value(&Keyring::none(), Some(&sample), UnixMs(1)), None);
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use foldhash::HashSet;
 
-use crate::etcd::kv::Revision;
+use crate::revision::StandbyRevision;
 
 /// Maximum size of the ledger of edited keys. Beyond it, the empty key is added as an overflow marker, and all keys
 /// count as edited.
@@ -28,10 +28,10 @@ struct Entry {
     key: Bytes,
     added: bool,
     /// The standby's revision at which the change was observed.
-    revision: Revision,
+    revision: StandbyRevision,
     /// Store the entry only after the standby's watch reaches this revision, because the synchronizer may have
     /// overwritten the key.
-    settled_at: Revision,
+    settled_at: StandbyRevision,
 }
 
 /// Changes of the ledger for one transaction: `true` adds the key, `false` removes it.
@@ -77,12 +77,12 @@ impl Ledger {
 
     /// Whether the oldest unwritten change can be stored, given that the standby's watch has reached `seen`. True if
     /// there is no such change.
-    pub fn is_settled(&self, seen: Revision) -> bool {
+    pub fn is_settled(&self, seen: StandbyRevision) -> bool {
         self.unwritten.front().is_none_or(|entry| entry.settled_at <= seen)
     }
 
     /// Adds a key observed at `revision` of the standby. It is stored once the standby's watch reaches `settled_at`.
-    pub fn add(&mut self, key: Bytes, revision: Revision, settled_at: Revision) {
+    pub fn add(&mut self, key: Bytes, revision: StandbyRevision, settled_at: StandbyRevision) {
         let key = copy_key(key);
         if self.keys.insert(key.clone()) {
             self.unwritten.push_back(Entry { key, added: true, revision, settled_at });
@@ -90,15 +90,20 @@ impl Ledger {
     }
 
     /// Adds an edited key, or the overflow marker if the ledger is full.
-    pub fn add_edited(&mut self, key: Bytes, revision: Revision) {
+    pub fn add_edited(&mut self, key: Bytes, revision: StandbyRevision) {
         let key = if self.keys.len() < EDITED_KEYS_MAX { key } else { Bytes::new() };
-        self.add(key, revision, 0);
+        self.add(key, revision, StandbyRevision::ZERO);
     }
 
     /// Like [`Ledger::add_edited`], but also rewrites an existing entry with current details.
-    pub fn upsert_edited(&mut self, key: Bytes, revision: Revision) {
+    pub fn upsert_edited(&mut self, key: Bytes, revision: StandbyRevision) {
         if self.keys.contains(&key) && self.unwritten.iter().all(|entry| entry.key != key) {
-            self.unwritten.push_back(Entry { key: copy_key(key), added: true, revision, settled_at: 0 });
+            self.unwritten.push_back(Entry {
+                key: copy_key(key),
+                added: true,
+                revision,
+                settled_at: StandbyRevision::ZERO,
+            });
         } else {
             self.add_edited(key, revision);
         }
@@ -110,9 +115,9 @@ impl Ledger {
     }
 
     /// Adds a key whose entry a transaction has stored at `revision`. The next write of the key must remove it.
-    pub fn add_written(&mut self, key: Bytes, revision: Revision) {
+    pub fn add_written(&mut self, key: Bytes, revision: StandbyRevision) {
         self.written.insert(copy_key(key.clone()));
-        self.add(key, revision, 0);
+        self.add(key, revision, StandbyRevision::ZERO);
     }
 
     /// Drops the pending changes of an entry that was written together with its key.
@@ -127,9 +132,9 @@ impl Ledger {
         !self.keys.contains(key) && !self.keys.contains(&b""[..])
     }
 
-    pub fn remove(&mut self, key: Bytes, revision: Revision) {
+    pub fn remove(&mut self, key: Bytes, revision: StandbyRevision) {
         if self.keys.remove(&key) {
-            self.unwritten.push_back(Entry { key, added: false, revision, settled_at: 0 });
+            self.unwritten.push_back(Entry { key, added: false, revision, settled_at: StandbyRevision::ZERO });
         }
     }
 
@@ -137,12 +142,12 @@ impl Ledger {
     pub fn retain(&mut self, is_wanted: impl Fn(&Bytes) -> bool) {
         let mut gone: Vec<Bytes> = self.keys.iter().filter(|key| !key.is_empty() && !is_wanted(key)).cloned().collect();
         gone.sort_unstable();
-        gone.into_iter().for_each(|key| self.remove(key, 0));
+        gone.into_iter().for_each(|key| self.remove(key, StandbyRevision::ZERO));
     }
 
     /// Removes a key that the synchronizer wrote at `revision`, unless a later change was observed. The caller deletes
     /// the entry in the same transaction.
-    pub fn overwrite(&mut self, key: &Bytes, revision: Revision) {
+    pub fn overwrite(&mut self, key: &Bytes, revision: StandbyRevision) {
         if !self.is_written(key) && !self.contains(key) {
             return;
         }
@@ -157,7 +162,7 @@ impl Ledger {
 
     /// Takes up to `limit` changes for the next transaction. Also returns the standby's revision up to which the stored
     /// ledger is then complete. `seen` is the position of the standby's watch.
-    pub fn take(&mut self, limit: usize, seen: Revision) -> (LedgerPatch, Revision) {
+    pub fn take(&mut self, limit: usize, seen: StandbyRevision) -> (LedgerPatch, StandbyRevision) {
         let settled = self.unwritten.iter().take(limit).take_while(|entry| entry.settled_at <= seen);
         let count = settled.count();
         let mut patch: LedgerPatch = self.unwritten.drain(..count).map(|entry| (entry.key, entry.added)).collect();
@@ -192,23 +197,23 @@ mod tests {
     #[test]
     fn covered_revision_stops_before_the_first_unwritten_change() {
         let mut ledger = Ledger::default();
-        ledger.add(Bytes::from_static(b"a"), 11, 0);
-        ledger.add(Bytes::from_static(b"b"), 15, 18);
-        let (patch, covered) = ledger.take(1, 20);
-        assert_eq!((patch.len(), covered), (1, 14));
-        assert_eq!(ledger.take(1, 17).0.len(), 0);
-        let (patch, covered) = ledger.take(1, 20);
-        assert_eq!((patch.len(), covered), (1, 20));
+        ledger.add(Bytes::from_static(b"a"), StandbyRevision(11), StandbyRevision::ZERO);
+        ledger.add(Bytes::from_static(b"b"), StandbyRevision(15), StandbyRevision(18));
+        let (patch, covered) = ledger.take(1, StandbyRevision(20));
+        assert_eq!((patch.len(), covered), (1, StandbyRevision(14)));
+        assert_eq!(ledger.take(1, StandbyRevision(17)).0.len(), 0);
+        let (patch, covered) = ledger.take(1, StandbyRevision(20));
+        assert_eq!((patch.len(), covered), (1, StandbyRevision(20)));
     }
 
     #[test]
     fn addition_is_skipped_if_its_removal_is_queued() {
         let a = Bytes::from_static(b"a");
         let mut ledger = Ledger::default();
-        ledger.add(a.clone(), 11, 0);
-        ledger.remove(a.clone(), 15);
-        let (patch, covered) = ledger.take(1, 20);
-        assert_eq!((patch.len(), covered), (0, 14), "the removal at 15 is not written yet");
-        assert_eq!(ledger.take(1, 20).0, LedgerPatch::from([(a, false)]));
+        ledger.add(a.clone(), StandbyRevision(11), StandbyRevision::ZERO);
+        ledger.remove(a.clone(), StandbyRevision(15));
+        let (patch, covered) = ledger.take(1, StandbyRevision(20));
+        assert_eq!((patch.len(), covered), (0, StandbyRevision(14)), "the removal at 15 is not written yet");
+        assert_eq!(ledger.take(1, StandbyRevision(20)).0, LedgerPatch::from([(a, false)]));
     }
 }

@@ -2,6 +2,7 @@
 
 use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
+use common_text::UnixMs;
 
 use crate::etcd::kv::KeyValue;
 use crate::object::encryption::Keyring;
@@ -22,8 +23,8 @@ pub(super) fn encrypt(
 }
 
 /// A UID in the form of a UUID, from a hash of the key and the time.
-pub(super) fn new_uid(key: &[u8], now_ms: u64) -> String {
-    let hash = digest(&SHA256, &[key, &now_ms.to_be_bytes()].concat());
+pub(super) fn new_uid(key: &[u8], now_ms: UnixMs) -> String {
+    let hash = digest(&SHA256, &[key, &now_ms.get().to_be_bytes()].concat());
     let hex: String = hash.as_ref()[..16].iter().map(|byte| format!("{byte:02x}")).collect();
     [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
 }

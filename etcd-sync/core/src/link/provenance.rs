@@ -5,10 +5,11 @@
 
 use bytes::Bytes;
 
-use crate::etcd::kv::{Event, KeyValue, Revision};
+use crate::etcd::kv::{Event, KeyValue};
 use crate::link::fence::is_command;
 use crate::link::ledger::Ledger;
 use crate::link::state::StateKeys;
+use crate::revision::StandbyRevision;
 use crate::scope::Scope;
 
 /// Maximum number of local keys in scope. A cluster with more is in active use, and is unsuitable as a standby.
@@ -32,15 +33,15 @@ pub enum Origin {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OriginLookup {
     pub key: Bytes,
-    pub create_revision: Revision,
-    pub mod_revision: Revision,
+    pub create_revision: StandbyRevision,
+    pub mod_revision: StandbyRevision,
     /// Revisions still to check, the next one last.
-    pub revisions: Vec<Revision>,
+    pub revisions: Vec<StandbyRevision>,
     /// The revision of the creation or of the last change was compacted.
     pub compacted: bool,
     /// The revision at which to read the next earlier version, once `revisions` is empty. An earlier session may have
     /// overwritten the key between its creation and its last change.
-    pub earlier_version_at: Option<Revision>,
+    pub earlier_version_at: Option<StandbyRevision>,
     /// Number of earlier versions that were read.
     pub earlier_versions: u32,
 }
@@ -49,9 +50,9 @@ pub struct OriginLookup {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum HistoryRead {
     /// The marker keys, which show whether the synchronizer wrote that revision.
-    Marks(Revision),
+    Marks(StandbyRevision),
     /// One key, whose `mod_revision` is the next revision to check.
-    Version(Bytes, Revision),
+    Version(Bytes, StandbyRevision),
 }
 
 /// Revisions of the standby that delimit the periods in which the link could have written a key.
@@ -59,18 +60,18 @@ pub enum HistoryRead {
 pub struct OriginBounds {
     /// The revision before the link's first write. 0 after the first sync, because even older keys may then be
     /// synchronized ones.
-    pub base: Revision,
+    pub base: StandbyRevision,
     /// The ledger lists all keys that other clients created up to this revision.
-    pub seen: Revision,
+    pub seen: StandbyRevision,
     /// Last write of any synchronizer of the link before this session began.
-    pub last_write: Revision,
+    pub last_write: StandbyRevision,
     /// The revision at the start of this session, before any of its writes.
-    pub session_start: Revision,
+    pub session_start: StandbyRevision,
 }
 
 impl OriginBounds {
     /// Determines the origin of a surplus key from its revisions.
-    pub fn origin(&self, in_ledger: bool, create_revision: Revision, mod_revision: Revision) -> Origin {
+    pub fn origin(&self, in_ledger: bool, create_revision: StandbyRevision, mod_revision: StandbyRevision) -> Origin {
         if in_ledger || (self.is_foreign(create_revision) && self.is_foreign(mod_revision)) {
             Origin::Local
         } else if create_revision <= self.seen && !self.is_foreign(create_revision) {
@@ -82,7 +83,7 @@ impl OriginBounds {
 
     /// Prepares the history lookup for a key. The key is synchronized if the synchronizer has written any of its
     /// versions.
-    pub fn lookup(&self, key: Bytes, create_revision: Revision, mod_revision: Revision) -> OriginLookup {
+    pub fn lookup(&self, key: Bytes, create_revision: StandbyRevision, mod_revision: StandbyRevision) -> OriginLookup {
         let mut revisions = vec![create_revision, mod_revision];
         revisions.dedup();
         revisions.retain(|revision| !self.is_foreign(*revision));
@@ -99,7 +100,7 @@ impl OriginBounds {
     }
 
     /// Continues a lookup with the earlier version that was written at `revision`.
-    pub fn add_earlier_version(&self, lookup: &mut OriginLookup, revision: Revision) {
+    pub fn add_earlier_version(&self, lookup: &mut OriginLookup, revision: StandbyRevision) {
         lookup.earlier_versions += 1;
         lookup.revisions.extend((revision > lookup.create_revision && !self.is_foreign(revision)).then_some(revision));
         lookup.earlier_version_at = self
@@ -109,19 +110,23 @@ impl OriginBounds {
 
     /// The last revision before `revision` at which an earlier session can have overwritten a key. This session's writes do
     /// not matter, because it also applies the primary's deletion of such a key.
-    fn earlier_version_at(&self, create_revision: Revision, revision: Revision) -> Option<Revision> {
+    fn earlier_version_at(
+        &self,
+        create_revision: StandbyRevision,
+        revision: StandbyRevision,
+    ) -> Option<StandbyRevision> {
         Some(self.last_write.min(revision - 1)).filter(|&earlier| earlier > create_revision.max(self.base))
     }
 
     /// Whether the revision is in a period in which no synchronizer of this link wrote.
-    fn is_foreign(&self, revision: Revision) -> bool {
+    fn is_foreign(&self, revision: StandbyRevision) -> bool {
         revision <= self.base || (self.last_write < revision && revision <= self.session_start)
     }
 }
 
 /// Whether the synchronizer wrote a past revision. `marks` are the `mod_revision`s of the marker keys, read at that
 /// revision.
-pub fn is_own_revision(revision: Revision, marks: &[Revision]) -> bool {
+pub fn is_own_revision(revision: StandbyRevision, marks: &[StandbyRevision]) -> bool {
     marks.contains(&revision)
 }
 
@@ -130,7 +135,7 @@ pub fn is_own_revision(revision: Revision, marks: &[Revision]) -> bool {
 pub struct ForeignChange {
     pub key: Bytes,
     /// The standby's revision of the change.
-    pub revision: Revision,
+    pub revision: StandbyRevision,
     /// `None` if the key was absent or its previous value is compacted.
     pub previous: Option<KeyValue>,
     /// The new value, or `None` for a deletion.
@@ -164,8 +169,8 @@ pub struct Tracker {
     repaired: Vec<Repaired>,
     /// Foreign changes that `observe` has not returned yet.
     foreign: Vec<ForeignChange>,
-    revision: Revision,
-    seen: Revision,
+    revision: StandbyRevision,
+    seen: StandbyRevision,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -181,7 +186,7 @@ enum Action {
 
 impl Tracker {
     /// Starts after revision `seen`.
-    pub fn new(seen: Revision) -> Self {
+    pub fn new(seen: StandbyRevision) -> Self {
         Tracker { revision: seen, seen, ..Tracker::default() }
     }
 
@@ -191,7 +196,7 @@ impl Tracker {
     }
 
     /// Everything up to this revision has been read.
-    pub fn seen(&self) -> Revision {
+    pub fn seen(&self) -> StandbyRevision {
         self.seen
     }
 
@@ -205,12 +210,12 @@ impl Tracker {
         scope: &Scope,
         keys: &StateKeys,
         ledger: &mut Ledger,
-        committed: Revision,
+        committed: StandbyRevision,
     ) -> Vec<ForeignChange> {
         for (event, previous) in events {
-            if event.revision() != self.revision {
+            if StandbyRevision(event.revision()) != self.revision {
                 self.finish_revision(ledger, committed);
-                self.revision = event.revision();
+                self.revision = StandbyRevision(event.revision());
             }
             if keys.marks_own_revision(event.key()) {
                 self.group_has_marker = true;
@@ -231,7 +236,8 @@ impl Tracker {
                 Event::Put(kv) => Some(kv.clone()),
                 Event::Delete { .. } => None,
             };
-            let change = ForeignChange { key: event.key().clone(), revision: event.revision(), previous, now };
+            let change =
+                ForeignChange { key: event.key().clone(), revision: StandbyRevision(event.revision()), previous, now };
             self.group.push((action, change));
         }
         if complete {
@@ -241,11 +247,11 @@ impl Tracker {
     }
 
     /// Handles a progress notification: the standby's watch has delivered all events up to `revision`.
-    pub fn progress(&mut self, revision: Revision) {
+    pub fn progress(&mut self, revision: StandbyRevision) {
         self.seen = self.seen.max(revision);
     }
 
-    fn finish_revision(&mut self, ledger: &mut Ledger, committed: Revision) {
+    fn finish_revision(&mut self, ledger: &mut Ledger, committed: StandbyRevision) {
         let is_own = std::mem::take(&mut self.group_has_marker);
         let is_repair = std::mem::take(&mut self.group_is_repair);
         for (action, change) in self.group.drain(..) {
@@ -274,6 +280,7 @@ impl Tracker {
 mod tests {
     use super::*;
     use crate::etcd::kv::KeyValue;
+    use crate::etcd::kv::Revision;
     use crate::etcd::request::Op;
     use crate::link::fence::mark;
     use crate::scope::ScopeConfig;
@@ -300,17 +307,18 @@ mod tests {
         let scope = Scope::new(&ScopeConfig::default()).unwrap();
         let keys = StateKeys::new("default");
         let mut ledger = Ledger::default();
-        let mut tracker = Tracker::new(10);
+        let mut tracker = Tracker::new(StandbyRevision(10));
         let mark = created("/etcd-sync/default/checkpoint", 11);
-        tracker.observe(plain(&[created(A, 11)]), false, &scope, &keys, &mut ledger, 0);
-        let found = tracker.observe(plain(&[mark, created(B, 12)]), true, &scope, &keys, &mut ledger, 0);
+        tracker.observe(plain(&[created(A, 11)]), false, &scope, &keys, &mut ledger, StandbyRevision::ZERO);
+        let found =
+            tracker.observe(plain(&[mark, created(B, 12)]), true, &scope, &keys, &mut ledger, StandbyRevision::ZERO);
         assert!(matches!(&found[..], [made] if made.key == B && made.is_creation()));
         assert!(!ledger.contains(&Bytes::from_static(A.as_bytes())));
         assert!(ledger.contains(&Bytes::from_static(B.as_bytes())));
-        assert_eq!(tracker.seen(), 12);
+        assert_eq!(tracker.seen(), StandbyRevision(12));
         let deleted = Event::Delete { key: Bytes::from_static(B.as_bytes()), revision: 13 };
         // Changes of local keys are not reported.
-        assert_eq!(tracker.observe(plain(&[deleted]), true, &scope, &keys, &mut ledger, 0), []);
+        assert_eq!(tracker.observe(plain(&[deleted]), true, &scope, &keys, &mut ledger, StandbyRevision::ZERO), []);
         assert!(ledger.is_empty());
         assert_eq!(tracker.take_repaired(), []);
     }
@@ -320,10 +328,13 @@ mod tests {
         let scope = Scope::new(&ScopeConfig::default()).unwrap();
         let keys = StateKeys::new("default");
         let mut ledger = Ledger::default();
-        let mut tracker = Tracker::new(10);
+        let mut tracker = Tracker::new(StandbyRevision(10));
         let Op::Put { key, value, .. } = mark(&keys) else { panic!("a mark is written") };
         let mark = Event::Put(KeyValue { key, value, create_revision: 5, mod_revision: 11, lease: 0 });
-        assert_eq!(tracker.observe(plain(&[created(A, 11), mark]), true, &scope, &keys, &mut ledger, 0), []);
+        assert_eq!(
+            tracker.observe(plain(&[created(A, 11), mark]), true, &scope, &keys, &mut ledger, StandbyRevision::ZERO),
+            []
+        );
         let Event::Put(now) = created(A, 11) else { panic!("a creation is a put") };
         assert_eq!(tracker.take_repaired(), [Repaired { now, previous: None, was_local: false }]);
         assert_eq!(tracker.take_repaired(), []);
@@ -331,32 +342,59 @@ mod tests {
 
     #[test]
     fn origin_depends_on_create_and_mod_revisions() {
-        let bounds = OriginBounds { base: 0, seen: 50, last_write: 60, session_start: 70 };
-        assert_eq!(bounds.origin(false, 40, 40), Origin::Synchronized);
-        assert_eq!(bounds.origin(true, 40, 40), Origin::Local);
-        assert_eq!(bounds.origin(false, 55, 55), Origin::NeedsLookup);
-        assert_eq!(bounds.origin(false, 61, 61), Origin::Local);
-        assert_eq!(bounds.origin(false, 71, 71), Origin::NeedsLookup);
-        let first_sync = OriginBounds { base: 45, seen: 0, ..bounds };
-        assert_eq!(first_sync.origin(false, 40, 40), Origin::Local);
+        let bounds = OriginBounds {
+            base: StandbyRevision::ZERO,
+            seen: StandbyRevision(50),
+            last_write: StandbyRevision(60),
+            session_start: StandbyRevision(70),
+        };
+        assert_eq!(bounds.origin(false, StandbyRevision(40), StandbyRevision(40)), Origin::Synchronized);
+        assert_eq!(bounds.origin(true, StandbyRevision(40), StandbyRevision(40)), Origin::Local);
+        assert_eq!(bounds.origin(false, StandbyRevision(55), StandbyRevision(55)), Origin::NeedsLookup);
+        assert_eq!(bounds.origin(false, StandbyRevision(61), StandbyRevision(61)), Origin::Local);
+        assert_eq!(bounds.origin(false, StandbyRevision(71), StandbyRevision(71)), Origin::NeedsLookup);
+        let first_sync = OriginBounds { base: StandbyRevision(45), seen: StandbyRevision::ZERO, ..bounds };
+        assert_eq!(first_sync.origin(false, StandbyRevision(40), StandbyRevision(40)), Origin::Local);
         // The key is older than the link, but the synchronizer may have overwritten it.
-        assert_eq!(first_sync.origin(false, 40, 55), Origin::NeedsLookup);
-        assert_eq!(first_sync.lookup(Bytes::new(), 40, 55).revisions, [55]);
-        assert_eq!(first_sync.lookup(Bytes::new(), 50, 55).revisions, [50, 55]);
-        assert_eq!(first_sync.lookup(Bytes::new(), 55, 55).revisions, [55]);
+        assert_eq!(first_sync.origin(false, StandbyRevision(40), StandbyRevision(55)), Origin::NeedsLookup);
+        assert_eq!(
+            first_sync.lookup(Bytes::new(), StandbyRevision(40), StandbyRevision(55)).revisions,
+            [55].map(StandbyRevision)
+        );
+        assert_eq!(
+            first_sync.lookup(Bytes::new(), StandbyRevision(50), StandbyRevision(55)).revisions,
+            [50, 55].map(StandbyRevision)
+        );
+        assert_eq!(
+            first_sync.lookup(Bytes::new(), StandbyRevision(55), StandbyRevision(55)).revisions,
+            [55].map(StandbyRevision)
+        );
     }
 
     #[test]
     fn lookup_reads_a_limited_number_of_versions_that_earlier_sessions_can_have_written() {
-        let bounds = OriginBounds { base: 45, seen: 0, last_write: 100, session_start: 110 };
-        let first_read = |created, changed| bounds.lookup(Bytes::new(), created, changed).earlier_version_at;
+        let bounds = OriginBounds {
+            base: StandbyRevision(45),
+            seen: StandbyRevision::ZERO,
+            last_write: StandbyRevision(100),
+            session_start: StandbyRevision(110),
+        };
+        let first_read = |created, changed| {
+            bounds
+                .lookup(Bytes::new(), StandbyRevision(created), StandbyRevision(changed))
+                .earlier_version_at
+                .map(StandbyRevision::get)
+        };
         assert_eq!([first_read(40, 120), first_read(50, 60)], [Some(100), Some(59)]);
         assert_eq!([first_read(50, 50), first_read(40, 46), first_read(111, 120)], [None; 3]);
 
-        let mut lookup = bounds.lookup(Bytes::new(), 50, 120);
+        let mut lookup = bounds.lookup(Bytes::new(), StandbyRevision(50), StandbyRevision(120));
         while let Some(revision) = lookup.earlier_version_at {
             bounds.add_earlier_version(&mut lookup, revision);
         }
-        assert_eq!(lookup.revisions, [50, 120].into_iter().chain((85..=100).rev()).collect::<Vec<_>>());
+        assert_eq!(
+            lookup.revisions,
+            [50, 120].into_iter().chain((85..=100).rev()).map(StandbyRevision).collect::<Vec<_>>()
+        );
     }
 }

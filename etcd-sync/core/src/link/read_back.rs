@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ReadBack {
-    /// Time of the last check, in Unix milliseconds.
-    pub at_ms: u64,
+    /// Time of the last check.
+    pub at_ms: UnixMs,
     /// Number of objects that the API server returned.
     pub objects: u64,
     pub unreadable: Vec<Unreadable>,

@@ -1,11 +1,13 @@
 //! The record of `undo --reclaim`, which makes a demoted cluster the primary again without the promoted one.
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
 
 use crate::etcd::kv::Revision;
 use crate::link::role::Promotion;
 use crate::link::state::BadRecord;
+use crate::revision::PrimaryRevision;
 
 /// Key of the [`Reclaim`] in the reclaimed cluster. It is deleted when that cluster becomes a standby.
 pub const RECLAIM: &[u8] = b"/etcd-sync/reclaim";
@@ -18,14 +20,14 @@ pub struct Reclaim {
     pub run: String,
     /// The user and host that ran the command.
     pub by: String,
-    /// Time of the reclaim, in Unix milliseconds.
-    pub at_ms: u64,
+    /// Time of the reclaim.
+    pub at_ms: UnixMs,
 }
 
 impl Reclaim {
     pub const FORMAT: u32 = 1;
 
-    pub fn new(run: &str, by: &str, at_ms: u64) -> Reclaim {
+    pub fn new(run: &str, by: &str, at_ms: UnixMs) -> Reclaim {
         Reclaim { format: Reclaim::FORMAT, run: run.to_owned(), by: by.to_owned(), at_ms }
     }
 
@@ -48,6 +50,6 @@ pub struct StoredReclaim {
 impl StoredReclaim {
     /// Whether the other cluster's `promotion` is the overridden one. A later one has copied the reclaim's revision.
     pub fn overrides(&self, promotion: &Promotion) -> bool {
-        promotion.run == self.reclaim.run || promotion.revision < self.revision
+        promotion.run == self.reclaim.run || promotion.revision < PrimaryRevision(self.revision)
     }
 }

@@ -1,14 +1,16 @@
 //! The stored state of a rejoin, which makes the old primary a standby.
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
 
 use crate::etcd::cluster_id::ClusterId;
-use crate::etcd::kv::{KeyValue, Revision};
+use crate::etcd::kv::KeyValue;
 use crate::etcd::request::{Compare, Op, Txn};
 use crate::link::mode::StandbyMode;
 use crate::link::own_revisions::OwnRevisions;
 use crate::link::state::{BadRecord, Checkpoint, Phase, StateKeys};
+use crate::revision::{PrimaryRevision, StandbyRevision};
 
 /// Progress of a rejoin, stored in the old primary so that an interrupted run can continue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,13 +20,13 @@ pub struct Rejoining {
     /// The new primary's cluster id.
     pub primary: ClusterId,
     /// The file has all discarded writes up to this revision of the old primary.
-    pub from: Revision,
+    pub from: StandbyRevision,
     /// Path of the file of saved values, as given. Empty if nothing had to be saved.
     pub file: String,
     /// Number of keys in the file.
     pub saved: u64,
-    /// When the role changed, in Unix milliseconds.
-    pub at_ms: u64,
+    /// When the role changed.
+    pub at_ms: UnixMs,
     /// The resync is complete and verified.
     pub done: bool,
 }
@@ -62,17 +64,17 @@ impl Resync {
             format: Checkpoint::FORMAT,
             primary: rejoining.primary,
             phase: Phase::Resync,
-            revision: 0,
+            revision: PrimaryRevision::ZERO,
             offset: 0,
-            epoch: 0,
+            epoch: StandbyRevision::ZERO,
             writes: self.writes + 1,
             witness: None,
             scope: self.scope.clone(),
             // Keys created later are not in the file, so they stay as local keys.
-            seen: rejoining.from,
+            seen: StandbyRevision(rejoining.from.get()),
             own: OwnRevisions::default(),
             // As after a complete first sync, keys of any age may be synchronized ones.
-            base: 0,
+            base: StandbyRevision::ZERO,
             at_ms: rejoining.at_ms,
             accepted_deletions: Some(self.deletions),
             installed_until: None,

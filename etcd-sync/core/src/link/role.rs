@@ -9,11 +9,13 @@
 //! ```
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
 
 use crate::etcd::cluster_id::ClusterId;
-use crate::etcd::kv::{KeyValue, Revision, printable};
+use crate::etcd::kv::{KeyValue, printable};
 use crate::link::state::{BadRecord, Checkpoint, ROLE_PRIMARY, ROLE_STANDBY};
+use crate::revision::{PrimaryRevision, StandbyRevision};
 
 /// Prefix of a demoted cluster's role. The ID of the demoting run follows.
 pub const DEMOTED: &str = "demoted:";
@@ -75,15 +77,15 @@ pub struct Promotion {
     /// The old primary's cluster id.
     pub primary: ClusterId,
     /// Everything up to this revision of the old primary was applied.
-    pub revision: Revision,
+    pub revision: PrimaryRevision,
     /// If not 0, only this many changes of `revision` were applied.
     pub offset: u64,
-    /// Time of the promotion in Unix milliseconds, by the clock of the promoting process.
-    pub at_ms: u64,
+    /// Time of the promotion, by the clock of the promoting process.
+    pub at_ms: UnixMs,
     /// This cluster's revision at the promotion. Set only if the record was rewritten later, so that its `mod_revision`
     /// no longer shows that revision. See [`Promotion::promoted_at`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub promoted_revision: Option<Revision>,
+    pub promoted_revision: Option<StandbyRevision>,
 }
 
 impl Promotion {
@@ -104,11 +106,11 @@ impl Promotion {
     }
 
     /// The cluster's own revision at its promotion. `stored` is the promotion record.
-    pub fn promoted_at(stored: &KeyValue) -> Revision {
+    pub fn promoted_at(stored: &KeyValue) -> StandbyRevision {
         Promotion::decode(&stored.value)
             .ok()
             .and_then(|promotion| promotion.promoted_revision)
-            .unwrap_or(stored.mod_revision)
+            .unwrap_or(StandbyRevision(stored.mod_revision))
     }
 
     /// This promotion with the point of divergence of another link. The promotion stopped all links, so their
@@ -130,9 +132,9 @@ mod tests {
             run: "r1".into(),
             how: PromotionKind::Failover,
             primary: ClusterId(0xc1),
-            revision: 7,
+            revision: PrimaryRevision(7),
             offset: 0,
-            at_ms: 1,
+            at_ms: UnixMs(1),
         }
     }
 

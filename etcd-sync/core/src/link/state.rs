@@ -1,6 +1,7 @@
 //! The synchronizer's state in the standby's etcd, under `/etcd-sync/<link>/`, outside every synchronized prefix.
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -11,6 +12,7 @@ use super::pause_reason::PauseReason;
 use super::witness::Witness;
 use crate::etcd::cluster_id::ClusterId;
 use crate::etcd::kv::Revision;
+use crate::revision::{PrimaryRevision, StandbyRevision};
 
 /// The only role under which a synchronizer may write to a cluster.
 pub const ROLE_STANDBY: &[u8] = b"standby";
@@ -219,11 +221,11 @@ pub struct Checkpoint {
     pub primary: ClusterId,
     pub phase: Phase,
     /// Everything up to this revision of the primary is applied (all of it when `offset` is 0).
-    pub revision: Revision,
+    pub revision: PrimaryRevision,
     /// When not 0: only the first `offset` changes of `revision` are applied.
     pub offset: u64,
     /// Epoch of the leader that wrote the checkpoint.
-    pub epoch: Revision,
+    pub epoch: StandbyRevision,
     /// Incremented by every write, so that each value is unique. The fence compares values.
     pub writes: u64,
     /// The last applied change, which identifies the primary's history.
@@ -232,14 +234,14 @@ pub struct Checkpoint {
     /// Fingerprint of the scope at the time of the write.
     pub scope: String,
     /// The ledger of local keys is complete up to this revision of the standby.
-    pub seen: Revision,
+    pub seen: StandbyRevision,
     /// The synchronizer's acknowledged commits after `seen`.
     #[serde(default, skip_serializing_if = "OwnRevisions::is_empty")]
     pub own: OwnRevisions,
     /// The standby's revision before the link's first write. Older values were not synchronized.
-    pub base: Revision,
-    /// Time of the write, in Unix milliseconds, by the writer's clock.
-    pub at_ms: u64,
+    pub base: StandbyRevision,
+    /// Time of the write, by the writer's clock.
+    pub at_ms: UnixMs,
     /// Deletions that the operator approved in `rejoin`, in addition to the limit. Cleared when the copy ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted_deletions: Option<u64>,
@@ -277,7 +279,7 @@ impl Checkpoint {
     }
 
     /// The last revision of the primary that is completely applied.
-    pub fn applied(&self) -> Revision {
+    pub fn applied(&self) -> PrimaryRevision {
         self.revision - Revision::from(self.offset > 0)
     }
 
@@ -298,9 +300,9 @@ pub const STALLED_MS: u64 = 30_000;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PrimaryContact {
     /// The primary's revision at that time.
-    pub revision: Revision,
-    /// Unix milliseconds, by the leader's clock.
-    pub at_ms: u64,
+    pub revision: PrimaryRevision,
+    /// By the leader's clock.
+    pub at_ms: UnixMs,
     /// Changes had been waiting for [`STALLED_MS`], and none was applied in that time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stalled: bool,
@@ -342,8 +344,8 @@ pub struct Condition {
     pub reason: PauseReason,
     /// The cause and the fix, for display. Earlier releases read only this.
     pub paused: String,
-    /// Start of the pause, in Unix milliseconds.
-    pub since_ms: u64,
+    /// Start of the pause.
+    pub since_ms: UnixMs,
     /// The replica that reported the pause.
     pub holder: String,
 }
@@ -357,16 +359,16 @@ mod tests {
             format: Checkpoint::FORMAT,
             primary: ClusterId(0xcdf8_18a1_94e3_a8f1),
             phase: Phase::Streaming,
-            revision: 12,
+            revision: PrimaryRevision(12),
             offset: 3,
-            epoch: 7,
+            epoch: StandbyRevision(7),
             writes: 1,
-            witness: Witness::new(b"/registry/a", 12, Some(b"v"), true),
+            witness: Witness::new(b"/registry/a", PrimaryRevision(12), Some(b"v"), true),
             scope: "00".into(),
-            seen: 9,
+            seen: StandbyRevision(9),
             own: OwnRevisions::default(),
-            base: 1,
-            at_ms: 1,
+            base: StandbyRevision(1),
+            at_ms: UnixMs(1),
             accepted_deletions: None,
             installed_until: None,
             is_only_installation: false,

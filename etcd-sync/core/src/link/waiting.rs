@@ -9,9 +9,10 @@ use std::collections::BTreeMap;
 use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
 
-use crate::etcd::kv::{KeyRange, KeyValue, Revision};
+use crate::etcd::kv::{KeyRange, KeyValue};
 use crate::object::encryption::Keyring;
 use crate::object::{Header, Owner};
+use crate::revision::StandbyRevision;
 use crate::scope::Scope;
 use crate::scope::content::{self, Kinds};
 
@@ -101,9 +102,9 @@ pub fn value_waits(scope: &Scope, keyring: &Keyring, kv: &KeyValue) -> bool {
 pub struct Entry {
     hash: [u8; 16],
     /// The entry's `create_revision` on the standby.
-    pub created: Revision,
+    pub created: StandbyRevision,
     /// The entry's `mod_revision` on the standby.
-    pub changed: Revision,
+    pub changed: StandbyRevision,
 }
 
 impl Entry {
@@ -122,12 +123,12 @@ impl Waiting {
     /// Adds a stored entry under the key of its object.
     pub fn insert(&mut self, key: &[u8], entry: &KeyValue) {
         let KeyValue { value, create_revision: created, mod_revision: changed, .. } = entry;
-        let entry = Entry { hash: hash(value), created: *created, changed: *changed };
+        let entry = Entry { hash: hash(value), created: StandbyRevision(*created), changed: StandbyRevision(*changed) };
         self.entries.insert(Bytes::copy_from_slice(key), entry);
     }
 
     /// Records a value that was written at this revision of the standby.
-    pub fn put(&mut self, key: &[u8], value: &[u8], revision: Revision) {
+    pub fn put(&mut self, key: &[u8], value: &[u8], revision: StandbyRevision) {
         let created = self.entries.get(key).map_or(revision, |entry| entry.created);
         let entry = Entry { hash: hash(value), created, changed: revision };
         self.entries.insert(Bytes::copy_from_slice(key), entry);
@@ -240,11 +241,11 @@ mod tests {
     fn index_tracks_values_and_revisions_and_supports_range_queries() {
         let mut waiting = Waiting::default();
         waiting.insert(b"/registry/persistentvolumes/a", &kv("entry", "1"));
-        waiting.put(b"/registry/persistentvolumes/a", b"2", 9);
-        waiting.put(b"/registry/persistentvolumeclaims/apps/a", b"3", 10);
+        waiting.put(b"/registry/persistentvolumes/a", b"2", StandbyRevision(9));
+        waiting.put(b"/registry/persistentvolumeclaims/apps/a", b"3", StandbyRevision(10));
         let entry = waiting.get(b"/registry/persistentvolumes/a").unwrap();
         assert!(entry.has_value(b"2") && !entry.has_value(b"1"));
-        assert_eq!((entry.created, entry.changed), (3, 9));
+        assert_eq!((entry.created, entry.changed), (StandbyRevision(3), StandbyRevision(9)));
         let volumes = KeyRange::prefix(b"/registry/persistentvolumes/");
         assert_eq!(waiting.within(&volumes).count(), 1);
         waiting.remove(b"/registry/persistentvolumes/a");

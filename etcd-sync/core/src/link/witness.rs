@@ -3,7 +3,8 @@
 use aws_lc_rs::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
-use crate::etcd::kv::{KeyValue, Revision};
+use crate::etcd::kv::KeyValue;
+use crate::revision::PrimaryRevision;
 
 /// One change of the primary. A restored primary may have the same cluster ID and a revision beyond the checkpoint, but
 /// it does not have the same change at the same revision.
@@ -11,7 +12,7 @@ use crate::etcd::kv::{KeyValue, Revision};
 pub struct Witness {
     /// Only UTF-8 keys of at most [`Witness::KEY_BYTES_MAX`] bytes can be witnesses.
     pub key: String,
-    pub revision: Revision,
+    pub revision: PrimaryRevision,
     pub deleted: bool,
     /// No other change in scope lies between this one and the checkpoint.
     pub last: bool,
@@ -25,7 +26,7 @@ impl Witness {
     pub const KEY_BYTES_MAX: usize = 300;
 
     /// Returns `None` if the key is too long or not UTF-8. `value` is `None` for a deletion.
-    pub fn new(key: &[u8], revision: Revision, value: Option<&[u8]>, last: bool) -> Option<Self> {
+    pub fn new(key: &[u8], revision: PrimaryRevision, value: Option<&[u8]>, last: bool) -> Option<Self> {
         let key = witness_key(key)?;
         Some(Witness { key, revision, deleted: value.is_none(), last, hash: value.map(content_hash) })
     }
@@ -37,7 +38,7 @@ impl Witness {
             // This also covers a put that attached a lease, which is applied as a deletion.
             Some(kv) => {
                 let same_value = self.hash.as_ref().is_none_or(|hash| *hash == content_hash(&kv.value));
-                kv.mod_revision == self.revision && same_value
+                PrimaryRevision(kv.mod_revision) == self.revision && same_value
             }
             // A deletion requires that the key existed one revision earlier.
             None => self.deleted && before.is_some(),

@@ -3,6 +3,7 @@
 use common_etcd::{Error, WriteError};
 use common_runtime::traces::SPANS;
 use etcd_sync_core::etcd::request::{Page, Txn, TxnReply};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_session::{Effect, Input, ReadFailure, RequestId};
 use tokio::time::sleep;
 use tracing::{Instrument, info_span};
@@ -102,7 +103,7 @@ impl Driver<'_> {
         let revision = reply.revision;
         state.handle(Input::Committed { id, reply })?;
         if let Some(feed) = self.undo_feed.filter(|_| was_copying && state.is_streaming()) {
-            feed.begin_at(revision);
+            feed.begin_at(StandbyRevision(revision));
         }
         Ok(())
     }

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use common_etcd::{Error, Identity};
 use common_runtime::clock::now_ms;
-use etcd_sync_core::etcd::kv::Revision;
+use common_text::UnixMs;
 use etcd_sync_core::link::history::RaftReading;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::PrimaryContact;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_inspect::damage::is_record_outdated;
 use etcd_sync_pair::link::headroom;
 use etcd_sync_pair::link::pair::Pair;
@@ -31,12 +32,12 @@ const LOOP_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The result of a periodic task.
 pub(super) enum Reading {
-    /// The primary's revision, and the time before it was requested, in Unix milliseconds.
+    /// The primary's revision, and the time before it was requested.
     Head {
-        at_ms: u64,
+        at_ms: UnixMs,
         identity: Result<Identity, Error>,
     },
-    Headroom(Option<Revision>),
+    Headroom(Option<PrimaryRevision>),
     /// Whether the checkpoint's `seen` is outdated.
     SeenOutdated(Result<bool, Error>),
     Raft(Side, Result<Option<RaftReading>, Error>),
@@ -96,11 +97,11 @@ impl Driver<'_> {
             Reading::Head { at_ms: asked_ms, identity: Ok(identity) } => {
                 let newest = &mut watches.highest_revision.primary;
                 *newest = identity.revision.max(*newest);
-                self.health.update_head(identity.revision);
+                self.health.update_head(PrimaryRevision(identity.revision));
                 let stalled = self.health.is_stalled();
                 watches.contact.pending =
-                    Some(PrimaryContact { revision: identity.revision, at_ms: now_ms(), stalled });
-                Input::PrimaryHead { revision: identity.revision, at_ms: asked_ms }
+                    Some(PrimaryContact { revision: PrimaryRevision(identity.revision), at_ms: now_ms(), stalled });
+                Input::PrimaryHead { revision: PrimaryRevision(identity.revision), at_ms: asked_ms }
             }
             Reading::Head { identity: Err(error), .. } => {
                 debug!(%error, "cannot read the primary's revision");
@@ -147,7 +148,11 @@ impl Driver<'_> {
         let checkpoint = state.session.checkpoint().revision;
         let key = state.session.scope().covering_range().start;
         spawn(state, async move {
-            Reading::Headroom(headroom::find_compact_revision(&primary, key, known, checkpoint).await)
+            Reading::Headroom(
+                headroom::find_compact_revision(&primary, key, known.get(), checkpoint.get())
+                    .await
+                    .map(PrimaryRevision),
+            )
         });
     }
 

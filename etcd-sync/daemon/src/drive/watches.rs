@@ -4,6 +4,7 @@ use common_etcd::{Watch, WatchError, WatchMessage};
 use common_kms::values;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::link::side::Side;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::content::crd_name;
 use etcd_sync_session::Input;
 use etcd_sync_undo_log::Assembler;
@@ -26,7 +27,7 @@ impl Driver<'_> {
     pub(super) fn open_watch(&self, side: Side, range: KeyRange, from: Revision, state: &mut LoopState<'_>) {
         let LoopState { tasks, watches, .. } = state;
         if side == Side::Standby {
-            watches.assembler = Some(Assembler::new(from));
+            watches.assembler = Some(Assembler::new(StandbyRevision(from)));
         }
         watches.generation += 1;
         let number = watches.generation;

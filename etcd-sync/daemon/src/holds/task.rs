@@ -98,7 +98,8 @@ impl HoldTask {
                 watch = None;
             } else if watch.is_none() {
                 // Without a watch, the next renewal restores a damaged hold.
-                let opened = self.pair.standby.watch_ranges(&self.scope.lease_ranges(), pass.revision + 1).await;
+                let opened =
+                    self.pair.standby.watch_ranges(&self.scope.lease_ranges(), (pass.revision + 1).get()).await;
                 watch = opened.inspect_err(|error| debug!(%error, "cannot watch the holds")).ok();
             }
             tokio::select! {

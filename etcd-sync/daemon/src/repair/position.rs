@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::is_standby;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_inspect::damage::{History, is_record_outdated};
 use tokio::time::Instant;
 
@@ -18,18 +18,18 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Default)]
 pub(super) struct PositionRecorder {
-    recorded: Revision,
+    recorded: StandbyRevision,
     written_at: Option<Instant>,
     checked_at: Option<Instant>,
 }
 
 impl PositionRecorder {
     /// Starts at a revision that is known to be examined. The first call of [`Self::record_if_due`] stores it.
-    pub(super) fn new(examined: Revision) -> Self {
+    pub(super) fn new(examined: StandbyRevision) -> Self {
         PositionRecorder { recorded: examined, ..PositionRecorder::default() }
     }
 
-    pub(super) async fn record_if_due(&mut self, history: &History<'_>, examined: Revision) -> Result<()> {
+    pub(super) async fn record_if_due(&mut self, history: &History<'_>, examined: StandbyRevision) -> Result<()> {
         if self.checked_at.is_some_and(|at| at.elapsed() < CHECK_INTERVAL) {
             return Ok(());
         }

@@ -78,7 +78,12 @@ impl Fence for Repair<'_> {
     async fn prepare(&self, batch: &[usize]) -> Result<Vec<Write>> {
         let write = |&index: &usize| {
             let Damaged { before, current_revision, .. } = &self.damaged[index];
-            Write { index, key: before.key.clone(), value: before.value.clone(), expected: Some(*current_revision) }
+            Write {
+                index,
+                key: before.key.clone(),
+                value: before.value.clone(),
+                expected: Some(current_revision.get()),
+            }
         };
         Ok(batch.iter().filter(|index| !self.skipped().contains_key(index)).map(write).collect())
     }

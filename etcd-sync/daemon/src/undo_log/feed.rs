@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use common_etcd::WatchMessage;
-use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_undo_log::{Assembler, Ending, GapReason, Moment, Recorder, Segment};
 use tokio::sync::Notify;
 
@@ -30,9 +30,9 @@ pub struct Feed {
 struct State {
     recorder: Option<Recorder>,
     /// The replica is stopping, and the log must first be stored up to this revision of the standby.
-    flush_until: Option<Revision>,
+    flush_until: Option<StandbyRevision>,
     /// The standby's revision at which a new span should begin.
-    start: Option<Revision>,
+    start: Option<StandbyRevision>,
     /// The last time at which the session's watch continued the recorded history.
     fed_at: Option<Instant>,
 }
@@ -41,7 +41,7 @@ struct State {
 pub(super) struct Unwritten {
     pub(super) segment: Segment,
     /// The standby's revision after them.
-    pub(super) cursor: Revision,
+    pub(super) cursor: StandbyRevision,
     pub(super) position: Moment,
     /// See [`Recorder::latest`].
     pub(super) latest: Option<Moment>,
@@ -55,7 +55,7 @@ impl Feed {
     }
 
     /// Asks for a span that begins after this revision of the standby, as at the end of a copy.
-    pub fn begin_at(&self, revision: Revision) {
+    pub fn begin_at(&self, revision: StandbyRevision) {
         self.lock().start = Some(revision);
         self.changed.notify_one();
     }
@@ -73,7 +73,7 @@ impl Feed {
     pub(super) fn offer(&self, assembler: &mut Assembler, message: &WatchMessage) -> bool {
         let revisions = match message {
             WatchMessage::Events { events, previous, complete } => assembler.on_events(events, previous, *complete),
-            WatchMessage::Progress { revision } => vec![assembler.on_progress(*revision)],
+            WatchMessage::Progress { revision } => vec![assembler.on_progress(StandbyRevision(*revision))],
         };
         let mut state = self.lock();
         let is_flushing = state.flush_until.is_some();
@@ -99,7 +99,7 @@ impl Feed {
     }
 
     /// Asks the writer to store the log up to this revision of the standby, and then to return.
-    pub(super) fn flush(&self, until: Revision) {
+    pub(super) fn flush(&self, until: StandbyRevision) {
         let mut state = self.lock();
         state.flush_until = Some(until);
         state.fed_at = None;
@@ -118,16 +118,16 @@ impl Feed {
     }
 
     /// See [`Recorder::end`].
-    pub(super) fn end(&self) -> Option<(Ending, Revision)> {
+    pub(super) fn end(&self) -> Option<(Ending, StandbyRevision)> {
         self.lock().recorder.as_ref()?.end()
     }
 
-    pub(super) fn take_start(&self) -> Option<Revision> {
+    pub(super) fn take_start(&self) -> Option<StandbyRevision> {
         self.lock().start.take()
     }
 
     /// The revision from which the writer must watch the standby itself, if any.
-    pub(super) fn watch_needed_from(&self) -> Option<Revision> {
+    pub(super) fn watch_needed_from(&self) -> Option<StandbyRevision> {
         let state = self.lock();
         let is_fed = state.fed_at.is_some_and(|at| at.elapsed() < SESSION_SILENCE);
         state.recorder.as_ref().filter(|recorder| !is_fed && takes_events(recorder)).map(|recorder| recorder.seen() + 1)

@@ -15,6 +15,7 @@ use common_etcd::Error;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_session::Start;
 use etcd_sync_undo_log::{Head, LogKeys};
 use tokio::task::JoinSet;
@@ -47,7 +48,7 @@ impl Daemon {
     pub(crate) async fn flush_undo_log(&self, mut writer: JoinSet<()>) {
         let flush = async {
             let checkpoint = self.standby.get(&self.keys.checkpoint).await?.0;
-            self.undo_feed.flush(checkpoint.map_or(0, |kv| kv.mod_revision));
+            self.undo_feed.flush(checkpoint.map_or(StandbyRevision::ZERO, |kv| StandbyRevision(kv.mod_revision)));
             writer.join_next().await;
             Ok::<_, Error>(())
         };
@@ -82,12 +83,12 @@ impl Daemon {
     /// Creates the head. This precedes the session's first write, which would make a new link look like an upgraded one.
     pub(crate) async fn create_undo_log(&self, fence: &Fence) -> Result<(), Error> {
         let key = LogKeys::new(&self.keys).head;
-        let is_absent = Compare::CreateRevision { key: key.clone(), revision: 0 };
+        let is_absent = Compare::absent(key.clone());
         let success = vec![Op::Put { key, value: Head::new().encode(), lease: 0 }];
         let txn =
             Txn { compares: vec![is_standby(&self.keys), fence.is_leader(), is_absent], success, failure: vec![] };
         let reply = self.standby.txn(txn).await.map_err(|failure| failure.error().clone())?;
-        self.undo_feed.begin_at(reply.revision);
+        self.undo_feed.begin_at(StandbyRevision(reply.revision));
         Ok(())
     }
 }

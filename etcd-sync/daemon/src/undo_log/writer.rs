@@ -8,10 +8,10 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd, WatchError};
 use common_runtime::clock::now_ms;
 use common_runtime::retry;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Compare, Txn};
 use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::state::{Checkpoint, ROLE_STANDBY};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::snapshot::read_checkpoint;
 use etcd_sync_pair::link::undo_log::{self, NewSegment, StoredHead};
@@ -235,7 +235,7 @@ impl Writer {
     }
 
     /// Stores the last entries of the span, if they fit, and ends it.
-    async fn end_span(&self, log: &mut OpenLog, ending: Ending, end: Revision) -> Result<()> {
+    async fn end_span(&self, log: &mut OpenLog, ending: Ending, end: StandbyRevision) -> Result<()> {
         log_ending(ending);
         // The first call stores a waiting segment, and the second one the entries after it.
         self.store(log, false).await?;
@@ -258,17 +258,19 @@ impl Writer {
         let after_copy = after_copy.filter(|start| last.is_none_or(|last| *start >= last.end));
         // Each further commit of a release without an undo log would end the span again.
         let after_last = match last.filter(|last| last.ending != GapReason::Unrecorded.into()) {
-            Some(last) => Some(undo_log::first_readable(&self.standby, &self.fence.keys, last.end, newest).await?),
+            Some(last) => Some(
+                undo_log::first_readable(&self.standby, &self.fence.keys, last.end, StandbyRevision(newest)).await?,
+            ),
             None => None,
         };
-        for start in after_last.into_iter().chain(after_copy).chain([newest]) {
+        for start in after_last.into_iter().chain(after_copy).chain([StandbyRevision(newest)]) {
             let found = undo_log::recorder_at(&self.standby, &self.fence.keys, &self.scope, start).await;
             // After an error, the next attempt must not skip the changes since this revision.
             if let Ok(recorder) = found.inspect_err(|_| self.feed.begin_at(after_copy.unwrap_or(start)))?
                 && !recorder.is_in_resync()
             {
                 let earliest = Moment::of(recorder.checkpoint());
-                info!(revision = earliest.revision, "the undo log records the changes after this revision");
+                info!(revision = earliest.revision.get(), "the undo log records the changes after this revision");
                 log.retention.begin(earliest, start);
                 log.latest = None;
                 log.retention.head.primary.clone_from(&recorder.checkpoint().primary);
@@ -344,15 +346,15 @@ impl Writer {
         }
     }
 
-    async fn watch_from(&self, from: Revision) -> Result<(), WatchError> {
-        let mut watch = self.standby.watch_ranges_with_previous(&self.scope.standby_ranges(), from).await?;
+    async fn watch_from(&self, from: StandbyRevision) -> Result<(), WatchError> {
+        let mut watch = self.standby.watch_ranges_with_previous(&self.scope.standby_ranges(), from.get()).await?;
         let mut assembler = Assembler::new(from);
         while self.feed.offer(&mut assembler, &watch.next().await?) && self.feed.watch_needed_from().is_some() {}
         Ok(())
     }
 
     /// Ends the span, unless the recorder has moved on since a watch from this revision began.
-    fn interrupt(&self, from: Revision, reason: GapReason) {
+    fn interrupt(&self, from: StandbyRevision, reason: GapReason) {
         if self.feed.watch_needed_from() == Some(from) {
             self.feed.interrupt(reason);
         }

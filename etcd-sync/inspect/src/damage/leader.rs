@@ -12,6 +12,7 @@ use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_state::snapshot::ClusterSnapshot;
 use tokio::time::{Instant, sleep};
@@ -29,8 +30,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub async fn is_record_outdated(
     standby: &Etcd,
     keys: &StateKeys,
-    recorded: Revision,
-    current: Revision,
+    recorded: StandbyRevision,
+    current: StandbyRevision,
 ) -> Result<bool, Error> {
     if recorded >= current {
         return Ok(false);
@@ -39,18 +40,18 @@ pub async fn is_record_outdated(
 }
 
 /// The revision up to which all damage is repaired or in the ledger.
-pub(super) fn examined_revision(record: &ClusterSnapshot, checkpoint: &Checkpoint) -> Revision {
+pub(super) fn examined_revision(record: &ClusterSnapshot, checkpoint: &Checkpoint) -> StandbyRevision {
     let last_commit = record.checkpoint.entry().map(|kv| kv.mod_revision);
-    let mut examined = checkpoint.seen.max(record.repaired_revision.unwrap_or(0));
+    let mut examined = checkpoint.seen.max(record.repaired_revision.unwrap_or(StandbyRevision::ZERO));
     // The synchronizer's own revisions contain no changes by other clients.
-    while checkpoint.own.contains(examined + 1) || last_commit == Some(examined + 1) {
+    while checkpoint.own.contains(examined + 1) || last_commit == Some((examined + 1).get()) {
         examined += 1;
     }
     examined
 }
 
-pub(super) async fn is_compacted(standby: &Etcd, keys: &StateKeys, revision: Revision) -> Result<bool, Error> {
-    match standby.read(ReadRange::single(keys.checkpoint.clone(), true, revision.max(1))).await {
+pub(super) async fn is_compacted(standby: &Etcd, keys: &StateKeys, revision: StandbyRevision) -> Result<bool, Error> {
+    match standby.read(ReadRange::single(keys.checkpoint.clone(), true, revision.max(StandbyRevision(1)).get())).await {
         Ok(_) => Ok(false),
         Err(Error::Compacted { .. }) => Ok(true),
         Err(error) => Err(error),
@@ -77,8 +78,8 @@ impl History<'_> {
             if !is_outdated.context("the standby cannot be read")? {
                 return Ok(true);
             }
-            if recorded > newest {
-                newest = recorded;
+            if recorded > StandbyRevision(newest) {
+                newest = recorded.get();
                 advanced_at = Instant::now();
             } else if advanced_at.elapsed() > LEADER_WAIT {
                 return Ok(false);

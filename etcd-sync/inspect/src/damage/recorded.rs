@@ -3,8 +3,8 @@
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::foreign::{Damage, DamageKind};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_pair::link::record::is_link_write;
 use etcd_sync_state::damage::ChangeTracker;
 use futures_util::FutureExt;
@@ -27,7 +27,7 @@ pub(super) enum RecordedDamage {
 }
 
 enum FirstChange {
-    At(Revision),
+    At(StandbyRevision),
     Repaired,
     /// The value before the change is compacted.
     Compacted(DamageKind),
@@ -65,26 +65,26 @@ impl<'a> History<'a> {
             return Ok(FirstChange::Repaired);
         };
         if let Some(current) = current
-            && self.is_link_write(current.mod_revision).await? == Some(true)
+            && self.is_link_write(StandbyRevision(current.mod_revision)).await? == Some(true)
         {
             return Ok(FirstChange::Repaired);
         }
-        self.walk_back(key, damage.touch, recorded_at).await
+        self.walk_back(key, damage.touch, StandbyRevision(recorded_at)).await
     }
 
     /// Reads the versions of a key backwards from revision `at`, until one is the synchronizer's or the oldest.
-    async fn walk_back(&self, key: &Bytes, kind: DamageKind, mut at: Revision) -> Result<FirstChange> {
+    async fn walk_back(&self, key: &Bytes, kind: DamageKind, mut at: StandbyRevision) -> Result<FirstChange> {
         let mut may_be_absent = matches!(kind, DamageKind::Deleted | DamageKind::Replaced);
         // The revision of the change that ended the state at `at`.
-        let mut next_change: Option<Revision> = None;
+        let mut next_change: Option<StandbyRevision> = None;
         // The oldest change so far whose previous value is readable.
-        let mut first: Option<Revision> = None;
+        let mut first: Option<StandbyRevision> = None;
         let mut was_absent = false;
         for _ in 0..STEPS_MAX {
-            let version = match read_past(self.standby, key.clone(), at).await? {
+            let version = match read_past(self.standby, key.clone(), at.get()).await? {
                 Past::Compacted => return Ok(first.map_or(FirstChange::Compacted(kind), FirstChange::At)),
                 Past::Read(Some(version)) => version,
-                Past::Read(None) if may_be_absent && at > 1 => {
+                Past::Read(None) if may_be_absent && at > StandbyRevision(1) => {
                     next_change = Some(at);
                     was_absent = true;
                     at -= 1;
@@ -100,10 +100,10 @@ impl<'a> History<'a> {
                 may_be_absent = false;
             }
             first = next_change;
-            match self.is_link_write(version.mod_revision).await? {
+            match self.is_link_write(StandbyRevision(version.mod_revision)).await? {
                 Some(false) => {
-                    next_change = Some(version.mod_revision);
-                    at = version.mod_revision - 1;
+                    next_change = Some(StandbyRevision(version.mod_revision));
+                    at = StandbyRevision(version.mod_revision - 1);
                 }
                 Some(true) => return Ok(first.map_or(FirstChange::NotFound, FirstChange::At)),
                 None => return Ok(first.map_or(FirstChange::Compacted(kind), FirstChange::At)),
@@ -113,7 +113,7 @@ impl<'a> History<'a> {
         Ok(first.filter(|_| !may_be_absent).map_or(FirstChange::NotFound, FirstChange::At))
     }
 
-    async fn is_link_write(&self, revision: Revision) -> Result<Option<bool>> {
+    async fn is_link_write(&self, revision: StandbyRevision) -> Result<Option<bool>> {
         is_link_write(self.standby, self.keys, revision).await.context("the standby cannot be read")
     }
 }

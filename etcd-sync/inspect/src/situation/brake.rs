@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use common_kms::Encryption;
+use common_text::UnixMs;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::snapshot::read_snapshot;
@@ -23,7 +24,7 @@ pub(super) struct BrakeMomentCache {
     scope: Arc<Scope>,
     encryption_config: Option<PathBuf>,
     /// The time of the approval request and the beginning of the undo log, with the result for them.
-    last: Option<((u64, Moment), Option<Revision>)>,
+    last: Option<((UnixMs, Moment), Option<PrimaryRevision>)>,
 }
 
 impl BrakeMomentCache {
@@ -36,7 +37,7 @@ impl BrakeMomentCache {
     }
 
     /// Returns `None` if no deletion has passed, or if the standby of `pair` cannot be rewound.
-    pub(super) async fn read(&mut self, pair: &Pair) -> Result<Option<Revision>> {
+    pub(super) async fn read(&mut self, pair: &Pair) -> Result<Option<PrimaryRevision>> {
         let Pair { standby, keys, .. } = pair;
         let record = read_snapshot(standby, keys).await?;
         let Some(request) = record.approval_request.get()? else { return Ok(None) };
@@ -45,7 +46,7 @@ impl BrakeMomentCache {
         if let Some((_, found)) = self.last.filter(|(known, _)| *known == state) {
             return Ok(found);
         }
-        let since_ms = request.asked_ms.saturating_sub(LOOK_BACK_MS);
+        let since_ms = request.asked_ms - LOOK_BACK_MS;
         let scope = &self.scope;
         let log = match undo_log::load(standby, keys, scope, LogPart::Since(since_ms)).await {
             Err(LogError::Unavailable(_)) => return Ok(None),

@@ -10,6 +10,7 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::{former_primary, role};
@@ -108,7 +109,9 @@ impl<'a> ClusterReading<'a> {
         let Some(record) = &self.record else { return Ok(ClusterState { role, ..ClusterState::default() }) };
         let source = |checkpoint: &Checkpoint| match peer {
             Some(peer) if peer.identity.cluster_id != checkpoint.primary => Source::Other,
-            Some(peer) if self.role == Role::Primary && peer.identity.revision < checkpoint.revision => {
+            Some(peer)
+                if self.role == Role::Primary && PrimaryRevision(peer.identity.revision) < checkpoint.revision =>
+            {
                 Source::Replaced
             }
             _ => Source::Peer,
@@ -170,7 +173,7 @@ impl<'a> ClusterReading<'a> {
         let Fact::Yes { entry: stored, .. } = &record.promotion else { return Ok(None) };
         let mut promoted = Promoted { order: self.is_promoted_last(peer).into(), can_undo: false };
         if peer.is_some_and(|peer| peer.role != Role::Standby) {
-            let read = ReadRange::single(scope.covering_range().start, true, Promotion::promoted_at(stored));
+            let read = ReadRange::single(scope.covering_range().start, true, Promotion::promoted_at(stored).get());
             let (history, others) = tokio::join!(self.etcd.read(read), others(self.etcd, keys));
             promoted.can_undo = match history {
                 Ok(_) => others?.is_empty(),
@@ -212,7 +215,9 @@ impl<'a> ClusterReading<'a> {
 
     fn has_just_rejoined(&self, record: &ClusterSnapshot) -> bool {
         let is_idle_standby = self.role == Role::Standby && record.candidates.is_empty();
-        is_idle_standby && record.rejoin.exists() && record.rejoin.mod_revision() >= record.last_write()
+        is_idle_standby
+            && record.rejoin.exists()
+            && StandbyRevision(record.rejoin.mod_revision()) >= record.last_write()
     }
 
     async fn read_journal_run(&self, id: &str, keys: &StateKeys) -> Result<Option<Run>, Error> {
@@ -223,8 +228,8 @@ impl<'a> ClusterReading<'a> {
         let (Some(checkpoint), Some(peer)) = (&self.checkpoint, peer) else { return false };
         let contact = record.primary_contact.as_ref();
         let streamed_ms = (checkpoint.phase == Phase::Streaming).then_some(checkpoint.at_ms);
-        let age_ms = contact.map(|contact| contact.at_ms).or(streamed_ms).map(|at_ms| now_ms().saturating_sub(at_ms));
-        let is_behind = peer.identity.revision > checkpoint.revision;
+        let age_ms = contact.map(|contact| contact.at_ms).or(streamed_ms).map(|at_ms| now_ms().ms_since(at_ms));
+        let is_behind = PrimaryRevision(peer.identity.revision) > checkpoint.revision;
         is_stalled(Some(checkpoint.phase), is_behind, contact.is_some_and(|contact| contact.stalled), age_ms)
     }
 
@@ -251,9 +256,9 @@ impl<'a> ClusterReading<'a> {
     fn divergence_revision(&self, peer: Option<&ClusterReading<'_>>) -> Option<Revision> {
         if self.role == Role::Standby || self.is_promoted_last(peer) {
             // `last_write` includes the activation of waiting objects, which must not count as users' writes.
-            self.record.as_ref().map(ClusterSnapshot::last_write)
+            self.record.as_ref().map(ClusterSnapshot::last_write).map(StandbyRevision::get)
         } else {
-            peer?.checkpoint.as_ref().map(Checkpoint::applied)
+            peer?.checkpoint.as_ref().map(Checkpoint::applied).map(PrimaryRevision::get)
         }
     }
 }
@@ -269,7 +274,8 @@ fn pause(record: &ClusterSnapshot) -> Option<Pause> {
         return Some(Pause::Approval(request.topic));
     }
     // A request is stored together with its pause, and stays during later pauses that have other causes.
-    let has_other_cause = record.approval_request.entry().is_some_and(|kv| kv.mod_revision < record.condition_revision);
+    let has_other_cause =
+        record.approval_request.entry().is_some_and(|kv| StandbyRevision(kv.mod_revision) < record.condition_revision);
     Some(if has_other_cause { Pause::Other } else { Pause::Approved })
 }
 

@@ -2,8 +2,8 @@
 
 use common_etcd::Error;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::state::BadRecord;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum CheckError {
@@ -40,7 +40,7 @@ pub enum CheckError {
         "the standby has only part of the primary's large revision {revision}, and the checkpoint did not advance in \
          time: see `etcd-sync status`"
     )]
-    PartialRevision { revision: Revision },
+    PartialRevision { revision: PrimaryRevision },
     #[error(
         "{phase} is under way, so the standby is not consistent with one revision of the primary yet: try again when `etcd-sync status` shows streaming"
     )]
@@ -57,7 +57,7 @@ pub enum CheckError {
     )]
     CheckpointCompacted {
         /// The checkpoint's revision.
-        revision: Revision,
+        revision: PrimaryRevision,
     },
     /// The standby was promoted, and the revisions of the promotion are compacted.
     #[error(
@@ -66,9 +66,9 @@ pub enum CheckError {
     )]
     Promoted {
         /// The standby's revision of the promotion.
-        promoted: Revision,
+        promoted: StandbyRevision,
         /// The checkpoint's revision.
-        revision: Revision,
+        revision: PrimaryRevision,
     },
     #[error(transparent)]
     Checkpoint(#[from] BadRecord),

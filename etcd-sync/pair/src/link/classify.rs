@@ -18,6 +18,7 @@ use etcd_sync_core::link::provenance::Origin;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::too_large::TooLarge;
 use etcd_sync_core::link::waiting::Waiting;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::content::{self, CRDS, Decoded, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
 use futures_util::stream::{BoxStream, TryStreamExt};
@@ -66,7 +67,7 @@ impl KeyMetadata {
         let (local, namespaces, waiting) = tokio::try_join!(
             confirmed_local_keys(standby, keys),
             Namespaces::read(standby, scope),
-            waiting(standby, keys, revisions.standby)
+            waiting(standby, keys, revisions.standby.get())
         )?;
         let own = OwnObjects::new(scope, &local);
         let mut metadata = KeyMetadata { local, namespaces, own, waiting, ..KeyMetadata::default() };
@@ -76,8 +77,11 @@ impl KeyMetadata {
 
     /// Whether the key is in the ledger, or was created while no synchronizer was writing.
     pub(super) fn is_local(&self, revisions: &RevisionPair, kv: &KeyValue) -> bool {
-        revisions.origin_bounds.origin(self.local.contains(&kv.key), kv.create_revision, kv.mod_revision)
-            == Origin::Local
+        revisions.origin_bounds.origin(
+            self.local.contains(&kv.key),
+            StandbyRevision(kv.create_revision),
+            StandbyRevision(kv.mod_revision),
+        ) == Origin::Local
     }
 
     /// Reads the record of edited keys again.
@@ -172,8 +176,8 @@ impl<'a> KeyClassifier<'a> {
             ]
         };
         [
-            requests(in_scope, None, self.revisions.primary),
-            requests(in_scope || namespace.is_some(), entry, self.revisions.standby),
+            requests(in_scope, None, self.revisions.primary.get()),
+            requests(in_scope || namespace.is_some(), entry, self.revisions.standby.get()),
         ]
     }
 

@@ -10,6 +10,7 @@ use etcd_sync_compare::check::{
     Basis, ComparedAt, Comparison, Difference, IncrementalComparison, KeyComparison, LISTED_KEYS_MAX, Report, Suspect,
 };
 use etcd_sync_core::link::drift::Drift;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::{Chunk, Walk, WalkOptions};
 
@@ -115,7 +116,7 @@ impl Pair {
             if revisions.basis == Basis::Head {
                 primary_changes = Box::pin(PrimaryChanges::watch(&self.primary, options.scope)).await;
                 // Read the revision again after the watch has started, so that the watch sees every later change.
-                revisions.head = self.primary.identity().await?.revision;
+                revisions.head = PrimaryRevision(self.primary.identity().await?.revision);
                 revisions.primary = revisions.head;
             }
             let mut run = ComparisonRun {
@@ -174,8 +175,8 @@ impl ComparisonRun<'_> {
             &boundaries.split(scope.ranges(), keys_only),
             WalkOptions {
                 keys_only,
-                lead_revision: self.revisions.primary,
-                follow_revision: self.revisions.standby,
+                lead_revision: self.revisions.primary.get(),
+                follow_revision: self.revisions.standby.get(),
                 prefetch: true,
                 ..WalkOptions::new(Comparison::LEAD)
             },
@@ -213,7 +214,7 @@ impl ComparisonRun<'_> {
             if !self.advance_revisions().await? {
                 return Ok(None);
             }
-            walk.rebase(self.revisions.primary, self.revisions.standby);
+            walk.rebase(self.revisions.primary.get(), self.revisions.standby.get());
         }
         *boundaries = found;
         suspects.sort_by(|a, b| a.0.key.cmp(&b.0.key));
@@ -330,7 +331,7 @@ impl ComparisonRun<'_> {
             return Ok(false);
         }
         let record = read_snapshot(&self.pair.standby, &self.pair.keys).await?;
-        Ok(record.checkpoint.mod_revision() != self.revisions.checkpoint)
+        Ok(StandbyRevision(record.checkpoint.mod_revision()) != self.revisions.checkpoint)
     }
 }
 

@@ -9,12 +9,14 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use common_etcd::{Error, Watch, WatchMessage};
 use common_kms::Encryption;
+use common_text::UnixMs;
 use etcd_sync_compare::check::{Changes, ComparedAt, Report};
 use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
 use etcd_sync_core::link::ledger::UNKNOWN_ORIGIN;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{NAMESPACES, crd_name, namespace_key};
 use tokio::time::{sleep, timeout};
@@ -52,7 +54,7 @@ pub struct Follower {
     pair: Pair,
     scope: Arc<Scope>,
     base: Baseline,
-    since_ms: u64,
+    since_ms: UnixMs,
     watches: Sides<Watch>,
     /// The revision up to which each watch is complete.
     received: Sides<Revision>,
@@ -90,8 +92,13 @@ enum MetadataUpdate {
 
 impl Follower {
     /// Watches both clusters from the revisions of a comparison that ended at `since_ms` (Unix time).
-    pub async fn begin(pair: Pair, scope: Arc<Scope>, base: Baseline, since_ms: u64) -> Result<Follower, FollowError> {
-        let received = Sides { primary: base.revisions.primary, standby: base.revisions.standby };
+    pub async fn begin(
+        pair: Pair,
+        scope: Arc<Scope>,
+        base: Baseline,
+        since_ms: UnixMs,
+    ) -> Result<Follower, FollowError> {
+        let received = Sides { primary: base.revisions.primary.get(), standby: base.revisions.standby.get() };
         let ranges = scope.standby_ranges();
         let (primary, standby) = tokio::try_join!(
             pair.primary.watch_ranges(scope.ranges(), received.primary + 1),
@@ -181,22 +188,28 @@ impl Follower {
 
     async fn compare_changes(&mut self, encryption: &Encryption) -> Result<(), FollowError> {
         let revisions = self.current_revisions().await?;
-        while self.received.standby < revisions.standby
-            || self.received.primary < revisions.primary
+        while StandbyRevision(self.received.standby) < revisions.standby
+            || PrimaryRevision(self.received.primary) < revisions.primary
             || self.received_at.elapsed() > SILENCE_TIMEOUT
         {
             self.receive().await?;
         }
         inconclusive_if(revisions.paused_kinds != self.base.revisions.paused_kinds, "the set of paused kinds changed")?;
-        if revisions.primary > self.base.revisions.primary || revisions.primary == self.received.primary {
+        if revisions.primary > self.base.revisions.primary
+            || revisions.primary == PrimaryRevision(self.received.primary)
+        {
             self.checkpoint_moved_at = Instant::now();
         } else if self.checkpoint_moved_at.elapsed() > STALL_TIMEOUT {
-            inconclusive_if(!self.pair.readable(Side::Primary, &self.scope, revisions.primary).await?, COMPACTED)?;
+            inconclusive_if(
+                !self.pair.readable(Side::Primary, &self.scope, revisions.primary.get()).await?,
+                COMPACTED,
+            )?;
         }
-        self.base.revisions = RevisionPair { head: self.received.primary, ..revisions };
+        self.base.revisions = RevisionPair { head: PrimaryRevision(self.received.primary), ..revisions };
         self.apply_updates().await?;
         let Baseline { incremental, revisions, metadata, .. } = &mut self.base;
-        for (key, is_same) in self.changes.drain_until(Sides { primary: revisions.primary, standby: revisions.standby })
+        for (key, is_same) in
+            self.changes.drain_until(Sides { primary: revisions.primary.get(), standby: revisions.standby.get() })
         {
             if is_same && !metadata.waiting.contains(&key) {
                 incremental.set(key, None)
@@ -233,10 +246,10 @@ impl Follower {
                 "a cluster's revision decreased",
             )?;
             if checkpoint.offset == 0 {
-                return Ok(RevisionPair::of(&record, &checkpoint, record.revision, 0));
+                return Ok(RevisionPair::of(&record, &checkpoint, record.revision, PrimaryRevision::ZERO));
             }
             // Wait for the rest of a partly applied revision.
-            while self.received.standby <= record.revision {
+            while StandbyRevision(self.received.standby) <= record.revision {
                 self.receive().await?;
             }
         }
@@ -303,7 +316,7 @@ impl Follower {
         let Baseline { incremental, revisions, metadata, .. } = &mut self.base;
         let mut edited_changed = false;
         while let Some((revision, key, update)) =
-            self.updates.pop_front_if(|(revision, ..)| *revision <= revisions.standby)
+            self.updates.pop_front_if(|(revision, ..)| StandbyRevision(*revision) <= revisions.standby)
         {
             match update {
                 MetadataUpdate::KeyCount(change) => incremental.count(&self.scope, &key, change),
@@ -318,7 +331,7 @@ impl Follower {
                         self.to_recheck.extend(
                             metadata
                                 .namespaces
-                                .remove(&self.pair.standby, &self.scope, &key, revisions.standby)
+                                .remove(&self.pair.standby, &self.scope, &key, revisions.standby.get())
                                 .await?,
                         )
                     }
@@ -326,7 +339,7 @@ impl Follower {
                 MetadataUpdate::Local(true) => drop(metadata.local.insert(key.clone())),
                 MetadataUpdate::Local(false) => drop(metadata.local.remove(&key)),
                 // Only the key is needed, because the value is read from the standby later.
-                MetadataUpdate::Waiting(true) => metadata.waiting.put(&key, &[], revision),
+                MetadataUpdate::Waiting(true) => metadata.waiting.put(&key, &[], StandbyRevision(revision)),
                 MetadataUpdate::Waiting(false) => metadata.waiting.remove(&key),
                 MetadataUpdate::Edited => edited_changed = true,
                 MetadataUpdate::ClusterLocal => self

@@ -4,11 +4,12 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::{Compare, Op, ReadRange, Txn};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::gate::{Gate, Place};
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use futures_util::TryStreamExt;
 
@@ -47,12 +48,12 @@ impl<'a> Gates<'a> {
 
     /// Whether the cluster has a gate, whoever has created it.
     pub async fn exist(&self) -> Result<bool, Error> {
-        self.exist_from_before(Revision::MAX).await
+        self.exist_from_before(StandbyRevision::MAX).await
     }
 
     /// Whether the cluster has a gate that was created before `revision`.
-    pub async fn exist_from_before(&self, revision: Revision) -> Result<bool, Error> {
-        Ok(self.removable().await?.iter().any(|gate| gate.create_revision < revision))
+    pub async fn exist_from_before(&self, revision: StandbyRevision) -> Result<bool, Error> {
+        Ok(self.removable().await?.iter().any(|gate| StandbyRevision(gate.create_revision) < revision))
     }
 
     /// Creates the missing gates while `guard` is true, also after an uninstall hook. Returns whether any was missing.
@@ -62,7 +63,7 @@ impl<'a> Gates<'a> {
 
     /// Like [`Gates::set`] on a standby, but fails with [`HoldError::Fenced`] during an uninstallation.
     pub async fn restore(&self) -> Result<bool, HoldError> {
-        self.create_missing(&[is_standby(self.keys), is_absent(self.keys.gate_removed.clone())], None).await
+        self.create_missing(&[is_standby(self.keys), Compare::absent(self.keys.gate_removed.clone())], None).await
     }
 
     /// Deletes the gates while `guard` is true. Returns whether there were any.
@@ -92,7 +93,7 @@ impl<'a> Gates<'a> {
             return Ok(false);
         }
         let compares: Vec<Compare> =
-            guard.iter().cloned().chain(puts.iter().map(|(key, _)| is_absent(key.clone()))).collect();
+            guard.iter().cloned().chain(puts.iter().map(|(key, _)| Compare::absent(key.clone()))).collect();
         let ops = puts.into_iter().map(|(key, value)| Op::Put { key, value, lease: 0 }).chain(also);
         match self.commit(&compares, ops.collect()).await {
             // Another process was faster.
@@ -158,8 +159,4 @@ impl<'a> Gates<'a> {
         let reply = self.etcd.txn(txn).await.map_err(|failure| failure.error().clone())?;
         if reply.succeeded { Ok(true) } else { Err(HoldError::Fenced) }
     }
-}
-
-fn is_absent(key: Bytes) -> Compare {
-    Compare::CreateRevision { key, revision: 0 }
 }

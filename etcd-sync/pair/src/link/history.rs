@@ -9,6 +9,7 @@ use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::history::{Contradiction, HistoryRecord, Observer, RaftMark, RaftReading};
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::STATE_ROOT;
 use etcd_sync_session::{HistoryFacts, RaftFacts};
 use etcd_sync_state::snapshot::ClusterSnapshot;
@@ -29,7 +30,7 @@ pub async fn gather(
     keys: &StateKeys,
     record: &ClusterSnapshot,
     cluster: ClusterId,
-    checkpoint: Revision,
+    checkpoint: PrimaryRevision,
     earlier_reading: Option<RaftReading>,
 ) -> Result<HistoryFacts, Error> {
     // An unreadable record is ignored, and rewritten later.
@@ -37,7 +38,7 @@ pub async fn gather(
     let same_primary_record = recorded.as_ref().filter(|recorded| recorded.primary == cluster);
     let primary_mark = same_primary_record.and_then(|recorded| recorded.primary_raft);
     let standby_mark = recorded.as_ref().and_then(|recorded| recorded.standby_raft);
-    let at_least = |mark: RaftMark| RaftMark { revision: mark.revision.max(checkpoint), ..mark };
+    let at_least = |mark: RaftMark| RaftMark { revision: mark.revision.max(checkpoint.get()), ..mark };
     let (primary_raft, standby_raft) = tokio::try_join!(
         read_raft_position(primary, primary_mark.map(at_least), earlier_reading, false),
         read_raft_position(standby, standby_mark, None, true)

@@ -22,7 +22,7 @@ pub async fn create_if_absent(standby: &Etcd, fence: &Fence) -> Result<(), Error
         return Ok(());
     }
     let key = Bytes::from_static(IDENTITY);
-    let absent = Compare::CreateRevision { key: key.clone(), revision: 0 };
+    let absent = Compare::absent(key.clone());
     let success = vec![Op::Put { key, value: random().into(), lease: 0 }];
     let created = standby.txn(Txn { compares: vec![absent, fence.is_leader()], success, failure: vec![] }).await;
     created.map(drop).map_err(|failure| failure.error().clone())

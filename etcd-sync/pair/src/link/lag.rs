@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::revision::PrimaryRevision;
 
 /// Maximum number of samples that the standby has not reached. There is about one per second.
 const HEADS_MAX: usize = 3_600;
@@ -16,18 +16,18 @@ const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub struct Lag {
-    head: Option<Revision>,
-    applied: Revision,
+    head: Option<PrimaryRevision>,
+    applied: PrimaryRevision,
     /// Samples of the primary's revision that the standby has not reached.
-    unapplied_samples: VecDeque<(Duration, Revision)>,
+    unapplied_samples: VecDeque<(Duration, PrimaryRevision)>,
     /// Recent samples, for estimating the write rate.
-    rate_samples: VecDeque<(Duration, Revision)>,
+    rate_samples: VecDeque<(Duration, PrimaryRevision)>,
     caught_up_at: Option<Duration>,
 }
 
 impl Lag {
     /// Records the primary's current revision.
-    pub fn record_head(&mut self, now: Duration, revision: Revision) {
+    pub fn record_head(&mut self, now: Duration, revision: PrimaryRevision) {
         // A lower revision means another history, so the earlier samples are invalid.
         if self.head.is_some_and(|head| head > revision) {
             let applied = self.applied;
@@ -41,7 +41,7 @@ impl Lag {
     }
 
     /// Records that the standby has applied the primary's changes up to `revision`.
-    pub fn record_applied(&mut self, revision: Revision) {
+    pub fn record_applied(&mut self, revision: PrimaryRevision) {
         self.applied = revision;
         self.drop_applied_samples();
     }
@@ -55,7 +55,7 @@ impl Lag {
 
     /// Revisions of the primary the standby lacks; `None` before the first reading.
     pub fn revisions(&self) -> Option<u64> {
-        self.head.map(|head| head.saturating_sub(self.applied).max(0) as u64)
+        self.head.map(|head| (head - self.applied).max(0) as u64)
     }
 
     /// The lag in time; `None` until the standby has caught up once.
@@ -72,12 +72,13 @@ impl Lag {
 
     /// The revisions and the estimated time until compaction passes `checkpoint`. The time is `None` if the primary is
     /// idle or was never compacted.
-    pub fn headroom(&self, compacted: Revision, checkpoint: Revision) -> (u64, Option<Duration>) {
+    pub fn headroom(&self, compacted: PrimaryRevision, checkpoint: PrimaryRevision) -> (u64, Option<Duration>) {
         let revisions = (checkpoint - compacted).max(0) as u64;
         let rate = self.rate_samples.front().zip(self.rate_samples.back()).map(|((since, from), (until, to))| {
-            (to - from) as f64 / until.saturating_sub(*since).as_secs_f64().max(1.0)
+            (*to - *from) as f64 / until.saturating_sub(*since).as_secs_f64().max(1.0)
         });
-        let time = rate.filter(|rate| *rate > 0.0 && compacted > 0).map(|rate| revisions as f64 / rate);
+        let time =
+            rate.filter(|rate| *rate > 0.0 && compacted > PrimaryRevision::ZERO).map(|rate| revisions as f64 / rate);
         (revisions, time.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()))
     }
 
@@ -89,7 +90,12 @@ impl Lag {
     }
 }
 
-fn push(to: &mut VecDeque<(Duration, Revision)>, capacity: usize, evict_at: usize, reading: (Duration, Revision)) {
+fn push(
+    to: &mut VecDeque<(Duration, PrimaryRevision)>,
+    capacity: usize,
+    evict_at: usize,
+    reading: (Duration, PrimaryRevision),
+) {
     if to.len() == capacity {
         to.remove(evict_at);
     }
@@ -108,38 +114,38 @@ mod tests {
     fn lag_is_the_age_of_the_oldest_unapplied_sample() {
         let mut lag = Lag::default();
         assert_eq!((lag.revisions(), lag.time(at(0))), (None, None));
-        lag.record_applied(10);
-        lag.record_head(at(1), 10);
+        lag.record_applied(PrimaryRevision(10));
+        lag.record_head(at(1), PrimaryRevision(10));
         assert_eq!((lag.revisions(), lag.time(at(1))), (Some(0), Some(at(0))));
-        lag.record_head(at(2), 12);
-        lag.record_head(at(3), 15);
+        lag.record_head(at(2), PrimaryRevision(12));
+        lag.record_head(at(3), PrimaryRevision(15));
         assert_eq!((lag.revisions(), lag.time(at(4))), (Some(5), Some(at(2))));
-        lag.record_applied(12);
+        lag.record_applied(PrimaryRevision(12));
         assert_eq!(lag.time(at(4)), Some(at(1)));
-        lag.record_applied(15);
+        lag.record_applied(PrimaryRevision(15));
         assert_eq!((lag.revisions(), lag.time(at(4))), (Some(0), Some(at(0))));
     }
 
     #[test]
     fn lag_time_is_unknown_until_the_standby_has_caught_up_once() {
         let mut lag = Lag::default();
-        lag.record_applied(10);
-        lag.record_head(at(100), 5_000);
+        lag.record_applied(PrimaryRevision(10));
+        lag.record_head(at(100), PrimaryRevision(5_000));
         assert_eq!((lag.revisions(), lag.time(at(160))), (Some(4_990), None));
     }
 
     #[test]
     fn lag_time_keeps_growing_after_sample_buffer_is_full() {
         let mut lag = Lag::default();
-        (0..2 * HEADS_MAX as u64).for_each(|second| lag.record_head(at(second), second as i64));
+        (0..2 * HEADS_MAX as u64).for_each(|second| lag.record_head(at(second), PrimaryRevision(second as i64)));
         assert_eq!(lag.time(at(2 * HEADS_MAX as u64)), Some(at(2 * HEADS_MAX as u64 - 1)));
     }
 
     #[test]
     fn lag_time_grows_while_primary_is_unreachable() {
         let mut lag = Lag::default();
-        lag.record_applied(10);
-        lag.record_head(at(1), 10);
+        lag.record_applied(PrimaryRevision(10));
+        lag.record_head(at(1), PrimaryRevision(10));
         assert_eq!(lag.time(at(4)), Some(at(0)));
         assert_eq!(lag.time(at(60)), Some(at(59)));
     }
@@ -147,20 +153,20 @@ mod tests {
     #[test]
     fn time_until_compaction_passes_checkpoint_is_estimated_from_write_rate() {
         let mut lag = Lag::default();
-        lag.record_head(at(0), 1_000);
-        assert_eq!(lag.headroom(400, 1_000), (600, None));
-        lag.record_head(at(10), 1_100);
-        assert_eq!(lag.headroom(400, 1_000), (600, Some(at(60))));
-        assert_eq!(lag.headroom(1_200, 1_000), (0, Some(at(0))));
-        assert_eq!(lag.headroom(0, 1_000), (1_000, None));
+        lag.record_head(at(0), PrimaryRevision(1_000));
+        assert_eq!(lag.headroom(PrimaryRevision(400), PrimaryRevision(1_000)), (600, None));
+        lag.record_head(at(10), PrimaryRevision(1_100));
+        assert_eq!(lag.headroom(PrimaryRevision(400), PrimaryRevision(1_000)), (600, Some(at(60))));
+        assert_eq!(lag.headroom(PrimaryRevision(1_200), PrimaryRevision(1_000)), (0, Some(at(0))));
+        assert_eq!(lag.headroom(PrimaryRevision::ZERO, PrimaryRevision(1_000)), (1_000, None));
     }
 
     #[test]
     fn lower_primary_revision_resets_the_samples() {
         let mut lag = Lag::default();
-        lag.record_applied(100);
-        lag.record_head(at(0), 100);
-        lag.record_head(at(1), 5);
-        assert_eq!((lag.revisions(), lag.headroom(0, 5)), (Some(0), (5, None)));
+        lag.record_applied(PrimaryRevision(100));
+        lag.record_head(at(0), PrimaryRevision(100));
+        lag.record_head(at(1), PrimaryRevision(5));
+        assert_eq!((lag.revisions(), lag.headroom(PrimaryRevision::ZERO, PrimaryRevision(5))), (Some(0), (5, None)));
     }
 }

@@ -10,6 +10,7 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::directory::directory_of;
 use etcd_sync_core::scope::{Scope, content};
 use futures_util::future::try_join_all;
@@ -74,7 +75,9 @@ async fn is_copy(sides: &Sides<&Etcd>, keys: &StateKeys, scope: &Scope, key: &By
     let checkpoint = checkpoint.as_ref().and_then(|kv| Checkpoint::decode(&kv.value).ok());
     let checkpoint = checkpoint.filter(|checkpoint| checkpoint.phase != Phase::FirstSync);
     // The ledger lists all local keys created up to `seen`, so an unlisted one is a copy.
-    if checkpoint.as_ref().is_some_and(|record| scope.matches(&record.scope) && standby.create_revision <= record.seen)
+    if checkpoint
+        .as_ref()
+        .is_some_and(|record| scope.matches(&record.scope) && StandbyRevision(standby.create_revision) <= record.seen)
     {
         return Ok(true);
     }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use common_etcd::{Etcd, Watch, WatchMessage};
 use etcd_sync_compare::check::LISTED_KEYS_MAX;
 use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use tokio::time::timeout;
 
@@ -17,26 +18,31 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) struct PrimaryChanges {
     watch: Watch,
     /// The watch is complete up to this revision.
-    received: Revision,
+    received: PrimaryRevision,
 }
 
 impl PrimaryChanges {
     /// Starts at the primary's current revision. Returns `None` if the primary refuses the watch.
     pub(super) async fn watch(primary: &Etcd, scope: &Scope) -> Option<PrimaryChanges> {
-        Some(PrimaryChanges { watch: primary.watch_ranges(scope.ranges(), 0).await.ok()?, received: 0 })
+        Some(PrimaryChanges {
+            watch: primary.watch_ranges(scope.ranges(), 0).await.ok()?,
+            received: PrimaryRevision::ZERO,
+        })
     }
 
     /// Returns the keys in scope that changed since the last call, at least up to `revision`. Returns `None` if the
     /// watch has failed, or if there are too many.
-    pub(super) async fn take_until(&mut self, scope: &Scope, revision: Revision) -> Option<BTreeSet<Bytes>> {
+    pub(super) async fn take_until(&mut self, scope: &Scope, revision: PrimaryRevision) -> Option<BTreeSet<Bytes>> {
         let mut keys = BTreeSet::new();
         while self.received < revision && keys.len() <= LISTED_KEYS_MAX {
             self.received = match timeout(CATCH_UP_TIMEOUT, self.watch.next()).await.ok()?.ok()? {
-                WatchMessage::Progress { revision } => revision,
+                WatchMessage::Progress { revision } => PrimaryRevision(revision),
                 WatchMessage::Events { events, complete, .. } => {
                     let changed = events.iter().map(|event| event.key()).filter(|key| scope.in_scope(key));
                     keys.extend(changed.map(|key| Bytes::copy_from_slice(key)));
-                    events.last().map_or(self.received, |last| last.revision() - Revision::from(!complete))
+                    events
+                        .last()
+                        .map_or(self.received, |last| PrimaryRevision(last.revision() - Revision::from(!complete)))
                 }
             };
         }

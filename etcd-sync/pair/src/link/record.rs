@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::commit_log::CommitLog;
 use etcd_sync_core::link::finished::Finished;
@@ -13,6 +13,7 @@ use etcd_sync_core::link::ledger::UNKNOWN_ORIGIN;
 use etcd_sync_core::link::provenance::LOCAL_KEYS_MAX;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::link::too_large::TooLarge;
+use etcd_sync_core::revision::StandbyRevision;
 pub use etcd_sync_reads::history::{read_recorded_keys, verify_witness};
 
 /// Entries of the ledger read at once.
@@ -82,10 +83,12 @@ pub(super) async fn entries(standby: &Etcd, prefix: &Bytes) -> Result<HashSet<By
 }
 
 /// Whether a synchronizer of this link wrote a revision of the standby; `None` if the revision is compacted.
-pub async fn is_link_write(standby: &Etcd, keys: &StateKeys, revision: Revision) -> Result<Option<bool>, Error> {
+pub async fn is_link_write(standby: &Etcd, keys: &StateKeys, revision: StandbyRevision) -> Result<Option<bool>, Error> {
     for mark in [&keys.checkpoint, &keys.copied] {
-        match standby.read(ReadRange::single(mark.clone(), true, revision)).await {
-            Ok(page) if page.kvs.iter().any(|kv| kv.mod_revision == revision) => return Ok(Some(true)),
+        match standby.read(ReadRange::single(mark.clone(), true, revision.get())).await {
+            Ok(page) if page.kvs.iter().any(|kv| StandbyRevision(kv.mod_revision) == revision) => {
+                return Ok(Some(true));
+            }
             Ok(_) => {}
             Err(Error::Compacted { .. }) => return Ok(None),
             Err(error) => return Err(error),

@@ -10,6 +10,7 @@ use etcd_sync_core::link::provenance::OriginBounds;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_PRIMARY};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_state::snapshot::ClusterSnapshot;
 
@@ -26,16 +27,16 @@ const COPY_POLL_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug)]
 pub(super) struct RevisionPair {
     pub(super) basis: Basis,
-    pub(super) primary: Revision,
-    pub(super) standby: Revision,
-    pub(super) head: Revision,
+    pub(super) primary: PrimaryRevision,
+    pub(super) standby: StandbyRevision,
+    pub(super) head: PrimaryRevision,
     pub(super) has_synchronizer: bool,
     pub(super) paused: Option<String>,
     pub(super) paused_kinds: Paused,
     /// The highest revision of the primary that is at least partly applied; `None` during a copy.
-    pub(super) applied: Option<Revision>,
+    pub(super) applied: Option<PrimaryRevision>,
     /// Revision of the checkpoint's last write.
-    pub(super) checkpoint: Revision,
+    pub(super) checkpoint: StandbyRevision,
     /// The recorded revisions that determine a key's origin.
     pub(super) origin_bounds: OriginBounds,
 }
@@ -45,8 +46,8 @@ impl RevisionPair {
     pub(super) fn of(
         record: &ClusterSnapshot,
         checkpoint: &Checkpoint,
-        standby: Revision,
-        head: Revision,
+        standby: StandbyRevision,
+        head: PrimaryRevision,
     ) -> RevisionPair {
         RevisionPair {
             basis: Basis::Checkpoint,
@@ -57,7 +58,7 @@ impl RevisionPair {
             paused: record.condition.as_ref().map(|condition| condition.paused.clone()),
             paused_kinds: record.paused_kinds.clone(),
             applied: (checkpoint.phase == Phase::Streaming).then(|| checkpoint.applied()),
-            checkpoint: record.checkpoint.mod_revision(),
+            checkpoint: StandbyRevision(record.checkpoint.mod_revision()),
             origin_bounds: OriginBounds {
                 base: checkpoint.base,
                 seen: checkpoint.seen,
@@ -126,13 +127,14 @@ impl Pair {
             let revision_pair = |basis, primary, standby| RevisionPair {
                 basis,
                 primary,
-                ..RevisionPair::of(&record, &checkpoint, standby, head.revision)
+                ..RevisionPair::of(&record, &checkpoint, standby, PrimaryRevision(head.revision))
             };
             let is_consistent = checkpoint.phase == Phase::Streaming && checkpoint.offset == 0;
-            let readable = is_consistent && self.readable(Side::Primary, scope, checkpoint.revision).await?;
+            let readable = is_consistent && self.readable(Side::Primary, scope, checkpoint.revision.get()).await?;
             if let Some(role) = record.role_entry.as_ref().filter(|role| role.value == ROLE_PRIMARY) {
-                let promoted = record.promotion.entry().map_or(role.mod_revision, Promotion::promoted_at);
-                if readable && self.readable(Side::Standby, scope, promoted).await? {
+                let promoted =
+                    record.promotion.entry().map_or(StandbyRevision(role.mod_revision), Promotion::promoted_at);
+                if readable && self.readable(Side::Standby, scope, promoted.get()).await? {
                     return Ok(revision_pair(Basis::Promotion, checkpoint.revision, promoted));
                 }
                 return Err(if is_consistent {
@@ -143,7 +145,7 @@ impl Pair {
             }
             // Replication is stopped, so compare at the current revisions.
             if record.candidates.is_empty() || (record.condition.is_some() && is_consistent) {
-                return Ok(revision_pair(Basis::Head, head.revision, record.revision));
+                return Ok(revision_pair(Basis::Head, PrimaryRevision(head.revision), record.revision));
             }
             if readable {
                 return Ok(revision_pair(Basis::Checkpoint, checkpoint.revision, record.revision));
@@ -173,10 +175,10 @@ impl Pair {
     }
 
     /// Waits for a checkpoint write at or after the standby's revision `from`. Returns false at the deadline.
-    pub async fn wait_for_checkpoint_write(&self, from: Revision, deadline: Instant) -> Result<bool, Error> {
+    pub async fn wait_for_checkpoint_write(&self, from: StandbyRevision, deadline: Instant) -> Result<bool, Error> {
         let range = KeyRange::single(self.keys.checkpoint.clone());
         let moved = async {
-            let mut watch = self.standby.watch(range, from).await?;
+            let mut watch = self.standby.watch(range, from.get()).await?;
             loop {
                 if let WatchMessage::Events { .. } = watch.next().await? {
                     return Ok(());

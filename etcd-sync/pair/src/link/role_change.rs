@@ -1,9 +1,9 @@
 //! The one guarded commit of a [`RoleChange`].
 
 use common_etcd::{Error, Etcd, WriteError};
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_state::role_change::RoleChange;
 use etcd_sync_state::snapshot::ClusterSnapshot;
 
@@ -14,7 +14,7 @@ use super::snapshot::read_snapshot;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Committed {
     /// The cluster had the change at this revision.
-    Applied(Revision),
+    Applied(StandbyRevision),
     /// The cluster is no longer as in the snapshot, so nothing was written.
     Outdated,
 }
@@ -26,7 +26,7 @@ pub enum Committed {
 pub async fn commit(etcd: &Etcd, decided: &ClusterSnapshot, change: &RoleChange) -> Result<Committed, WriteError> {
     let (_, outcome) = etcd.txn_batch(&mut change.leaders(), |leaders| change.txn(decided, leaders)).await;
     match outcome {
-        Ok(reply) if reply.succeeded => Ok(Committed::Applied(reply.revision)),
+        Ok(reply) if reply.succeeded => Ok(Committed::Applied(StandbyRevision(reply.revision))),
         Ok(_) => Ok(Committed::Outdated),
         Err(WriteError::Unknown(error)) => match applied_at(etcd, change).await {
             Ok(Some(revision)) => Ok(Committed::Applied(revision)),
@@ -55,7 +55,7 @@ pub async fn migrated(
 }
 
 /// The revision of the change, if the cluster has all of its marks.
-async fn applied_at(etcd: &Etcd, change: &RoleChange) -> Result<Option<Revision>, Error> {
+async fn applied_at(etcd: &Etcd, change: &RoleChange) -> Result<Option<StandbyRevision>, Error> {
     let marks = change.marks();
     let reply = etcd.get_all(marks.iter().map(|mark| mark.key().clone())).await?;
     let has_marks = marks.iter().zip(&reply.gets).all(|(mark, found)| match mark {
@@ -63,5 +63,5 @@ async fn applied_at(etcd: &Etcd, change: &RoleChange) -> Result<Option<Revision>
         Op::Delete { .. } | Op::Get { .. } => found.is_none(),
     });
     let written = reply.gets.iter().flatten().map(|found| found.mod_revision).max();
-    Ok(has_marks.then(|| written.unwrap_or(reply.revision)))
+    Ok(has_marks.then(|| written.unwrap_or(reply.revision)).map(StandbyRevision))
 }

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use common_etcd::Error;
 use common_kms::Encryption;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
+use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::foreign::definition;
 use etcd_sync_core::link::paused::{Pause, Paused, Served, Skew};
 use etcd_sync_core::object::definition::{Definition, version_name};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::content::{self, CRDS, crd_name};
 use etcd_sync_core::scope::directory::directory_of;
 use etcd_sync_core::scope::readable::check_readable;
@@ -108,7 +109,10 @@ impl SkewReader {
         let was_newer_on_standby = matches!(previous, Some(Pause::NewerDefinition { .. }));
         if standby_crd.is_newer_than(&primary_crd)
             && (was_newer_on_standby
-                || self.is_local_change(standby.mod_revision).await?.unwrap_or(!standby_crd.precedes(&primary_crd)))
+                || self
+                    .is_local_change(StandbyRevision(standby.mod_revision))
+                    .await?
+                    .unwrap_or(!standby_crd.precedes(&primary_crd)))
         {
             return Ok(Some(Pause::NewerDefinition { kept: standby_crd.versions.into() }));
         }
@@ -121,7 +125,7 @@ impl SkewReader {
 
     /// Whether another client of the standby wrote the CRD at this revision. `None` if the history is compacted, or if
     /// the session has seen the change and found no upgrade in it.
-    async fn is_local_change(&self, written: Revision) -> Result<Option<bool>, Error> {
+    async fn is_local_change(&self, written: StandbyRevision) -> Result<Option<bool>, Error> {
         let Pair { standby, keys, .. } = &self.pair;
         let Some(is_synchronized) = is_link_write(standby, keys, written).await? else { return Ok(None) };
         if is_synchronized {

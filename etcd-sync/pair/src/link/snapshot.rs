@@ -19,6 +19,7 @@ use etcd_sync_core::link::reclaim::{RECLAIM, Reclaim};
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::Promotion;
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, Condition, StateKeys};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_state::fact::Fact;
 use etcd_sync_state::snapshot::{Candidate, ClusterSnapshot};
@@ -113,7 +114,7 @@ async fn read_once(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterSnapshot, Err
     let contact = take(&keys.primary_contact);
     let condition = take(&keys.condition);
     Ok(ClusterSnapshot {
-        revision,
+        revision: StandbyRevision(revision),
         role_entry: roles.role().cloned(),
         checkpoint: Fact::decode(take(&keys.checkpoint), Checkpoint::decode),
         promotion: Fact::decode(roles.promotion().cloned(), Promotion::decode),
@@ -126,11 +127,12 @@ async fn read_once(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterSnapshot, Err
         revision_bump_marker: Fact::decode(take(&keys.revision_bump_marker), BandMark::decode),
         copied: take(&keys.copied),
         condition: conflict.or_else(|| records::condition(&condition.as_ref()?.value)),
-        condition_revision: condition.map_or(0, |kv| kv.mod_revision),
+        condition_revision: condition.map_or(StandbyRevision::ZERO, |kv| StandbyRevision(kv.mod_revision)),
         primary_contact: (contact.as_ref().or(roles.primary_contact(keys)))
             .and_then(|kv| serde_json::from_slice(&kv.value).ok()),
-        contact_revision: contact.map_or(0, |kv| kv.mod_revision),
-        repaired_revision: take(&keys.repaired).and_then(|kv| std::str::from_utf8(&kv.value).ok()?.parse().ok()),
+        contact_revision: contact.map_or(StandbyRevision::ZERO, |kv| StandbyRevision(kv.mod_revision)),
+        repaired_revision: take(&keys.repaired)
+            .and_then(|kv| std::str::from_utf8(&kv.value).ok()?.parse().ok().map(StandbyRevision)),
         read_back: take(&keys.read_back).and_then(|kv| serde_json::from_slice(&kv.value).ok()),
         paused_kinds: (take(&keys.paused_kinds).and_then(|kv| serde_json::from_slice(&kv.value).ok()))
             .unwrap_or_default(),
@@ -144,7 +146,7 @@ fn candidates(mut entries: Vec<KeyValue>) -> Vec<Candidate> {
     entries.sort_by_key(|kv| kv.create_revision);
     let candidate = |kv: KeyValue| Candidate {
         holder: String::from_utf8_lossy(&kv.value).into_owned(),
-        epoch: kv.create_revision,
+        epoch: StandbyRevision(kv.create_revision),
         key: kv.key,
     };
     entries.into_iter().map(candidate).collect()

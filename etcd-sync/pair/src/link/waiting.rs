@@ -7,6 +7,7 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::link::waiting::{VOLUMES, WAITING_KEYS_MAX, Waiting};
 use etcd_sync_core::object::header;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use futures_util::TryStreamExt;
 use futures_util::future::try_join_all;
@@ -107,12 +108,16 @@ async fn has_copies(
     standby: &Etcd,
     scope: &Scope,
     range: KeyRange,
-    seen: Revision,
+    seen: StandbyRevision,
     is_local: &impl Fn(&KeyValue) -> bool,
 ) -> Result<bool, Error> {
     let mut pages = standby.pages(ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision: 0 });
     while let Some(page) = pages.next().await? {
-        if page.kvs.iter().any(|kv| kv.create_revision <= seen && scope.in_scope(&kv.key) && !is_local(kv)) {
+        if page
+            .kvs
+            .iter()
+            .any(|kv| StandbyRevision(kv.create_revision) <= seen && scope.in_scope(&kv.key) && !is_local(kv))
+        {
             return Ok(true);
         }
     }

@@ -4,6 +4,7 @@ mod text;
 
 use std::collections::BTreeMap;
 
+use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::TxnReply;
@@ -52,9 +53,8 @@ pub struct Plan {
     /// The link's first sync is not complete, so the replaced values are the standby's own.
     pub is_first_sync: bool,
     /// Time (Unix milliseconds) and author of an existing valid approval.
-    pub approved: Option<(u64, String)>,
-    /// Now, in Unix milliseconds.
-    pub now_ms: u64,
+    pub approved: Option<(UnixMs, String)>,
+    pub now_ms: UnixMs,
     total: Count,
     undecided: u64,
     bytes: u64,
@@ -63,7 +63,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    pub fn new(link: &str, request: ApprovalRequest, now_ms: u64) -> Plan {
+    pub fn new(link: &str, request: ApprovalRequest, now_ms: UnixMs) -> Plan {
         Plan {
             link: link.to_owned(),
             request,

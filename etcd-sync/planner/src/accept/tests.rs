@@ -1,12 +1,13 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
-use common_text::WIDTH;
+use common_text::{UnixMs, WIDTH};
 use etcd_sync_core::link::approval::{Evidence, GROUPS_MAX, Losses, Topic};
 use etcd_sync_core::link::history::Contradiction;
 use etcd_sync_core::link::provenance::OriginBounds;
 use etcd_sync_core::link::state::{Checkpoint, StateKeys};
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::ScopeConfig;
 use etcd_sync_core::scope::content::Kinds;
 use etcd_sync_recovery::approval::approval_txn;
@@ -32,7 +33,7 @@ fn request_for(topic: Topic) -> ApprovalRequest {
         evidence: Evidence::PrimaryRaft { contradiction: Contradiction::RevisionBack { now: 60, seen: 153 } },
         primary: ClusterId(0xc1),
         losses: None,
-        asked_ms: 0,
+        asked_ms: UnixMs::ZERO,
         holder: "pod-a".into(),
     }
 }
@@ -42,7 +43,12 @@ fn new_classifier<'a>(scope: &'a Scope, keyring: &'a Keyring, replaced: Replaced
         scope,
         keyring,
         kinds: Kinds::default(),
-        origin_bounds: OriginBounds { base: 5, seen: 50, last_write: 60, session_start: 90 },
+        origin_bounds: OriginBounds {
+            base: StandbyRevision(5),
+            seen: StandbyRevision(50),
+            last_write: StandbyRevision(60),
+            session_start: StandbyRevision(90),
+        },
         local: HashSet::from([Bytes::from_static(b"/registry/configmaps/apps/local")]),
         edited: HashSet::from([Bytes::from_static(b"/registry/configmaps/apps/edited")]),
         replaced,
@@ -76,7 +82,7 @@ fn overwrite_by_newer_primary_value_is_not_counted_as_data_loss() {
     let at = |revision| checkpoint_at(ClusterId(0xc1), revision);
     for (topic, unedited_only) in [(Topic::Deletions, true), (Topic::Unproved, false)] {
         let replaced = Replaced::of(&request_for(topic), &at(153));
-        assert_eq!(replaced, Replaced::ByOlder { floor: 153, unedited_only });
+        assert_eq!(replaced, Replaced::ByOlder { floor: PrimaryRevision(153), unedited_only });
         let classifier = new_classifier(&scope, &keyring, replaced);
         let lost = |name: &str, revision| {
             classifier.classify(&kv(name, "ours", (10, 10)), Some(&kv(name, "theirs", (1, revision))))
@@ -108,7 +114,7 @@ fn terminating_namespace_or_crd_counts_its_objects_as_lost() {
     }
     let classifier = LossClassifier {
         terminating: Some(terminating),
-        ..new_classifier(&scope, &keyring, Replaced::ByOlder { floor: 9, unedited_only: true })
+        ..new_classifier(&scope, &keyring, Replaced::ByOlder { floor: PrimaryRevision(9), unedited_only: true })
     };
     let lost = |name: &str, primary: &'static str| {
         classifier.classify(&kv(name, PLAIN, (10, 10)), Some(&kv(name, primary, (1, 900)))).is_some()
@@ -137,17 +143,17 @@ fn loss_table_includes_the_counts_reported_by_the_synchronizer() {
     ] {
         assert!(text.contains(row), "{text}");
     }
-    let nothing_now = Plan { compared: true, ..Plan::new("default", plan.request.clone(), 1) };
+    let nothing_now = Plan { compared: true, ..Plan::new("default", plan.request.clone(), UnixMs(1)) };
     let text = nothing_now.text(9);
     assert!(text.contains("secrets     other") && !text.contains("First keys"), "{text}");
 }
 
 fn checkpoint_at(primary: ClusterId, revision: Revision) -> Checkpoint {
-    Checkpoint { primary, revision, ..checkpoint() }
+    Checkpoint { primary, revision: PrimaryRevision(revision), ..checkpoint() }
 }
 
 fn plan(topic: Topic) -> Plan {
-    let mut plan = Plan::new("default", request_for(topic), 60_000);
+    let mut plan = Plan::new("default", request_for(topic), UnixMs(60_000));
     plan.compared = true;
     for (name, loss) in [
         ("configmaps/apps/a", Loss::Deleted),
@@ -209,7 +215,7 @@ fn report_fits_the_terminal_width_for_every_approval_reason() {
         let text = plan(topic).text(9);
         assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
         assert_eq!(serde_json::to_value(topic).unwrap(), text::name(topic));
-        assert_eq!(Plan::new("default", request_for(topic), 1).confirmation(), text::name(topic));
+        assert_eq!(Plan::new("default", request_for(topic), UnixMs(1)).confirmation(), text::name(topic));
     }
 }
 
@@ -224,7 +230,7 @@ fn approval_covers_resources_from_both_the_comparison_and_the_request() {
         assert!(approval.covers(&scope(), format!("/registry/{covered}").as_bytes()), "{covered}");
     }
     assert!(!approval.covers(&scope(), b"/registry/configmaps/other/a"));
-    assert!(approval.earlier.is_empty() && approval.is_valid(ClusterId(0xc1), 60_000));
+    assert!(approval.earlier.is_empty() && approval.is_valid(ClusterId(0xc1), UnixMs(60_000)));
 }
 
 #[test]
@@ -251,8 +257,9 @@ fn approval_keeps_earlier_valid_approvals() {
     assert_eq!(topics(approval.clone()), [Topic::OtherPrimary]);
     assert_eq!(topics(plan(Topic::Deletions).approval(None, Some(&approval), "me")).len(), 2);
     assert_eq!(topics(plan(Topic::OtherPrimary).approval(None, Some(&approval), "me")), [Topic::EmptyPrimary]);
-    for other in [Approval { primary: ClusterId(0xc9), ..first.clone() }, Approval { given_ms: 0, ..first }] {
-        let later = Plan { now_ms: 3_600_000, ..plan(Topic::EmptyPrimary) };
+    for other in [Approval { primary: ClusterId(0xc9), ..first.clone() }, Approval { given_ms: UnixMs::ZERO, ..first }]
+    {
+        let later = Plan { now_ms: UnixMs(3_600_000), ..plan(Topic::EmptyPrimary) };
         assert!(topics(later.approval(None, Some(&other), "me")).is_empty());
     }
 }
@@ -272,7 +279,7 @@ fn approval_is_refused_if_the_request_or_role_changed() {
         ],
     };
     let outcome = |reply| txn_outcome(&reply, &plan.request, ApprovalRequest::decode);
-    let again = ApprovalRequest { holder: "pod-b".into(), asked_ms: 7, ..plan.request.clone() };
+    let again = ApprovalRequest { holder: "pod-b".into(), asked_ms: UnixMs(7), ..plan.request.clone() };
     assert_eq!(
         outcome(reply(Some(&role), Some(&again))),
         Ok(TxnOutcome::RequestedAgain { revision: 8, has_role: true })

@@ -3,18 +3,19 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::revision::StandbyRevision;
 
 /// Recognizes the keys that other clients created on a cluster while it was the standby.
 #[derive(Clone, Debug)]
 pub struct LocalKeys {
     pub ledger: HashSet<Bytes>,
     /// The cluster's revision before an unfinished first sync began, or 0.
-    pub base: Revision,
+    pub base: StandbyRevision,
     /// The last revision that carries the synchronizer's mark.
-    pub last_write: Revision,
+    pub last_write: StandbyRevision,
     /// The revision of the promotion.
-    pub promoted_at: Revision,
+    pub promoted_at: StandbyRevision,
 }
 
 impl LocalKeys {
@@ -23,7 +24,9 @@ impl LocalKeys {
         let created = kv.create_revision;
         // The ledger lacks the keys that were created after the synchronizer's last write, so those are recognized by
         // their revision.
-        let is_local = self.ledger.contains(&kv.key) || created <= self.base || created > self.last_write;
-        is_local && created <= self.promoted_at
+        let is_local = self.ledger.contains(&kv.key)
+            || StandbyRevision(created) <= self.base
+            || StandbyRevision(created) > self.last_write;
+        is_local && StandbyRevision(created) <= self.promoted_at
     }
 }

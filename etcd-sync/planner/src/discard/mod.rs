@@ -24,6 +24,7 @@ use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_state::direction::{ClusterRecord, PromotedAt, is_promoted_later};
 
 use crate::rejoin::{self, Divergence, StartingPoint};
@@ -36,7 +37,7 @@ pub struct Cluster {
     pub revision: Revision,
     pub role: Role,
     /// The promotion as it applies to this link, and this cluster's revision at that moment.
-    pub promotion: Option<(Promotion, Revision)>,
+    pub promotion: Option<(Promotion, StandbyRevision)>,
     pub checkpoint: Option<Checkpoint>,
     /// The record of the cluster's last change to the standby role.
     pub rejoining: Option<Rejoining>,
@@ -164,7 +165,7 @@ pub fn classify_history(
     let found = kept.id;
     let evidence = if found != promotion.primary {
         format!("its cluster ID is {found} instead of {}", promotion.primary)
-    } else if kept.revision < promotion.revision {
+    } else if PrimaryRevision(kept.revision) < promotion.revision {
         format!("it is at revision {}, but revision {} was already synchronized", kept.revision, promotion.revision)
     } else if witness == Some(false) {
         "it does not have the last change that was synchronized".to_owned()

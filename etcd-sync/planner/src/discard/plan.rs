@@ -4,6 +4,7 @@ use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::Promotion;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_state::journal::{Action, Command, PlannedStep, SkipReason};
 use serde::Serialize;
 
@@ -71,7 +72,9 @@ impl Plan {
             self.discarded_cluster_writes.add(key, revision);
         }
         let differs = !matches!(found, KeyClass::Same { .. } | KeyClass::KeptLocal | KeyClass::Ignored);
-        if let Some(revision) = kept.filter(|revision| differs && *revision > self.differences.divergence.promoted) {
+        if let Some(revision) =
+            kept.filter(|revision| differs && PrimaryRevision(*revision) > self.differences.divergence.promoted)
+        {
             self.original_primary_writes.add(key, revision);
         }
     }

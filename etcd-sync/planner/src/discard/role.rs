@@ -1,10 +1,11 @@
 //! The transactions of a discard.
 
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::mark;
 use etcd_sync_core::link::rejoining::{Rejoining, Resync, role_unchanged};
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_state::role_change::RoleChange;
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +20,7 @@ pub struct SavedLink {
     /// The run that saved the differences.
     pub run: String,
     /// The revision of the promotion that is discarded.
-    pub promoted_at: Revision,
+    pub promoted_at: StandbyRevision,
     /// The record to write with the role.
     pub rejoining: Rejoining,
     #[serde(flatten)]

@@ -1,8 +1,10 @@
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::role::PromotionKind;
 use etcd_sync_core::link::state::BadRecord;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_state::fixture;
 use etcd_sync_state::journal::{Command, Details, Outcome, Run, Step};
 
@@ -11,7 +13,7 @@ use crate::rejoin::KeyClass;
 
 const A: ClusterId = ClusterId(0xa1);
 const B: ClusterId = ClusterId(0xb2);
-const DIVERGENCE: Divergence = Divergence { revision: 50, offset: 0, promoted: 100 };
+const DIVERGENCE: Divergence = Divergence { revision: StandbyRevision(50), offset: 0, promoted: PrimaryRevision(100) };
 
 fn promotion(over: ClusterId, revision: Revision, at_ms: u64) -> Promotion {
     let format = Promotion::FORMAT;
@@ -22,9 +24,9 @@ fn promotion(over: ClusterId, revision: Revision, at_ms: u64) -> Promotion {
         run,
         how: PromotionKind::Failover,
         primary,
-        revision,
+        revision: PrimaryRevision(revision),
         offset: 0,
-        at_ms,
+        at_ms: UnixMs(at_ms),
         promoted_revision: None,
     }
 }
@@ -40,8 +42,8 @@ fn promoted() -> Cluster {
         endpoints: vec!["https://b1:2379".to_owned()],
         id: B,
         role: Role::Primary,
-        promotion: Some((promotion(A, 100, 1_000), 50)),
-        checkpoint: Some(Checkpoint { primary: A, revision: 100, ..fixture::checkpoint() }),
+        promotion: Some((promotion(A, 100, 1_000), StandbyRevision(50))),
+        checkpoint: Some(Checkpoint { primary: A, revision: PrimaryRevision(100), ..fixture::checkpoint() }),
         ..original()
     }
 }
@@ -49,7 +51,15 @@ fn promoted() -> Cluster {
 fn rejoining() -> Rejoining {
     let format = Rejoining::FORMAT;
     let primary = A;
-    Rejoining { format, primary, from: 60, file: String::new(), saved: 0, at_ms: 1, done: false }
+    Rejoining {
+        format,
+        primary,
+        from: StandbyRevision(60),
+        file: String::new(),
+        saved: 0,
+        at_ms: UnixMs(1),
+        done: false,
+    }
 }
 
 fn decided(discarded: &Cluster, kept: &Cluster) -> Result<StartingPoint, DiscardRefusal> {
@@ -86,8 +96,8 @@ fn only_the_last_promotion_is_discarded_despite_clock_skew() {
     assert_eq!(decided(&promoted(), &original()), Ok(StartingPoint::Diverged(DIVERGENCE)));
     assert!(matches!(decided(&original(), &promoted()), Err(DiscardRefusal::NotPromoted { .. })));
     for at_ms in [1, 9_000] {
-        let checkpoint = Some(Checkpoint { primary: B, revision: 20, ..fixture::checkpoint() });
-        let promotion = Some((promotion(B, 20, at_ms), 70));
+        let checkpoint = Some(Checkpoint { primary: B, revision: PrimaryRevision(20), ..fixture::checkpoint() });
+        let promotion = Some((promotion(B, 20, at_ms), StandbyRevision(70)));
         let earlier = Cluster { role: Role::Primary, promotion, checkpoint, ..original() };
         assert_eq!(decided(&promoted(), &earlier), Ok(StartingPoint::Diverged(DIVERGENCE)));
         assert!(matches!(decided(&earlier, &promoted()), Err(DiscardRefusal::NotPromoted { .. })));
@@ -147,7 +157,12 @@ fn discard_needs_a_flag_if_primary_was_restored_and_is_refused_if_rebuilt() {
 
 #[test]
 fn keys_created_after_promotion_are_not_kept_as_standby_local_keys() {
-    let local = LocalKeys { ledger: [Bytes::from("listed")].into(), base: 0, last_write: 40, promoted_at: 50 };
+    let local = LocalKeys {
+        ledger: [Bytes::from("listed")].into(),
+        base: StandbyRevision::ZERO,
+        last_write: StandbyRevision(40),
+        promoted_at: StandbyRevision(50),
+    };
     let contains = |key: &'static str, create_revision| {
         local.contains(&KeyValue { key: key.into(), value: Bytes::new(), create_revision, mod_revision: 60, lease: 0 })
     };
@@ -159,13 +174,13 @@ fn keys_created_after_promotion_are_not_kept_as_standby_local_keys() {
 fn discard_interrupted_before_the_role_change_repeats_earlier_steps() {
     let mut run = Run::new("r2".into(), Command::Discard, "default", plan(&[]).steps("file", None));
     for (taken, next) in [(3, Step::StopWriters), (4, Step::ClearDemotion)] {
-        run.attempt("ada", 0);
+        run.attempt("ada", UnixMs::ZERO);
         for step in &Command::Discard.steps()[..taken] {
-            run.begin(*step, 0);
-            run.end(Outcome::done(Details::MessageOnly, String::new()), 0);
+            run.begin(*step, UnixMs::ZERO);
+            run.end(Outcome::done(Details::MessageOnly, String::new()), UnixMs::ZERO);
         }
         let mut resumed = run.clone();
-        resumed.attempt("ada", 0);
+        resumed.attempt("ada", UnixMs::ZERO);
         assert_eq!(resumed.next(), Some(next));
     }
     assert_eq!(Run::decode(&run.encode()).as_ref(), Ok(&run));

@@ -5,19 +5,20 @@ mod report;
 #[cfg(test)]
 mod tests;
 
+use common_text::UnixMs;
 use etcd_sync_state::findings::{Finding, Level};
 use serde::Serialize;
 
 pub use kinds::{KindCount, KindFinding, is_resource};
 
-/// The result of a drill. Times are Unix milliseconds.
+/// The result of a drill.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Drill {
     pub link: String,
     /// User and host.
     pub by: String,
-    pub at_ms: u64,
+    pub at_ms: UnixMs,
     pub parts: Vec<Part>,
     /// The steps that a switchover would run.
     pub plan: Vec<String>,

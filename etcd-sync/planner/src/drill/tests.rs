@@ -1,5 +1,5 @@
-use common_text::WIDTH;
 use common_text::style::Palette;
+use common_text::{UnixMs, WIDTH};
 use etcd_sync_core::scope::directory::{directory as directory_of, resource_name};
 use serde_json::json;
 
@@ -20,7 +20,7 @@ fn drill(levels: &[Level]) -> Drill {
     Drill {
         link: "default".into(),
         by: "cron@pod".into(),
-        at_ms: 0,
+        at_ms: UnixMs::ZERO,
         parts,
         plan: vec!["promote it".into()],
         failover_plan: vec![],

@@ -1,8 +1,9 @@
 //! Decides whether a switchover or failover may proceed, needs a confirmation, or is refused.
 
-use etcd_sync_core::etcd::kv::Revision;
+use common_text::UnixMs;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_state::findings::comparison::{Compared, Comparison, LastComparison};
 use etcd_sync_state::findings::{Check, Finding, Level};
 use etcd_sync_state::journal::{Details, Outcome};
@@ -66,7 +67,7 @@ pub fn check_primary_still_down(alive: Option<Alive>, accepted: bool) -> Result<
 }
 
 /// Refuses the promotion unless the standby still streams and has applied the compared revision.
-pub fn check_drained(checkpoint: &Checkpoint, compared: Revision) -> Result<(), SwitchRefusal> {
+pub fn check_drained(checkpoint: &Checkpoint, compared: PrimaryRevision) -> Result<(), SwitchRefusal> {
     let drained = checkpoint.phase == Phase::Streaming && checkpoint.offset == 0 && checkpoint.revision >= compared;
     if drained { Ok(()) } else { Err(SwitchRefusal::ResyncStarted) }
 }
@@ -82,8 +83,8 @@ pub fn last_comparison(compared: &Compared) -> Option<&Comparison> {
 }
 
 /// Returns the reason if missing keys cannot be ruled out. `contact_ms` is the synchronizer's last contact with the
-/// primary, in Unix milliseconds.
-pub fn unchecked_reason(compared: &Compared, contact_ms: Option<u64>) -> Option<UncheckedReason> {
+/// primary.
+pub fn unchecked_reason(compared: &Compared, contact_ms: Option<UnixMs>) -> Option<UncheckedReason> {
     match last_comparison(compared) {
         None => Some(UncheckedReason::NoComparison),
         Some(known) if known.unproved > 0 => Some(UncheckedReason::Unexamined(known.unproved)),
@@ -271,15 +272,18 @@ mod tests {
             Some(UncheckedReason::NoComparison)
         );
         assert_eq!(
-            unchecked_reason(&last(Comparison { unproved: 3, ..ended(0) }), None),
+            unchecked_reason(&last(Comparison { unproved: 3, ..ended(UnixMs::ZERO) }), None),
             Some(UncheckedReason::Unexamined(3))
         );
         assert_eq!(
-            (unchecked_reason(&last(ended(1)), None), unchecked_reason(&last(ended(1)), Some(900_001))),
+            (
+                unchecked_reason(&last(ended(UnixMs(1))), None),
+                unchecked_reason(&last(ended(UnixMs(1))), Some(UnixMs(900_001)))
+            ),
             (None, None)
         );
-        assert_eq!(unchecked_reason(&last(ended(1)), Some(900_002)), Some(UncheckedReason::TooOld));
-        assert_eq!(unchecked_reason(&Compared::Now(Comparison::default()), Some(u64::MAX)), None);
+        assert_eq!(unchecked_reason(&last(ended(UnixMs(1))), Some(UnixMs(900_002))), Some(UncheckedReason::TooOld));
+        assert_eq!(unchecked_reason(&Compared::Now(Comparison::default()), Some(UnixMs::MAX)), None);
         assert_eq!(confirm_unchecked(None, false, true), Ok(Confirmation::NotNeeded));
         assert_eq!(confirm_unchecked(Some(&UncheckedReason::TooOld), true, true), Ok(Confirmation::NotNeeded));
         assert_eq!(confirm_unchecked(Some(&UncheckedReason::TooOld), false, false), Ok(Confirmation::Needed));

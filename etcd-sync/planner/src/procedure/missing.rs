@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use common_text::style::{Palette, Tone};
-use common_text::{count, moment, wrap};
+use common_text::{UnixMs, count, moment, wrap};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_state::damage::Damaged;
 use etcd_sync_state::findings::comparison::{Comparison, MACHINES};
@@ -19,8 +19,8 @@ pub struct MissingKeys {
     pub missed: u64,
     /// The first missing keys.
     pub missed_keys: Vec<String>,
-    /// The time of the comparison, in Unix milliseconds. `None` if this command made it.
-    pub seen_ms: Option<u64>,
+    /// The time of the comparison. `None` if this command made it.
+    pub seen_ms: Option<UnixMs>,
     /// The standby's keys whose owners are missing, in key order.
     pub doomed: Vec<Box<str>>,
     /// The number of values that cannot be decrypted, so that their owners are unknown.

@@ -1,16 +1,15 @@
 //! Describes the position of a standby, and the writes that a failover may lose.
 
-use std::time::Duration;
-
-use common_text::{count, moment, span, wrap};
+use common_text::{UnixMs, count, moment, span, wrap};
 use etcd_sync_core::link::state::{Phase, PrimaryContact};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_state::journal::Loss;
 
 /// Timestamps more recent than this are shown without a date.
 const RECENT_MS: u64 = 12 * 60 * 60 * 1000;
 
-fn ago(position: &Loss, at_ms: u64) -> String {
-    span(Duration::from_millis(position.now_ms.saturating_sub(at_ms)))
+fn ago(position: &Loss, at_ms: UnixMs) -> String {
+    span(position.now_ms.since(at_ms))
 }
 
 /// The times of the checkpoint and the contacts. `observer` labels the contact that is not the synchronizer's.
@@ -33,7 +32,7 @@ pub(super) fn writes_at_risk(position: &Loss) -> String {
             "The rewind drops the writes after revision {revision}. It saves the newest values that reached the standby."
         );
     }
-    if revision == 0 {
+    if revision == PrimaryRevision::ZERO {
         return "Any write that was not copied yet may be lost.".to_owned();
     }
     let is_streaming = position.phase == Phase::Streaming;
@@ -52,7 +51,8 @@ pub(super) fn writes_at_risk(position: &Loss) -> String {
 
 /// Describes how far ahead the primary was. `None` if no lag is known.
 pub(super) fn primary_lead_text(position: &Loss) -> Option<String> {
-    let known = position.revisions_behind().filter(|known| *known > 0 && position.applied_revision > 0)?;
+    let known =
+        position.revisions_behind().filter(|known| *known > 0 && position.applied_revision > PrimaryRevision::ZERO)?;
     Some(format!(
         "The primary was {} ahead at {}.",
         count(known, "revision"),
@@ -61,7 +61,7 @@ pub(super) fn primary_lead_text(position: &Loss) -> Option<String> {
 }
 
 /// The time of day, or the full date for a moment that is not recent.
-fn format_time(position: &Loss, at_ms: u64) -> String {
+fn format_time(position: &Loss, at_ms: UnixMs) -> String {
     let moment = moment(at_ms);
     match moment.split_once('T') {
         Some((_, time)) if position.now_ms.abs_diff(at_ms) < RECENT_MS => time.replace('Z', " UTC"),
@@ -88,7 +88,9 @@ pub(super) fn applied(position: &Loss) -> String {
         Phase::Resync => "A resync was in progress",
     };
     match revision {
-        0 => format!("{reason_text}, so the standby is not consistent with any revision of the primary."),
+        PrimaryRevision::ZERO => {
+            format!("{reason_text}, so the standby is not consistent with any revision of the primary.")
+        }
         _ => format!(
             "{applied_text}, and some later writes. {reason_text}, so it is not consistent with any single revision."
         ),

@@ -26,6 +26,7 @@ impl RestartNote {
 #[cfg(test)]
 mod tests {
     use crate::procedure::manual_tasks_text;
+    use common_text::UnixMs;
     use common_text::style::Palette;
 
     use super::*;
@@ -43,10 +44,10 @@ mod tests {
             action: Action::Restart { selectors: vec![ELASTICSEARCH.into()], workload_clusters: None, command: None },
         }];
         let mut run = Run::new("r".into(), Command::Failover, "default", planned);
-        run.attempt("ada@bastion", 0);
-        run.begin(Step::RestartServices, 1);
+        run.attempt("ada@bastion", UnixMs::ZERO);
+        run.begin(Step::RestartServices, UnixMs(1));
         run.set_note(serde_json::to_value(restart_note).unwrap());
-        run.end(Outcome::done(Details::MessageOnly, "restarted"), 2);
+        run.end(Outcome::done(Details::MessageOnly, "restarted"), UnixMs(2));
         manual_tasks_text(&run, Palette::PLAIN).split_whitespace().collect::<Vec<_>>().join(" ")
     }
 

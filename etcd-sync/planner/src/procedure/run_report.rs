@@ -1,7 +1,6 @@
 //! Renders runs as text of 80 columns, and as JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use common_text::style::{Palette, Tone};
 use common_text::{moment, span, wrap};
@@ -80,7 +79,7 @@ pub fn skipped_text(run: &Run, earlier: usize) -> String {
 /// Renders one execution of a step. `width` is that of its name.
 fn step_text(run: &Run, record: &StepRecord, width: usize, palette: Palette) -> String {
     let number = run.plan.iter().position(|planned| planned.step == record.step).map_or(0, |index| index + 1);
-    let took = record.ended_ms.map(|ended| Duration::from_millis(ended.saturating_sub(record.begun_ms)));
+    let took = record.ended_ms.map(|ended| ended.since(record.begun_ms));
     let took = took.map_or_else(|| "-".into(), span);
     let label = format!("{:7}", record.outcome.as_ref().map_or("interrupted", Outcome::name));
     let outcome = match record.status() {
@@ -128,7 +127,7 @@ pub fn end_text(run: &Run) -> String {
                 Some(_) => "from stopping the writers",
                 None => "from the start of this command",
             };
-            let took = span(Duration::from_millis(recovery.until_ms - recovery.from_ms));
+            let took = span(recovery.until_ms.since(recovery.from_ms));
             text +=
                 &wrap(&format!("{took}, {from} until the domain was verified"), "Recovery time   ", "                ");
         }
@@ -234,7 +233,7 @@ pub fn json(run: &Run) -> RunJson<'_> {
     let recovery = run.outage_period();
     let duration = |step: Step| {
         let records = run.steps.iter().filter(|record| record.step == step);
-        let spans = records.filter_map(|record| Some(record.ended_ms?.saturating_sub(record.begun_ms)));
+        let spans = records.filter_map(|record| Some(record.ended_ms?.ms_since(record.begun_ms)));
         Some((step.name(), spans.reduce(|sum, ms| sum + ms)?))
     };
     let took: BTreeMap<_, _> = run.plan.iter().filter_map(|planned| duration(planned.step)).collect();
@@ -245,7 +244,7 @@ pub fn json(run: &Run) -> RunJson<'_> {
         nothing_lost: run.command.is_switch().then(|| nothing_lost(run)),
         account: run.command.is_switch().then(|| loss_report::json(&run.account())),
         left_to_you: manual_tasks(run),
-        recovery_time_milliseconds: recovery.map(|recovery| recovery.until_ms - recovery.from_ms),
+        recovery_time_milliseconds: recovery.map(|recovery| recovery.until_ms.ms_since(recovery.from_ms)),
         took_milliseconds: took,
     }
 }

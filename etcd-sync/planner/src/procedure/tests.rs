@@ -1,7 +1,8 @@
-use common_text::WIDTH;
 use common_text::style::{Palette, Tone};
+use common_text::{UnixMs, WIDTH};
 use etcd_sync_core::link::state::{Phase, PrimaryContact};
 use etcd_sync_core::object::{Header, Owner};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_state::journal::account::Account;
 use etcd_sync_state::journal::redact::redacted_command;
 use etcd_sync_state::journal::{Action, Command, Details, Loss, Outcome, PlannedStep, Run, SkipReason, State, Step};
@@ -40,7 +41,7 @@ fn plan(command: Command, address: Option<&str>) -> Vec<PlannedStep> {
 
 fn run(command: Command) -> Run {
     let mut run = Run::new("20261121T100000Z-1a2b".into(), command, "default", plan(command, Some(ADDRESS)));
-    run.attempt("ada@bastion", 0);
+    run.attempt("ada@bastion", UnixMs::ZERO);
     run
 }
 
@@ -52,8 +53,8 @@ fn done() -> Outcome {
 fn finish_until(run: &mut Run, stop: Option<Step>) {
     let mut at_ms = 0;
     while let Some(step) = run.next().filter(|step| Some(*step) != stop) {
-        run.begin(step, at_ms);
-        run.end(done(), at_ms + 10);
+        run.begin(step, UnixMs(at_ms));
+        run.end(done(), UnixMs(at_ms + 10));
         at_ms += 10;
     }
 }
@@ -91,7 +92,7 @@ fn manual_tasks_are_listed_when_the_run_completes() {
             && manual_tasks_text(&full_run, PLAIN).contains("NOW: Restart the external clients")
     );
     let mut without = Run::new("r".into(), Command::Failover, "default", plan(Command::Failover, None));
-    without.attempt("ada@bastion", 0);
+    without.attempt("ada@bastion", UnixMs::ZERO);
     finish_until(&mut without, None);
     assert!(
         has_urgent_tasks(&without) && manual_tasks_text(&without, PLAIN).contains("NOW: Point the platform's domain")
@@ -102,18 +103,18 @@ fn manual_tasks_are_listed_when_the_run_completes() {
 fn resumed_run_repeats_checks_only_before_the_promotion() {
     let mut run = run(Command::Switchover);
     finish_until(&mut run, Some(Step::Promote));
-    run.begin(Step::Promote, 100);
+    run.begin(Step::Promote, UnixMs(100));
     // The command is killed here. The writers may have started again before the next attempt.
-    run.attempt("ada@bastion", 200);
+    run.attempt("ada@bastion", UnixMs(200));
     assert_eq!(run.next(), Some(Step::Preflight));
     finish_until(&mut run, Some(Step::StopWriters));
     assert_eq!(run.next(), Some(Step::StopWriters));
     finish_until(&mut run, Some(Step::DnsSwitch));
-    run.begin(Step::DnsSwitch, 300);
-    run.end(Outcome::failed(Details::MessageOnly, "refused"), 310);
+    run.begin(Step::DnsSwitch, UnixMs(300));
+    run.end(Outcome::failed(Details::MessageOnly, "refused"), UnixMs(310));
     assert_eq!((run.next(), run.state), (Some(Step::DnsSwitch), State::Open));
     // After the promotion, the steps that prepared it are not repeated.
-    run.attempt("bob@bastion", 400);
+    run.attempt("bob@bastion", UnixMs(400));
     assert_eq!(run.next(), Some(Step::DnsSwitch));
     finish_until(&mut run, None);
     assert_eq!((run.next(), run.state), (None, State::Completed));
@@ -144,8 +145,8 @@ fn resumed_run_may_change_only_the_steps_that_follow_the_promotion() {
 fn finished_step_with_changed_flags_is_repeated_and_reported() {
     let mut run = run(Command::Failover);
     finish_until(&mut run, Some(Step::DnsVerify));
-    run.begin(Step::DnsVerify, 300);
-    run.end(Outcome::failed(Details::MessageOnly, "old"), 310);
+    run.begin(Step::DnsVerify, UnixMs(300));
+    run.end(Outcome::failed(Details::MessageOnly, "old"), UnixMs(310));
     let before = run.clone();
     assert_eq!((run.replan(&before.plan.clone()), &run), (Ok(()), &before), "the same flags change nothing");
     assert_eq!(run.replan(&plan(Command::Failover, Some("10.9.9.9"))), Ok(()));
@@ -159,7 +160,7 @@ fn finished_step_with_changed_flags_is_repeated_and_reported() {
         "{}",
         run_report::text(&run, PLAIN)
     );
-    run.attempt("bob@bastion", 400);
+    run.attempt("bob@bastion", UnixMs(400));
     finish_until(&mut run, None);
     assert_eq!((run.state, run_report::text(&run, PLAIN).matches("other flags").count()), (State::Completed, 2));
     assert_eq!(Run::decode(&run.encode()), Ok(run));
@@ -174,8 +175,8 @@ fn finished_step_with_changed_flags_is_repeated_and_reported() {
 fn recovery_point_and_time_are_reported_only_if_verified() {
     let mut run = run(Command::Switchover);
     finish_until(&mut run, Some(Step::Promote));
-    run.begin(Step::Promote, 1);
-    run.end(Outcome::warned(Details::MessageOnly, "the old primary took writes"), 2);
+    run.begin(Step::Promote, UnixMs(1));
+    run.end(Outcome::warned(Details::MessageOnly, "the old primary took writes"), UnixMs(2));
     finish_until(&mut run, None);
     assert!(
         !run_report::nothing_lost(&run) && run_report::recovery_point(&run).contains("took writes"),
@@ -188,8 +189,8 @@ fn recovery_point_and_time_are_reported_only_if_verified() {
     // Without a domain, the recovery time is unknown.
     let mut run = self::run(Command::Failover);
     while let Some(step) = run.next() {
-        run.begin(step, 5);
-        run.end(Outcome::skipped(Details::MessageOnly, "nothing"), 6);
+        run.begin(step, UnixMs(5));
+        run.end(Outcome::skipped(Details::MessageOnly, "nothing"), UnixMs(6));
     }
     assert_eq!(run.outage_period(), None);
 }
@@ -204,12 +205,12 @@ fn redaction_hides_command_arguments() {
 #[test]
 fn state_saved_by_a_step_is_available_when_the_run_resumes() {
     let mut run = run(Command::Failover);
-    run.begin(Step::Preflight, 0);
-    run.end(done(), 1);
-    run.begin(Step::RestartServices, 1);
+    run.begin(Step::Preflight, UnixMs::ZERO);
+    run.end(done(), UnixMs(1));
+    run.begin(Step::RestartServices, UnixMs(1));
     run.set_note(serde_json::json!({"pods": ["a"]}));
-    run.attempt("ada@bastion", 2);
-    run.begin(Step::RestartServices, 3);
+    run.attempt("ada@bastion", UnixMs(2));
+    run.begin(Step::RestartServices, UnixMs(3));
     assert_eq!(run.note(Step::RestartServices), Some(&serde_json::json!({"pods": ["a"]})));
 }
 
@@ -217,24 +218,28 @@ fn state_saved_by_a_step_is_available_when_the_run_resumes() {
 fn procedure_output_fits_the_terminal_width() {
     let mut run = run(Command::Switchover);
     finish_until(&mut run, Some(Step::Compare));
-    run.begin(Step::Compare, 10);
+    run.begin(Step::Compare, UnixMs(10));
     run.end(
         Outcome::done(
             Details::MessageOnly,
             "18204 keys and values are equal at revision 48211 of the primary, and it has none later",
         ),
-        412,
+        UnixMs(412),
     );
     finish_until(&mut run, None);
     run.loss = Some(Loss {
-        applied_revision: 48_211,
+        applied_revision: PrimaryRevision(48_211),
         offset: 3,
         phase: Phase::Streaming,
-        applied_ms: 1_767_323_045_000,
-        seen: Some(PrimaryContact { revision: 48_215, at_ms: 1_767_323_046_000, stalled: false }),
+        applied_ms: UnixMs(1_767_323_045_000),
+        seen: Some(PrimaryContact {
+            revision: PrimaryRevision(48_215),
+            at_ms: UnixMs(1_767_323_046_000),
+            stalled: false,
+        }),
         compared: None,
         is_rewound: false,
-        now_ms: 1_767_323_176_000,
+        now_ms: UnixMs(1_767_323_176_000),
     });
     for text in [run_report::plan_text(&run), run_report::text(&run, PLAIN), run_report::end_text(&run)] {
         assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
@@ -243,38 +248,42 @@ fn procedure_output_fits_the_terminal_width() {
 
 #[test]
 fn revisions_behind_are_counted_from_the_last_contact() {
-    let seen = |revision| Some(PrimaryContact { revision, at_ms: 0, stalled: false });
+    let seen = |revision| Some(PrimaryContact { revision, at_ms: UnixMs::ZERO, stalled: false });
     let loss = |seen, offset| Loss {
-        applied_revision: 10,
+        applied_revision: PrimaryRevision(10),
         offset,
         phase: Phase::Streaming,
-        applied_ms: 0,
+        applied_ms: UnixMs::ZERO,
         seen,
         compared: None,
         is_rewound: false,
-        now_ms: 0,
+        now_ms: UnixMs::ZERO,
     };
     assert_eq!(loss(None, 0).revisions_behind(), None);
-    assert_eq!(loss(seen(10), 0).revisions_behind(), Some(0));
-    assert_eq!(loss(seen(14), 0).revisions_behind(), Some(4));
+    assert_eq!(loss(seen(PrimaryRevision(10)), 0).revisions_behind(), Some(0));
+    assert_eq!(loss(seen(PrimaryRevision(14)), 0).revisions_behind(), Some(4));
     // Revision 10 is only partly applied.
-    assert_eq!(loss(seen(14), 2).revisions_behind(), Some(5));
+    assert_eq!(loss(seen(PrimaryRevision(14)), 2).revisions_behind(), Some(5));
     // The checkpoint may be newer than the last recorded contact.
-    assert_eq!(loss(seen(8), 0).revisions_behind(), Some(0));
+    assert_eq!(loss(seen(PrimaryRevision(8)), 0).revisions_behind(), Some(0));
 }
 
 #[test]
 fn data_loss_report_gives_a_cutoff_time_only_if_the_standby_had_caught_up() {
     let at_ms = 1_767_324_477_000;
     let loss = |revision: Option<i64>, age_ms: u64| Loss {
-        applied_revision: 785,
+        applied_revision: PrimaryRevision(785),
         offset: 0,
         phase: Phase::Streaming,
-        applied_ms: at_ms,
-        seen: revision.map(|revision| PrimaryContact { revision, at_ms, stalled: false }),
+        applied_ms: UnixMs(at_ms),
+        seen: revision.map(|revision| PrimaryContact {
+            revision: PrimaryRevision(revision),
+            at_ms: UnixMs(at_ms),
+            stalled: false,
+        }),
         compared: None,
         is_rewound: false,
-        now_ms: at_ms + age_ms,
+        now_ms: UnixMs(at_ms + age_ms),
     };
     let expected = [
         "Writes after 03:27:57 UTC may be lost. None are known.",
@@ -329,19 +338,19 @@ fn commands_in_the_next_steps_can_be_pasted() {
 /// The monitor can see revisions that the synchronizer never received.
 #[test]
 fn data_loss_estimate_uses_newer_primary_revision_seen_by_the_monitor() {
-    let seen = |revision| PrimaryContact { revision, at_ms: 60_000, stalled: false };
+    let seen = |revision| PrimaryContact { revision, at_ms: UnixMs(60_000), stalled: false };
     let describe = |on_record: Option<PrimaryContact>, compared| {
         let phase = Phase::Streaming;
         let applied_revision = 1193;
         let mut loss = Loss {
-            applied_revision,
+            applied_revision: PrimaryRevision(applied_revision),
             offset: 0,
             phase,
-            applied_ms: 0,
+            applied_ms: UnixMs::ZERO,
             seen: on_record,
             compared: None,
             is_rewound: false,
-            now_ms: 90_000,
+            now_ms: UnixMs(90_000),
         };
         loss.observe_primary(seen(compared));
         assert_eq!(serde_json::from_slice::<Loss>(&serde_json::to_vec(&loss).unwrap()).unwrap(), loss);
@@ -355,8 +364,8 @@ fn data_loss_estimate_uses_newer_primary_revision_seen_by_the_monitor() {
             loss_report::text(&Account::at(loss.clone())).split_whitespace().collect::<Vec<_>>().join(" "),
         )
     };
-    for on_record in [Some(seen(1193)), None] {
-        let (known, text) = describe(on_record, 1197);
+    for on_record in [Some(seen(PrimaryRevision(1193))), None] {
+        let (known, text) = describe(on_record, PrimaryRevision(1197));
         assert_eq!(known, Some(4));
         assert!(text.contains("Monitor saw revision 1197 at 1970-01-01T00:01:00Z, 30.0 s ago"), "{text}");
         assert!(
@@ -365,9 +374,9 @@ fn data_loss_estimate_uses_newer_primary_revision_seen_by_the_monitor() {
         );
     }
     // A revision that is older than the recorded contact, or already applied, is ignored.
-    let (known, text) = describe(Some(seen(1200)), 1197);
+    let (known, text) = describe(Some(seen(PrimaryRevision(1200))), PrimaryRevision(1197));
     assert!(known == Some(7) && !text.contains("Monitor saw"), "{text}");
-    let (known, text) = describe(None, 1193);
+    let (known, text) = describe(None, PrimaryRevision(1193));
     assert!(known.is_none() && !text.contains("Monitor saw"), "{text}");
 }
 
@@ -378,11 +387,11 @@ fn loss_report_names_partial_revisions_and_unfinished_copies() {
             applied_revision,
             offset,
             phase,
-            applied_ms: 0,
+            applied_ms: UnixMs::ZERO,
             seen: None,
             compared: None,
             is_rewound: false,
-            now_ms: 0,
+            now_ms: UnixMs::ZERO,
         };
         assert_eq!(serde_json::from_slice::<Loss>(&serde_json::to_vec(&loss).unwrap()).unwrap(), loss);
         let text = loss_report::text(&Account::at(loss.clone())).split_whitespace().collect::<Vec<_>>().join(" ");
@@ -397,7 +406,7 @@ fn loss_report_names_partial_revisions_and_unfinished_copies() {
         (Phase::Resync, 0, 0, "A resync was in progress, so the standby is not consistent with any revision"),
         (Phase::FirstSync, 0, 0, "The first sync never finished, so the standby is not consistent with any revision"),
     ] {
-        let (fits, text) = loss(phase, revision, offset);
+        let (fits, text) = loss(phase, PrimaryRevision(revision), offset);
         assert!(fits && text.contains(wording), "{text}");
         let claims_full_revision = text.contains("everything up to revision") && !text.contains("some later writes");
         assert_eq!(claims_full_revision, phase == Phase::Streaming && offset == 0, "{text}");
@@ -432,7 +441,7 @@ fn missing_keys_report_warns_about_orphaned_machines() {
     let missing = MissingKeys {
         missed: 30,
         missed_keys: (0..25).map(|i| format!("/registry/configmaps/apps/settings-{i:02}")).collect(),
-        seen_ms: Some(1_767_323_045_000),
+        seen_ms: Some(UnixMs(1_767_323_045_000)),
         doomed: vec!["/registry/configmaps/apps/dependent".into()],
         unreadable: 0,
     };
@@ -456,18 +465,18 @@ proptest! {
             at_ms += 1;
             match kills.next() {
                 // 1 interrupts before the step, and 2 during it.
-                Some(1) => run.attempt("ada@bastion", at_ms),
+                Some(1) => run.attempt("ada@bastion", UnixMs(at_ms)),
                 Some(2) => {
-                    run.begin(step, at_ms);
-                    run.attempt("ada@bastion", at_ms);
+                    run.begin(step, UnixMs(at_ms));
+                    run.attempt("ada@bastion", UnixMs(at_ms));
                 }
                 _ => {
                     if step == Step::Promote {
                         let last = run.steps.last().unwrap();
                         prop_assert_eq!((last.step, last.attempt + 1), (Step::Compare, run.attempts.len()));
                     }
-                    run.begin(step, at_ms);
-                    run.end(done(), at_ms);
+                    run.begin(step, UnixMs(at_ms));
+                    run.end(done(), UnixMs(at_ms));
                 }
             }
         }
@@ -491,16 +500,16 @@ fn redaction_hides_variable_assignments() {
 fn recovery_time_excludes_failed_attempts_to_stop_writers() {
     let mut run = run(Command::Switchover);
     finish_until(&mut run, Some(Step::StopWriters));
-    run.begin(Step::StopWriters, 1_000);
-    run.end(Outcome::failed(Details::MessageOnly, "written to"), 2_000);
-    run.attempt("ada@bastion", 90_000);
+    run.begin(Step::StopWriters, UnixMs(1_000));
+    run.end(Outcome::failed(Details::MessageOnly, "written to"), UnixMs(2_000));
+    run.attempt("ada@bastion", UnixMs(90_000));
     finish_until(&mut run, Some(Step::StopWriters));
-    run.begin(Step::StopWriters, 100_000);
-    run.end(done(), 103_000);
+    run.begin(Step::StopWriters, UnixMs(100_000));
+    run.end(done(), UnixMs(103_000));
     finish_until(&mut run, Some(Step::DnsVerify));
-    run.begin(Step::DnsVerify, 104_000);
-    run.end(done(), 105_000);
-    assert_eq!(run.outage_period().map(|recovery| recovery.from_ms), Some(100_000));
+    run.begin(Step::DnsVerify, UnixMs(104_000));
+    run.end(done(), UnixMs(105_000));
+    assert_eq!(run.outage_period().map(|recovery| recovery.from_ms), Some(UnixMs(100_000)));
 }
 
 #[test]
@@ -512,13 +521,13 @@ fn repeating_the_role_change_also_repeats_the_preceding_steps() {
         "default",
         Command::Rejoin.steps().iter().copied().map(planned).collect(),
     );
-    run.attempt("ada@bastion", 1);
+    run.attempt("ada@bastion", UnixMs(1));
     for step in [Step::FindDivergence, Step::Save, Step::TakeRole] {
-        run.begin(step, 1);
-        run.end(Outcome::done(Details::MessageOnly, "done"), 2);
+        run.begin(step, UnixMs(1));
+        run.end(Outcome::done(Details::MessageOnly, "done"), UnixMs(2));
     }
     run.repeat(Step::TakeRole);
-    run.attempt("ada@bastion", 3);
+    run.attempt("ada@bastion", UnixMs(3));
     assert_eq!(run.next(), Some(Step::FindDivergence));
     // An unfinished step is not recorded as changed.
     let before = run.replanned.len();

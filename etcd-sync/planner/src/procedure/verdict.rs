@@ -1,7 +1,7 @@
 //! The overall result of the checks before a switch. READY means that none of them makes the switch refuse.
 
-use common_text::count;
 use common_text::style::{Palette, Tone};
+use common_text::{UnixMs, count};
 use etcd_sync_state::damage::Damaged;
 use etcd_sync_state::findings::comparison::Compared;
 use etcd_sync_state::findings::{Check, Finding, Level, WarningId};
@@ -73,11 +73,11 @@ impl HistoryCheck {
 }
 
 /// Adds a finding for each reason why a failover would refuse although the preflight's `findings` do not show it.
-/// `contact_ms` is the synchronizer's last contact with the primary, in Unix milliseconds.
+/// `contact_ms` is the synchronizer's last contact with the primary.
 pub fn add_failover_findings(
     mut findings: Vec<Finding>,
     compared: &Compared,
-    contact_ms: Option<u64>,
+    contact_ms: Option<UnixMs>,
     history: &HistoryCheck,
 ) -> Vec<Finding> {
     let check = Check::Comparison;
@@ -133,9 +133,9 @@ mod tests {
 
     /// The verdict for a monitor's result from time 0.
     fn verdict(findings: Vec<Finding>, contact_ms: u64, history: &HistoryCheck) -> Verdict {
-        let last = LastComparison::Available(Comparison { ended_ms: Some(0), ..Comparison::default() });
+        let last = LastComparison::Available(Comparison { ended_ms: Some(UnixMs::ZERO), ..Comparison::default() });
         let compared = Compared::Failed { why: "down".into(), last };
-        Verdict::of(&add_failover_findings(findings, &compared, Some(contact_ms), history), &[])
+        Verdict::of(&add_failover_findings(findings, &compared, Some(UnixMs(contact_ms)), history), &[])
     }
 
     #[test]

@@ -13,6 +13,7 @@ use etcd_sync_core::link::fence::{NotStandby, ensure_standby, is_standby};
 use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::object::Header;
 use etcd_sync_core::object::object_key::{namespace_of, resource_of};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::{Scope, content};
 use etcd_sync_session::families::generations;
 use serde::Serialize;
@@ -67,8 +68,8 @@ impl Candidate {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlannedAt {
     pub link: String,
-    pub primary_revision: Revision,
-    pub standby_revision: Revision,
+    pub primary_revision: PrimaryRevision,
+    pub standby_revision: StandbyRevision,
     /// The total number of surplus keys, including those that the comparison did not list.
     pub surplus: u64,
     /// Now, in Unix seconds.

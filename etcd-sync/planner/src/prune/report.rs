@@ -7,6 +7,7 @@ use common_text::{count, short_age, wide_table};
 use etcd_sync_compare::check::{LISTED_KEYS_MAX, SurplusReason};
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::object::object_key::{ObjectKey, namespace_of};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, NAMESPACES};
 use etcd_sync_state::saved::Location;
@@ -278,8 +279,8 @@ impl PruneResult {
 #[serde(rename_all = "camelCase")]
 pub struct PlanJson<'a> {
     link: &'a str,
-    primary_revision: Revision,
-    standby_revision: Revision,
+    primary_revision: PrimaryRevision,
+    standby_revision: StandbyRevision,
     surplus: u64,
     selected: usize,
     age_unknown: u64,

@@ -1,4 +1,5 @@
 use etcd_sync_core::object::Owner;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::ScopeConfig;
 use etcd_sync_state::saved::Location;
 use serde_json::json;
@@ -33,7 +34,13 @@ fn leftover(key: &str) -> Candidate {
 
 fn plan(candidates: Vec<Candidate>, selection: Selection) -> Plan {
     let surplus = candidates.len() as u64;
-    let at = PlannedAt { link: "default".into(), primary_revision: 5, standby_revision: 9, surplus, now_s: NOW };
+    let at = PlannedAt {
+        link: "default".into(),
+        primary_revision: PrimaryRevision(5),
+        standby_revision: StandbyRevision(9),
+        surplus,
+        now_s: NOW,
+    };
     Plan::new(candidates, &selection, &scope(), at)
 }
 

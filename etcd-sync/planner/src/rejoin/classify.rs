@@ -1,10 +1,11 @@
 //! Classifies the differences between the old and the new primary.
 
+use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::link::saved::Reason;
+use etcd_sync_core::revision::PrimaryRevision;
 use serde::Serialize;
 
 use super::Divergence;
-use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::link::saved::Reason;
 
 /// The values of one key on both clusters. The key is in scope by its name, and has no lease.
 #[derive(Clone, Copy, Debug)]
@@ -104,7 +105,7 @@ pub fn classify_key(pair: Pair, divergence: &Divergence) -> KeyClass {
     match (pair.old, new) {
         (Some(old), Some(new)) if old.value == new.value => KeyClass::Same { later: divergence.is_later(old) },
         (Some(old), Some(new)) if divergence.is_later(old) => {
-            let changed_on_both = new.mod_revision > divergence.promoted;
+            let changed_on_both = PrimaryRevision(new.mod_revision) > divergence.promoted;
             KeyClass::Unreplicated { change: change(old, divergence), replaced: true, both: changed_on_both }
         }
         (Some(_), Some(_)) => KeyClass::Replaced,
@@ -117,7 +118,9 @@ pub fn classify_key(pair: Pair, divergence: &Divergence) -> KeyClass {
         }
         (Some(_), None) => KeyClass::OnlyOld,
         (None, Some(new))
-            if divergence.is_known() && new.create_revision <= divergence.promoted && !pair.new_is_local =>
+            if divergence.is_known()
+                && PrimaryRevision(new.create_revision) <= divergence.promoted
+                && !pair.new_is_local =>
         {
             KeyClass::DeletedHere
         }

@@ -1,7 +1,8 @@
 //! The writes of both clusters after a reclaim, from which the operator chooses the ones to keep.
 
 use etcd_sync_compare::check::CappedList;
-use etcd_sync_core::etcd::kv::{Revision, printable};
+use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::revision::PrimaryRevision;
 use serde::Serialize;
 
 use super::{Change, Divergence, KeyClass};
@@ -17,7 +18,7 @@ pub struct WritesOfBoth {
 
 impl WritesOfBoth {
     /// Adds a key. `new_revision` is the revision that wrote it on the promoted cluster, if that has the key.
-    pub fn add(&mut self, key: &[u8], class: KeyClass, new_revision: Option<Revision>, divergence: &Divergence) {
+    pub fn add(&mut self, key: &[u8], class: KeyClass, new_revision: Option<PrimaryRevision>, divergence: &Divergence) {
         let written = new_revision.is_some_and(|revision| revision > divergence.promoted).then_some("written");
         let verbs = match class {
             KeyClass::Unreplicated { change: Change::Changed, replaced: false, .. } => {

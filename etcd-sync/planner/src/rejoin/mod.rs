@@ -21,12 +21,13 @@ pub use self::terms::DisplayNames;
 pub use self::text::{FinalComparison, Outcome, OutcomeJson};
 pub(crate) use text::{KeysJson, keys_json};
 
-use common_text::moment;
+use common_text::{UnixMs, moment};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_state::situation::Obstacle;
 
 use crate::holds::left_after_promotion;
@@ -35,22 +36,23 @@ use crate::holds::left_after_promotion;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Divergence {
     /// The last revision of the old primary that the new one applied, or 0 if unknown.
-    pub revision: Revision,
+    pub revision: StandbyRevision,
     /// The number of applied changes of `revision`, or 0 if all were applied.
     pub offset: u64,
     /// The new primary's revision at its promotion.
-    pub promoted: Revision,
+    pub promoted: PrimaryRevision,
 }
 
 impl Divergence {
     pub fn is_known(&self) -> bool {
-        self.revision > 0
+        self.revision > StandbyRevision::ZERO
     }
 
     /// Whether the old primary last wrote the key after the point of divergence. All keys of a partly applied revision
     /// count as later, because a key does not show whether its change was applied. Values are compared anyway.
     pub fn is_later(&self, kv: &KeyValue) -> bool {
-        kv.mod_revision > self.revision || (self.offset > 0 && kv.mod_revision == self.revision)
+        StandbyRevision(kv.mod_revision) > self.revision
+            || (self.offset > 0 && StandbyRevision(kv.mod_revision) == self.revision)
     }
 }
 
@@ -59,7 +61,7 @@ impl Divergence {
 pub struct Facts {
     pub old_cluster: ClusterId,
     pub new_cluster: ClusterId,
-    pub old_revision: Revision,
+    pub old_revision: StandbyRevision,
     pub old_role: Role,
     pub new_role: Role,
     /// The old primary's checkpoint, if it has a readable one.
@@ -67,7 +69,7 @@ pub struct Facts {
     /// The record that an earlier rejoin wrote in the old primary.
     pub rejoining: Option<Rejoining>,
     /// The promotion as it applies to this link, and the new primary's revision at that moment.
-    pub promotion: Option<(Promotion, Revision)>,
+    pub promotion: Option<(Promotion, PrimaryRevision)>,
     /// The new primary's last checkpoint as a standby.
     pub new_checkpoint: Option<Checkpoint>,
     /// Whether the old primary has the last synchronized change. `None` if it is compacted or not recorded.
@@ -101,9 +103,9 @@ pub enum StartingPoint {
 pub struct ManualSwitch {
     pub endpoints: String,
     /// The last revision of this cluster that the standby applied.
-    pub revision: Revision,
-    /// The time at which it applied that revision, in Unix milliseconds.
-    pub at_ms: u64,
+    pub revision: StandbyRevision,
+    /// The time at which it applied that revision.
+    pub at_ms: UnixMs,
 }
 
 impl std::fmt::Display for ManualSwitch {
@@ -261,13 +263,14 @@ pub fn decide_start(facts: &Facts, role_key: &str, promotion_key: &str) -> Resul
     if !facts.same_scope {
         return Err(RejoinRefusal::OtherScope);
     }
-    let divergence = Divergence { revision: promotion.revision, offset: promotion.offset, promoted: *promoted };
+    let divergence =
+        Divergence { revision: promotion.revision.reversed(), offset: promotion.offset, promoted: *promoted };
     match other_history(facts, promotion) {
         None => Ok(StartingPoint::Diverged(divergence)),
         // An empty cluster needs no flag, because it has nothing to lose. `accept_other_cluster` counts here too,
         // because a rebuilt etcd can have the old cluster ID.
         Some(_) if facts.accept_other_history || facts.accept_other_cluster || facts.old_is_empty => {
-            Ok(StartingPoint::Diverged(Divergence { revision: 0, offset: 0, ..divergence }))
+            Ok(StartingPoint::Diverged(Divergence { revision: StandbyRevision::ZERO, offset: 0, ..divergence }))
         }
         Some(evidence) => Err(RejoinRefusal::OtherHistory { evidence }),
     }
@@ -292,7 +295,7 @@ fn other_history(facts: &Facts, promotion: &Promotion) -> Option<String> {
             promotion.primary
         ));
     }
-    if facts.old_revision < promotion.revision {
+    if facts.old_revision < promotion.revision.reversed() {
         return Some(format!(
             "it is at revision {}, but revision {} was already synchronized",
             facts.old_revision, promotion.revision

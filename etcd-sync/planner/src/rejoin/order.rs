@@ -43,8 +43,11 @@ impl PromotionOrder {
 
 #[cfg(test)]
 mod tests {
+    use common_text::UnixMs;
     use etcd_sync_core::link::reclaim::Reclaim;
     use etcd_sync_core::link::role::PromotionKind;
+    use etcd_sync_core::revision::PrimaryRevision;
+    use etcd_sync_core::revision::StandbyRevision;
 
     use super::*;
     use etcd_sync_core::etcd::cluster_id::ClusterId;
@@ -52,8 +55,12 @@ mod tests {
 
     fn promoted(id: u64, copied: i64, revision: i64) -> ClusterRecord {
         ClusterRecord {
-            checkpoint: Some(CheckpointSource { id: ClusterId(3 - id), revision: copied, is_complete: true }),
-            promotion: Some(PromotedAt { revision, at_ms: 1 }),
+            checkpoint: Some(CheckpointSource {
+                id: ClusterId(3 - id),
+                revision: PrimaryRevision(copied),
+                is_complete: true,
+            }),
+            promotion: Some(PromotedAt { revision: StandbyRevision(revision), at_ms: UnixMs(1) }),
             ..ClusterRecord::new(ClusterId(id), Role::Primary, None, None)
         }
     }
@@ -64,9 +71,9 @@ mod tests {
             run: "second".into(),
             how: PromotionKind::Switchover,
             primary: old.id,
-            revision: 60,
+            revision: PrimaryRevision(60),
             offset: 0,
-            at_ms: 1,
+            at_ms: UnixMs(1),
             promoted_revision: None,
         };
         let new_promotion = Some(promotion);
@@ -86,7 +93,7 @@ mod tests {
     #[test]
     fn reclaimed_cluster_is_demoted_only_if_it_is_named() {
         let reclaimed = |run: &str, revision| PromotionOrder {
-            old_reclaim: Some(StoredReclaim { reclaim: Reclaim::new(run, "ada", 1), revision }),
+            old_reclaim: Some(StoredReclaim { reclaim: Reclaim::new(run, "ada", UnixMs(1)), revision }),
             ..order(promoted(1, 10, 50), promoted(2, 60, 90))
         };
         for order in [reclaimed("second", 61), reclaimed("abandoned", 61)] {

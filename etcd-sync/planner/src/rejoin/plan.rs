@@ -1,9 +1,11 @@
 //! Counts the changes that a rejoin would make.
 
+use common_text::UnixMs;
 use etcd_sync_compare::check::CappedList;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::link::role::Promotion;
+use etcd_sync_core::revision::StandbyRevision;
 use serde::Serialize;
 
 use super::{Change, Divergence, KeyClass, Origin};
@@ -50,9 +52,9 @@ pub struct Plan {
     pub divergence: Divergence,
     pub promotion: Promotion,
     /// The old primary's revision when the comparison began.
-    pub compared_revision: Revision,
-    /// The time of the comparison, in Unix milliseconds.
-    pub now_ms: u64,
+    pub compared_revision: StandbyRevision,
+    /// The time of the comparison.
+    pub now_ms: UnixMs,
     /// Keys written on the old primary after the point of divergence, and never replicated.
     pub unreplicated: CappedList<ListedKey>,
     /// Keys deleted on the old primary after the point of divergence. They will be copied again.
@@ -86,8 +88,8 @@ impl Plan {
             has_handed_over: false,
             divergence,
             promotion,
-            compared_revision: 0,
-            now_ms: 0,
+            compared_revision: StandbyRevision::ZERO,
+            now_ms: UnixMs::ZERO,
             unreplicated: CappedList::default(),
             deleted_here: CappedList::default(),
             only_here: CappedList::default(),

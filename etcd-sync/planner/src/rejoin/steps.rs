@@ -2,6 +2,7 @@
 
 use common_text::{count, moment};
 use etcd_sync_core::link::rejoining::Rejoining;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_state::journal::{Action, Command, Details, Outcome as Ended, Place, PlannedStep, SkipReason, Step};
 use etcd_sync_state::switch_steps;
 
@@ -25,7 +26,7 @@ impl Plan {
     /// The outcome of the step `find-divergence`.
     pub fn divergence_outcome(&self) -> Ended {
         let after = match self.divergence.revision {
-            0 => "point of divergence unknown".into(),
+            StandbyRevision::ZERO => "point of divergence unknown".into(),
             revision => format!("diverged after revision {revision}"),
         };
         let message = format!(

@@ -3,14 +3,15 @@
 
 use std::collections::HashSet;
 
-use etcd_sync_core::etcd::kv::{Revision, printable};
+use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_state::journal::account::{Account, Cause, Effect};
 
 use super::{Divergence, KeyClass};
 
 /// Whether a value is superseded if it was replicated. `new_revision` is the revision that wrote the key on the new
 /// primary, if that has the key.
-pub fn may_be_superseded(class: KeyClass, new_revision: Option<Revision>, divergence: &Divergence) -> bool {
+pub fn may_be_superseded(class: KeyClass, new_revision: Option<PrimaryRevision>, divergence: &Divergence) -> bool {
     match (class, new_revision) {
         (KeyClass::Replaced, Some(revision)) => revision > divergence.promoted,
         (KeyClass::OnlyOld, None) => true,

@@ -1,7 +1,10 @@
 use bytes::Bytes;
+use common_text::UnixMs;
 use common_text::style::Palette;
+use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::history::Witness;
 use etcd_sync_core::link::role::PromotionKind;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_state::fixture;
 use etcd_sync_state::journal::{Command, Details, Outcome as Ended, Place, Run, State, Step, StepStatus};
 use serde_json::json;
@@ -25,20 +28,20 @@ fn promotion() -> Promotion {
         run: "2026-01-02-f3a9".into(),
         how: PromotionKind::Failover,
         primary: OLD,
-        revision: 100,
+        revision: PrimaryRevision(100),
         offset: 0,
-        at_ms: 1_000,
+        at_ms: UnixMs(1_000),
     }
 }
 
 fn checkpoint(primary: ClusterId) -> Checkpoint {
     Checkpoint {
         primary,
-        revision: 100,
+        revision: PrimaryRevision(100),
         writes: 3,
-        witness: Witness::new(b"/registry/a", 99, Some(b"v"), true),
+        witness: Witness::new(b"/registry/a", PrimaryRevision(99), Some(b"v"), true),
         scope: "s".into(),
-        at_ms: 1,
+        at_ms: UnixMs(1),
         ..fixture::checkpoint()
     }
 }
@@ -47,10 +50,10 @@ fn rejoining() -> Rejoining {
     Rejoining {
         format: Rejoining::FORMAT,
         primary: NEW,
-        from: 140,
+        from: StandbyRevision(140),
         file: "saved.jsonl".into(),
         saved: 3,
-        at_ms: 5,
+        at_ms: UnixMs(5),
         done: false,
     }
 }
@@ -59,12 +62,12 @@ fn facts() -> Facts {
     Facts {
         old_cluster: OLD,
         new_cluster: NEW,
-        old_revision: 140,
+        old_revision: StandbyRevision(140),
         old_role: Role::Primary,
         new_role: Role::Primary,
         old_checkpoint: None,
         rejoining: None,
-        promotion: Some((promotion(), 50)),
+        promotion: Some((promotion(), PrimaryRevision(50))),
         new_checkpoint: Some(checkpoint(OLD)),
         witness_recognized: Some(true),
         keys_recognized: true,
@@ -79,7 +82,7 @@ fn decide(facts: Facts) -> Result<StartingPoint, RejoinRefusal> {
     decide_start(&facts, "/etcd-sync/role", "/etcd-sync/promotion")
 }
 
-const DIVERGENCE: Divergence = Divergence { revision: 100, offset: 0, promoted: 50 };
+const DIVERGENCE: Divergence = Divergence { revision: StandbyRevision(100), offset: 0, promoted: PrimaryRevision(50) };
 
 #[test]
 fn divergence_revision_is_read_from_the_promotion_record() {
@@ -112,11 +115,14 @@ fn wrong_cluster_role_scope_or_link_is_refused() {
 #[test]
 fn restored_old_primary_needs_approval_and_has_no_known_divergence_revision() {
     let restored = Facts { old_cluster: ClusterId(0xc3), ..facts() };
-    for other in [Facts { old_revision: 99, ..facts() }, Facts { witness_recognized: Some(false), ..facts() }, restored]
-    {
+    for other in [
+        Facts { old_revision: StandbyRevision(99), ..facts() },
+        Facts { witness_recognized: Some(false), ..facts() },
+        restored,
+    ] {
         assert!(matches!(decide(other.clone()), Err(RejoinRefusal::OtherHistory { .. })));
         let start = decide(Facts { accept_other_history: true, ..other });
-        assert_eq!(start, Ok(StartingPoint::Diverged(Divergence { revision: 0, ..DIVERGENCE })));
+        assert_eq!(start, Ok(StartingPoint::Diverged(Divergence { revision: StandbyRevision::ZERO, ..DIVERGENCE })));
     }
 }
 
@@ -124,12 +130,12 @@ fn restored_old_primary_needs_approval_and_has_no_known_divergence_revision() {
 fn a_rebuilt_old_primary_rejoins_if_it_is_empty_or_accepted() {
     let rebuilt = Facts {
         old_cluster: ClusterId(0xc3),
-        old_revision: 1,
+        old_revision: StandbyRevision(1),
         old_role: Role::None,
         keys_recognized: false,
         ..facts()
     };
-    let from_nothing = Ok(StartingPoint::Diverged(Divergence { revision: 0, ..DIVERGENCE }));
+    let from_nothing = Ok(StartingPoint::Diverged(Divergence { revision: StandbyRevision::ZERO, ..DIVERGENCE }));
     assert_eq!(decide(Facts { old_is_empty: true, ..rebuilt.clone() }), from_nothing);
     assert_eq!(decide(Facts { old_is_empty: true, old_cluster: OLD, ..rebuilt.clone() }), from_nothing);
     assert_eq!(decide(Facts { accept_other_cluster: true, ..rebuilt.clone() }), from_nothing);
@@ -211,8 +217,8 @@ fn partly_applied_revision_counts_as_after_the_divergence() {
 
 fn plan() -> Plan {
     let mut plan = Plan::new("default", [OLD, NEW], DIVERGENCE, promotion());
-    plan.compared_revision = 140;
-    plan.now_ms = 11_522_000;
+    plan.compared_revision = StandbyRevision(140);
+    plan.now_ms = UnixMs(11_522_000);
     plan.endpoints = ["https://10.0.0.10:2379", "https://10.1.0.10:2379"].map(str::to_owned);
     let written = |change, replaced, both| KeyClass::Unreplicated { change, replaced, both };
     let mut add = |name: &str, found, revision, origin| {
@@ -248,17 +254,17 @@ fn outcome() -> Outcome {
         is_later_file_ephemeral: false,
         later_saved: 2,
         later_deleted: 1,
-        compacted_range: Some((140, 180)),
+        compacted_range: Some((StandbyRevision(140), StandbyRevision(180))),
         role_changed: true,
-        revision: 77,
-        final_comparison: Some(FinalComparison::Complete { revision: 77, compared: 3_201 }),
+        revision: PrimaryRevision(77),
+        final_comparison: Some(FinalComparison::Complete { revision: PrimaryRevision(77), compared: 3_201 }),
         synchronizer: false,
     }
 }
 
 #[test]
 fn plan_and_result_match_the_golden_file() {
-    let differs = FinalComparison::Differs { revision: 78, missed: 2, mismatched: 1 };
+    let differs = FinalComparison::Differs { revision: PrimaryRevision(78), missed: 2, mismatched: 1 };
     let text = format!(
         "{}---\n{}---\n{}---\n{}",
         plan().text(100, Palette::PLAIN),
@@ -276,7 +282,7 @@ fn plan_and_result_match_the_golden_file() {
 fn rejoin_output_ends_with_a_single_status_and_the_next_step() {
     let run = Run::new("r1".into(), Command::Rejoin, "default", plan().steps("f"));
     let good = Outcome { compacted_range: None, ..outcome() };
-    let differs = Some(FinalComparison::Differs { revision: 78, missed: 2, mismatched: 1 });
+    let differs = Some(FinalComparison::Differs { revision: PrimaryRevision(78), missed: 2, mismatched: 1 });
     for (done, failed, status, next) in [
         (good.clone(), false, "is complete (run r1).", "only while a synchronizer runs"),
         (Outcome { synchronizer: true, ..good.clone() }, false, "is complete", "already running"),
@@ -326,27 +332,27 @@ fn journal_of_an_interrupted_rejoin_matches_the_golden_file() {
         later_file: Some("/safe/rejoin.jsonl.later".into()),
         later_saved: 1,
         later_deleted: 2,
-        revision: 210,
+        revision: PrimaryRevision(210),
         ..Outcome::default()
     };
-    let proof = FinalComparison::Complete { revision: 211, compared: 40 };
+    let proof = FinalComparison::Complete { revision: PrimaryRevision(211), compared: 40 };
     let mut at_ms = 0;
     let mut take = |run: &mut Run, step: Step, outcome: Option<Ended>| {
-        run.begin(step, at_ms);
+        run.begin(step, UnixMs(at_ms));
         at_ms += 1_500;
-        outcome.into_iter().for_each(|outcome| run.end(outcome, at_ms));
+        outcome.into_iter().for_each(|outcome| run.end(outcome, UnixMs(at_ms)));
     };
-    run.attempt("ada@bastion", 0);
+    run.attempt("ada@bastion", UnixMs::ZERO);
     take(&mut run, Step::FindDivergence, Some(plan.divergence_outcome()));
     take(&mut run, Step::Save, Some(done.save_outcome()));
     // The process is killed after the role change.
     take(&mut run, Step::TakeRole, None);
-    run.attempt("ada@bastion", 60_000);
+    run.attempt("ada@bastion", UnixMs(60_000));
     take(&mut run, Step::TakeRole, recovered_outcome(&rejoining(), Step::TakeRole));
     take(&mut run, Step::Converge, Some(done.converge_outcome()));
     // The process is killed again.
     take(&mut run, Step::Prove, None);
-    run.attempt("ada@bastion", 120_000);
+    run.attempt("ada@bastion", UnixMs(120_000));
     assert_eq!(run.next(), Some(Step::Converge), "the copy goes on until it is proved");
     done.later_file = None;
     done.later_deleted = 0;
@@ -374,14 +380,17 @@ fn resumed_rejoin_reconstructs_unrecorded_step_results_up_to_the_role_change() {
 
 #[test]
 fn compaction_and_differences_are_journaled_as_warnings() {
-    let compacted = Outcome { compacted_range: Some((5, 9)), ..Outcome::default() };
+    let compacted = Outcome { compacted_range: Some((StandbyRevision(5), StandbyRevision(9))), ..Outcome::default() };
     let converged = compacted.converge_outcome();
     assert_eq!(converged.status, StepStatus::Warned);
     assert!(converged.message.contains("between revisions 5 and 9"));
-    assert!(matches!(converged.details, Details::Converged { compacted: Some((5, 9)), .. }));
-    let differs = FinalComparison::Differs { revision: 7, missed: 1, mismatched: 2 };
+    assert!(matches!(
+        converged.details,
+        Details::Converged { compacted: Some((StandbyRevision(5), StandbyRevision(9))), .. }
+    ));
+    let differs = FinalComparison::Differs { revision: PrimaryRevision(7), missed: 1, mismatched: 2 };
     let compared = differs.step_outcome(DisplayNames::REJOIN);
     assert_eq!(compared.status, StepStatus::Warned);
     assert!(compared.message.contains("1 key missing and 2 values different"));
-    assert_eq!(compared.details, Details::Different { revision: 7, missed: 1, mismatched: 2 });
+    assert_eq!(compared.details, Details::Different { revision: PrimaryRevision(7), missed: 1, mismatched: 2 });
 }

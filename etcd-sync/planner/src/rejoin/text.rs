@@ -6,6 +6,7 @@ use etcd_sync_compare::check::CappedList;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::Promotion;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_state::journal::{Run, Step};
 use serde::Serialize;
 
@@ -21,13 +22,13 @@ pub enum FinalComparison {
     /// The standby has all keys and values of that revision.
     Complete {
         /// The new primary's revision.
-        revision: Revision,
+        revision: PrimaryRevision,
         compared: u64,
     },
     /// Differences remain that were not repaired in time.
     Differs {
         /// The new primary's revision.
-        revision: Revision,
+        revision: PrimaryRevision,
         missed: u64,
         mismatched: u64,
     },
@@ -50,10 +51,10 @@ pub struct Outcome {
     /// The number of keys that clients deleted during the command. They were copied again if the new primary has them.
     pub later_deleted: u64,
     /// The revisions that were compacted before their writes could be saved.
-    pub compacted_range: Option<(Revision, Revision)>,
+    pub compacted_range: Option<(StandbyRevision, StandbyRevision)>,
     pub role_changed: bool,
     /// The new primary's revision that this cluster is consistent with.
-    pub revision: Revision,
+    pub revision: PrimaryRevision,
     pub final_comparison: Option<FinalComparison>,
     /// Another synchronizer is running besides the command's embedded one.
     pub synchronizer: bool,
@@ -362,7 +363,7 @@ pub struct PlanJson<'a> {
     old_primary_may_be_live: bool,
     promotion: &'a Promotion,
     divergence: DivergenceJson,
-    looked_at_revision: Revision,
+    looked_at_revision: StandbyRevision,
     unreplicated: KeysJson<'a>,
     deleted_here: KeysJson<'a>,
     only_here: KeysJson<'a>,
@@ -380,9 +381,9 @@ pub struct PlanJson<'a> {
 #[serde(rename_all = "camelCase")]
 struct DivergenceJson {
     known: bool,
-    revision: Revision,
+    revision: StandbyRevision,
     offset: u64,
-    promoted_revision: Revision,
+    promoted_revision: PrimaryRevision,
 }
 
 /// An [`Outcome`] in a JSON document.
@@ -396,15 +397,15 @@ pub struct OutcomeJson<'a> {
     later_deleted: u64,
     untold: Option<RangeJson>,
     role_changed: bool,
-    revision: Revision,
+    revision: PrimaryRevision,
     proof: Option<ProofJson>,
     synchronizer: bool,
 }
 
 #[derive(Serialize)]
 struct RangeJson {
-    from: Revision,
-    to: Revision,
+    from: StandbyRevision,
+    to: StandbyRevision,
 }
 
 #[derive(Serialize)]
@@ -432,6 +433,6 @@ enum NoteJson {
 #[derive(Serialize)]
 #[serde(untagged)]
 enum ProofJson {
-    Complete { complete: bool, revision: Revision, compared: u64 },
-    Differs { complete: bool, revision: Revision, missed: u64, mismatched: u64 },
+    Complete { complete: bool, revision: PrimaryRevision, compared: u64 },
+    Differs { complete: bool, revision: PrimaryRevision, missed: u64, mismatched: u64 },
 }

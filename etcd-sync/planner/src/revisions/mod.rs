@@ -4,11 +4,13 @@
 mod script;
 mod steps;
 
+use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::band::{BandMark, bump, is_above};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use serde::Serialize;
 
 pub use self::script::{SCRIPT_NAME, Script, ScriptOutput};
@@ -30,8 +32,8 @@ pub enum RevisionsRefusal {
 /// The current revisions of both clusters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Revisions {
-    pub primary: Revision,
-    pub standby: Revision,
+    pub primary: PrimaryRevision,
+    pub standby: StandbyRevision,
 }
 
 impl Revisions {
@@ -58,7 +60,7 @@ impl Revisions {
     }
 
     /// Builds the marker that tells the standby's synchronizers to expect a restore with a higher revision.
-    pub fn mark(&self, now_ms: u64) -> BandMark {
+    pub fn mark(&self, now_ms: UnixMs) -> BandMark {
         BandMark { format: BandMark::FORMAT, revision: self.standby, bump: self.bump(), at_ms: now_ms }
     }
 
@@ -116,8 +118,8 @@ pub fn announce_restore_txn(keys: &[StateKeys], mark: &BandMark) -> Txn {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RevisionsJson<'a> {
-    primary_revision: Revision,
-    standby_revision: Revision,
+    primary_revision: PrimaryRevision,
+    standby_revision: StandbyRevision,
     clients_survive: bool,
     marked: bool,
     steps: &'a [Step],

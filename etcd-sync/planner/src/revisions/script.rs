@@ -32,7 +32,7 @@ impl Script<'_> {
             format!("ROLE_REVISION={}", self.role_revision.map(|revision| revision.to_string()).unwrap_or_default()),
             format!("REVISION={}", self.revisions.standby),
             format!("BUMP={bump}"),
-            format!("TOKEN={}", cluster_token(self.revisions.standby, bump)),
+            format!("TOKEN={}", cluster_token(self.revisions.standby.get(), bump)),
             format!("INITIAL_CLUSTER={}", quoted(&initial_cluster(self.members))),
             format!("DATA={}", host.data),
             format!("SERVICE={}", host.service.unwrap_or_default()),

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use bytes::Bytes;
-use common_text::{count, first, moment, wrap};
-use etcd_sync_core::etcd::kv::{Revision, printable};
+use common_text::{UnixMs, count, first, moment, wrap};
+use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::object::object_key::namespace_of;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_recovery::deletions::{self, Deletion, PAUSE_MS};
 use etcd_sync_recovery::object;
@@ -35,12 +36,12 @@ const DEPTH_MAX: usize = 16;
 #[serde(rename_all = "camelCase")]
 pub struct Burst {
     pub namespace: Option<String>,
-    pub from_ms: u64,
-    pub until_ms: u64,
+    pub from_ms: UnixMs,
+    pub until_ms: UnixMs,
     /// The revision just before the first deletion.
-    pub restore_to: Revision,
+    pub restore_to: PrimaryRevision,
     /// The revision of the last deletion. `None` if more may follow.
-    pub restore_until: Option<Revision>,
+    pub restore_until: Option<PrimaryRevision>,
     /// The number of keys by resource.
     pub resources: BTreeMap<String, u64>,
     /// The number of keys that were created after the first deletion. The command does not restore them.
@@ -58,8 +59,8 @@ pub struct Source<'a> {
     pub keyring: &'a Keyring,
     /// A newer history exists, so a revision alone does not name a moment of this one.
     pub is_former: bool,
-    /// The time at which the brake stopped further deletions, in Unix milliseconds.
-    pub braked_ms: Option<u64>,
+    /// The time at which the brake stopped further deletions.
+    pub braked_ms: Option<UnixMs>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -77,8 +78,8 @@ struct Draft<'a> {
     /// The deletions that no other one caused.
     roots: Vec<&'a Deletion>,
     all: Vec<&'a Deletion>,
-    from_ms: u64,
-    until_ms: u64,
+    from_ms: UnixMs,
+    until_ms: UnixMs,
 }
 
 /// Returns the notable bursts, oldest first.
@@ -111,7 +112,7 @@ fn by_cause(deletions: &[Deletion]) -> BTreeMap<usize, Vec<&Deletion>> {
     for (index, deletion) in deletions.iter().enumerate() {
         deletion.leads.iter().for_each(|group| leaders.entry(group).or_default().push(index));
     }
-    let is_under_way = |one: &Deletion, at_ms: u64| one.end.is_none_or(|end| at_ms <= end.at_ms + PAUSE_MS);
+    let is_under_way = |one: &Deletion, at_ms: UnixMs| one.end.is_none_or(|end| at_ms <= end.at_ms + PAUSE_MS);
     let cause = |index: &usize| {
         let deletion = &deletions[*index];
         let mut candidates = deletion.memberships.iter().filter_map(|group| leaders.get(group)).flatten().copied();
@@ -135,9 +136,9 @@ impl<'a> Draft<'a> {
             None if object::name(scope, &root.key).is_some() => Place::Cluster,
             None => Place::Prefix(scope.prefix_of(&root.key).unwrap_or_default()),
         };
-        let from_ms = all.iter().map(|one| one.start.at_ms).min().unwrap_or(0);
+        let from_ms = all.iter().map(|one| one.start.at_ms).min().unwrap_or(UnixMs::ZERO);
         let until_ms = all.iter().map(|one| one.end.filter(|_| one.cascades).unwrap_or(one.start).at_ms).max();
-        Draft { place, roots: vec![root], all, from_ms, until_ms: until_ms.unwrap_or(0) }
+        Draft { place, roots: vec![root], all, from_ms, until_ms: until_ms.unwrap_or(UnixMs::ZERO) }
     }
 
     fn is_continued_by(&self, next: &Draft<'_>) -> bool {
@@ -185,9 +186,10 @@ impl<'a> Draft<'a> {
     }
 
     fn finish(&self, Source { history, scope, is_former, braked_ms, .. }: Source<'_>) -> Burst {
-        let restore_to = history.before(self.all.iter().map(|one| one.start.revision).min().unwrap_or(0));
+        let restore_to =
+            history.before(self.all.iter().map(|one| one.start.revision).min().unwrap_or(PrimaryRevision::ZERO));
         let mut ends = self.all.iter().map(|one| if one.cascades { one.end } else { Some(one.start) });
-        let last = ends.try_fold(0, |last, end| Some(end?.revision.max(last)));
+        let last = ends.try_fold(PrimaryRevision::ZERO, |last, end| Some(end?.revision.max(last)));
         let restore_until = last.filter(|_| braked_ms.is_none_or(|at_ms| self.until_ms + PAUSE_MS < at_ms));
         let keys: HashSet<Bytes> = self.all.iter().map(|one| one.key.clone()).collect();
         let older: HashSet<&Bytes> =

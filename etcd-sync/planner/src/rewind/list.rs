@@ -2,9 +2,10 @@
 
 use std::collections::VecDeque;
 
-use common_text::{count, moment, wide_table, wrap};
-use etcd_sync_core::etcd::kv::{Revision, printable};
+use common_text::{UnixMs, count, moment, wide_table, wrap};
+use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::object::object_key::namespace_of;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_recovery::deletions::is_late;
 use etcd_sync_undo_log::{Commit, Damaged, Entry, EntryKind, Target};
@@ -27,14 +28,14 @@ pub struct Listing {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Row {
-    /// The time at which the standby received the first change, in Unix milliseconds.
-    pub at_ms: u64,
+    /// The time at which the standby received the first change.
+    pub at_ms: UnixMs,
     /// The changes come from a backlog, so the primary may have made them much earlier.
     pub late: bool,
     /// The revisions are those of an earlier primary, or from before a restore of this one.
     pub former_history: bool,
-    pub first_revision: Revision,
-    pub last_revision: Revision,
+    pub first_revision: PrimaryRevision,
+    pub last_revision: PrimaryRevision,
     pub change: &'static str,
     /// The resource, or the prefix of plain keys.
     pub resource: String,
@@ -53,26 +54,27 @@ impl Listing {
         limit: usize,
     ) -> Result<(), Damaged> {
         let scope = source.scope;
-        let is_recent = |at_ms: u64, revision: Revision| match since {
+        let is_recent = |at_ms: UnixMs, revision: PrimaryRevision| match since {
             Some(Target::Time(since_ms)) => at_ms >= since_ms,
             Some(Target::Revision(since)) => revision > since && !source.is_former,
             None => true,
         };
         source.history.for_each_commit(|commit| {
-            let recent = commit.changes().filter(|entry| is_recent(commit.at_ms, entry.revision));
+            let recent =
+                commit.changes().filter(|entry| is_recent(UnixMs(commit.at_ms), PrimaryRevision(entry.revision)));
             for entry in recent.filter(|entry| selection.matches(scope, &entry.key)) {
                 self.push(Row { former_history: source.is_former, ..Row::new(scope, &commit, entry) }, limit);
             }
         })?;
         self.bursts.extend(bursts::find(source)?.into_iter().filter(|burst| {
-            is_recent(burst.until_ms, burst.restore_until.unwrap_or(Revision::MAX))
+            is_recent(burst.until_ms, burst.restore_until.unwrap_or(PrimaryRevision::MAX))
                 && burst.keys.iter().any(|key| selection.matches(scope, key))
         }));
         Ok(())
     }
 
     fn push(&mut self, row: Row, limit: usize) {
-        let sort = |row: &Row| (row.at_ms / 1_000, row.change, row.resource.clone(), row.namespace.clone());
+        let sort = |row: &Row| (row.at_ms.seconds(), row.change, row.resource.clone(), row.namespace.clone());
         match self.changes.back_mut().filter(|last| sort(last) == sort(&row)) {
             Some(last) => {
                 last.count += 1;
@@ -115,10 +117,10 @@ impl Row {
     fn new(scope: &Scope, commit: &Commit, entry: &Entry) -> Row {
         let namespace = scope.split(&entry.key).and_then(|(_, relative)| namespace_of(relative));
         Row {
-            at_ms: commit.at_ms,
+            at_ms: UnixMs(commit.at_ms),
             late: is_late(commit),
-            first_revision: entry.revision,
-            last_revision: entry.revision,
+            first_revision: PrimaryRevision(entry.revision),
+            last_revision: PrimaryRevision(entry.revision),
             change: match entry.kind() {
                 EntryKind::Created => "created",
                 EntryKind::Marked => "marked",

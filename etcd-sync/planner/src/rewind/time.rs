@@ -4,7 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use etcd_sync_core::etcd::kv::Revision;
+use common_text::UnixMs;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_undo_log::Target;
 use jiff::civil::{DateTime, Time};
 use jiff::tz::{AmbiguousOffset, TimeZone};
@@ -26,7 +27,7 @@ pub struct When {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Form {
     /// A revision, with a time at which its history was recorded if that is not the newest one.
-    Revision(Revision, Option<Timestamp>),
+    Revision(PrimaryRevision, Option<Timestamp>),
     Ago(Duration),
     Exact(Timestamp),
     Local(DateTime),
@@ -73,7 +74,10 @@ fn parse(text: &str) -> Option<Form> {
             Some((number, time)) => (number, Some(time.parse().ok()?)),
             None => (number, None),
         };
-        return Some(Form::Revision(number.trim().parse().ok().filter(|revision| *revision > 0)?, time));
+        return Some(Form::Revision(
+            number.trim().parse().ok().filter(|revision| *revision > 0).map(PrimaryRevision)?,
+            time,
+        ));
     }
     if !text.contains(':') {
         // A bare number could be a revision, a time or a duration.
@@ -92,38 +96,39 @@ fn parse(text: &str) -> Option<Form> {
     })
 }
 
-/// Names a revision. `history_ms` is a time at which a former history was recorded, in Unix milliseconds.
-pub fn revision_text(revision: Revision, history_ms: Option<u64>) -> String {
-    match history_ms.and_then(|at_ms| Timestamp::from_millisecond(at_ms.cast_signed()).ok()) {
+/// Names a revision. `history_ms` is a time at which a former history was recorded.
+pub fn revision_text(revision: PrimaryRevision, history_ms: Option<UnixMs>) -> String {
+    match history_ms.and_then(|at_ms| Timestamp::from_millisecond(at_ms.signed()).ok()) {
         Some(time) => format!("revision:{revision}@{time}"),
         None => format!("revision:{revision}"),
     }
 }
 
 impl When {
-    /// The time in `revision:N@TIME`, in Unix milliseconds.
-    pub fn history_ms(&self) -> Option<u64> {
+    /// The time in `revision:N@TIME`.
+    pub fn history_ms(&self) -> Option<UnixMs> {
         if let Form::Revision(_, time) = self.form { time.map(unix_ms) } else { None }
     }
 
     /// Finds the moment. `zone` is the local time zone, if it is known, and `earliest_ms` is the beginning of the undo log.
-    pub fn resolve(&self, now_ms: u64, zone: Option<&TimeZone>, earliest_ms: u64) -> Result<Target, BadTime> {
+    pub fn resolve(&self, now_ms: UnixMs, zone: Option<&TimeZone>, earliest_ms: UnixMs) -> Result<Target, BadTime> {
         let text = || self.text.clone();
         let local = || zone.ok_or_else(|| BadTime::UnknownZone { text: text() });
         let at_ms = match self.form {
             Form::Revision(revision, _) => return Ok(Target::Revision(revision)),
-            Form::Ago(duration) => now_ms.saturating_sub(duration.as_millis().try_into().unwrap_or(u64::MAX)),
+            Form::Ago(duration) => now_ms - duration.as_millis().try_into().unwrap_or(u64::MAX),
             Form::Exact(exact) => unix_ms(exact),
             Form::Local(local_time) => self.in_zone(local_time, local()?)?,
             Form::TimeOfDay { time, is_utc } => {
                 let utc = TimeZone::UTC;
                 let zone = if is_utc { &utc } else { local()? };
-                let now = zone.to_datetime(Timestamp::from_millisecond(now_ms.cast_signed()).unwrap_or(Timestamp::MAX));
+                let now = zone.to_datetime(Timestamp::from_millisecond(now_ms.signed()).unwrap_or(Timestamp::MAX));
                 let days_back = |days: i64| now.date().saturating_sub(days.days()).to_datetime(time);
                 // While the clocks repeat an hour, a time later on the clock may be today's.
-                let today_ms = zone.to_ambiguous_timestamp(days_back(0)).earlier().map_or(u64::MAX, unix_ms);
+                let today_ms = zone.to_ambiguous_timestamp(days_back(0)).earlier().map_or(UnixMs::MAX, unix_ms);
                 let days = i64::from(today_ms > now_ms);
-                let day_before_ms = zone.to_ambiguous_timestamp(days_back(days + 1)).later().map_or(0, unix_ms);
+                let day_before_ms =
+                    zone.to_ambiguous_timestamp(days_back(days + 1)).later().map_or(UnixMs::ZERO, unix_ms);
                 if day_before_ms >= earliest_ms {
                     return Err(BadTime::SeveralDays { text: text(), date: days_back(days).date().to_string() });
                 }
@@ -136,10 +141,10 @@ impl When {
         Ok(Target::Time(at_ms))
     }
 
-    fn in_zone(&self, time: DateTime, zone: &TimeZone) -> Result<u64, BadTime> {
+    fn in_zone(&self, time: DateTime, zone: &TimeZone) -> Result<UnixMs, BadTime> {
         let found = zone.to_ambiguous_timestamp(time);
         match found.offset() {
-            AmbiguousOffset::Unambiguous { .. } => Ok(found.unambiguous().map_or(u64::MAX, unix_ms)),
+            AmbiguousOffset::Unambiguous { .. } => Ok(found.unambiguous().map_or(UnixMs::MAX, unix_ms)),
             AmbiguousOffset::Gap { .. } | AmbiguousOffset::Fold { .. } => {
                 Err(BadTime::ClockChange { text: self.text.clone() })
             }
@@ -153,6 +158,6 @@ impl fmt::Display for When {
     }
 }
 
-fn unix_ms(time: Timestamp) -> u64 {
-    time.as_millisecond().try_into().unwrap_or(0)
+fn unix_ms(time: Timestamp) -> UnixMs {
+    UnixMs(time.as_millisecond().try_into().unwrap_or(0))
 }

@@ -11,6 +11,7 @@ use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_session::SessionRefusal;
 
 use crate::text::promotion_command;
@@ -51,13 +52,18 @@ pub fn end_of_replication(role: &Role, promotion: Option<&Promotion>) -> Option<
 }
 
 /// The number of revisions by which the primary is ahead of the checkpoint. `None` unless this cluster is its standby.
-pub fn ahead(checkpoint: &Checkpoint, role: &Role, cluster: ClusterId, revision: Revision) -> Option<Revision> {
+pub fn ahead(checkpoint: &Checkpoint, role: &Role, cluster: ClusterId, revision: PrimaryRevision) -> Option<Revision> {
     let is_replica = *role == Role::Standby && checkpoint.primary == cluster;
     is_replica.then_some(revision - checkpoint.revision)
 }
 
 /// Describes the primary's current revision relative to the checkpoint.
-pub fn primary_now(checkpoint: Option<&Checkpoint>, role: &Role, cluster: ClusterId, revision: Revision) -> String {
+pub fn primary_now(
+    checkpoint: Option<&Checkpoint>,
+    role: &Role,
+    cluster: ClusterId,
+    revision: PrimaryRevision,
+) -> String {
     let now = format!("revision {revision}");
     match checkpoint {
         Some(checkpoint) if checkpoint.primary != cluster => {
@@ -74,6 +80,7 @@ pub fn primary_now(checkpoint: Option<&Checkpoint>, role: &Role, cluster: Cluste
 
 #[cfg(test)]
 mod tests {
+    use common_text::UnixMs;
     use common_text::WIDTH;
 
     use super::*;
@@ -87,9 +94,9 @@ mod tests {
             run: "20260102T030405Z-123a".into(),
             how: PromotionKind::Failover,
             primary: ClusterId(0xc1),
-            revision: 7,
+            revision: PrimaryRevision(7),
             offset: 0,
-            at_ms: 0,
+            at_ms: UnixMs::ZERO,
         }
     }
 
@@ -124,12 +131,18 @@ mod tests {
             Some("ended: promoted 1970-01-01T00:00:00Z by failover (run 20260102T030405Z-123a)")
         );
         assert_eq!(end_of_replication(&Role::Standby, Some(&promotion())), None);
-        let streaming = Checkpoint { revision: 153, ..checkpoint() };
+        let streaming = Checkpoint { revision: PrimaryRevision(153), ..checkpoint() };
         let now = |role: Role, cluster: ClusterId, revision| primary_now(Some(&streaming), &role, cluster, revision);
-        assert_eq!(now(Role::Primary, ClusterId(0xc1), 3609), "revision 3609");
-        assert_eq!(now(Role::Standby, ClusterId(0xc1), 160), "revision 160, 7 ahead of the checkpoint");
-        assert_eq!(now(Role::Standby, ClusterId(0xc1), 100), "revision 100, 53 behind the checkpoint");
-        assert_eq!(now(Role::Standby, ClusterId(0xc9), 2), "revision 2 of another cluster (c9), not comparable");
-        assert_eq!(primary_now(None, &Role::None, ClusterId(0xc1), 5), "revision 5");
+        assert_eq!(now(Role::Primary, ClusterId(0xc1), PrimaryRevision(3609)), "revision 3609");
+        assert_eq!(
+            now(Role::Standby, ClusterId(0xc1), PrimaryRevision(160)),
+            "revision 160, 7 ahead of the checkpoint"
+        );
+        assert_eq!(now(Role::Standby, ClusterId(0xc1), PrimaryRevision(100)), "revision 100, 53 behind the checkpoint");
+        assert_eq!(
+            now(Role::Standby, ClusterId(0xc9), PrimaryRevision(2)),
+            "revision 2 of another cluster (c9), not comparable"
+        );
+        assert_eq!(primary_now(None, &Role::None, ClusterId(0xc1), PrimaryRevision(5)), "revision 5");
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common_text::style::{Palette, Tone};
-use common_text::{age, ago, count, wide_table};
+use common_text::{UnixMs, age, ago, count, wide_table};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest};
@@ -14,6 +14,7 @@ use etcd_sync_core::link::read_back::ReadBack;
 use etcd_sync_core::link::reverted::RevertedEdits;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, Condition, Phase, STALLED_MS};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_state::findings::read_back;
 use etcd_sync_state::situation::is_stalled;
 use etcd_sync_state::verdict::CheckRecord;
@@ -73,15 +74,14 @@ pub struct Status {
     pub copied: Option<Value>,
     /// The primary's current revision, or the error of reading it.
     pub primary: Result<Head, HeadError>,
-    /// When the synchronizer saw the primary last, in Unix milliseconds.
-    pub contact_ms: Option<u64>,
+    /// When the synchronizer saw the primary last.
+    pub contact_ms: Option<UnixMs>,
     /// Why the source is no longer the primary.
     pub demoted_source: Option<String>,
     /// At its last contact, the leader reported a backlog without progress.
     pub stalled: bool,
-    pub standby_revision: Revision,
-    /// Now, in Unix milliseconds.
-    pub now_ms: u64,
+    pub standby_revision: StandbyRevision,
+    pub now_ms: UnixMs,
 }
 
 /// A replica in the election.
@@ -89,14 +89,14 @@ pub struct Status {
 pub struct Candidate {
     pub holder: String,
     /// The replica's epoch if it becomes the leader.
-    pub epoch: Revision,
+    pub epoch: StandbyRevision,
 }
 
 /// The newest revision of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Head {
     pub cluster: ClusterId,
-    pub revision: Revision,
+    pub revision: PrimaryRevision,
 }
 
 /// A failure to read the primary's [`Head`].
@@ -126,7 +126,7 @@ impl Status {
 
     /// The time at which the synchronizer last reached the primary. If the link is streaming and no contact is recorded
     /// yet, the checkpoint's time is used.
-    fn last_contact_ms(&self) -> Option<u64> {
+    fn last_contact_ms(&self) -> Option<UnixMs> {
         let streaming = self.checkpoint.as_ref().filter(|checkpoint| checkpoint.phase == Phase::Streaming);
         self.contact_ms.or(streaming.map(|checkpoint| checkpoint.at_ms))
     }
@@ -135,13 +135,13 @@ impl Status {
     fn is_stalled(&self) -> bool {
         let should_apply = self.condition.is_none() && !self.candidates.is_empty() && self.role == Role::Standby;
         let phase = self.checkpoint.as_ref().map(|checkpoint| checkpoint.phase);
-        let contact_age_ms = self.last_contact_ms().map(|at_ms| self.now_ms.saturating_sub(at_ms));
+        let contact_age_ms = self.last_contact_ms().map(|at_ms| self.now_ms.ms_since(at_ms));
         should_apply && is_stalled(phase, self.lag().is_some_and(|lag| lag > 0), self.stalled, contact_age_ms)
     }
 
     /// The time since the last contact, if neither this command nor the synchronizer can reach the primary.
     fn silent_ms(&self) -> Option<u64> {
-        let since = self.now_ms.saturating_sub(self.last_contact_ms()?);
+        let since = self.now_ms.ms_since(self.last_contact_ms()?);
         (self.primary.is_err() && self.role == Role::Standby && since > UNREACHABLE_AFTER_MS).then_some(since)
     }
 
@@ -202,7 +202,7 @@ impl Status {
             }
         }
         if let Some(Condition { paused, since_ms, holder, .. }) = &self.condition {
-            let duration_text = age(Duration::from_millis(self.now_ms.saturating_sub(*since_ms)));
+            let duration_text = age(self.now_ms.since(*since_ms));
             rows.push((paused_label.as_str(), format!("{paused} (for {duration_text}, reported by {holder})")));
         }
         if let Some(silent) = self.silent_ms() {
@@ -306,7 +306,7 @@ impl Status {
     }
 
     fn approval_text(&self, request: &ApprovalRequest) -> String {
-        let since = age(Duration::from_millis(self.now_ms.saturating_sub(request.asked_ms)));
+        let since = age(self.now_ms.since(request.asked_ms));
         let topic = name(request.topic);
         let approval = self.approval.as_ref().filter(|approval| approval.approves(request, self.now_ms));
         match approval {
@@ -346,7 +346,7 @@ pub struct StatusJson<'a> {
     role: Option<&'a str>,
     phase: Option<Phase>,
     leader: Option<&'a String>,
-    epoch: Option<i64>,
+    epoch: Option<StandbyRevision>,
     candidates: Vec<&'a String>,
     paused: Option<&'a Condition>,
     question: Option<&'a ApprovalRequest>,
@@ -367,13 +367,13 @@ pub struct StatusJson<'a> {
     stalled: bool,
     lag_revisions: Option<Revision>,
     primary: PrimaryJson,
-    standby_revision: Revision,
+    standby_revision: StandbyRevision,
 }
 
 #[derive(Serialize)]
 #[serde(untagged)]
 enum PrimaryJson {
-    Reached { cluster: ClusterId, revision: Revision },
+    Reached { cluster: ClusterId, revision: PrimaryRevision },
     Failed { error: String },
 }
 

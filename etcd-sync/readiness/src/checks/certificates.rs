@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use common_kube::{Access, ApiServer, Cluster, KubeconfigFile, ca_file};
 use common_runtime::clock::now_ms;
-use common_text::{age, date};
+use common_text::{UnixMs, age, date};
 use etcd_sync_config::Config;
 use etcd_sync_config::certificates::{Certificate, CertificateError, parse, parse_pem, read};
 use etcd_sync_core::link::side::Side;
@@ -23,7 +23,7 @@ pub async fn gather(context: &SwitchContext<'_>) -> Vec<CertificateFact> {
 
 pub fn decide(facts: &Facts, certificates: Vec<CertificateFact>) -> Vec<Finding> {
     let check = Check::Certificates;
-    let now_s = i64::try_from(facts.now_ms / 1_000).unwrap_or(i64::MAX);
+    let now_s = i64::try_from(facts.now_ms.seconds()).unwrap_or(i64::MAX);
     let mut findings: Vec<Finding> = certificates.iter().filter_map(|fact| validate(facts, fact, now_s)).collect();
     // Failures come first, because they may cause the warnings.
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.level));
@@ -100,7 +100,7 @@ fn time_left(certificate: &Certificate, now_s: i64) -> Duration {
 }
 
 /// Reads all certificates in the configured TLS files.
-fn read_configured_certificates(config: &Config, clusters: &ApiClients, now_ms: u64) -> Vec<CertificateFact> {
+fn read_configured_certificates(config: &Config, clusters: &ApiClients, now_ms: UnixMs) -> Vec<CertificateFact> {
     let mut facts = Vec::new();
     for (side, connection) in [(Side::Primary, &config.primary), (Side::Standby, &config.standby)] {
         let files = connection.options().tls.unwrap_or_default();
@@ -122,7 +122,7 @@ fn read_configured_certificates(config: &Config, clusters: &ApiClients, now_ms: 
     facts
 }
 
-fn api_server_certificates(server: &ApiServer, now_ms: u64) -> Vec<CertificateFact> {
+fn api_server_certificates(server: &ApiServer, now_ms: UnixMs) -> Vec<CertificateFact> {
     let flag = match server.flag {
         Some("active-cluster-vip") => "--primary-api-cacert",
         Some(_) => "--standby-api-cacert",
@@ -131,7 +131,7 @@ fn api_server_certificates(server: &ApiServer, now_ms: u64) -> Vec<CertificateFa
     ca_file(server).map(|file| read_ca_bundle(flag, &file, now_ms)).unwrap_or_default()
 }
 
-fn kubeconfig_certificates(kubeconfig: &KubeconfigFile, now_ms: u64) -> Vec<CertificateFact> {
+fn kubeconfig_certificates(kubeconfig: &KubeconfigFile, now_ms: UnixMs) -> Vec<CertificateFact> {
     let flag = "--standby-kubeconfig";
     let authorities = kubeconfig.authorities.iter().map(|der| parse(der)).collect();
     let mut facts = describe_ca_bundle(flag, &kubeconfig.file, authorities, now_ms);
@@ -144,7 +144,7 @@ fn kubeconfig_certificates(kubeconfig: &KubeconfigFile, now_ms: u64) -> Vec<Cert
     facts
 }
 
-fn read_ca_bundle(flag: &str, file: &Path, now_ms: u64) -> Vec<CertificateFact> {
+fn read_ca_bundle(flag: &str, file: &Path, now_ms: UnixMs) -> Vec<CertificateFact> {
     describe_ca_bundle(flag, file, read(file), now_ms)
 }
 
@@ -153,9 +153,9 @@ fn describe_ca_bundle(
     flag: &str,
     file: &Path,
     found: Vec<Result<Certificate, CertificateError>>,
-    now_ms: u64,
+    now_ms: UnixMs,
 ) -> Vec<CertificateFact> {
-    let now_s = (now_ms / 1_000) as i64;
+    let now_s = (now_ms.seconds()) as i64;
     let valid = |one: &Certificate| (one.not_before_s..=one.not_after_s).contains(&now_s);
     let others_valid = found.iter().flatten().any(valid);
     let usage = CertificateUse::Authority { others_valid };

@@ -44,7 +44,7 @@ pub fn decide(facts: &Facts, ports: Vec<PortFact>) -> Vec<Finding> {
 fn streams(facts: &Facts) -> bool {
     let Ok(standby) = &facts.standby else { return false };
     let fresh = facts.checkpoint().is_some_and(|checkpoint| {
-        checkpoint.phase == Phase::Streaming && facts.now_ms.saturating_sub(checkpoint.at_ms) < CHECKPOINT_AGE_MAX_MS
+        checkpoint.phase == Phase::Streaming && facts.now_ms.ms_since(checkpoint.at_ms) < CHECKPOINT_AGE_MAX_MS
     });
     standby.leader.is_some() && standby.paused.is_none() && fresh
 }

@@ -1,5 +1,6 @@
 //! Advises auto-compaction for a plain etcd. An API server compacts its etcd itself.
 
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_pair::link::undo_log::{is_compacted, reach};
@@ -23,7 +24,7 @@ pub async fn gather(context: &SwitchContext<'_>) -> Option<Uncompacted> {
         return None;
     }
     let read = async {
-        if is_compacted(standby, keys, 1).await? {
+        if is_compacted(standby, keys, StandbyRevision(1)).await? {
             return anyhow::Ok(None);
         }
         let log = reach(standby, keys, &read_snapshot(standby, keys).await?).await?;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use common_text::UnixMs;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_planner::revisions::Revisions;
@@ -18,8 +19,8 @@ use crate::sources::etcds::{PrimaryFact, StandbyFact};
 pub struct Facts {
     pub purpose: Purpose,
     pub limits: Limits,
-    /// The time at which the last read finished, in Unix milliseconds.
-    pub now_ms: u64,
+    /// The time at which the last read finished.
+    pub now_ms: UnixMs,
     pub link: String,
     /// The overall state of the pair, which selects the remedy of some findings.
     pub situation: Situation,
@@ -91,8 +92,8 @@ impl Facts {
         self.situation.remedy().filter(|_| self.purpose != Purpose::Failover).unwrap_or_else(|| specific.into())
     }
 
-    /// The synchronizer's last contact with the primary, in Unix milliseconds.
-    pub fn contact_ms(&self) -> Option<u64> {
+    /// The synchronizer's last contact with the primary.
+    pub fn contact_ms(&self) -> Option<UnixMs> {
         Some(self.standby.as_ref().ok()?.primary_contact.as_ref()?.at_ms)
     }
 

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use common_text::{age, count};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_pair::link::headroom;
 use etcd_sync_pair::link::lag::Lag;
 use etcd_sync_pair::link::pair::Pair;
@@ -39,16 +40,16 @@ pub async fn gather(context: &SwitchContext<'_>) -> Option<HistoryFact> {
     let measure = async {
         let (write_rate, compacted) = tokio::join!(
             measure_write_rate(pair),
-            headroom::find_compact_revision(&pair.primary, key.clone(), 0, checkpoint)
+            headroom::find_compact_revision(&pair.primary, key.clone(), 0, checkpoint.get())
         );
         let mut compacted = compacted?;
-        if compacted > checkpoint {
+        if PrimaryRevision(compacted) > checkpoint {
             // Read the checkpoint again, because it may have advanced between the first read and the compaction.
             checkpoint = read_checkpoint(&pair.standby, &pair.keys).await.ok()?.known()?.revision;
-            compacted = headroom::find_compact_revision(&pair.primary, key, compacted, checkpoint).await?;
+            compacted = headroom::find_compact_revision(&pair.primary, key, compacted, checkpoint.get()).await?;
         }
-        let (revisions, time) = write_rate.headroom(compacted, checkpoint);
-        Some(HistoryFact { is_compacted: compacted > checkpoint, revisions, time })
+        let (revisions, time) = write_rate.headroom(PrimaryRevision(compacted), checkpoint);
+        Some(HistoryFact { is_compacted: PrimaryRevision(compacted) > checkpoint, revisions, time })
     };
     tokio::time::timeout(HISTORY_LIMIT, measure).await.ok()?
 }
@@ -105,7 +106,7 @@ async fn measure_write_rate(pair: &Pair) -> Lag {
             tokio::time::sleep(WRITE_RATE_INTERVAL).await;
         }
         if let Ok(identity) = pair.primary.identity().await {
-            lag.record_head(began.elapsed(), identity.revision);
+            lag.record_head(began.elapsed(), PrimaryRevision(identity.revision));
         }
     }
     lag

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use common_text::{age, ago, count};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_pair::link::snapshot::read_checkpoint;
 use etcd_sync_state::findings::{Check, Finding, Level, WarningId};
 
@@ -100,7 +101,7 @@ fn last_known(facts: &Facts, standby: &StandbyFact) -> String {
                     "The standby has all changes before revision {revision}, and the first {first} of that revision"
                 )
             }
-            (_, 0, _) => "It is not known which changes the standby has".to_owned(),
+            (_, PrimaryRevision::ZERO, _) => "It is not known which changes the standby has".to_owned(),
             _ => format!("The standby has all changes up to revision {revision}, and some later ones"),
         };
         text.push_str(&format!(". {applied} (checkpoint written {age})"));
@@ -113,7 +114,8 @@ fn last_known(facts: &Facts, standby: &StandbyFact) -> String {
 }
 
 /// Whether all changes up to revision `head` are applied.
-fn reached(checkpoint: &Checkpoint, head: i64) -> bool {
-    let is_fully_applied = checkpoint.revision > head || (checkpoint.revision == head && checkpoint.offset == 0);
+fn reached(checkpoint: &Checkpoint, head: PrimaryRevision) -> bool {
+    let is_fully_applied = checkpoint.revision > PrimaryRevision(head.get())
+        || (checkpoint.revision == PrimaryRevision(head.get()) && checkpoint.offset == 0);
     checkpoint.phase == Phase::Streaming && is_fully_applied
 }

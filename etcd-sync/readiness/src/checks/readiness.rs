@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use common_text::UnixMs;
 use etcd_sync_compare::check::Report;
-use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_pair::link::compare::Baseline;
 use etcd_sync_pair::link::follow::FollowError;
 use etcd_sync_planner::procedure::{HistoryCheck, Outage, add_failover_findings};
@@ -103,13 +104,13 @@ fn comparison_json(comparison: &Comparison, now: bool) -> ComparisonJson<'_> {
 pub struct ReadinessJson<'a> {
     verdict: Level,
     link: &'a str,
-    at_ms: u64,
+    at_ms: UnixMs,
     comparison_took_ms: Option<u64>,
     findings: &'a [Finding],
     comparison: Option<ComparisonJson<'a>>,
     lag: Option<LagJson>,
-    primary_revision: Option<Revision>,
-    checkpoint_revision: Option<Revision>,
+    primary_revision: Option<PrimaryRevision>,
+    checkpoint_revision: Option<PrimaryRevision>,
 }
 
 #[derive(Serialize)]
@@ -124,8 +125,8 @@ struct LagJson {
 #[serde(rename_all = "camelCase")]
 struct ComparisonJson<'a> {
     now: bool,
-    ended_ms: Option<u64>,
-    primary_revision: Revision,
+    ended_ms: Option<UnixMs>,
+    primary_revision: PrimaryRevision,
     keys_compared: u64,
     missed: u64,
     surplus: u64,

@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use common_text::UnixMs;
 use common_text::style::Palette;
 use etcd_sync_config::certificates::{Certificate, CertificateError};
 use etcd_sync_core::etcd::accounts::Accounts;
@@ -11,6 +12,7 @@ use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_planner::dns::{Answer, QueryResult, Records, ServerKind, Target};
 use etcd_sync_planner::findings_report::text;
 use etcd_sync_preflight::reads::{FactError, ReadFailure};
@@ -87,16 +89,16 @@ fn checkpoint(phase: Phase) -> Checkpoint {
     Checkpoint {
         primary: ClusterId(0xa1),
         phase,
-        revision: 48_211,
-        epoch: 7,
-        base: 1,
-        at_ms: NOW_S as u64 * 1_000 - 1_500,
+        revision: PrimaryRevision(48_211),
+        epoch: StandbyRevision(7),
+        base: StandbyRevision(1),
+        at_ms: UnixMs(NOW_S as u64 * 1_000 - 1_500),
         format: Checkpoint::FORMAT,
         offset: 0,
         writes: 1,
         witness: None,
         scope: String::new(),
-        seen: 1,
+        seen: StandbyRevision(1),
         own: Default::default(),
         accepted_deletions: None,
         installed_until: None,
@@ -135,21 +137,21 @@ fn healthy_scenario() -> Scenario {
             headroom: Duration::from_secs(60),
             expiry: Duration::from_secs(30 * 86_400),
         },
-        now_ms: NOW_S as u64 * 1_000,
+        now_ms: UnixMs(NOW_S as u64 * 1_000),
         link: "default".into(),
         situation: Situation::Replicating,
         compared: Compared::Now(Comparison {
             keys: 18_204,
-            revision: 48_211,
+            revision: PrimaryRevision(48_211),
             synchronizer: true,
             ..Comparison::default()
         }),
         standby: Ok(StandbyFact {
             cluster: ClusterId(0xb2),
-            revision: BAND + 51_940,
+            revision: StandbyRevision(BAND + 51_940),
             role: Role::Standby,
             checkpoint: Ok(Some(checkpoint(Phase::Streaming))),
-            leader: Some(("etcd-sync-7d9f-x2k8p".into(), 51_002)),
+            leader: Some(("etcd-sync-7d9f-x2k8p".into(), StandbyRevision(51_002))),
             followers: vec!["etcd-sync-7d9f-m4q1z".into()],
             paused: None,
             unreadable: None,
@@ -162,7 +164,7 @@ fn healthy_scenario() -> Scenario {
         }),
         primary: Ok(PrimaryFact {
             cluster: ClusterId(0xa1),
-            revision: 48_214,
+            revision: PrimaryRevision(48_214),
             role: Role::None,
             standby_of: Vec::new(),
             watch_denial: None,
@@ -243,11 +245,11 @@ fn with(change: impl FnOnce(&mut Scenario)) -> Scenario {
 fn comparison_with_missing_keys(keys: &[&str], ended_ms: Option<u64>) -> Comparison {
     Comparison {
         keys: 100,
-        revision: 9,
+        revision: PrimaryRevision(9),
         synchronizer: true,
         missed: keys.len() as u64,
         missed_keys: keys.iter().map(|key| (*key).to_owned()).collect(),
-        ended_ms,
+        ended_ms: ended_ms.map(UnixMs),
         ..Comparison::default()
     }
 }
@@ -327,7 +329,11 @@ fn failed_comparison_falls_back_to_the_monitors_result() {
     let failed_comparison = |last| Compared::Failed { why: "no route to host".into(), last };
     let ended = Some(NOW_S as u64 * 1_000 - 185_000);
     for (purpose, level) in [(Purpose::Standalone, Level::Fail), (Purpose::Failover, Level::Warn)] {
-        let contact = PrimaryContact { revision: 9, at_ms: NOW_S as u64 * 1_000 - 165_000, stalled: false };
+        let contact = PrimaryContact {
+            revision: PrimaryRevision(9),
+            at_ms: UnixMs(NOW_S as u64 * 1_000 - 165_000),
+            stalled: false,
+        };
         let case = |last| {
             with(|case| {
                 case.facts.compared = failed_comparison(last);
@@ -407,7 +413,11 @@ fn unreachable_primary_fails_except_before_a_failover() {
             case.facts.primary = Err(FactError::Failed("no answer within 5s".into()));
             case.facts.lag = None;
             case.history = None;
-            let seen = PrimaryContact { revision: 48_220, at_ms: NOW_S as u64 * 1_000 - 60_000, stalled: false };
+            let seen = PrimaryContact {
+                revision: PrimaryRevision(48_220),
+                at_ms: UnixMs(NOW_S as u64 * 1_000 - 60_000),
+                stalled: false,
+            };
             case.facts.standby.as_mut().unwrap().primary_contact = Some(seen);
         })
     };
@@ -665,7 +675,7 @@ fn low_standby_revision_fails_only_a_switchover() {
     let at = |purpose| {
         with(|case| {
             case.facts.purpose = purpose;
-            case.facts.standby.as_mut().unwrap().revision = 51_940;
+            case.facts.standby.as_mut().unwrap().revision = StandbyRevision(51_940);
         })
     };
     assert_found(&at(Purpose::Switchover), Check::Revisions, Level::Fail, &["must be restarted", "--accept revisions"]);

@@ -7,8 +7,10 @@ use anyhow::{Context as _, Result, bail};
 use axum::http::{Request, StatusCode};
 use common_kms::Encryption;
 use common_kube::ApiServer;
+use common_text::UnixMs;
 use etcd_sync_compare::check::Report;
 use etcd_sync_compare::conflicts::ServedVersions;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::Chunk;
 use etcd_sync_inspect::verdict::remove_arrived;
@@ -179,7 +181,7 @@ fn parse_comparison(document: &Value) -> Option<Comparison> {
     };
     Some(Comparison {
         keys: number("keysCompared")?,
-        revision: document["primaryRevision"].as_i64()?,
+        revision: PrimaryRevision(document["primaryRevision"].as_i64()?),
         synchronizer: document["synchronizer"].as_bool()?,
         missed: number("missed")?,
         missed_keys: keys("localMissedKeys")?,
@@ -187,7 +189,7 @@ fn parse_comparison(document: &Value) -> Option<Comparison> {
         surplus: number("surplus")?,
         surplus_keys: keys("localSurplusKeys")?,
         unproved: number("unproved")?,
-        ended_ms: Some(number("endedMs")?),
+        ended_ms: Some(UnixMs(number("endedMs")?)),
         ..Comparison::default()
     })
 }

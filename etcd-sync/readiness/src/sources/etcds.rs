@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use common_etcd::{Error, WatchError};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::{Revision, printable};
+use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, Phase, PrimaryContact};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_inspect::links::{other_receiving_links, ranges_of_all_links, standby_links};
 use etcd_sync_inspect::reconnect::retry_broken;
@@ -38,12 +39,12 @@ pub struct Etcds {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StandbyFact {
     pub cluster: ClusterId,
-    pub revision: Revision,
+    pub revision: StandbyRevision,
     pub role: Role,
     /// `Err` if the stored checkpoint cannot be decoded.
     pub checkpoint: Result<Option<Checkpoint>, BadRecord>,
     /// The leader's name and epoch.
-    pub leader: Option<(String, Revision)>,
+    pub leader: Option<(String, StandbyRevision)>,
     /// The replicas that wait to become the leader.
     pub followers: Vec<String>,
     /// The reason, if replication is paused.
@@ -65,7 +66,7 @@ pub struct StandbyFact {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PrimaryFact {
     pub cluster: ClusterId,
-    pub revision: Revision,
+    pub revision: PrimaryRevision,
     pub role: Role,
     /// The links in which this cluster is the standby.
     pub standby_of: Vec<String>,
@@ -136,7 +137,7 @@ async fn primary(pair: &Pair, scope: &Scope, purpose: Purpose) -> Result<Primary
         tokio::try_join!(pair.primary.identity(), role(&pair.primary), standby_links(&pair.primary))?;
     Ok(PrimaryFact {
         cluster: identity.cluster_id,
-        revision: identity.revision,
+        revision: PrimaryRevision(identity.revision),
         role,
         standby_of,
         watch_denial: if purpose == Purpose::Switchover { watch_denial(pair, scope).await? } else { None },

@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 
+use etcd_sync_core::revision::PrimaryRevision;
 use proptest::prelude::*;
 
 use super::*;
@@ -24,24 +25,24 @@ fn drain(batcher: &mut Batcher, limits: BatchLimits) -> Vec<Batch> {
 
 #[test]
 fn revisions_share_a_transaction_and_repeated_puts_are_merged() {
-    let mut batcher = Batcher::resume(1, 0);
-    batcher.push(2, put(1, 1));
-    batcher.push(3, put(1, 2));
-    batcher.push(4, delete(2));
-    batcher.push(5, None);
+    let mut batcher = Batcher::resume(PrimaryRevision(1), 0);
+    batcher.push(PrimaryRevision(2), put(1, 1));
+    batcher.push(PrimaryRevision(3), put(1, 2));
+    batcher.push(PrimaryRevision(4), delete(2));
+    batcher.push(PrimaryRevision(5), None);
     batcher.end_revision();
     let batches = drain(&mut batcher, SMALL);
     assert_eq!(batches.len(), 1);
-    assert_eq!((batches[0].revision, batches[0].offset), (5, 0));
+    assert_eq!((batches[0].revision, batches[0].offset), (PrimaryRevision(5), 0));
     assert_eq!(batches[0].writes, vec![put(1, 2).unwrap(), delete(2).unwrap()]);
 }
 
 #[test]
 fn a_create_after_a_delete_goes_into_another_transaction() {
-    let mut batcher = Batcher::resume(1, 0);
-    batcher.push(2, put(1, 1));
-    batcher.push(3, delete(1));
-    batcher.push(4, put(1, 2));
+    let mut batcher = Batcher::resume(PrimaryRevision(1), 0);
+    batcher.push(PrimaryRevision(2), put(1, 1));
+    batcher.push(PrimaryRevision(3), delete(1));
+    batcher.push(PrimaryRevision(4), put(1, 2));
     batcher.end_revision();
     let batches = drain(&mut batcher, SMALL);
     assert_eq!(batches.len(), 2);
@@ -51,31 +52,31 @@ fn a_create_after_a_delete_goes_into_another_transaction() {
 
 #[test]
 fn small_incomplete_revision_is_not_batched() {
-    let mut batcher = Batcher::resume(1, 0);
-    batcher.push(2, put(1, 1));
+    let mut batcher = Batcher::resume(PrimaryRevision(1), 0);
+    batcher.push(PrimaryRevision(2), put(1, 1));
     assert_eq!(batcher.next(SMALL, |_| 1), None);
-    batcher.push(3, put(2, 1));
+    batcher.push(PrimaryRevision(3), put(2, 1));
     let batch = batcher.next(SMALL, |_| 1).unwrap();
-    assert_eq!((batch.revision, batch.offset, batch.writes.len()), (2, 0, 1));
+    assert_eq!((batch.revision, batch.offset, batch.writes.len()), (PrimaryRevision(2), 0, 1));
     assert_eq!(batcher.next(SMALL, |_| 1), None);
     batcher.end_revision();
-    assert_eq!(batcher.next(SMALL, |_| 1).unwrap().revision, 3);
+    assert_eq!(batcher.next(SMALL, |_| 1).unwrap().revision, PrimaryRevision(3));
 }
 
 #[test]
 fn large_revision_is_split_into_batches_and_resumes_at_an_offset() {
-    let mut batcher = Batcher::resume(1, 0);
-    batcher.push(2, put(0, 1));
+    let mut batcher = Batcher::resume(PrimaryRevision(1), 0);
+    batcher.push(PrimaryRevision(2), put(0, 1));
     for name in 1..=7 {
-        batcher.push(3, put(name, 1));
+        batcher.push(PrimaryRevision(3), put(name, 1));
     }
     batcher.end_revision();
-    let positions: Vec<_> = drain(&mut batcher, SMALL).iter().map(|b| (b.revision, b.offset)).collect();
+    let positions: Vec<_> = drain(&mut batcher, SMALL).iter().map(|b| (b.revision.get(), b.offset)).collect();
     assert_eq!(positions, [(2, 0), (3, 3), (3, 6), (3, 0)]);
 
-    let mut resumed = Batcher::resume(3, 6);
+    let mut resumed = Batcher::resume(PrimaryRevision(3), 6);
     for name in 1..=7 {
-        resumed.push(3, put(name, 1));
+        resumed.push(PrimaryRevision(3), put(name, 1));
     }
     resumed.end_revision();
     let rest = drain(&mut resumed, SMALL);
@@ -85,14 +86,14 @@ fn large_revision_is_split_into_batches_and_resumes_at_an_offset() {
 
 #[test]
 fn end_of_an_already_batched_revision_emits_an_empty_batch() {
-    let mut batcher = Batcher::resume(1, 0);
+    let mut batcher = Batcher::resume(PrimaryRevision(1), 0);
     for name in 1..=3 {
-        batcher.push(2, put(name, 1));
+        batcher.push(PrimaryRevision(2), put(name, 1));
     }
-    assert_eq!(batcher.next(SMALL, |_| 1).map(|b| (b.revision, b.offset)), Some((2, 3)));
+    assert_eq!(batcher.next(SMALL, |_| 1).map(|b| (b.revision, b.offset)), Some((PrimaryRevision(2), 3)));
     assert!(!batcher.is_empty());
     batcher.end_revision();
-    assert_eq!(batcher.next(SMALL, |_| 1).map(|b| (b.revision, b.offset)), Some((2, 0)));
+    assert_eq!(batcher.next(SMALL, |_| 1).map(|b| (b.revision, b.offset)), Some((PrimaryRevision(2), 0)));
     assert!(batcher.is_empty());
     batcher.end_revision();
     assert_eq!(batcher.next(SMALL, |_| 1), None);
@@ -100,11 +101,11 @@ fn end_of_an_already_batched_revision_emits_an_empty_batch() {
 
 #[test]
 fn oversized_change_gets_its_own_transaction() {
-    let mut batcher = Batcher::resume(1, 0);
+    let mut batcher = Batcher::resume(PrimaryRevision(1), 0);
     let large = Write::Put { key: key(9), value: vec![0; 500].into() };
-    batcher.push(2, put(1, 1));
-    batcher.push(3, Some(large.clone()));
-    batcher.push(4, put(2, 1));
+    batcher.push(PrimaryRevision(2), put(1, 1));
+    batcher.push(PrimaryRevision(3), Some(large.clone()));
+    batcher.push(PrimaryRevision(4), put(2, 1));
     batcher.end_revision();
     let batches = drain(&mut batcher, BatchLimits { ops: 10, bytes: 100 });
     assert_eq!(batches.len(), 3);
@@ -120,7 +121,7 @@ proptest! {
         ops in 1usize..8,
         bytes in 1usize..300,
     ) {
-        let mut batcher = Batcher::resume(1, 0);
+        let mut batcher = Batcher::resume(PrimaryRevision(1), 0);
         let mut expected = BTreeMap::new();
         let mut revision = 2;
         let mut in_revision = std::collections::HashSet::new();
@@ -132,10 +133,10 @@ proptest! {
             }
             if *is_put {
                 expected.insert(key(*name), Bytes::from(step.to_string()));
-                batcher.push(revision, put(*name, step));
+                batcher.push(PrimaryRevision(revision), put(*name, step));
             } else {
                 expected.remove(&key(*name));
-                batcher.push(revision, delete(*name));
+                batcher.push(PrimaryRevision(revision), delete(*name));
             }
         }
         batcher.end_revision();
@@ -151,7 +152,7 @@ proptest! {
                     write => { state.remove(write.key()); }
                 }
             }
-            let reached = (batch.revision, if batch.offset == 0 { u64::MAX } else { batch.offset });
+            let reached = (batch.revision.get(), if batch.offset == 0 { u64::MAX } else { batch.offset });
             prop_assert!(reached > position);
             position = reached;
         }

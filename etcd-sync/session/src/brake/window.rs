@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::approval::Losses;
 use etcd_sync_core::object::object_key::resource_of;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, NAMESPACES};
 
@@ -139,7 +139,7 @@ pub struct Window {
     entries: HashMap<Bytes, Entry>,
     /// Keys by age. An item is stale if its time differs from that in `entries`.
     order: VecDeque<(u64, Bytes)>,
-    contents: VecDeque<(u64, Revision, Contents)>,
+    contents: VecDeque<(u64, PrimaryRevision, Contents)>,
     lost: u64,
     by_directory: BTreeMap<Bytes, u64>,
 }
@@ -153,7 +153,7 @@ struct Entry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum State {
     /// Deleted at this revision of the primary.
-    Lost(Revision),
+    Lost(PrimaryRevision),
     /// Deleted with an approval.
     Approved,
     /// Created within the window, so its deletion is not a loss.
@@ -180,7 +180,7 @@ impl Window {
         }
     }
 
-    pub fn record_deletion(&mut self, key: &Bytes, revision: Revision, now_ms: u64, scope: &Scope) {
+    pub fn record_deletion(&mut self, key: &Bytes, revision: PrimaryRevision, now_ms: u64, scope: &Scope) {
         match self.entries.get(key).map(|entry| &entry.state) {
             // A new key stays tracked. Otherwise it would count as a remaining object until its deletion is applied.
             Some(State::Created | State::Lost(_) | State::Approved) => {}
@@ -220,7 +220,7 @@ impl Window {
     }
 
     /// Counts the whole contents of a Namespace or CRD as deleted.
-    pub fn record_deleted_contents(&mut self, contents: Contents, revision: Revision, now_ms: u64) {
+    pub fn record_deleted_contents(&mut self, contents: Contents, revision: PrimaryRevision, now_ms: u64) {
         // A redelivered deletion replaces its earlier count.
         if let Some(index) = self.contents.iter().position(|(_, _, other)| other.container == contents.container) {
             self.forget_contents(index);
@@ -248,7 +248,7 @@ impl Window {
     }
 
     /// The number of deletions before the primary's revision `from`, which are already applied.
-    pub fn applied_deletions(&self, from: Revision) -> u64 {
+    pub fn applied_deletions(&self, from: PrimaryRevision) -> u64 {
         let is_gone = |entry: &&Entry| matches!(entry.state, State::Lost(revision) if revision < from);
         let contents = self.contents.iter().filter(|(_, revision, _)| *revision < from);
         self.entries.values().filter(is_gone).count() as u64
@@ -257,8 +257,8 @@ impl Window {
 
     /// Returns the pending losses from revision `from` on, and the number of earlier deletions. `directory` restricts
     /// only that number.
-    pub fn losses(&self, scope: &Scope, from: Revision, directory: Option<&Bytes>) -> (Losses, u64) {
-        let mut keys: Vec<(&Bytes, Revision)> = Vec::new();
+    pub fn losses(&self, scope: &Scope, from: PrimaryRevision, directory: Option<&Bytes>) -> (Losses, u64) {
+        let mut keys: Vec<(&Bytes, PrimaryRevision)> = Vec::new();
         for (key, entry) in &self.entries {
             if let State::Lost(revision) = entry.state {
                 keys.push((key, revision));

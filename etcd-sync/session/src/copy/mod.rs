@@ -18,10 +18,11 @@ mod send;
 mod settle;
 
 use bytes::Bytes;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
 pub(super) use self::order::ranges;
 use self::pending::PendingChanges;
-use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
+use etcd_sync_core::etcd::kv::{Event, KeyValue};
 use etcd_sync_core::etcd::request::Page;
 use etcd_sync_core::link::history::Recent;
 use etcd_sync_core::link::provenance::Origin;
@@ -79,11 +80,11 @@ pub(super) struct Copying {
     pages: Pages,
     /// Ends of the ranges that must be on the standby before the next is begun.
     barriers: Vec<Bytes>,
-    newest_page: Revision,
+    newest_page: PrimaryRevision,
     /// All changes up to this revision are applied or buffered.
-    applied_revision: Revision,
+    applied_revision: PrimaryRevision,
     /// The target revision while changes are applied between pages.
-    apply_target_revision: Option<Revision>,
+    apply_target_revision: Option<PrimaryRevision>,
     outbox: Outbox,
     /// A transaction has an unknown outcome. The checkpoint must be rewritten first, so that the fence rejects a late
     /// arrival.
@@ -103,7 +104,7 @@ impl Copying {
         shared.history.identity.recent = Recent::default();
         shared.feed.batcher = Batcher::resume(from - 1, 0);
         shared.out.stats.received_revision = from - 1;
-        shared.out.watch(&shared.ctx, Side::Primary, from);
+        shared.out.watch(&shared.ctx, Side::Primary, from.get());
         let (ranges, ordered_ranges) = ranges(&shared.ctx.scope, &shared.standby);
         let options = WalkOptions {
             prefetch: true,
@@ -128,7 +129,7 @@ impl Copying {
             reading: Reading::Both,
             pages: Pages::default(),
             barriers: order::barriers(&shared.ctx.scope).into_iter().map(|range| range.end).collect(),
-            newest_page: 0,
+            newest_page: PrimaryRevision::ZERO,
             applied_revision: from - 1,
             apply_target_revision: None,
             outbox: Outbox::default(),
@@ -161,7 +162,7 @@ impl Copying {
         if !self.pending.forget_partial_revision(shared.feed.batcher.revision()) {
             return Err(Ended::WATCH_BROKE);
         }
-        shared.out.watch(&shared.ctx, Side::Primary, shared.out.stats.received_revision + 1);
+        shared.out.watch(&shared.ctx, Side::Primary, (shared.out.stats.received_revision + 1).get());
         Ok(())
     }
 
@@ -187,10 +188,10 @@ impl Copying {
     fn on_chunk(&mut self, shared: &mut Shared, mut chunk: Chunk) -> Result<(), Ended> {
         self.newest_page = self.newest_page.max(self.overlay.update(&mut chunk, self.applied_revision));
         if let Some(newest) = chunk.lead.iter().max_by_key(|kv| kv.mod_revision) {
-            self.findings.update_newest(&newest.key, newest.mod_revision, Some(&newest.value));
+            self.findings.update_newest(&newest.key, PrimaryRevision(newest.mod_revision), Some(&newest.value));
         }
         shared.history.identity.recent.sample_page(chunk.lead.iter());
-        self.pages.add(chunk.range.clone(), chunk.lead_revision);
+        self.pages.add(chunk.range.clone(), PrimaryRevision(chunk.lead_revision));
         self.findings.key_sets.add(&chunk.range, &chunk.lead, shared.ctx.config.part_keys_max);
         let done = self.finish_read_ahead(&chunk);
         let is_barrier = self.barriers.contains(&chunk.range.end);
@@ -250,7 +251,7 @@ impl Copying {
             ValueAction::Paused if standby.is_none_or(is_synchronized) => return Ok(()),
             ValueAction::Filtered | ValueAction::Paused if standby.is_some() => {
                 // Record the standby's object as local, so that a deletion on the primary does not remove it.
-                shared.standby.ledger.add(kv.key, 0, 0);
+                shared.standby.ledger.add(kv.key, StandbyRevision::ZERO, StandbyRevision::ZERO);
                 return shared.standby.check_limits();
             }
             ValueAction::Filtered | ValueAction::Paused | ValueAction::LeavesScope => return Ok(()),
@@ -273,8 +274,11 @@ impl Copying {
             Some(_) if shared.ctx.scope.is_removable(&kv.key) => LiveAction::Delete,
             Some(standby) => {
                 let KeyValue { key, create_revision, mod_revision, .. } = standby;
-                if shared.standby.origins.revision_bounds.origin(false, *create_revision, *mod_revision)
-                    == Origin::Local
+                if shared.standby.origins.revision_bounds.origin(
+                    false,
+                    StandbyRevision(*create_revision),
+                    StandbyRevision(*mod_revision),
+                ) == Origin::Local
                 {
                     shared.standby.origins.local_volumes.insert(Bytes::copy_from_slice(key));
                 }

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
+use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::walk::Chunk;
 
 /// Approximate memory overhead of an entry.
@@ -35,9 +36,9 @@ impl Overlay {
 
     /// Updates the primary's side of a chunk to revision `settled`, unless it is newer. Returns the newest revision in
     /// the result, which exceeds `settled` if a part of the next revision was added.
-    pub(super) fn update(&mut self, chunk: &mut Chunk, settled: Revision) -> Revision {
+    pub(super) fn update(&mut self, chunk: &mut Chunk, settled: PrimaryRevision) -> PrimaryRevision {
         let read_at = chunk.lead_revision;
-        chunk.lead_revision = read_at.max(settled);
+        chunk.lead_revision = read_at.max(settled.get());
         let mut newest = chunk.lead_revision;
         let KeyRange { start, end } = chunk.range.clone();
         let end = if end.is_empty() { Bound::Unbounded } else { Bound::Excluded(end) };
@@ -54,7 +55,7 @@ impl Overlay {
                 (Err(_), Event::Delete { .. }) => {}
             }
         }
-        newest
+        PrimaryRevision(newest)
     }
 
     pub(super) fn bytes(&self) -> usize {

@@ -2,7 +2,8 @@
 
 use std::collections::VecDeque;
 
-use etcd_sync_core::etcd::kv::{Event, Revision};
+use etcd_sync_core::etcd::kv::Event;
+use etcd_sync_core::revision::PrimaryRevision;
 
 use crate::{QUEUED_BYTES_MAX, QUEUED_EVENTS_MAX};
 
@@ -43,11 +44,13 @@ impl PendingChanges {
 
     /// Drops an incomplete revision, which a new watch delivers again from its start. Returns false if a part of it was
     /// already taken. `taken` is the revision of the last change taken.
-    pub(super) fn forget_partial_revision(&mut self, taken: Revision) -> bool {
+    pub(super) fn forget_partial_revision(&mut self, taken: PrimaryRevision) -> bool {
         if !self.partial {
             return true;
         }
-        let Some(revision) = self.events.back().map(Event::revision).filter(|revision| *revision > taken) else {
+        let Some(revision) =
+            self.events.back().map(Event::revision).filter(|revision| PrimaryRevision(*revision) > taken)
+        else {
             return false;
         };
         let complete_event_count = self.events.iter().take_while(|event| event.revision() < revision).count();

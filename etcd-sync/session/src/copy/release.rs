@@ -8,8 +8,9 @@ use etcd_sync_core::etcd::request::Page;
 use etcd_sync_core::link::ledger::Ledger;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::object::Owner;
-use etcd_sync_core::scope::content::Kinds;
-use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_core::revision::PrimaryRevision;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::walk::{Chunk, Walk};
 
 use super::Copying;
@@ -38,10 +39,10 @@ struct OwnerRead {
     found: Sides<Option<KeyValue>>,
     responses: u8,
     /// The primary's revision at the time of the read.
-    read_at: Revision,
+    read_at: PrimaryRevision,
     uid: String,
     /// The `mod_revision` of the owner's value that was already handled.
-    handled_revision: Revision,
+    handled_revision: PrimaryRevision,
 }
 
 impl OwnerReads {
@@ -80,7 +81,9 @@ impl Copying {
         let mut done = HashSet::new();
         for (key, read) in self.owners.by_key.extract_if(|key, _| chunk.range.contains(key)) {
             match chunk.lead.binary_search_by(|kv| kv.key.cmp(&key)) {
-                Ok(at) if chunk.lead[at].mod_revision == read.handled_revision => drop(done.insert(key)),
+                Ok(at) if PrimaryRevision(chunk.lead[at].mod_revision) == read.handled_revision => {
+                    done.insert(key);
+                }
                 _ => drop(self.families.remove(&key)),
             }
         }
@@ -184,9 +187,9 @@ impl Copying {
         let (kv, revision) = result.map_or((None, Revision::MAX), |page| (page.kvs.into_iter().next(), page.revision));
         *read.found.get_mut(side) = kv;
         if side == Side::Primary {
-            read.read_at = revision;
+            read.read_at = PrimaryRevision(revision);
             if revision != Revision::MAX {
-                self.newest_page = self.newest_page.max(revision);
+                self.newest_page = self.newest_page.max(PrimaryRevision(revision));
             }
         }
         read.responses += 1;
@@ -197,14 +200,14 @@ impl Copying {
         let Sides { primary: Some(kv), standby } = std::mem::take(&mut read.found) else { return Ok(()) };
         let equal = standby.as_ref().is_some_and(|standby| standby.value == kv.value);
         let ValueAction::Write(Some(header)) = shared.classifier().classify_value(&kv)? else { return Ok(()) };
-        read.handled_revision = kv.mod_revision;
+        read.handled_revision = PrimaryRevision(kv.mod_revision);
         read.uid = header.uid.clone();
         if !equal {
             shared.loss_guard().on_overwrite(&kv, standby.as_ref())?;
             shared.loss_guard().on_waiting_replaced(&kv)?;
             self.families.buffer(member_of(&kv, &header, content::owners(&header)));
         }
-        self.findings.update_newest(&kv.key, kv.mod_revision, Some(&kv.value));
+        self.findings.update_newest(&kv.key, PrimaryRevision(kv.mod_revision), Some(&kv.value));
         Ok(())
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyValue};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Decision;
 
 use super::overlay::Overlay;
@@ -99,7 +100,7 @@ impl Copying {
             if is_key_in_scope(decision) {
                 self.findings.on_change(&event, is_newer);
                 // Pass no standby revision, because the standby may already have pages that are newer than this event.
-                shared.history.update_recent(&event, 0, shared.ctx.now.ms);
+                shared.history.update_recent(&event, StandbyRevision::ZERO, shared.ctx.now.ms);
                 if self.walk.is_requested(event.key()) {
                     if let Event::Put(kv) = &event {
                         self.findings.key_sets.detect_leases(&scope, std::slice::from_ref(kv));
@@ -115,7 +116,7 @@ impl Copying {
                 shared.classifier().track_workload_clusters(&event);
                 None
             };
-            shared.feed.batcher.push(revision, write);
+            shared.feed.batcher.push(PrimaryRevision(revision), write);
         }
         if has_kept_keys && complete {
             shared.feed.batcher.end_revision();

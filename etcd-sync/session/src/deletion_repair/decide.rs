@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::object::{Header, Owner};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::content;
 
 use super::round::{KeyReads, Step};
@@ -60,7 +61,8 @@ impl DeletionRepair {
     fn missing(&mut self, repair: &mut RepairHandler<'_>, keys: BTreeMap<Bytes, KeyReads>) -> Missing {
         let mut missing = Missing::default();
         for (key, KeyReads { values, header, waits, .. }) in keys {
-            let is_ahead = waits.as_ref().is_some_and(|kv| kv.mod_revision > repair.standby.checkpoint.applied());
+            let is_ahead =
+                waits.as_ref().is_some_and(|kv| PrimaryRevision(kv.mod_revision) > repair.standby.checkpoint.applied());
             if is_ahead && repair.ctx.scope.depends_on_membership(&key) {
                 // The stream may have filtered this value before it joined its cluster, so the key stays queued.
                 missing.waiting.insert(key);
@@ -75,7 +77,10 @@ impl DeletionRepair {
             let is_other_object = |standby: &&KeyValue| has_other_uid(repair.ctx, header.as_deref(), standby);
             let present = values.standby.as_ref().filter(|standby| !is_other_object(standby));
             let damaged = repair.standby.repairs.keys.get(&key);
-            if present.zip(damaged).is_some_and(|(standby, damaged)| damaged.changed_at > standby.mod_revision) {
+            if present
+                .zip(damaged)
+                .is_some_and(|(standby, damaged)| damaged.changed_at > StandbyRevision(standby.mod_revision))
+            {
                 // Another client has changed the key since the read, so it still needs its repair.
                 continue;
             }
@@ -93,22 +98,26 @@ impl DeletionRepair {
             if let Some(standby) = present {
                 // An intact owner, or a key that this session has just written, may differ only because it lags.
                 // Suspecting it would make its undo log entry uncertain.
-                let was_lost =
-                    self.lost.remove(&key).is_some() && !repair.standby.origins.own.contains(standby.mod_revision);
+                let was_lost = self.lost.remove(&key).is_some()
+                    && !repair.standby.origins.own.contains(StandbyRevision(standby.mod_revision));
                 let is_suspect = was_lost || damaged.is_some() || repair.standby.ledger.contains(&key);
                 // The standby has the primary's object. It may be listed as local if an abandoned transaction wrote it.
                 // Remove it from the ledger only if the primary's value is already applied, because only that proves
                 // that the synchronizer wrote it.
-                if primary.mod_revision <= repair.standby.checkpoint.applied() {
-                    repair.standby.ledger.remove(key.clone(), 0);
+                if PrimaryRevision(primary.mod_revision) <= repair.standby.checkpoint.applied() {
+                    repair.standby.ledger.remove(key.clone(), StandbyRevision::ZERO);
                 }
                 repair.standby.drop_damage(&key);
                 if is_suspect && standby.value != primary.value {
-                    repair.standby.repairs.schedule_comparison(&key, standby.mod_revision, repair.ctx.now.ms);
+                    repair.standby.repairs.schedule_comparison(
+                        &key,
+                        StandbyRevision(standby.mod_revision),
+                        repair.ctx.now.ms,
+                    );
                 }
                 continue;
             }
-            if primary.mod_revision > repair.standby.checkpoint.applied() {
+            if PrimaryRevision(primary.mod_revision) > repair.standby.checkpoint.applied() {
                 // The primary's watch will deliver the object. Its dependents must wait for that.
                 missing.waiting.insert(key);
                 continue;
@@ -120,7 +129,13 @@ impl DeletionRepair {
             // A value that cannot be decoded gets a unique placeholder UID, and belongs to no family.
             let uid = header.as_ref().map_or_else(|| printable(&key), |header| header.uid.clone());
             missing.headers.extend(header.map(|header| (key.clone(), header)));
-            missing.members.push(Member { key, value: primary.value, revision: primary.mod_revision, uid, owners });
+            missing.members.push(Member {
+                key,
+                value: primary.value,
+                revision: PrimaryRevision(primary.mod_revision),
+                uid,
+                owners,
+            });
         }
         self.skip_finalized(repair.ctx.now.ms, repair.out, &mut missing);
         missing
@@ -208,7 +223,7 @@ fn may_wait_now(ctx: &Context, state: &StandbyState, primary: &KeyValue, standby
     let is_already_waiting = state.waiting.get(&primary.key).is_some_and(|entry| entry.has_value(&primary.value));
     let header = content::header(&ctx.config.keyring, primary);
     let is_live = standby.is_some_and(|standby| !has_other_uid(ctx, header.as_ref(), standby));
-    !is_live && !is_already_waiting && primary.mod_revision <= state.checkpoint.applied()
+    !is_live && !is_already_waiting && PrimaryRevision(primary.mod_revision) <= state.checkpoint.applied()
 }
 
 /// Whether the standby's object has a different UID, because another client recreated it after the deletion.

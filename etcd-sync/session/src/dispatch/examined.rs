@@ -1,14 +1,14 @@
 //! The revision up to which a session has examined other clients' changes on the standby.
 
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::Op;
+use etcd_sync_core::revision::StandbyRevision;
 
 use super::{Session, Stage};
 use crate::flight::PendingCommit;
 
 impl Session {
     /// The revision that the standby's watch has reached. `None` unless the session is streaming.
-    pub fn watched_revision(&self) -> Option<Revision> {
+    pub fn watched_revision(&self) -> Option<StandbyRevision> {
         match &self.stage {
             Stage::Streaming(streaming) => Some(streaming.watched_revision()),
             _ => None,
@@ -17,7 +17,7 @@ impl Session {
 
     /// Like [`Self::watched_revision`], but also `None` while a change up to that revision is missing from the stored
     /// ledgers.
-    pub fn examined_revision(&self) -> Option<Revision> {
+    pub fn examined_revision(&self) -> Option<StandbyRevision> {
         let standby = &self.shared.standby;
         let pipeline = &self.shared.pipeline;
         let keys = &self.shared.ctx.fence.keys;

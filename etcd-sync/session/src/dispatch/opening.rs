@@ -1,8 +1,8 @@
 //! The first checkpoint of a copy. From then on, the standby matches no single revision until the copy ends.
 
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Compare, Op};
 use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_core::revision::StandbyRevision;
 
 use super::{Stage, Unfinished};
 use crate::commit::Changes;
@@ -12,7 +12,7 @@ use crate::shared::Shared;
 pub(super) struct Opening {
     pub(super) checkpoint: Checkpoint,
     /// The `mod_revision` of the `copied` marker at the start of the session.
-    pub(super) copied_revision: Revision,
+    pub(super) copied_revision: StandbyRevision,
     pub(super) unfinished: Unfinished,
 }
 
@@ -25,7 +25,7 @@ impl Opening {
         ops.push(Op::Delete { key: shared.ctx.fence.keys.verdict.clone() });
         // Fail if an abandoned copy wrote after the state was read, because its keys would be mistaken for local ones.
         let copied = shared.ctx.fence.keys.copied.clone();
-        let compares = vec![Compare::ModRevision { key: copied, revision: self.copied_revision }];
+        let compares = vec![Compare::ModRevision { key: copied, revision: self.copied_revision.get() }];
         shared.committer().commit_checkpoint(self.checkpoint, Changes { ops, compares, ..Changes::default() });
         Stage::Opening { needs_plan, unfinished: Box::new(self.unfinished) }
     }

@@ -1,10 +1,10 @@
 //! Handles the outcome of a commit in the current stage.
 
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Page, TxnReply};
 use etcd_sync_core::link::fence::Fenced;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::link::too_large::TooLarge;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
 use super::{Session, Stage};
 use crate::batch::Write;
@@ -23,31 +23,32 @@ impl Session {
         };
         if !reply.succeeded {
             let cause = shared.ctx.fence.diagnose(reply);
-            return self.on_refused_commit(id, cause, flight, reply.revision);
+            return self.on_refused_commit(id, cause, flight, StandbyRevision(reply.revision));
         }
-        shared.pipeline.last_commit_revision = shared.pipeline.last_commit_revision.max(reply.revision);
+        shared.pipeline.last_commit_revision =
+            shared.pipeline.last_commit_revision.max(StandbyRevision(reply.revision));
         shared.standby.origins.own.forget_until(shared.standby.checkpoint.seen);
-        shared.standby.origins.own.add(reply.revision);
-        shared.standby.origins.commit_log.release(id, Some(reply.revision));
+        shared.standby.origins.own.add(StandbyRevision(reply.revision));
+        shared.standby.origins.commit_log.release(id, Some(StandbyRevision(reply.revision)));
         shared.out.stats.transactions += 1;
         if let Stage::Sweeping(sweeping) = &mut self.stage {
-            sweeping.on_committed(&shared.ctx.scope, &shared.standby, flight.writes(), reply.revision);
+            sweeping.on_committed(&shared.ctx.scope, &shared.standby, flight.writes(), StandbyRevision(reply.revision));
         }
         match flight {
             PendingCommit::Puts(puts) => {
                 shared.pacing.window.on_response(puts.sent_ms, shared.ctx.now.ms);
-                shared.repair().on_overwritten(&puts.writes, reply.revision);
-                shared.standby.on_applied(&shared.ctx.scope, &puts.writes, reply.revision);
-                shared.out.count_writes(&shared.ctx, &puts.writes, 0);
+                shared.repair().on_overwritten(&puts.writes, StandbyRevision(reply.revision));
+                shared.standby.on_applied(&shared.ctx.scope, &puts.writes, StandbyRevision(reply.revision));
+                shared.out.count_writes(&shared.ctx, &puts.writes, PrimaryRevision::ZERO);
             }
             PendingCommit::Batch(batch) => {
                 let Batch { checkpoint, value, writes, purpose, txn, sent_ms, .. } = *batch;
                 shared.pipeline.fastest_commit_ms = shared.pipeline.fastest_commit_ms.min(shared.ctx.now.ms - sent_ms);
                 writes.iter().for_each(|write| shared.losses.forget(&shared.standby, write));
-                shared.repair().on_overwritten(&writes, reply.revision);
-                shared.standby.on_applied(&shared.ctx.scope, &writes, reply.revision);
+                shared.repair().on_overwritten(&writes, StandbyRevision(reply.revision));
+                shared.standby.on_applied(&shared.ctx.scope, &writes, StandbyRevision(reply.revision));
                 if matches!(purpose, Purpose::RepairDeletions | Purpose::DeleteConflicts) {
-                    shared.standby.on_deletions_recorded(&shared.ctx, &txn.success, reply.revision);
+                    shared.standby.on_deletions_recorded(&shared.ctx, &txn.success, StandbyRevision(reply.revision));
                 }
                 shared.out.count_writes(&shared.ctx, &writes, checkpoint.revision);
                 match (&mut self.stage, purpose) {
@@ -73,7 +74,7 @@ impl Session {
         id: RequestId,
         cause: Fenced,
         flight: PendingCommit,
-        revision: Revision,
+        revision: StandbyRevision,
     ) -> Result<(), Ended> {
         if cause != Fenced::Checkpoint {
             return Err(Ended::Fenced(cause));
@@ -145,7 +146,9 @@ impl Session {
         if batch.sent == Sent::Refused {
             // The checkpoint is unchanged, so another compare failed.
             let flight = self.shared.pipeline.in_flight.remove(&id);
-            return flight.map_or(Ok(()), |flight| self.on_refused_commit(id, Fenced::Checkpoint, flight, revision));
+            return flight.map_or(Ok(()), |flight| {
+                self.on_refused_commit(id, Fenced::Checkpoint, flight, StandbyRevision(revision))
+            });
         }
         batch.sent = Sent::Retried;
         let txn = batch.txn.clone();
@@ -196,7 +199,7 @@ impl Session {
         let bytes = write.data_bytes() - write.key().len();
         let too_large = TooLarge { value_bytes: bytes as u64 };
         if shared.standby.too_large.insert(key.clone(), too_large) != Some(too_large) {
-            shared.standby.edited.upsert_edited(key.clone(), 0);
+            shared.standby.edited.upsert_edited(key.clone(), StandbyRevision::ZERO);
         }
         shared.out.stats.too_large += 1;
         shared.out.note(Note::TooLarge { key, bytes });

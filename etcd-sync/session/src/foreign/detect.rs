@@ -1,10 +1,11 @@
 //! Records foreign changes of synchronized keys from the standby's watch.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::foreign::{self, Damage, DamageKind};
 use etcd_sync_core::link::paused::Pause;
 use etcd_sync_core::link::provenance::{ForeignChange, Repaired};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::{Decision, content};
 
 use super::RepairHandler;
@@ -85,7 +86,7 @@ impl RepairHandler<'_> {
     }
 
     /// Records another client's deletion of a synchronized key, until the key is recreated.
-    pub(crate) fn on_foreign_deletion(&mut self, key: &Bytes, revision: Revision, times: u32) {
+    pub(crate) fn on_foreign_deletion(&mut self, key: &Bytes, revision: StandbyRevision, times: u32) {
         let was_edited = !self.standby.edited.is_untouched(key);
         let earlier = self.standby.repairs.remove(key);
         // Skip the entry if it would make the ledger overflow.
@@ -102,7 +103,7 @@ impl RepairHandler<'_> {
     pub(crate) fn on_repaired(&mut self, repaired: &Repaired) {
         let Repaired { now, previous, was_local } = repaired;
         self.standby.drop_damage(&now.key);
-        self.standby.repairs.schedule_comparison(&now.key, now.mod_revision, self.ctx.now.ms);
+        self.standby.repairs.schedule_comparison(&now.key, StandbyRevision(now.mod_revision), self.ctx.now.ms);
         // A restored value of a local object is still local, and must never be deleted.
         if *was_local && !previous.as_ref().is_some_and(|previous| self.are_different_objects(previous, now)) {
             return;
@@ -110,7 +111,7 @@ impl RepairHandler<'_> {
         self.standby.restored.insert(now);
         // Record the key in the ledger of edited keys, because the next session's watch will not deliver this repair.
         if self.standby.edited.has_room_for(&now.key) {
-            self.standby.edited.upsert_edited(now.key.clone(), now.mod_revision);
+            self.standby.edited.upsert_edited(now.key.clone(), StandbyRevision(now.mod_revision));
         }
         if self.standby.waiting.contains(&now.key) {
             self.standby.restored.mark_stale(&now.key);

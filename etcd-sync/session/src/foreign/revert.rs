@@ -1,10 +1,11 @@
 //! Builds the transactions for due repairs. If a key's correct value is unknown, both sides are read first.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Compare, Page};
 use etcd_sync_core::link::foreign::{self, DamageKind};
 use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
 use super::RepairHandler;
 use crate::batch::Write;
@@ -27,7 +28,7 @@ const READ_AGAIN_MS: u64 = 1_000;
 impl RepairHandler<'_> {
     /// Takes the due repairs for one transaction. Requires that no commit is in flight. `seen` is the position of the
     /// standby's watch. `saved` is the number and total size of the values that are already saved.
-    pub(crate) fn next_changes(&mut self, seen: Revision, saved: (u64, u64)) -> Option<Changes> {
+    pub(crate) fn next_changes(&mut self, seen: StandbyRevision, saved: (u64, u64)) -> Option<Changes> {
         self.check_probe_timeout();
         let superseded = self.standby.repairs.superseded.extract_if(.., |(revision, _)| *revision <= seen);
         for (_, key) in superseded.collect::<Vec<_>>() {
@@ -75,7 +76,7 @@ impl RepairHandler<'_> {
                 break;
             }
             damaged.state = State::Sent(damaged.changed_at);
-            changes.compares.push(Compare::ModRevision { key: key.clone(), revision: damaged.changed_at });
+            changes.compares.push(Compare::ModRevision { key: key.clone(), revision: damaged.changed_at.get() });
             self.standby.repairs.order.pop_first();
             changes.writes.push(Write::Put { key, value });
             if is_alone {
@@ -91,13 +92,13 @@ impl RepairHandler<'_> {
         let standby = &mut *self.standby;
         let mut stale = std::iter::from_fn(|| standby.restored.pop_stale());
         let (key, revision) = stale.find(|(key, _)| !standby.ledger.contains(key))?;
-        let compares = vec![Compare::CreateRevision { key: key.clone(), revision }];
+        let compares = vec![Compare::CreateRevision { key: key.clone(), revision: revision.get() }];
         let writes = vec![standby.deletion(self.ctx, key)];
         Some(Changes { writes, compares, purpose: Purpose::DeleteStale, ..Changes::default() })
     }
 
     /// Clears the damage of the keys that a transaction wrote at `written_at`, unless they were changed again later.
-    pub(crate) fn on_overwritten(&mut self, writes: &[Write], written_at: Revision) {
+    pub(crate) fn on_overwritten(&mut self, writes: &[Write], written_at: StandbyRevision) {
         for write in writes {
             let key = write.key();
             let Some(damaged) = self.standby.repairs.keys.get(key).filter(|_| self.standby.changes_live(write)) else {
@@ -131,7 +132,7 @@ impl RepairHandler<'_> {
     }
 
     /// Handles a repair that was refused at `revision`, because one of its keys has changed again.
-    pub(crate) fn on_repair_refused(&mut self, writes: &[Write], revision: Revision) {
+    pub(crate) fn on_repair_refused(&mut self, writes: &[Write], revision: StandbyRevision) {
         for write in writes {
             let key = write.key();
             let Some(Damaged { state: State::Sent(sent), changed_at, .. }) = self.standby.repairs.keys.get(key) else {
@@ -164,7 +165,7 @@ impl RepairHandler<'_> {
         if let (Side::Primary, Ok(page)) = (side, &mut result) {
             // Attaching a lease counts as a deletion, as it does in the stream of changes.
             page.kvs.retain(|kv| kv.lease == 0);
-            *absent_at = page.kvs.is_empty().then(|| absent_at.unwrap_or(page.revision));
+            *absent_at = page.kvs.is_empty().then(|| absent_at.unwrap_or(PrimaryRevision(page.revision)));
         }
         let applied = self.standby.checkpoint.applied();
         let is_deletion_due = *absent_at > Some(applied);
@@ -191,37 +192,38 @@ impl RepairHandler<'_> {
             if is_deleted && !self.schema.skew.paused.withholds_key(&self.ctx.scope, key) {
                 self.standby.restored.mark_stale(key);
             }
-            self.standby.repairs.finish_without_repair(key, standby.mod_revision);
+            self.standby.repairs.finish_without_repair(key, StandbyRevision(standby.mod_revision));
             return Ok(false);
         };
         let ValueAction::Write(_) = self.classifier().classify_value(&primary)? else {
-            self.standby.repairs.finish_without_repair(key, standby.mod_revision);
+            self.standby.repairs.finish_without_repair(key, StandbyRevision(standby.mod_revision));
             return Ok(false);
         };
         let has_other_uid = self.are_different_objects(&primary, &standby);
         let Some(damaged) = self.standby.repairs.keys.get_mut(key) else { return Ok(false) };
-        if primary.mod_revision > applied || standby.mod_revision < damaged.changed_at {
+        if PrimaryRevision(primary.mod_revision) > applied || StandbyRevision(standby.mod_revision) < damaged.changed_at
+        {
             // Read again later: the primary's change is not applied yet, or the response predates the foreign change.
             return Ok(false);
         }
-        self.standby.restored.untrack(key, standby.mod_revision);
+        self.standby.restored.untrack(key, StandbyRevision(standby.mod_revision));
         if damaged.needs_comparison && has_other_uid {
             // Handle the key as deleted and recreated, because watchers must see a deletion when the UID changes.
-            self.on_foreign_deletion(key, standby.mod_revision, 0);
-            self.standby.ledger.add(key.clone(), standby.mod_revision, 0);
+            self.on_foreign_deletion(key, StandbyRevision(standby.mod_revision), 0);
+            self.standby.ledger.add(key.clone(), StandbyRevision(standby.mod_revision), StandbyRevision::ZERO);
             return Ok(true);
         }
         let keyring = &self.ctx.config.keyring;
         match foreign::classify_damage(&self.ctx.scope, keyring, key, &primary.value, Some(&standby.value)) {
-            None => self.standby.repairs.finish_without_repair(key, standby.mod_revision),
+            None => self.standby.repairs.finish_without_repair(key, StandbyRevision(standby.mod_revision)),
             Some(touch) => {
                 damaged.damage.touch = touch;
                 if std::mem::take(&mut damaged.needs_comparison) {
                     damaged.damage.since_ms = self.ctx.now.unix_ms;
                     damaged.damage.manager = foreign::changing_manager(keyring, key, &primary.value, &standby.value);
-                    self.standby.edited.upsert_edited(key.clone(), 0);
+                    self.standby.edited.upsert_edited(key.clone(), StandbyRevision::ZERO);
                 }
-                damaged.changed_at = standby.mod_revision;
+                damaged.changed_at = StandbyRevision(standby.mod_revision);
                 damaged.was_edited = false;
                 damaged.wanted = Some(Bytes::copy_from_slice(&primary.value));
                 self.standby.repairs.cached_bytes += primary.value.len();
@@ -238,7 +240,10 @@ impl RepairHandler<'_> {
         let standby = &mut *self.standby;
         let is_inherited =
             standby.repairs.keys.get(&live.key).is_some_and(|one| one.needs_comparison && one.is_inherited);
-        if is_inherited && live.create_revision <= standby.checkpoint.seen && !standby.ledger.contains(&live.key) {
+        if is_inherited
+            && StandbyRevision(live.create_revision) <= standby.checkpoint.seen
+            && !standby.ledger.contains(&live.key)
+        {
             standby.restored.insert(live);
             if standby.waiting.contains(&live.key) {
                 standby.restored.mark_stale(&live.key);

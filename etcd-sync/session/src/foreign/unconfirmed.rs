@@ -6,10 +6,10 @@
 //! over.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Compare, ReadRange};
 use etcd_sync_core::link::reverted::save_ops;
 use etcd_sync_core::link::side::Side;
+use etcd_sync_core::revision::StandbyRevision;
 
 use super::RepairHandler;
 use crate::batch::Write;
@@ -29,7 +29,7 @@ impl RepairHandler<'_> {
     /// Handles a due edit that is newer than the last contact with the primary. If the primary is unresponsive, returns
     /// the transaction that saves and reverts the edit. `saved` is the number and total size of the values that are
     /// already saved.
-    pub(super) fn on_unconfirmed(&mut self, key: &Bytes, seen: Revision, saved: (u64, u64)) -> Option<Changes> {
+    pub(super) fn on_unconfirmed(&mut self, key: &Bytes, seen: StandbyRevision, saved: (u64, u64)) -> Option<Changes> {
         let repairs = &mut self.standby.repairs;
         let changed_at = repairs.keys.get(key)?.changed_at;
         repairs.delay(key, u64::MAX, State::Unconfirmed);
@@ -56,8 +56,8 @@ impl RepairHandler<'_> {
         Some(Changes {
             ops: save_ops(keys, self.ctx.scope.profiles(), key, found, &wanted).into(),
             compares: vec![
-                Compare::ModRevision { key: key.clone(), revision: changed_at },
-                Compare::CreateRevision { key: keys.saved_entry(key), revision: 0 },
+                Compare::ModRevision { key: key.clone(), revision: changed_at.get() },
+                Compare::absent(keys.saved_entry(key)),
             ],
             writes: vec![Write::Put { key: key.clone(), value: wanted }],
             purpose: Purpose::SaveAndRepair,

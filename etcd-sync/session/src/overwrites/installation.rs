@@ -8,9 +8,11 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use common_text::UnixMs;
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::object::{self, managers};
+use etcd_sync_core::revision::StandbyRevision;
 
 /// Times are counted by the hour, so that memory does not grow with the number of objects.
 const HOUR_SECONDS: i64 = 3_600;
@@ -124,7 +126,7 @@ impl InstallationEvidence {
     }
 
     /// Adds a value of the standby, and the primary's value of that key. Values that are not readable objects are no evidence.
-    pub(crate) fn add(&mut self, keyring: &Keyring, standby: &KeyValue, primary: Option<&KeyValue>, now_ms: u64) {
+    pub(crate) fn add(&mut self, keyring: &Keyring, standby: &KeyValue, primary: Option<&KeyValue>, now_ms: UnixMs) {
         let Some(object) = Object::read(keyring, standby, now_ms) else { return };
         self.standby.add(&object);
         if object.changed.is_some() {
@@ -226,13 +228,13 @@ pub(crate) fn installed_at(
     keyring: &Keyring,
     standby: &KeyValue,
     primary: &KeyValue,
-    base: Revision,
-    now_ms: u64,
+    base: StandbyRevision,
+    now_ms: UnixMs,
 ) -> Option<i64> {
     let object = Object::read(keyring, standby, now_ms)?;
     // Ignore changes made after the copy began. Controllers then change objects in reaction to the copy, including
     // objects that it has already replaced.
-    if standby.mod_revision > base {
+    if StandbyRevision(standby.mod_revision) > base {
         return Some(0);
     }
     let has_other_uid = Object::read(keyring, primary, now_ms)?.uid != object.uid;
@@ -253,12 +255,12 @@ struct Object {
 }
 
 impl Object {
-    fn read(keyring: &Keyring, kv: &KeyValue, now_ms: u64) -> Option<Object> {
+    fn read(keyring: &Keyring, kv: &KeyValue, now_ms: UnixMs) -> Option<Object> {
         let plaintext = keyring.decrypt(&kv.key, &kv.value).ok()?;
         let header = object::header(&plaintext).ok().filter(|header| !header.uid.is_empty())?;
         let created = header.created.filter(|created| *created > 0)?;
         let is_modified = kv.mod_revision > kv.create_revision;
-        let now = (now_ms / 1_000).cast_signed();
+        let now = (now_ms.seconds()).cast_signed();
         let written = if is_modified { managers::last_write_time(&plaintext) } else { Some(created) };
         let is_interactive = is_modified
             && managers::last_manager(&plaintext)

@@ -10,8 +10,9 @@ use std::collections::HashSet;
 use std::ops::AddAssign;
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::own_revisions::OwnRevisions;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 
 pub use self::installation::NotNew;
@@ -81,15 +82,22 @@ impl Overwrites {
 
     /// Whether a value is the standby's own data: not a copy, an edit of a copy, or a controller's reaction to one. `base` is the
     /// standby's revision before the link first wrote to it.
-    pub(crate) fn is_original(&self, scope: &Scope, base: Revision, own: &OwnRevisions, standby: &KeyValue) -> bool {
-        if standby.mod_revision <= base {
+    pub(crate) fn is_original(
+        &self,
+        scope: &Scope,
+        base: StandbyRevision,
+        own: &OwnRevisions,
+        standby: &KeyValue,
+    ) -> bool {
+        if StandbyRevision(standby.mod_revision) <= base {
             return true;
         }
-        if own.contains(standby.mod_revision) || self.saved_keys.contains(&standby.key) {
+        if own.contains(StandbyRevision(standby.mod_revision)) || self.saved_keys.contains(&standby.key) {
             return false;
         }
         let is_plain = scope.split(&standby.key).is_none();
-        standby.create_revision <= base || (is_plain && !own.contains(standby.create_revision))
+        StandbyRevision(standby.create_revision) <= base
+            || (is_plain && !own.contains(StandbyRevision(standby.create_revision)))
     }
 }
 

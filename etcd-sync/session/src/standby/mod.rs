@@ -10,10 +10,11 @@ use std::mem::take;
 use bytes::Bytes;
 use etcd_sync_core::link::commit_log::CommitLog;
 use etcd_sync_core::link::own_revisions::OwnRevisions;
+use etcd_sync_core::revision::StandbyRevision;
 
 use self::restored::Restored;
 pub(super) use self::writes::wait;
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::link::finished::Finished;
 use etcd_sync_core::link::ledger::Ledger;
 use etcd_sync_core::link::provenance::{LOCAL_KEYS_MAX, Origin, OriginBounds};
@@ -109,12 +110,16 @@ impl StandbyState {
     /// Cancels the repair of a key.
     pub(super) fn drop_damage(&mut self, key: &Bytes) {
         if self.repairs.remove(key).is_some() {
-            self.edited.upsert_edited(key.clone(), 0);
+            self.edited.upsert_edited(key.clone(), StandbyRevision::ZERO);
         }
     }
 
     /// Waiting keys in `range` that are not in `primary`, with the create and mod revisions of their entries.
-    pub(super) fn surplus_waiting(&self, range: &KeyRange, primary: &[KeyValue]) -> Vec<(Bytes, Revision, Revision)> {
+    pub(super) fn surplus_waiting(
+        &self,
+        range: &KeyRange,
+        primary: &[KeyValue],
+    ) -> Vec<(Bytes, StandbyRevision, StandbyRevision)> {
         let is_surplus = |key: &Bytes| primary.binary_search_by(|kv| kv.key.cmp(key)).is_err();
         let surplus = self.waiting.within(range).filter(|(key, _)| is_surplus(key));
         surplus.map(|(key, entry)| (key.clone(), entry.created, entry.changed)).collect()
@@ -122,7 +127,11 @@ impl StandbyState {
 
     /// Classifies a key on the standby as local or synchronized, by the ledger and its revisions.
     pub(super) fn origin(&self, kv: &KeyValue) -> Origin {
-        self.origins.revision_bounds.origin(self.ledger.contains(&kv.key), kv.create_revision, kv.mod_revision)
+        self.origins.revision_bounds.origin(
+            self.ledger.contains(&kv.key),
+            StandbyRevision(kv.create_revision),
+            StandbyRevision(kv.mod_revision),
+        )
     }
 
     /// Whether a live object is a synchronized copy: by its revisions, or because it is the same object as the
@@ -190,13 +199,14 @@ impl Origins {
     /// filtered one.
     pub(super) fn is_created_during_copy(&self, standby: &KeyValue) -> bool {
         let created = standby.create_revision;
-        created > self.revision_bounds.session_start
-            && !self.own.contains(created)
-            && !self.own.contains(standby.mod_revision)
+        StandbyRevision(created) > self.revision_bounds.session_start
+            && !self.own.contains(StandbyRevision(created))
+            && !self.own.contains(StandbyRevision(standby.mod_revision))
     }
 
     /// Whether another writer changed the key during this copy, after it was written or compared.
     pub(super) fn is_edited_during_copy(&self, standby: &KeyValue) -> bool {
-        standby.mod_revision > self.revision_bounds.session_start && !self.own.contains(standby.mod_revision)
+        StandbyRevision(standby.mod_revision) > self.revision_bounds.session_start
+            && !self.own.contains(StandbyRevision(standby.mod_revision))
     }
 }

@@ -2,9 +2,9 @@
 //! later one writes the primary's. A failover or a new leader may come in between.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::foreign::{Damage, DamageKind};
+use etcd_sync_core::revision::StandbyRevision;
 
 use super::StandbyState;
 use crate::context::Context;
@@ -19,7 +19,7 @@ impl StandbyState {
     }
 
     /// Updates the state for each [`Self::record_deletion_op`] in a transaction that was applied at `revision`.
-    pub(crate) fn on_deletions_recorded(&mut self, ctx: &Context, ops: &[Op], revision: Revision) {
+    pub(crate) fn on_deletions_recorded(&mut self, ctx: &Context, ops: &[Op], revision: StandbyRevision) {
         for op in ops {
             if let Op::Put { key: entry, value, .. } = op
                 && let Some(key) = ctx.fence.keys.edited_key(entry)

@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::revision::StandbyRevision;
 
 use crate::damage::DAMAGED_MAX;
 
@@ -19,15 +20,16 @@ pub(crate) struct Restored {
 /// The standby's revisions of a restored copy.
 #[derive(Debug)]
 struct Revisions {
-    created: Revision,
-    restored: Revision,
+    created: StandbyRevision,
+    restored: StandbyRevision,
 }
 
 impl Restored {
     /// Adds a copy. Above the limit it is not tracked, and the next resync deletes it if it is stale.
     pub(crate) fn insert(&mut self, kv: &KeyValue) {
         if self.copies.len() < DAMAGED_MAX {
-            let revisions = Revisions { created: kv.create_revision, restored: kv.mod_revision };
+            let revisions =
+                Revisions { created: StandbyRevision(kv.create_revision), restored: StandbyRevision(kv.mod_revision) };
             self.copies.insert(Bytes::copy_from_slice(&kv.key), revisions);
         }
     }
@@ -38,7 +40,7 @@ impl Restored {
     }
 
     /// Stops tracking a key that was written or found correct at `revision` of the standby, unless it was restored later.
-    pub(crate) fn untrack(&mut self, key: &Bytes, revision: Revision) {
+    pub(crate) fn untrack(&mut self, key: &Bytes, revision: StandbyRevision) {
         if self.copies.get(key).is_some_and(|copy| copy.restored <= revision) {
             self.copies.remove(key);
             self.stale.remove(key);
@@ -46,7 +48,7 @@ impl Restored {
     }
 
     /// Takes the next copy to delete, with its creation revision.
-    pub(crate) fn pop_stale(&mut self) -> Option<(Bytes, Revision)> {
+    pub(crate) fn pop_stale(&mut self) -> Option<(Bytes, StandbyRevision)> {
         let key = self.stale.pop_first()?;
         self.copies.remove_entry(&key).map(|(key, copy)| (key, copy.created))
     }

@@ -2,12 +2,13 @@
 //! a waiting value.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::finished::Finished;
 use etcd_sync_core::link::foreign::Damage;
 use etcd_sync_core::link::ledger::UNKNOWN_ORIGIN;
 use etcd_sync_core::link::waiting::kind_of;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 
 use super::StandbyState;
@@ -16,7 +17,7 @@ use crate::context::Context;
 
 /// The write for a waiting value, once the origin of the standby's keys is known.
 pub(crate) fn wait(kv: KeyValue) -> Write {
-    let live = LiveAction::DeleteIfApplied(kv.create_revision);
+    let live = LiveAction::DeleteIfApplied(PrimaryRevision(kv.create_revision));
     Write::Wait { key: kv.key, value: kv.value, live }
 }
 
@@ -137,7 +138,7 @@ impl StandbyState {
     }
 
     /// Updates the state for a transaction that was applied at revision `written_at` of the standby.
-    pub(crate) fn on_applied(&mut self, scope: &Scope, writes: &[Write], written_at: Revision) {
+    pub(crate) fn on_applied(&mut self, scope: &Scope, writes: &[Write], written_at: StandbyRevision) {
         for write in writes {
             if self.changes_live(write) {
                 // The key is no longer local. The same transaction deleted its ledger entry.
@@ -155,7 +156,7 @@ impl StandbyState {
     }
 
     /// Updates the waiting values for an applied write.
-    fn update_waiting(&mut self, scope: &Scope, write: &Write, written_at: Revision) {
+    fn update_waiting(&mut self, scope: &Scope, write: &Write, written_at: StandbyRevision) {
         match write {
             Write::Wait { key, value, .. } => {
                 self.waiting.put(key, value, written_at);

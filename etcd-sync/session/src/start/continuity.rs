@@ -1,13 +1,11 @@
 //! Checks that both clusters still have the histories that the record describes.
 
-use std::time::{Duration, UNIX_EPOCH};
-
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::approval::{Evidence, Topic};
 use etcd_sync_core::link::history::{Contradiction, HistoryComparison, compare_with_record};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
 use super::{SessionRefusal, Start, Trust};
 
@@ -29,7 +27,7 @@ pub(super) fn verify_history(
         && approval_for(Topic::StandbyRestored).is_none()
         && !facts.is_in_new_band(start.now.unix_ms)
     {
-        let from = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(recorded.at_ms)).to_string();
+        let from = common_text::moment(recorded.at_ms);
         return Err(if facts.standby.proved {
             SessionRefusal::StandbyRestored { contradiction, from }
         } else {
@@ -49,7 +47,9 @@ pub(super) fn verify_history(
     let comparison = match (start.witness_recognized, by_keys) {
         // A conflict outranks the witness, because two histories may have deleted the witness key at the same revision.
         (_, another @ HistoryComparison::Different(_)) => another,
-        (Some(true), _) => HistoryComparison::Same { revision: recorded.revision, standby_revision: Revision::MAX },
+        (Some(true), _) => {
+            HistoryComparison::Same { revision: recorded.revision, standby_revision: StandbyRevision::MAX }
+        }
         (_, by_keys) => by_keys,
     };
     if let Some(evidence) = evidence_of_different_history(start, recorded, cluster, &comparison) {
@@ -66,15 +66,17 @@ pub(super) fn verify_history(
     let floor = match (recorded.phase, &facts.record) {
         (Phase::Streaming, _) => recorded.applied(),
         (Phase::FirstSync | Phase::Resync, Some(record)) if record.primary == cluster => record.consistent,
-        (Phase::FirstSync | Phase::Resync, _) => 0,
+        (Phase::FirstSync | Phase::Resync, _) => PrimaryRevision::ZERO,
     };
     let is_new_history_approved = approval_for(Topic::OtherPrimary).or(approval_for(Topic::OtherHistory)).is_some();
     let trust = match comparison {
         _ if recorded.phase == Phase::FirstSync => Trust::FULL,
         // Nothing of this history is synchronized yet, and `accept` or `rejoin` has shown the losses.
-        _ if floor <= 0 && (is_new_history_approved || recorded.accepted_deletions.is_some()) => Trust::FULL,
-        _ if floor <= 0 => Trust::NOTHING,
-        HistoryComparison::Same { standby_revision: Revision::MAX, .. } => Trust { floor, ..Trust::FULL },
+        _ if floor <= PrimaryRevision::ZERO && (is_new_history_approved || recorded.accepted_deletions.is_some()) => {
+            Trust::FULL
+        }
+        _ if floor <= PrimaryRevision::ZERO => Trust::NOTHING,
+        HistoryComparison::Same { standby_revision: StandbyRevision::MAX, .. } => Trust { floor, ..Trust::FULL },
         HistoryComparison::Same { revision, standby_revision } => Trust {
             floor,
             proved: revision,
@@ -108,7 +110,9 @@ fn evidence_of_different_history(
     if start.primary_revision < recorded.revision && start.history.primary.reading.is_none() {
         let now = start.primary_revision;
         let seen = recorded.revision;
-        return Some(Evidence::PrimaryRaft { contradiction: Contradiction::RevisionBack { now, seen } });
+        return Some(Evidence::PrimaryRaft {
+            contradiction: Contradiction::RevisionBack { now: now.get(), seen: seen.get() },
+        });
     }
     if start.witness_recognized == Some(false) {
         let witness = recorded.witness.as_ref().map(|witness| (witness.revision, witness.key.as_str()));

@@ -1,11 +1,11 @@
 //! The audit: a comparison of all keys during streaming, after a leader change or the start of a replica. Keys that the
 //! standby lacks are queued for repair, which reads them again before it writes.
 
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::Page;
 use etcd_sync_core::link::side::Side;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Decision;
-use etcd_sync_core::scope::platform::{Membership, PlatformObjects};
+use etcd_sync_core::scope::platform::PlatformObjects;
 use etcd_sync_core::walk::{Joined, ReadTicket, Walk, WalkOptions, join};
 
 use super::Streaming;
@@ -20,7 +20,7 @@ use crate::{Ended, Note, ReadFailure};
 pub(crate) struct Audit {
     walk: Walk,
     /// The checkpoint's revision at the start. A newer key may be written just after the standby's page is read.
-    revision: Revision,
+    revision: PrimaryRevision,
     compared: u64,
     missed: u64,
 }
@@ -71,9 +71,7 @@ impl Streaming {
         };
         // The audit reads the newest revision, which is never compacted.
         let Ok(Some(mut chunk)) = take_unfiltered_page(&mut audit.walk, ticket, result) else { return Ok(()) };
-        let is_copied = |key: &[u8]| {
-            !ctx.scope.depends_on_membership(key) || platform.membership_of_key(key) == Membership::Workload
-        };
+        let is_copied = |key: &[u8]| !ctx.scope.depends_on_membership(key) || platform.is_workload(key);
         chunk.lead.retain(|kv| ctx.scope.decide_kv(kv) == Decision::InScope && is_copied(&kv.key));
         chunk.follow.iter().for_each(|kv| self.brake.record_resource(&ctx.scope, &kv.key));
         for joined in join(chunk) {
@@ -81,7 +79,7 @@ impl Streaming {
                 Joined::Lead(kv) if state.waiting.contains(&kv.key) => audit.compared += 1,
                 // Finished Jobs are not missed. Neither are newer keys, which the watch delivers.
                 Joined::Lead(kv) if state.finished.contains_key(&kv.key) => audit.compared += 1,
-                Joined::Lead(kv) if kv.mod_revision <= audit.revision => {
+                Joined::Lead(kv) if PrimaryRevision(kv.mod_revision) <= audit.revision => {
                     audit.compared += 1;
                     audit.missed += 1;
                     self.deletion_repair.add_lost(&kv.key, ctx.now.ms)?;
@@ -89,7 +87,9 @@ impl Streaming {
                 Joined::Both(kv, standby) => {
                     audit.compared += 1;
                     // The key is listed as local, so another client has probably recreated it.
-                    if kv.mod_revision <= state.checkpoint.revision && state.ledger.contains(&standby.key) {
+                    if PrimaryRevision(kv.mod_revision) <= state.checkpoint.revision
+                        && state.ledger.contains(&standby.key)
+                    {
                         self.deletion_repair.add_lost(&standby.key, ctx.now.ms)?;
                     }
                 }

@@ -13,6 +13,7 @@ use etcd_sync_core::link::ledger::Ledger;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::object::Owner;
 use etcd_sync_core::object::object_key::ObjectKey;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::{Decision, Scope};
 
 use crate::batch::Write;
@@ -254,7 +255,7 @@ fn replace_local_dependents(ctx: &Context, standby: &StandbyState, found: &Sides
             != Some(DamageKind::Replaced);
         let is_edited = is_same && kv.value != copy.value;
         // The watch will deliver values that are newer than the checkpoint.
-        if is_edited && kv.mod_revision <= standby.checkpoint.applied() {
+        if is_edited && PrimaryRevision(kv.mod_revision) <= standby.checkpoint.applied() {
             changes.compares.push(Compare::ModRevision { key: kv.key.clone(), revision: copy.mod_revision });
             changes.writes.push(Write::Put { key: kv.key.clone(), value: kv.value.clone() });
         }

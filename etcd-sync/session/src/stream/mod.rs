@@ -9,13 +9,14 @@ mod send;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision, printable};
+use etcd_sync_core::etcd::kv::{Event, KeyValue, printable};
 use etcd_sync_core::link::approval::{Evidence, Topic};
 use etcd_sync_core::link::fence::{Fenced, other_role};
 use etcd_sync_core::link::finished::Finished;
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::provenance::{ForeignChange, Tracker};
 use etcd_sync_core::link::side::Side;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::{Decision, content};
 use etcd_sync_undo_log::ChangeKind;
 
@@ -48,11 +49,11 @@ pub(super) struct Streaming {
     /// A batch that must not be sent before the tracker has caught up.
     deferred: Option<Batch>,
     /// Events up to this revision are redelivered only to verify the primary's history.
-    resumed_at: Revision,
+    resumed_at: PrimaryRevision,
     /// No change in scope lies between the witness and the checkpoint.
     witness_is_last: bool,
     /// The standby's revision at the session's start. Nothing is deleted until the standby's watch reaches it.
-    start_revision: Revision,
+    start_revision: StandbyRevision,
     is_after_copy: bool,
     /// The driver has found that the checkpoint's `seen` is outdated.
     pub(super) is_checkpoint_requested: bool,
@@ -80,7 +81,7 @@ impl Streaming {
             audit: None,
             audits: Schedule::default(),
             deferred: None,
-            resumed_at: 0,
+            resumed_at: PrimaryRevision::ZERO,
             witness_is_last: false,
             start_revision: shared.pipeline.last_commit_revision,
             is_after_copy: false,
@@ -115,8 +116,8 @@ impl Streaming {
             (0, _) => revision + 1,
             _ => revision,
         };
-        shared.out.watch(&shared.ctx, Side::Primary, from);
-        shared.out.watch(&shared.ctx, Side::Standby, shared.standby.checkpoint.seen + 1);
+        shared.out.watch(&shared.ctx, Side::Primary, from.get());
+        shared.out.watch(&shared.ctx, Side::Standby, (shared.standby.checkpoint.seen + 1).get());
         streaming
     }
 
@@ -132,7 +133,7 @@ impl Streaming {
             streaming.begin_audit(&shared.ctx, &shared.standby);
         }
         if !watching {
-            shared.out.watch(&shared.ctx, Side::Standby, shared.standby.checkpoint.seen + 1);
+            shared.out.watch(&shared.ctx, Side::Standby, (shared.standby.checkpoint.seen + 1).get());
         }
         streaming.is_after_copy = true;
         shared.out.note(Note::Streaming { revision: shared.standby.checkpoint.revision });
@@ -158,7 +159,7 @@ impl Streaming {
     }
 
     /// The revision up to which the standby's watch has delivered all events.
-    pub(super) fn watched_revision(&self) -> Revision {
+    pub(super) fn watched_revision(&self) -> StandbyRevision {
         self.tracker.seen()
     }
 
@@ -179,7 +180,7 @@ impl Streaming {
         for event in events {
             let revision = event.revision();
             let decision = decide(&scope, &event);
-            if revision <= self.resumed_at {
+            if PrimaryRevision(revision) <= self.resumed_at {
                 if decision == Decision::InScope {
                     self.on_redelivered_event(&event)?;
                 }
@@ -194,7 +195,7 @@ impl Streaming {
                     self.brake.on_put(&shared.loss_policy(), &kv, header.as_deref());
                     kind = kind_of_put(&kv, header.as_deref());
                     if kv.create_revision == kv.mod_revision {
-                        self.name_conflicts.on_created(&scope, &kv.key, revision);
+                        self.name_conflicts.on_created(&scope, &kv.key, PrimaryRevision(revision));
                     }
                     Some(Write::Put { key: kv.key, value: kv.value })
                 }
@@ -213,12 +214,12 @@ impl Streaming {
                 Change::Filtered => None,
             };
             if decision == Decision::InScope && matches!(write, None | Some(Write::DeleteWaiting { .. })) {
-                shared.feed.filtered_at = revision;
+                shared.feed.filtered_at = PrimaryRevision(revision);
             }
             if let Some(Write::Delete { key }) = &write {
-                self.brake.on_delete(&shared.loss_policy(), key, revision);
+                self.brake.on_delete(&shared.loss_policy(), key, PrimaryRevision(revision));
             }
-            shared.feed.batcher.push_change(revision, write, kind);
+            shared.feed.batcher.push_change(PrimaryRevision(revision), write, kind);
         }
         if complete {
             shared.feed.batcher.end_revision();
@@ -237,7 +238,7 @@ impl Streaming {
         let keys = &shared.ctx.fence.keys;
         // Ignore an old change of the role. The session's start or a later commit has checked the role since, so it was
         // set again.
-        let is_recent = |event: &&Event| event.revision() >= shared.pipeline.last_commit_revision;
+        let is_recent = |event: &&Event| StandbyRevision(event.revision()) >= shared.pipeline.last_commit_revision;
         for event in events.iter().filter(|event| *event.key() == keys.role).filter(is_recent) {
             let role = match event {
                 Event::Put(kv) => Some(&kv.value[..]),
@@ -294,7 +295,7 @@ impl Streaming {
     }
 
     /// Records that the standby's watch has delivered all events up to `revision`.
-    pub(super) fn on_standby_progress(&mut self, revision: Revision) {
+    pub(super) fn on_standby_progress(&mut self, revision: StandbyRevision) {
         self.tracker.progress(revision);
     }
 
@@ -305,7 +306,7 @@ impl Streaming {
         let key = printable(event.key());
         match (self.witness_is_last, event) {
             (true, _) => {
-                let evidence = Evidence::UnappliedChange { key, revision };
+                let evidence = Evidence::UnappliedChange { key, revision: PrimaryRevision(revision) };
                 Err(Ended::Refused(SessionRefusal::OtherHistory { evidence }))
             }
             // The witness of a copy can be older than a deletion, which pages do not show. A put may have been filtered

@@ -5,12 +5,12 @@
 use std::collections::{BTreeMap, HashSet, VecDeque};
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Compare, Page};
 use etcd_sync_core::link::foreign::header;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::object::Header;
 use etcd_sync_core::object::object_key::ObjectKey;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 
 use crate::batch::{Batch, Write};
@@ -35,14 +35,14 @@ const GUARDED_MAX: usize = 125;
 #[derive(Debug, Default)]
 pub(crate) struct NameConflicts {
     /// Queued creations on the primary, in order.
-    creations: VecDeque<(Revision, Bytes)>,
+    creations: VecDeque<(PrimaryRevision, Bytes)>,
     /// A copy queued the changes up to this revision, and did not record which are creations.
-    unknown_until: Revision,
+    unknown_until: PrimaryRevision,
     /// Keys that the batch writes only if they are absent.
     guarded: BTreeMap<Bytes, Guarded>,
     reads_due: usize,
     /// Key and `create_revision` of each conflicting object.
-    found: Vec<(Bytes, Revision)>,
+    found: Vec<(Bytes, StandbyRevision)>,
     /// The batch was refused, and no conflicting object has been found yet.
     is_unexplained: bool,
     is_clearing: bool,
@@ -76,11 +76,11 @@ fn can_conflict(scope: &Scope, key: &[u8]) -> bool {
 
 impl NameConflicts {
     /// Creates the tracker. `queued` is the last revision that was queued before streaming started.
-    pub(super) fn new(queued: Revision) -> Self {
+    pub(super) fn new(queued: PrimaryRevision) -> Self {
         NameConflicts { unknown_until: queued, ..NameConflicts::default() }
     }
 
-    pub(super) fn on_created(&mut self, scope: &Scope, key: &Bytes, revision: Revision) {
+    pub(super) fn on_created(&mut self, scope: &Scope, key: &Bytes, revision: PrimaryRevision) {
         if can_conflict(scope, key) {
             self.creations.push_back((revision, key.clone()));
         }
@@ -147,7 +147,7 @@ impl NameConflicts {
             let is_deletable = other.as_ref().is_some_and(|header| header.finalizers.is_empty());
             if is_deletable && guarded.times < DELETIONS_PER_KEY_MAX {
                 guarded.times += 1;
-                self.found.push((key.clone(), found.create_revision));
+                self.found.push((key.clone(), StandbyRevision(found.create_revision)));
             } else {
                 // Drop the guard: the object is already the primary's, or has to be overwritten.
                 if other.is_some() {
@@ -172,7 +172,7 @@ impl NameConflicts {
         }
         let mut changes = Changes { purpose: Purpose::DeleteConflicts, ..Changes::default() };
         for (key, revision) in self.found.drain(..) {
-            changes.compares.push(Compare::CreateRevision { key: key.clone(), revision });
+            changes.compares.push(Compare::CreateRevision { key: key.clone(), revision: revision.get() });
             // A damaged key had a copy, so the standby lacks an object until the batch follows.
             if let Some(damage) = committer.standby.repairs.damage(&key) {
                 changes.ops.extend(committer.standby.record_deletion_op(committer.ctx, &key, damage.times));
@@ -186,8 +186,7 @@ impl NameConflicts {
     /// Records that the batch is being sent, and returns its compares.
     pub(super) fn on_sent(&mut self, batch: &Batch) -> Vec<Compare> {
         self.is_clearing = false;
-        let compares: Vec<Compare> =
-            self.guarded.keys().map(|key| Compare::CreateRevision { key: key.clone(), revision: 0 }).collect();
+        let compares: Vec<Compare> = self.guarded.keys().map(|key| Compare::absent(key.clone())).collect();
         self.sent = (!compares.is_empty()).then(|| batch.clone());
         compares
     }

@@ -1,9 +1,8 @@
 //! Chooses the next commit during streaming: a repair, the primary's changes, or only the checkpoint.
 
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::history::Witness;
 use etcd_sync_core::link::state::Checkpoint;
-use etcd_sync_core::scope::platform::Membership;
+use etcd_sync_core::revision::PrimaryRevision;
 
 use super::Streaming;
 use super::name_conflicts::BatchReadiness;
@@ -95,11 +94,12 @@ impl Streaming {
             self.deletion_repair.on_written(write.key());
             // The object may have joined a workload cluster since its change was classified.
             let is_deletion = matches!(write, Write::Delete { .. } | Write::DeleteWaiting { .. });
-            if is_deletion && shared.schema.kinds.platform.membership_of_key(write.key()) == Membership::Workload {
+            if is_deletion && shared.schema.kinds.platform.is_workload(write.key()) {
                 self.deletion_repair.recheck(write.key(), shared.ctx.now.ms);
             }
         }
-        let received = if shared.feed.batcher.is_empty() { shared.out.stats.received_revision } else { Revision::MAX };
+        let received =
+            if shared.feed.batcher.is_empty() { shared.out.stats.received_revision } else { PrimaryRevision::MAX };
         let ahead = shared.pipeline.last_sent().map_or(&shared.standby.checkpoint, |last| &last.checkpoint);
         let last_event = shared.history.identity.witness_at(batch.revision, received);
         let witness = match (batch.offset, last_event, batch.last.take()) {

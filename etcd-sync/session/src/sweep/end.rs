@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::revision::StandbyRevision;
 
 use super::Sweeping;
 use crate::Stats;
@@ -37,7 +38,7 @@ impl Sweeping {
             offset: 0,
             seen: self.seen.unwrap_or(standby.origins.revision_bounds.session_start),
             witness: self.findings.newest_change.clone(),
-            base: 0,
+            base: StandbyRevision::ZERO,
             accepted_deletions: None,
             installed_until: None,
             is_only_installation: false,

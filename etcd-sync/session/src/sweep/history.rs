@@ -1,10 +1,11 @@
 //! Looks up the origin of surplus keys in the standby's history, if the ledger does not cover them.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyRange, Revision, successor};
+use etcd_sync_core::etcd::kv::{KeyRange, successor};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::link::provenance::{HistoryRead, OriginLookup, is_own_revision};
 use etcd_sync_core::link::side::Side;
+use etcd_sync_core::revision::StandbyRevision;
 
 use super::Sweeping;
 use crate::context::Context;
@@ -30,7 +31,8 @@ impl Sweeping {
 
     /// Continues the lookups that wait for a read. An error means that the revision is compacted.
     pub(crate) fn on_history(&mut self, shared: &mut Shared, read: &HistoryRead, result: Result<Page, ReadFailure>) {
-        let found: Vec<Revision> = result.iter().flat_map(|page| &page.kvs).map(|kv| kv.mod_revision).collect();
+        let found: Vec<StandbyRevision> =
+            result.iter().flat_map(|page| &page.kvs).map(|kv| StandbyRevision(kv.mod_revision)).collect();
         for mut lookup in self.lookups.remove(read).unwrap_or_default() {
             match (read, found.first()) {
                 (HistoryRead::Marks(revision), _) if is_own_revision(*revision, &found) => {
@@ -60,7 +62,7 @@ fn keep_as_local(shared: &mut Shared, lookup: OriginLookup) {
         shared.out.note(Note::UnknownOrigin { key: lookup.key.clone() });
     }
     // Also record keys of unknown origin, or the next sweep would classify them as synchronized by their age.
-    shared.standby.ledger.add(lookup.key, 0, 0);
+    shared.standby.ledger.add(lookup.key, StandbyRevision::ZERO, StandbyRevision::ZERO);
 }
 
 pub(super) fn read_history(ctx: &Context, out: &mut Output, read: HistoryRead) {
@@ -70,9 +72,9 @@ pub(super) fn read_history(ctx: &Context, out: &mut Output, read: HistoryRead) {
             let copied = ctx.fence.keys.copied.clone();
             let (first, last) = if checkpoint < copied { (checkpoint, copied) } else { (copied, checkpoint) };
             let range = KeyRange { start: first, end: successor(&last) };
-            ReadRange { range, limit: 0, keys_only: true, revision: *revision }
+            ReadRange { range, limit: 0, keys_only: true, revision: revision.get() }
         }
-        HistoryRead::Version(key, revision) => ReadRange::single(key.clone(), true, *revision),
+        HistoryRead::Version(key, revision) => ReadRange::single(key.clone(), true, revision.get()),
     };
     out.read(ctx, Side::Standby, request, ReadFor::History(read));
 }

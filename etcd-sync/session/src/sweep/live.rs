@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::waiting::kind_of;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 
 use crate::batch::Write;
@@ -32,18 +33,24 @@ impl LiveKeys {
     }
 
     /// Handles applied writes. Must be called before `standby` is updated for them.
-    pub(super) fn on_applied(&mut self, scope: &Scope, standby: &StandbyState, writes: &[Write], revision: Revision) {
+    pub(super) fn on_applied(
+        &mut self,
+        scope: &Scope,
+        standby: &StandbyState,
+        writes: &[Write],
+        revision: StandbyRevision,
+    ) {
         for write in writes.iter().filter(|write| kind_of(scope, write.key()).is_some()) {
             let key = write.key();
             match write {
                 Write::Put { .. } => {
                     self.unclassified.remove(key);
-                    let created = self.non_surplus.get(key).map_or(revision, |kv| kv.create_revision);
+                    let created = self.non_surplus.get(key).map_or(revision, |kv| StandbyRevision(kv.create_revision));
                     let written = KeyValue {
                         key: key.clone(),
                         value: Bytes::new(),
-                        create_revision: created,
-                        mod_revision: revision,
+                        create_revision: created.get(),
+                        mod_revision: revision.get(),
                         lease: 0,
                     };
                     self.non_surplus.insert(key.clone(), written);

@@ -17,6 +17,7 @@ use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_session::batch::BatchLimits;
 use etcd_sync_session::{
@@ -188,7 +189,7 @@ impl Daemon {
         };
         let checkpoint = standby.checkpoint(&self.keys);
         let streamed = checkpoint.filter(|checkpoint| checkpoint.phase == Phase::Streaming);
-        let behind = streamed.as_ref().map_or(0, |checkpoint| primary.revision - checkpoint.revision);
+        let behind = streamed.as_ref().map_or(0, |checkpoint| PrimaryRevision(primary.revision) - checkpoint.revision);
         let is_long = self.carried.catch_up.changes(behind) >= self.backlog_min;
         let count = || self.scope.ranges().iter().map(|range| standby.range(range, Revision::MAX).count() as u64).sum();
         let standby_keys = is_long.then(count);
@@ -205,18 +206,18 @@ impl Daemon {
             platform: Default::default(),
             mode: StandbyMode::Acting,
             skew: Default::default(),
-            fence: Fence { keys: self.keys.clone(), leader_key, epoch },
+            fence: Fence { keys: self.keys.clone(), leader_key, epoch: StandbyRevision(epoch) },
             role: record(&self.keys.role).map(|kv| kv.value),
             checkpoint: marks[0].as_ref().map(|kv| kv.value.clone()),
-            last_write: marks.iter().flatten().map(|kv| kv.mod_revision).max().unwrap_or(0),
-            copied_revision: marks[1].as_ref().map_or(0, |kv| kv.mod_revision),
+            last_write: StandbyRevision(marks.iter().flatten().map(|kv| kv.mod_revision).max().unwrap_or(0)),
+            copied_revision: marks[1].as_ref().map_or(StandbyRevision::ZERO, |kv| StandbyRevision(kv.mod_revision)),
             local_keys: entries(&self.keys.local_prefix),
             waiting: self.waiting(standby),
-            standby_revision: standby.revision,
+            standby_revision: StandbyRevision(standby.revision),
             standby_cluster: standby.cluster,
             primary_cluster: primary.cluster,
             same_identity: None,
-            primary_revision: primary.revision,
+            primary_revision: PrimaryRevision(primary.revision),
             edited_keys: entries(&self.keys.edited_prefix),
             damaged: self.entries(standby, Damage::decode),
             finished: self.entries(standby, Finished::decode),
@@ -328,7 +329,7 @@ impl Daemon {
         };
         let of_primary = record.as_ref().filter(|record| record.primary == cluster);
         let checkpoint = standby.checkpoint(&self.keys);
-        let at_least = checkpoint.map_or(0, |checkpoint| checkpoint.revision);
+        let at_least = checkpoint.map_or(0, |checkpoint| checkpoint.revision.get());
         HistoryFacts {
             primary: raft(primary, of_primary.and_then(|record| mark(record.primary_raft, at_least))),
             standby: raft(standby, record.as_ref().and_then(|record| record.standby_raft)),
@@ -349,8 +350,8 @@ impl Daemon {
             let request = ReadRange::single(key.clone(), false, revision);
             primary.read(&request).map(|page| page.kvs.into_iter().next())
         };
-        let at = read(witness.revision)?;
-        let before = if at.is_none() && witness.deleted { read(witness.revision - 1)? } else { None };
+        let at = read(witness.revision.get())?;
+        let before = if at.is_none() && witness.deleted { read((witness.revision - 1).get())? } else { None };
         Some(witness.recognizes(at.as_ref(), before.as_ref()))
     }
 

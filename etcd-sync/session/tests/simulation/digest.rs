@@ -20,7 +20,7 @@ pub fn of(standby: &Model, keys: &StateKeys) -> u64 {
             Event::Put(kv) if is_checkpoint => {
                 let record = Checkpoint::decode(&kv.value).expect("the checkpoint is readable");
                 hash.bytes(record.phase.name().as_bytes());
-                hash.number(record.revision);
+                hash.number(record.revision.get());
                 hash.number(record.offset as i64);
             }
             Event::Put(kv) => hash.bytes(&kv.value),

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Op, Txn};
@@ -14,6 +15,7 @@ use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::history::{HistoryRecord, RaftMark};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_session::{CarryOver, Input, ReadFailure, RequestId, SessionRefusal};
 
@@ -526,7 +528,7 @@ impl Histories {
             }
             _ => None,
         });
-        record.unwrap_or(0)
+        record.unwrap_or(PrimaryRevision::ZERO).get()
     }
 
     fn approval_request(&self) -> Option<ApprovalRequest> {
@@ -546,7 +548,7 @@ impl Histories {
         let groups: BTreeSet<Group> = synchronized.keys().map(|key| Group::of(&self.scope, key)).collect();
         // Like `etcd-sync accept`, keep earlier approvals that are still valid.
         let before = self.standby.get(&self.daemon.keys.approval).map(|kv| Approval::decode(&kv.value));
-        let before = before.and_then(Result::ok).filter(|before| before.is_valid(cluster, self.now_ms));
+        let before = before.and_then(Result::ok).filter(|before| before.is_valid(cluster, UnixMs(self.now_ms)));
         let earlier = before.map_or_else(Vec::new, |before| {
             let last = EarlierApproval { topic: before.topic, evidence: before.evidence };
             before.earlier.into_iter().chain([last]).collect()
@@ -561,7 +563,7 @@ impl Histories {
             primary_raft: Some(RaftMark::of(&self.primary().raft())),
             groups: groups.into_iter().collect(),
             earlier,
-            given_ms: self.now_ms,
+            given_ms: UnixMs(self.now_ms),
             by: "operator".into(),
         };
         self.approved.insert(self.generations.len() - 1);
@@ -641,7 +643,7 @@ impl Histories {
         let Some(refusal) = self.daemon.refused.take() else { return };
         self.drop_session();
         let cluster = self.primary().cluster;
-        let Some(request) = refusal.approval_request(cluster, self.now_ms, "sim") else {
+        let Some(request) = refusal.approval_request(cluster, UnixMs(self.now_ms), "sim") else {
             assert!(matches!(refusal, SessionRefusal::HistoryInDoubt { .. }), "{refusal}");
             return;
         };
@@ -859,7 +861,7 @@ impl Histories {
             state.retain(|key, _| self.scope.in_scope(key) && !self.edited.contains(key) && !self.local.contains(key));
             state.into_iter().map(|(key, kv)| (key, kv.value)).collect::<BTreeMap<_, _>>()
         };
-        let expected = state_at(&self.generations[generation].model, record.revision);
+        let expected = state_at(&self.generations[generation].model, record.revision.get());
         let mut found = state_at(&self.standby, Revision::MAX);
         // Keys of unknown origin are kept, and `check` reports them.
         found.retain(|key, _| self.daemon.unknown_origin == 0 || expected.contains_key(key));
@@ -885,7 +887,9 @@ impl Histories {
             let session = self.daemon.session.as_ref();
             let is_current = session.is_some_and(|session| session.checkpoint().phase == Phase::Streaming);
             if record.as_ref().is_some_and(|record| {
-                record.phase == Phase::Streaming && (record.revision, record.offset) == (head, 0) && is_current
+                record.phase == Phase::Streaming
+                    && (record.revision, record.offset) == (PrimaryRevision(head), 0)
+                    && is_current
             }) {
                 let generation = self.generations.len() - 1;
                 return self.assert_exact(&record.expect("it is there"), generation);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Group};
@@ -243,7 +244,7 @@ impl Run {
             losses_max: None,
             resync: false,
             earlier: vec![],
-            given_ms: self.pair.now_ms,
+            given_ms: UnixMs(self.pair.now_ms),
             by: "operator".into(),
         };
         self.pair.standby.write(vec![Op::Put { key: keys.approval, value: approval.encode(), lease: 0 }]);

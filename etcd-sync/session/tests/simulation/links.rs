@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Op, TxnReply};
@@ -58,7 +59,7 @@ impl Links {
         };
         let mut links = Links {
             random: Random(seed),
-            now: Now { ms: 1_000, unix_ms: 1_700_000_000_000 },
+            now: Now { ms: 1_000, unix_ms: UnixMs(1_700_000_000_000) },
             primary: Model::new(ClusterId(1)),
             standby: Model::new(ClusterId(2)),
             daemons: (0..4).map(daemon).collect(),

@@ -8,6 +8,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, Revision, printable};
 use etcd_sync_core::link::approval::ApprovalRequest;
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_planner::procedure::loss_report;
 use etcd_sync_state::damage::{ChangeTracker, Damaged, TrackerBaseline};
 use etcd_sync_state::findings::comparison::Comparison;
@@ -41,7 +42,7 @@ impl World {
             self.counts.hit("loss during the brake");
             assert!(!reports_no_loss(&account), "the brake is on: {account:?}");
         }
-        account.add_primary_revision(self.primary.revision, self.now.unix_ms);
+        account.add_primary_revision(PrimaryRevision(self.primary.revision), self.now.unix_ms);
         let has_gap = [Cause::HistoryGap, Cause::NotCompared].iter().any(|cause| account.entry(cause).is_some());
         if checkpoint.phase != Phase::Streaming || has_gap {
             self.counts.hit("loss unknown");
@@ -74,7 +75,7 @@ impl World {
         let is_absent = |key: &Bytes| {
             self.standby.get(key).is_none() && self.standby.get(&self.daemons[0].keys.waiting_entry(key)).is_none()
         };
-        let primary = self.in_scope(&self.primary, checkpoint.revision).into_keys();
+        let primary = self.in_scope(&self.primary, checkpoint.revision.get()).into_keys();
         let missed_keys: Vec<String> = primary.filter(is_absent).map(|key| printable(&key)).collect();
         Comparison { missed: missed_keys.len() as u64, missed_keys, ..Comparison::default() }
     }
@@ -98,7 +99,7 @@ impl World {
             TrackerBaseline {
                 ledger_revision: checkpoint.seen,
                 classified_until: checkpoint.seen,
-                last_commit: 0,
+                last_commit: StandbyRevision::ZERO,
                 damaged,
                 position: checkpoint.revision,
             },
@@ -108,7 +109,7 @@ impl World {
             .filter(|event| event.revision() > self.standby.compacted)
             .for_each(|event| tracker.on_event(event));
         tracker.finish_revision();
-        let classify = |(key, revision): (Bytes, Revision)| {
+        let classify = |(key, StandbyRevision(revision)): (Bytes, StandbyRevision)| {
             let is_local = self.standby.at(&keys.local_entry(&key), revision - 1).is_some();
             let before = self.standby.at(&key, revision - 1).filter(|_| !is_local)?.clone();
             Damaged::classify(&self.scope, &Keyring::none(), before, self.standby.get(&key))
@@ -120,7 +121,7 @@ impl World {
         // Assume the worst case: the leader saw no revision of the primary beyond its checkpoint.
         let contact = PrimaryContact { revision: checkpoint.revision, at_ms: checkpoint.at_ms, stalled: false };
         let mut account = Account::at(Loss::new(checkpoint, Some(contact), self.now.unix_ms));
-        account.add_history(&damaged, self.standby.compacted <= checkpoint.seen);
+        account.add_history(&damaged, StandbyRevision(self.standby.compacted) <= checkpoint.seen);
         account.add_link_state(&state);
         account.add_last_comparison(self.last_comparison.as_ref(), &state);
         account

@@ -1,6 +1,7 @@
 //! Mass deletions on the primary, and the operator who approves them after the brake engages.
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Topic};
@@ -195,7 +196,7 @@ impl World {
         if self.random.below(30) > 0 {
             return;
         }
-        let approval = brake_approval(&stored.value, self.now.unix_ms);
+        let approval = brake_approval(&stored.value, self.now.unix_ms.get());
         self.counts.hit("accepted");
         self.mass.is_approved = true;
         let put = Op::Put { key: keys.approval.clone(), value: approval.encode(), lease: 0 };
@@ -243,7 +244,7 @@ pub fn brake_approval(stored: &[u8], given_ms: u64) -> Approval {
         primary_raft: None,
         groups,
         earlier: vec![],
-        given_ms,
+        given_ms: UnixMs(given_ms),
         by: "operator".into(),
     }
 }

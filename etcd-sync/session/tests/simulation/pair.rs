@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Op, Page};
@@ -176,7 +177,7 @@ impl Pair {
     fn store_approval_request(&mut self) {
         let refusal = self.daemon.refused.as_ref().expect("it was refused");
         let primary = self.primary.cluster;
-        if let Some(request) = refusal.approval_request(primary, self.now_ms, "holder") {
+        if let Some(request) = refusal.approval_request(primary, UnixMs(self.now_ms), "holder") {
             let key = self.keys().approval_request;
             self.standby.write(vec![Op::Put { key, value: request.encode(), lease: 0 }]);
         }

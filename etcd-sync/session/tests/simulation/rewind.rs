@@ -5,11 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_planner::rewind::standby::{Facts, Plan, Stored};
-use etcd_sync_undo_log::{Assembler, Ending, Moment, Recorder, StandbyRevision, UndoLog};
+use etcd_sync_undo_log::{Assembler, Ending, Moment, Recorder, RevisionEvents, UndoLog};
 
 use crate::model::Model;
 use crate::world::{Counts, World};
@@ -72,7 +74,13 @@ impl World {
     fn begin_recording(&self) -> Option<Recording> {
         let checkpoint = self.checkpoint().filter(|checkpoint| checkpoint.phase == Phase::Streaming)?;
         let (earliest, latest) = (Moment::of(&checkpoint), checkpoint.applied());
-        let log = UndoLog { earliest, latest, complete_ms: 0, resync_revision: 0, segments: Vec::new() };
+        let log = UndoLog {
+            earliest,
+            latest,
+            complete_ms: UnixMs::ZERO,
+            resync_revision: PrimaryRevision::ZERO,
+            segments: Vec::new(),
+        };
         let recorder = self.new_recorder(checkpoint);
         let damaged = self.lost.iter().chain(&self.edited).cloned();
         let unknown_before = damaged.chain(self.forgotten_local_keys(&recorder)).collect();
@@ -81,9 +89,10 @@ impl World {
 
     /// The local keys that a new recorder cannot know, because their creation was compacted before the ledger listed them.
     fn forgotten_local_keys(&self, recorder: &Recorder) -> Vec<Bytes> {
-        let compacted = recorder.ledger_revision() + 1..=self.standby.compacted;
-        let is_forgotten =
-            |key: &&Bytes| self.standby.get(key).is_some_and(|kv| compacted.contains(&kv.create_revision));
+        let compacted = recorder.ledger_revision() + 1..=StandbyRevision(self.standby.compacted);
+        let is_forgotten = |key: &&Bytes| {
+            self.standby.get(key).is_some_and(|kv| compacted.contains(&StandbyRevision(kv.create_revision)))
+        };
         self.local.iter().filter(is_forgotten).cloned().collect()
     }
 
@@ -91,21 +100,29 @@ impl World {
     fn new_recorder(&self, checkpoint: Checkpoint) -> Recorder {
         let keys = &self.daemons[0].keys;
         let local = entries(&self.standby, &keys.local_prefix).into_keys();
-        let mut recorder = Recorder::new(Arc::clone(&self.scope), keys, self.standby.revision, checkpoint, None, local);
-        let revisions = self.revisions_after(recorder.ledger_revision().max(self.standby.compacted));
+        let mut recorder = Recorder::new(
+            Arc::clone(&self.scope),
+            keys,
+            StandbyRevision(self.standby.revision),
+            checkpoint,
+            None,
+            local,
+        );
+        let revisions =
+            self.revisions_after(recorder.ledger_revision().max(StandbyRevision(self.standby.compacted)).get());
         revisions.iter().for_each(|revision| recorder.track_local(revision));
         recorder
     }
 
     fn record(&self, recorder: &mut Recorder) -> Result<(), Ending> {
-        for revision in self.revisions_after(recorder.seen()) {
+        for revision in self.revisions_after(recorder.seen().get()) {
             assert!(recorder.observe(&revision)?);
         }
         Ok(())
     }
 
-    fn revisions_after(&self, mut after: Revision) -> Vec<StandbyRevision> {
-        let (mut assembler, mut revisions) = (Assembler::new(after + 1), Vec::new());
+    fn revisions_after(&self, mut after: Revision) -> Vec<RevisionEvents> {
+        let (mut assembler, mut revisions) = (Assembler::new(StandbyRevision(after + 1)), Vec::new());
         while let Some((revision, events)) = self.standby.next_change(after + 1, &KeyRange::prefix(b"/")) {
             revisions.extend(assembler.on_events(&events, &self.standby.previous(&events), true));
             after = revision;
@@ -121,9 +138,10 @@ impl World {
         }
         log.segments.push(recorder.take_segment().0.compress());
         log.resync_revision = before + 1;
-        let expected = self.in_scope(&self.primary, before);
+        let expected = self.in_scope(&self.primary, before.get());
         for (key, earlier) in log.replay(before).expect("the log is valid") {
-            let may_differ = earlier.is_uncertain || unknown_before.contains(&key) || self.is_filtered(&key, before);
+            let may_differ =
+                earlier.is_uncertain || unknown_before.contains(&key) || self.is_filtered(&key, before.get());
             if let Some(version) = earlier.version.filter(|_| !may_differ) {
                 self.counts.hit("value from a resync");
                 assert_eq!(Some(&version.value), expected.get(&key), "{key:?} at revision {before}");
@@ -155,7 +173,7 @@ impl World {
         for change in &plan.changes {
             standby.write(change.ops(&keys).collect());
         }
-        self.count_rewind(log, target, &plan);
+        self.count_rewind(log, target.get(), &plan);
         for key in &plan.uncertain {
             let is_touched = self.standby.changes(key).any(|revision| !self.is_own_revision(revision));
             // A dependent that has just stopped waiting may be compared again.
@@ -163,14 +181,14 @@ impl World {
             assert!(is_touched || has_waited, "{key:?} is called uncertain, but only the synchronizer has written it");
         }
 
-        let (expected, found) = (self.in_scope(&self.primary, target), self.values(&standby, &keys));
+        let (expected, found) = (self.in_scope(&self.primary, target.get()), self.values(&standby, &keys));
         let replacements = self.lost.iter().filter(|key| self.standby.get(key).is_some());
         let local: BTreeSet<&Bytes> = self.local.iter().chain(replacements).collect();
         for key in expected.keys().chain(found.keys()) {
             let is_local = local.contains(key) || self.preexisting_shared_keys.contains(key);
             let may_differ = unknown_before.contains(key)
                 || plan.uncertain.contains(key)
-                || self.is_filtered(key, target)
+                || self.is_filtered(key, target.get())
                 || (is_local && !expected.contains_key(key))
                 || self.daemons.iter().any(|daemon| daemon.unknown_origin > 0) && !expected.contains_key(key);
             assert!(
@@ -182,7 +200,7 @@ impl World {
                 expected.get(key),
             );
         }
-        let is_known = |key: &&Bytes| !unknown_before.contains(*key) && !self.is_filtered(key, target);
+        let is_known = |key: &&Bytes| !unknown_before.contains(*key) && !self.is_filtered(key, target.get());
         for key in local.into_iter().filter(is_known).filter(|key| !expected.contains_key(*key)) {
             assert_eq!(standby.get(key), self.standby.get(key), "the rewind to {target} has changed a local key");
         }

@@ -5,6 +5,7 @@ use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::fence::mark;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_session::{BrakeLimits, SAVED_KEYS_MAX, SessionRefusal};
 
 use crate::objects;
@@ -56,7 +57,7 @@ fn standby_only_volume_is_backed_up_if_primary_creates_its_key_during_resync() {
         let keys = pair.keys();
         pair.standby.write(vec![volume(1), Op::Delete { key: keys.waiting_entry(&old.key) }, mark(&keys)]);
         let seen = pair.standby.revision;
-        edit_checkpoint(&mut pair, |record| Checkpoint { seen, ..record });
+        edit_checkpoint(&mut pair, |record| Checkpoint { seen: StandbyRevision(seen), ..record });
         (pair, old)
     };
     at_every_step(live, vec![delete(VOLUME)], &[volume(2)]);
@@ -124,7 +125,12 @@ fn copied(object: Op) -> impl Fn() -> (Pair, KeyValue) {
 
 /// Sets up the stored state of an interrupted, unapproved resync from a different history.
 fn interrupt_resync(pair: &mut Pair) {
-    edit_checkpoint(pair, |record| Checkpoint { phase: Phase::Resync, revision: 0, witness: None, ..record });
+    edit_checkpoint(pair, |record| Checkpoint {
+        phase: Phase::Resync,
+        revision: PrimaryRevision::ZERO,
+        witness: None,
+        ..record
+    });
     let key = pair.keys().history;
     pair.standby.write(vec![Op::Delete { key }]);
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Op, TxnReply};
@@ -14,6 +15,7 @@ use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::link::waiting::value_waits;
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_session::{CarryOver, Input, Now, ReadFailure};
 use etcd_sync_state::damage::{Damaged, repair_txn};
@@ -217,7 +219,7 @@ impl World {
             in_flight_max: 1 + random.below(4) as usize,
             fault_one_in: random.pick(&[25, 100, 400, 3_000]),
             random,
-            now: Now { ms: 1_000, unix_ms: 1_700_000_000_000 },
+            now: Now { ms: 1_000, unix_ms: UnixMs(1_700_000_000_000) },
             primary: Model::new(ClusterId(1)),
             standby: Model::new(ClusterId(2)),
             daemons: (0..2).map(|name| Daemon::new(name, Arc::clone(&scope))).collect(),
@@ -285,7 +287,7 @@ impl World {
         let rejoining = Rejoining {
             format: Rejoining::FORMAT,
             primary: self.primary.cluster,
-            from,
+            from: StandbyRevision(from),
             file: String::new(),
             saved: 0,
             at_ms: self.now.unix_ms,
@@ -313,7 +315,7 @@ impl World {
         self.advance_clock(passed);
         if self.random.below(2_000) == 0 {
             self.counts.hit("clock set back");
-            self.now.unix_ms -= HOUR_MS;
+            self.now.unix_ms = self.now.unix_ms - HOUR_MS;
         }
         if self.random.below(self.fault_one_in) == 0 {
             match self.random.below(5) {
@@ -535,13 +537,13 @@ impl World {
         assert!(is_leader, "a synchronizer that no longer leads has written");
         let after = self.checkpoint().expect("a commit leaves a checkpoint");
         // A checkpoint with an offset has not completed its revision.
-        let since = before.as_ref().map_or(0, |before| before.revision - i64::from(before.offset > 0));
+        let since = before.as_ref().map_or(0, |before| (before.revision - i64::from(before.offset > 0)).get());
         for op in &txn.success {
             self.assert_approved(op, before.as_ref().map(|before| before.phase), after.phase);
             if let Op::Delete { key } = op
                 && !self.local.contains(key)
                 && objects::is_job(key)
-                && after.revision <= since
+                && after.revision <= PrimaryRevision(since)
                 && self.primary.was_put(key, since + 1, Revision::MAX)
             {
                 // An outdated copy is deleted as a name conflict, because no resync could distinguish it from a local
@@ -580,7 +582,9 @@ impl World {
                         self.counts.hit("local key overwritten");
                     }
                 }
-                Op::Delete { key } if self.local.contains(key) && objects::is_job(key) && after.revision <= since => {
+                Op::Delete { key }
+                    if self.local.contains(key) && objects::is_job(key) && after.revision <= PrimaryRevision(since) =>
+                {
                     let is_put_later = self.primary.was_put(key, since + 1, Revision::MAX);
                     assert!(is_put_later, "the local key {key:?} was deleted, and nothing comes for it");
                     self.counts.hit("conflicting Job deleted");
@@ -592,11 +596,11 @@ impl World {
                 }
                 Op::Delete { key } if self.local.contains(key) => {
                     // The primary created and deleted the key within this transaction's revisions.
-                    let claimed = self.primary.was_put(key, since + 1, after.revision);
+                    let claimed = self.primary.was_put(key, since + 1, after.revision.get());
                     // A copy read the Job, and buffered it with its family.
                     let was_buffered = objects::is_job(key)
                         && after.phase != Phase::Streaming
-                        && self.primary.was_put(key, 1, after.revision);
+                        && self.primary.was_put(key, 1, after.revision.get());
                     // A waiting dependent becomes live with its owner.
                     let entry = self.standby.at(&self.daemons[0].keys.waiting_entry(key), reply.revision - 1);
                     let is_released = entry.is_some_and(|kv| objects::claim_of(&kv.value).is_some());
@@ -609,14 +613,17 @@ impl World {
                             .any(|revision| revision < reply.revision && self.is_own_revision(revision))
                         && self.standby.get(&self.daemons[0].keys.waiting_entry(key)).is_some();
                     assert!(
-                        (claimed && after.revision > since) || was_buffered || is_released || is_replaced,
+                        (claimed && after.revision > PrimaryRevision(since))
+                            || was_buffered
+                            || is_released
+                            || is_replaced,
                         "the local key {key:?} was deleted"
                     );
                     self.local.remove(key);
                 }
                 // A deletion ends the damage only if the primary lacks the key. Otherwise it precedes the repair of a
                 // recreated object.
-                Op::Delete { key } if self.primary.at(key, after.revision).is_none() => {
+                Op::Delete { key } if self.primary.at(key, after.revision.get()).is_none() => {
                     self.lost.remove(key);
                     self.edited.remove(key);
                 }
@@ -715,12 +722,14 @@ impl World {
         if record.phase != Phase::Streaming || record.offset != 0 {
             return;
         }
-        let expected = self.in_scope(&self.primary, record.revision);
+        let expected = self.in_scope(&self.primary, record.revision.get());
         let mut found = self.in_scope(&self.standby, Revision::MAX);
         let is_local = |key: &Bytes| {
             self.preexisting_shared_keys.contains(key) && self.is_in_local_ledger(key) && !expected.contains_key(key)
         };
-        found.retain(|key, _| !(self.local.contains(key) || is_local(key) || self.is_filtered(key, record.revision)));
+        found.retain(|key, _| {
+            !(self.local.contains(key) || is_local(key) || self.is_filtered(key, record.revision.get()))
+        });
         // Damaged keys may differ until they are repaired.
         let is_damaged = |key: &Bytes| self.lost.contains(key) || self.edited.contains(key);
         found.retain(|key, _| !is_damaged(key));
@@ -949,8 +958,14 @@ impl World {
         let touch = foreign::classify_damage(&self.scope, &Keyring::none(), &key, &before.value, value);
         let (touch, now) = (touch.unwrap_or(DamageKind::Edited), found.map_or(0, |kv| kv.mod_revision));
         let checkpoint = self.standby.at(&keys.checkpoint, revision).and_then(|kv| Checkpoint::decode(&kv.value).ok());
-        let damaged =
-            Damaged { before, damage_kind: touch, current_revision: now, edit: None, finished: None, existed_at: 0 };
+        let damaged = Damaged {
+            before,
+            damage_kind: touch,
+            current_revision: StandbyRevision(now),
+            edit: None,
+            finished: None,
+            existed_at: PrimaryRevision::ZERO,
+        };
         let txn = repair_txn(keys, self.scope.profiles(), &[&damaged.with_checkpoint(checkpoint.as_ref())]);
         self.trace(&txn.success, || format!("standby {}: repaired", self.standby.revision + 1));
         assert!(self.standby.txn(&txn).succeeded);
@@ -961,7 +976,7 @@ impl World {
             self.local.remove(&key);
         }
         // The restored value may itself be an unnoticed edit, which a session must then repair.
-        let revision = self.checkpoint().map_or(0, |record| record.revision);
+        let revision = self.checkpoint().map_or(0, |record| record.revision.get());
         let matches_primary =
             self.primary.at(&key, revision).map(|kv| &kv.value) == self.standby.get(&key).map(|kv| &kv.value);
         if matches_primary {
@@ -984,7 +999,7 @@ impl World {
         let seen = self.checkpoint()?.seen;
         // Changes up to `seen` were already classified, and matter only if they are recorded as damage.
         let entry = self.standby.get(&keys.edited_entry(key));
-        let from = if entry.is_some_and(|kv| Damage::decode(&kv.value).is_some()) { 0 } else { seen + 1 };
+        let from = if entry.is_some_and(|kv| Damage::decode(&kv.value).is_some()) { 0 } else { (seen + 1).get() };
         for revision in self.standby.changes(key).filter(|revision| *revision >= from) {
             first = if self.is_own_revision(revision) { None } else { first.or(Some(revision)) };
         }
@@ -999,7 +1014,8 @@ impl World {
     fn is_unlisted_local(&self, object: &KeyValue, revision: Revision) -> bool {
         let keys = &self.daemons[0].keys;
         let checkpoint = self.standby.at(&keys.checkpoint, revision).and_then(|kv| Checkpoint::decode(&kv.value).ok());
-        let is_covered = checkpoint.as_ref().is_some_and(|checkpoint| object.create_revision <= checkpoint.seen);
+        let is_covered =
+            checkpoint.as_ref().is_some_and(|checkpoint| StandbyRevision(object.create_revision) <= checkpoint.seen);
         if is_covered || self.is_own_revision(object.create_revision) || self.is_own_revision(object.mod_revision) {
             return false;
         }
@@ -1231,7 +1247,8 @@ impl World {
             self.maybe_approve();
             let record = self.checkpoint();
             if record.is_some_and(|record| {
-                record.phase == Phase::Streaming && (record.revision, record.offset) == (self.primary.revision, 0)
+                record.phase == Phase::Streaming
+                    && (record.revision, record.offset) == (PrimaryRevision(self.primary.revision), 0)
             }) && jobs_left == 0
                 && self.is_repaired()
                 && self.is_released()

@@ -143,7 +143,7 @@ impl<'a> Change for Accept<'a> {
         }
     }
 
-    async fn question(&self, report: &AcceptReport) -> Result<Option<Question>> {
+    async fn question(&self, _: &mut Self::Facts, report: &AcceptReport) -> Result<Option<Question>> {
         Ok(report.plan.as_ref().map(Plan::confirmation).map(|expected| Question {
             prompt: format!("Type {expected} to approve this, anything else to leave replication paused: "),
             expected,

@@ -2,9 +2,9 @@
 
 use anyhow::{Context, Result, ensure};
 use common_etcd::Etcd;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_inspect::links::others;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::link_names;
@@ -77,7 +77,7 @@ async fn abandon_run(shared: &Rejoin<'_>, etcd: &Etcd, run: &str) -> Result<()> 
 }
 
 /// Finds the other links whose values were saved for the promotion at revision `promoted_at`.
-pub async fn other_links(Pair { standby, keys, .. }: &Pair, promoted_at: Revision) -> Result<OtherLinks> {
+pub async fn other_links(Pair { standby, keys, .. }: &Pair, promoted_at: StandbyRevision) -> Result<OtherLinks> {
     let mut found = OtherLinks::default();
     let links = others(standby, keys).await.context("the links of this cluster cannot be read")?;
     for link in links.into_iter().filter(|link| link.checkpoint.exists()) {

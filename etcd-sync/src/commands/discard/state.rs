@@ -7,6 +7,7 @@ use etcd_sync_core::link::history::{self, HistoryComparison, unchanged_keys};
 use etcd_sync_core::link::passive::wants_passive;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_pair::link::record::{local_keys, read_recorded_keys, verify_witness};
 use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::discard::{Cluster, Facts, History, LocalKeys, classify_history, decide};
@@ -59,7 +60,7 @@ impl Observed {
                     at_ms: checkpoint.at_ms,
                     promoted_revision: None,
                 };
-                Some((promotion, stored.mod_revision))
+                Some((promotion, StandbyRevision(stored.mod_revision)))
             }
             (promotion, ..) => promotion,
         };
@@ -91,7 +92,7 @@ impl State {
             let ledger = local_keys(&shared.pair.standby, &shared.pair.keys).await;
             local = Some(LocalKeys {
                 ledger: ledger.context("the record of local keys cannot be read")?,
-                base: checkpoint.map_or(0, |checkpoint| checkpoint.base),
+                base: checkpoint.map_or(StandbyRevision::ZERO, |checkpoint| checkpoint.base),
                 last_write: record.last_write(),
                 promoted_at: *promoted_at,
             });

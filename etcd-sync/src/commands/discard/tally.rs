@@ -3,6 +3,7 @@
 use anyhow::Result;
 use bytes::Bytes;
 use etcd_sync_core::link::waiting::{WAITING_KEYS_MAX, WaitUntil, kind_of};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_planner::discard::Plan;
 use etcd_sync_planner::rejoin::{Divergence, KeyClass};
@@ -26,7 +27,7 @@ impl PlanBuilder {
     }
 
     pub fn add(&mut self, ClassifiedKey { class, key, old, new_revision, is_superseded, .. }: &ClassifiedKey) {
-        self.plan.add(key, *class, old.as_ref().map(|kv| kv.mod_revision), *new_revision);
+        self.plan.add(key, *class, old.as_ref().map(|kv| kv.mod_revision), (*new_revision).map(PrimaryRevision::get));
         self.plan.differences.superseded += u64::from(*is_superseded);
         let is_live = old.is_some() && !matches!(class, KeyClass::KeptLocal | KeyClass::NeverActivated);
         // Skip PersistentVolumeClaims and leave them to the copy, because bound claims stay live.

@@ -95,7 +95,7 @@ impl Change for Prune<'_> {
         report.plan.text(self.options.limit)
     }
 
-    async fn question(&self, report: &PruneReport) -> Result<Option<Question>> {
+    async fn question(&self, _: &mut Self::Facts, report: &PruneReport) -> Result<Option<Question>> {
         let count = report.plan.count();
         may_delete(count, self.options.deletion_limit, self.options.accept_deletions).or_else(refuse)?;
         if !self.options.confirm.dry_run {

@@ -7,8 +7,9 @@
 use anyhow::{Context, Result};
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
+use common_text::UnixMs;
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::rejoin::DisplayNames;
 use etcd_sync_state::journal::{Command, Run, Step};
@@ -25,8 +26,8 @@ pub struct Rejoin<'a> {
     pub pair: Pair,
     pub encryption: Encryption,
     pub(super) command: Command,
-    /// When the command was called, in Unix milliseconds.
-    pub(super) started_ms: u64,
+    /// When the command was called.
+    pub(super) started_ms: UnixMs,
 }
 
 impl<'a> Rejoin<'a> {
@@ -71,8 +72,10 @@ impl<'a> Rejoin<'a> {
     }
 
     /// The newest revision of the cluster that rejoins.
-    pub async fn standby_revision(&self) -> Result<Revision> {
+    pub async fn standby_revision(&self) -> Result<StandbyRevision> {
         let identity = self.pair.standby.identity().await;
-        Ok(identity.with_context(|| format!("the {} cannot be read", self.display_names().target))?.revision)
+        Ok(StandbyRevision(
+            identity.with_context(|| format!("the {} cannot be read", self.display_names().target))?.revision,
+        ))
     }
 }

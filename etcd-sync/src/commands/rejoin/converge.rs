@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use common_runtime::retry::{self, Retryable};
 use common_runtime::{Shutdown, ShutdownGuard};
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_daemon::Health;
 use etcd_sync_daemon::flags::{RewindConfig, RunConfig};
 use etcd_sync_inspect::comparison::compare;
@@ -76,7 +76,7 @@ impl Synchronizer {
 impl Rejoin<'_> {
     /// Waits until the old primary has reached the new primary's current revision. Returns the revision reached, and
     /// whether another synchronizer is running.
-    pub async fn converge(&self, synchronizer: &Synchronizer) -> Result<(Revision, bool)> {
+    pub async fn converge(&self, synchronizer: &Synchronizer) -> Result<(PrimaryRevision, bool)> {
         let target = self.pair.primary.identity().await;
         let target = target.with_context(|| format!("the {} cannot be read", self.display_names().source))?.revision;
         let deadline = Instant::now() + self.options.timeout;
@@ -94,7 +94,7 @@ impl Rejoin<'_> {
             let others = record.candidates.iter().any(|candidate| candidate.holder != self.options.holder);
             if let Some(checkpoint) = record.checkpoint.get()?
                 && checkpoint.phase == Phase::Streaming
-                && checkpoint.revision >= target
+                && checkpoint.revision >= PrimaryRevision(target)
                 && checkpoint.offset == 0
             {
                 return Ok((checkpoint.revision, others));

@@ -13,6 +13,7 @@ use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::waiting::value_waits;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::content::{self, CRDS, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
@@ -34,7 +35,7 @@ const KEYS_PAGE: i64 = 5_000;
 #[derive(Debug)]
 pub struct SaveResult {
     /// The old primary's revision before the first page was read. The watch covers later writes.
-    pub from: Revision,
+    pub from: StandbyRevision,
     /// The file; `None` when there was nothing to save.
     pub file: Option<String>,
     /// The number of saved values.
@@ -52,7 +53,7 @@ pub struct ClassifiedKey {
     /// The old primary's value.
     pub old: Option<KeyValue>,
     /// The revision that wrote the new primary's value, if it has one.
-    pub new_revision: Option<Revision>,
+    pub new_revision: Option<PrimaryRevision>,
     /// The old primary's value is superseded, and is not saved. Only set if the values are saved in etcd.
     pub is_superseded: bool,
 }
@@ -90,7 +91,7 @@ impl Rejoin<'_> {
     pub async fn empty_plan(&self, state: &RejoinState, divergence: Divergence) -> Result<Plan> {
         let Some(promotion) = state.promotion.clone() else { bail!("the record of the promotion is missing") };
         let mut plan = Plan::new(&self.config.link, state.clusters, divergence, promotion);
-        plan.compared_revision = self.pair.standby.identity().await?.revision;
+        plan.compared_revision = StandbyRevision(self.pair.standby.identity().await?.revision);
         plan.now_ms = now_ms();
         plan.endpoints = [&self.config.standby, &self.config.primary].map(|cluster| cluster.endpoints().join(", "));
         plan.has_handed_over =
@@ -124,7 +125,7 @@ impl Rejoin<'_> {
         let from = identity.revision;
         let mut file = backup.begin(state.clusters[0], from, to_save)?;
         // Start the watch before the first page, so that no later write is missed.
-        let recorder = self.record_writes(backup, state.clusters[0], from + 1);
+        let recorder = self.record_writes(backup, state.clusters[0], StandbyRevision(from + 1));
         let mut kept_local_keys = Vec::new();
         let walked = self.walk(state, &classifier, async |classified| {
             classified.iter().for_each(&mut observe);
@@ -155,7 +156,7 @@ impl Rejoin<'_> {
         let keys = file.keys();
         let role = role_unchanged(&self.pair.keys, state.old.role_entry.as_ref());
         let file = backup.finish(file, &self.pair, &role).await?.map(|location| location.name().to_owned());
-        Ok(SaveResult { from, file, keys, kept_local_keys, recorder })
+        Ok(SaveResult { from: StandbyRevision(from), file, keys, kept_local_keys, recorder })
     }
 
     async fn load_classifier(&self, state: &RejoinState, divergence: Divergence) -> Result<Classifier> {
@@ -253,7 +254,8 @@ impl Rejoin<'_> {
             new_is_local: new.as_ref().is_some_and(|kv| {
                 let created = kv.create_revision;
                 // A key that existed before the link began (`base`) was not written by a synchronizer, so it is local.
-                let predates_link = state.new_checkpoint.as_ref().is_some_and(|record| created <= record.base);
+                let predates_link =
+                    state.new_checkpoint.as_ref().is_some_and(|record| StandbyRevision(created) <= record.base);
                 classifier.local.contains(&kv.key) || predates_link || created > state.new_last_write
             }),
         };
@@ -263,8 +265,15 @@ impl Rejoin<'_> {
         let new_revision = new.as_ref().map(|kv| kv.mod_revision);
         let is_superseded = classifier.drops_superseded
             && !pair.old_filtered
-            && may_be_superseded(found, new_revision, &classifier.divergence);
-        ClassifiedKey { class: found, key, revision, old, new_revision, is_superseded }
+            && may_be_superseded(found, new_revision.map(PrimaryRevision), &classifier.divergence);
+        ClassifiedKey {
+            class: found,
+            key,
+            revision,
+            old,
+            new_revision: new_revision.map(PrimaryRevision),
+            is_superseded,
+        }
     }
 
     /// Reads both clusters in lockstep at their latest revisions. The old primary is the lead side of each chunk.
@@ -287,7 +296,7 @@ impl Rejoin<'_> {
         if let Some((first, last)) = only_old().min().zip(only_old().max()) {
             let wanted: HashSet<&Bytes> = only_old().collect();
             let range = KeyRange { start: first.clone(), end: successor(last) };
-            let request = ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision: divergence.promoted };
+            let request = ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision: divergence.promoted.get() };
             let mut pages = self.pair.primary.pages(request);
             while let Some(keys) = &mut keys_at_promotion {
                 match pages.next().await {

@@ -7,9 +7,10 @@ use anyhow::{Context, Result, bail};
 use common_etcd::{Etcd, WatchError, WatchMessage};
 use common_runtime::{retry, task};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
+use etcd_sync_core::etcd::kv::{Event, KeyValue};
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_planner::rejoin::DisplayNames;
 use etcd_sync_state::saved::SavedBy;
@@ -38,14 +39,14 @@ pub struct LateWrites {
     pub written: u64,
     pub deleted: u64,
     /// The revisions that were compacted before the watch could read them.
-    pub compacted_range: Option<(Revision, Revision)>,
+    pub compacted_range: Option<(StandbyRevision, StandbyRevision)>,
 }
 
 /// A task that watches and saves other clients' writes.
 #[derive(Debug)]
 pub struct WriteRecorder {
     task: JoinHandle<Result<LateWrites>>,
-    until: watch::Sender<Revision>,
+    until: watch::Sender<StandbyRevision>,
     names: DisplayNames,
 }
 
@@ -56,7 +57,7 @@ impl WriteRecorder {
     pub async fn record_during<T>(
         mut self,
         work: impl Future<Output = T>,
-        end: impl AsyncFnOnce() -> Result<Revision>,
+        end: impl AsyncFnOnce() -> Result<StandbyRevision>,
     ) -> Result<(T, LateWrites)> {
         let DisplayNames { command, target, .. } = self.names;
         let done = tokio::select! {
@@ -76,8 +77,8 @@ impl WriteRecorder {
 
 impl Rejoin<'_> {
     /// Starts saving the old primary's writes from the revision `from`. They are saved beside `backup`.
-    pub fn record_writes(&self, backup: &Backup, cluster: ClusterId, from: Revision) -> WriteRecorder {
-        let (until, receiver) = watch::channel(Revision::MAX);
+    pub fn record_writes(&self, backup: &Backup, cluster: ClusterId, from: StandbyRevision) -> WriteRecorder {
+        let (until, receiver) = watch::channel(StandbyRevision::MAX);
         let work = RecorderTask {
             etcd: self.pair.standby.clone(),
             scope: std::sync::Arc::clone(&self.config.scope),
@@ -102,19 +103,19 @@ struct RecorderTask {
     keys: StateKeys,
     backup: Backup,
     cluster: ClusterId,
-    from: Revision,
+    from: StandbyRevision,
     reason: Reason,
     file: Option<SavedFileWriter>,
     /// The events of the current revision.
     revision_events: Vec<Event>,
     is_own_revision: bool,
     /// The last revision that was fully processed.
-    processed_revision: Revision,
+    processed_revision: StandbyRevision,
     writes: LateWrites,
 }
 
 impl RecorderTask {
-    async fn run(mut self, mut until: watch::Receiver<Revision>) -> Result<LateWrites> {
+    async fn run(mut self, mut until: watch::Receiver<StandbyRevision>) -> Result<LateWrites> {
         let wanted = until.clone();
         while self.processed_revision < *wanted.borrow() {
             let ended = tokio::select! {
@@ -131,9 +132,10 @@ impl RecorderTask {
             match ended {
                 None => {}
                 Some(WatchError::Compacted { compact_revision, .. }) => {
-                    let (from, _) = self.writes.compacted_range.unwrap_or((self.processed_revision, 0));
-                    self.writes.compacted_range = Some((from, compact_revision + 1));
-                    self.processed_revision = self.processed_revision.max(compact_revision);
+                    let (from, _) =
+                        self.writes.compacted_range.unwrap_or((self.processed_revision, StandbyRevision::ZERO));
+                    self.writes.compacted_range = Some((from, StandbyRevision(compact_revision + 1)));
+                    self.processed_revision = self.processed_revision.max(StandbyRevision(compact_revision));
                 }
                 Some(error) => {
                     warn!(%error, "cannot watch the cluster that becomes the standby; retrying");
@@ -148,11 +150,12 @@ impl RecorderTask {
     }
 
     /// Processes events up to the revision `until`, or until the watch fails.
-    async fn watch(&mut self, until: &watch::Receiver<Revision>) -> Result<Option<WatchError>> {
-        let mut watch = match self.etcd.watch_ranges(&self.scope.standby_ranges(), self.processed_revision + 1).await {
-            Ok(watch) => watch,
-            Err(error) => return Ok(Some(error)),
-        };
+    async fn watch(&mut self, until: &watch::Receiver<StandbyRevision>) -> Result<Option<WatchError>> {
+        let mut watch =
+            match self.etcd.watch_ranges(&self.scope.standby_ranges(), (self.processed_revision + 1).get()).await {
+                Ok(watch) => watch,
+                Err(error) => return Ok(Some(error)),
+            };
         let mut sync_timer = interval(SYNC_INTERVAL);
         while self.processed_revision < *until.borrow() {
             let mut next = pin!(watch.next());
@@ -177,7 +180,7 @@ impl RecorderTask {
                     }
                 }
                 Ok(WatchMessage::Progress { revision }) => {
-                    self.processed_revision = self.processed_revision.max(revision)
+                    self.processed_revision = self.processed_revision.max(StandbyRevision(revision))
                 }
                 Err(error) => return Ok(Some(error)),
             }
@@ -189,7 +192,7 @@ impl RecorderTask {
     fn finish_revision(&mut self) -> Result<()> {
         let is_own_revision = std::mem::take(&mut self.is_own_revision);
         for event in std::mem::take(&mut self.revision_events) {
-            self.processed_revision = self.processed_revision.max(event.revision());
+            self.processed_revision = self.processed_revision.max(StandbyRevision(event.revision()));
             match event {
                 _ if is_own_revision => {}
                 Event::Put(kv) if self.scope.decide_kv(&kv) == Decision::InScope => {
@@ -211,7 +214,7 @@ impl RecorderTask {
             Some(file) => file,
             none => {
                 let backup = self.backup.for_later_values()?;
-                let file = backup.begin(self.cluster, self.from, 0)?.keep_on_drop();
+                let file = backup.begin(self.cluster, self.from.get(), 0)?.keep_on_drop();
                 self.writes.backup = Some(backup);
                 none.insert(file)
             }

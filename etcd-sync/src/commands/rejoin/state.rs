@@ -10,6 +10,7 @@ use etcd_sync_core::link::passive::{is_passive, wants_passive};
 use etcd_sync_core::link::rejoining::Resync;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_pair::link::holds::Holds;
@@ -76,7 +77,7 @@ impl Rejoin<'_> {
             Role::Standby => old_record.checkpoint.get().context("the standby's record cannot be used")?,
             _ => old_record.checkpoint.known(),
         };
-        let promotion = new_record.link_promotion()?;
+        let promotion = new_record.link_promotion()?.map(|(promotion, promoted)| (promotion, promoted.reversed()));
         let witness = new_checkpoint.as_ref().and_then(|checkpoint| checkpoint.witness.as_ref());
         let witness_recognized = match witness {
             Some(witness) => verify_witness(old, witness).await.context("the old primary cannot be read")?,
@@ -99,7 +100,7 @@ impl Rejoin<'_> {
         let facts = Facts {
             old_cluster: old_identity.cluster_id,
             new_cluster: new_identity.cluster_id,
-            old_revision: old_identity.revision,
+            old_revision: StandbyRevision(old_identity.revision),
             old_role: old_record.role(),
             new_role: new_record.role(),
             old_checkpoint,
@@ -147,7 +148,7 @@ impl Rejoin<'_> {
             promotion: facts.promotion.map(|(promotion, _)| promotion),
             old: old_record,
             writes: facts.old_checkpoint.map_or(0, |checkpoint| checkpoint.writes),
-            new_last_write: new_record.last_write(),
+            new_last_write: new_record.last_write().get(),
             new_checkpoint: facts.new_checkpoint,
             local: None,
         })

@@ -37,8 +37,9 @@ impl Rejoin<'_> {
         let mut candidates: Vec<&mut ClassifiedKey> = page.iter_mut().filter(|one| one.is_superseded).collect();
         let keys: Vec<Bytes> = candidates.iter().map(|one| one.key.clone()).collect();
         let new = &self.pair.primary;
-        let mut live = new.get_many(keys.iter().cloned(), divergence.promoted);
-        let mut waiting = new.get_many(keys.iter().map(|key| self.pair.keys.waiting_entry(key)), divergence.promoted);
+        let mut live = new.get_many(keys.iter().cloned(), divergence.promoted.get());
+        let mut waiting =
+            new.get_many(keys.iter().map(|key| self.pair.keys.waiting_entry(key)), divergence.promoted.get());
         for index in 0..candidates.len() {
             let rest = &mut candidates[index..];
             match tokio::try_join!(live.try_next(), waiting.try_next()) {

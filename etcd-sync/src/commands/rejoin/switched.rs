@@ -33,7 +33,7 @@ impl Rejoin<'_> {
         if let Some(leader) = record.candidates.into_iter().next() {
             return refuse(RejoinRefusal::StillSynchronized { holder: leader.holder });
         }
-        let revision = checkpoint.revision;
+        let revision = checkpoint.revision.reversed();
         let at_ms = checkpoint.at_ms;
         Ok(Some(ManualSwitch { endpoints: self.config.primary.endpoints().join(", "), revision, at_ms }))
     }

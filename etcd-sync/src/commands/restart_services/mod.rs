@@ -53,7 +53,7 @@ impl Change for RestartServices<'_> {
         report.plan.text()
     }
 
-    async fn question(&self, report: &ServicesReport) -> Result<Option<Question>> {
+    async fn question(&self, _: &mut Self::Facts, report: &ServicesReport) -> Result<Option<Question>> {
         let count = report.plan.count();
         let prompt = format!("Type the number of pods ({count}) to restart them, anything else to cancel: ");
         Ok((count > 0).then(|| Question { prompt, expected: count.to_string() }))

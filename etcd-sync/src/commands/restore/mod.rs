@@ -1,5 +1,6 @@
 //! `etcd-sync restore`: restores keys that were saved in a file or in etcd.
 
+mod discard;
 pub mod flags;
 mod report;
 mod restorer;
@@ -7,7 +8,7 @@ mod reverted;
 mod saved_values;
 mod source;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Error, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::fence::ensure_standby;
@@ -16,17 +17,18 @@ use etcd_sync_pair::link::compare::CheckError;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::{keys_for_writes, role};
 use etcd_sync_pair::link::snapshot::{applied_scope, read_snapshot};
-use etcd_sync_planner::restore::{Item, RestoreRefusal, State};
+use etcd_sync_planner::restore::{RestoreRefusal, State};
 use etcd_sync_planner::write_back::plan::NO_ADMISSION;
 use etcd_sync_state::saved::FileHeader;
 
+use self::discard::DiscardSaved;
 use self::flags::{RestoreConfig, RestoreSource};
-use self::report::{DiscardReport, RestoreReport};
+use self::report::RestoreReport;
 use self::restorer::Restorer;
-use self::saved_values::SavedValues;
 use self::source::Source;
+use super::change::{self, Change};
 use crate::executor::primary::PrimaryLookup;
-use crate::output::{Ending, OnRefusal, Outcome, refuse, show};
+use crate::output::{Ending, OnRefusal, Outcome, Question, refuse, show};
 
 const NOT_RESTORED: &str = "nothing was restored";
 const UNFINISHED: &str = "the restore did not finish; run the command again to restore the remaining keys";
@@ -42,7 +44,7 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Ending> {
     let scope = scope.context("this cluster's record cannot be read")?;
     let source = Source::read(&pair, &role, &scope, &encryption, &options.source).await?;
     if options.source == (RestoreSource::Saved { discard: true }) {
-        return discard(&source.place, &source.values, &source.items, &options).await;
+        return change::run(&DiscardSaved { source: &source, limit: options.limit }, options.confirm).await;
     }
     let restorer = Restorer {
         pair: &pair,
@@ -58,20 +60,8 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Ending> {
         states: Default::default(),
         has_conflict: Default::default(),
     };
-
-    restorer.plan().await?;
-    let checked = Box::pin(restorer.check()).await;
-    let mut report = show_plan(&restorer, &source, options.limit);
-
-    let result = async {
-        checked.on_refusal(NOT_RESTORED)?;
-        if !confirm(&restorer, &source, &options).await.on_refusal(NOT_RESTORED)? {
-            return Ok(Outcome::success_if(report.plan.is_good()));
-        }
-        execute(&restorer, &source, config.log.detail, &mut report).await
-    }
-    .await;
-    Ok(Ending::new(report, result))
+    let restore = Restore { restorer, source: &source, options: &options, logs_keys: config.log.detail };
+    change::run(&restore, options.confirm).await
 }
 
 /// Finds the primary of a standby, whose keys are not restored.
@@ -91,66 +81,79 @@ async fn find_primary<'a>(
     found.or_else(refuse).on_refusal(NOT_RESTORED)
 }
 
-fn show_plan(restorer: &Restorer<'_>, source: &Source, limit: usize) -> RestoreReport {
-    let plan = restorer.report();
-    if source.is_for_primary && source.items.iter().any(|item| restorer.scope.split(&item.key).is_some()) {
-        show(&common_text::wrap(NO_ADMISSION, "NOTE: ", "      "));
-    }
-    show(&source.title());
-    show(&plan.text(limit));
-    RestoreReport { file: source.head.clone(), origins: source.values.origins(), plan, result: None, cleared: 0, limit }
-}
-
-/// Returns whether there is something to write. An operator's "no" is a refusal.
-async fn confirm(restorer: &Restorer<'_>, source: &Source, options: &RestoreConfig) -> Result<bool> {
-    let count = restorer.with_state(|state| matches!(state, State::Absent | State::Reverted)).len() as u64;
-    let postponed = restorer.with_state(|state| matches!(state, State::AwaitsPromotion | State::Skipped(_)));
-    if count == 0 && postponed.is_empty() && source.head.is_none() && !source.items.is_empty() {
-        show("Nothing to restore. To delete the saved values, run `etcd-sync restore --saved --discard`.\n");
-    }
-    if options.confirm.dry_run || count == 0 {
-        return Ok(false);
-    }
-    options.confirm.ask_count(count, "restore them")?.or_refuse()?;
-    // The cluster may have changed while the prompt waited.
-    Box::pin(restorer.check()).await?;
-    Ok(true)
-}
-
-async fn execute(
-    restorer: &Restorer<'_>,
-    source: &Source,
+struct Restore<'a> {
+    restorer: Restorer<'a>,
+    source: &'a Source,
+    options: &'a RestoreConfig,
     logs_keys: bool,
-    report: &mut RestoreReport,
-) -> Result<Outcome> {
-    let written = Box::pin(restorer.restore(&source.order)).await;
-    let is_good = report.result.insert(restorer.report()).is_good();
-    if logs_keys {
-        for (item, state) in source.items.iter().zip(restorer.states.borrow().iter()) {
-            tracing::info!(key = %printable(&item.key), ?state, "restored");
-        }
-    }
-    written.context(UNFINISHED)?;
-    // Keep the saved values of keys that were not restored.
-    let restored = restorer.with_state(|state| matches!(state, State::Restored | State::Same));
-    report.cleared = source.values.clear(&source.place, restored.into_iter()).await.context(UNFINISHED)?;
-    Ok(Outcome::success_if(is_good))
 }
 
-/// Deletes everything that is saved on the standby.
-async fn discard(pair: &Pair, values: &SavedValues, items: &[Item], options: &RestoreConfig) -> Result<Ending> {
-    let mut report = DiscardReport { saved: items.iter().map(|item| printable(&item.key)).collect(), discarded: None };
-    show(&report.plan_text(options.limit));
-    if options.confirm.dry_run || items.is_empty() {
-        return Ok(Ending::new(report, Ok(Outcome::Success)));
+impl Change for Restore<'_> {
+    /// The obstacle that the checks have found. It is reported after the plan.
+    type Facts = Option<Error>;
+    type Plan = RestoreReport;
+
+    const ON_REFUSAL: Option<&'static str> = Some(NOT_RESTORED);
+
+    async fn read(&self) -> Result<Option<Error>> {
+        self.restorer.plan().await?;
+        Ok(Box::pin(self.restorer.check()).await.err())
     }
-    let confirmed = options.confirm.ask_count(items.len() as u64, "delete the saved values permanently")?.or_refuse();
-    if let Err(refusal) = confirmed.on_refusal("nothing was deleted") {
-        return Ok(Ending::new(report, Err(refusal)));
+
+    fn decide(&self, _: &Option<Error>) -> Result<RestoreReport> {
+        Ok(RestoreReport {
+            file: self.source.head.clone(),
+            origins: self.source.values.origins(),
+            plan: self.restorer.report(),
+            result: None,
+            cleared: 0,
+            limit: self.options.limit,
+        })
     }
-    let discarded = values.clear(pair, 0..items.len()).await?;
-    report.discarded = Some(discarded);
-    Ok(Ending::new(report, Ok(Outcome::success_if(discarded == items.len() as u64))))
+
+    fn plan_text(&self, report: &RestoreReport) -> String {
+        let Restore { restorer, source, .. } = self;
+        let mut text = String::new();
+        if source.is_for_primary && source.items.iter().any(|item| restorer.scope.split(&item.key).is_some()) {
+            text += &common_text::wrap(NO_ADMISSION, "NOTE: ", "      ");
+        }
+        text + &source.title() + &report.plan.text(report.limit)
+    }
+
+    async fn question(&self, obstacle: &mut Option<Error>, _: &RestoreReport) -> Result<Option<Question>> {
+        let Restore { restorer, source, .. } = self;
+        if let Some(obstacle) = obstacle.take() {
+            return Err(obstacle);
+        }
+        let count = restorer.with_state(|state| matches!(state, State::Absent | State::Reverted)).len() as u64;
+        let postponed = restorer.with_state(|state| matches!(state, State::AwaitsPromotion | State::Skipped(_)));
+        if count == 0 && postponed.is_empty() && source.head.is_none() && !source.items.is_empty() {
+            show("Nothing to restore. To delete the saved values, run `etcd-sync restore --saved --discard`.\n");
+        }
+        Ok((count > 0).then(|| Question::for_keys(count, "restore them")))
+    }
+
+    async fn execute(&self, _: Option<Error>, report: &mut RestoreReport) -> Result<Outcome> {
+        let Restore { restorer, source, .. } = self;
+        // The cluster may have changed while the prompt waited.
+        Box::pin(restorer.check()).await?;
+        let written = Box::pin(restorer.restore(&source.order)).await;
+        let is_good = report.result.insert(restorer.report()).is_good();
+        if self.logs_keys {
+            for (item, state) in source.items.iter().zip(restorer.states.borrow().iter()) {
+                tracing::info!(key = %printable(&item.key), ?state, "restored");
+            }
+        }
+        written.on_refusal("some keys may have been restored").context(UNFINISHED)?;
+        // Keep the saved values of keys that were not restored.
+        let restored = restorer.with_state(|state| matches!(state, State::Restored | State::Same));
+        report.cleared = source.values.clear(&source.place, restored.into_iter()).await.context(UNFINISHED)?;
+        Ok(Outcome::success_if(is_good))
+    }
+
+    fn outcome_of_plan(&self, report: &RestoreReport) -> Result<Outcome> {
+        Ok(Outcome::success_if(report.plan.is_good()))
+    }
 }
 
 /// Checks that the keys may be restored into this standby, and returns its checkpoint.

@@ -11,6 +11,7 @@ use common_runtime::clock::now_ms;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_inspect::links::links;
 use etcd_sync_inspect::roles::directed;
 use etcd_sync_pair::link::pair::Pair;
@@ -35,7 +36,7 @@ pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
     let pair = Pair::new(&config)?;
     let primary = pair.primary.identity().await.context("the primary's revision cannot be read")?;
     let record = read_snapshot(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
-    let revisions = Revisions { primary: primary.revision, standby: record.revision };
+    let revisions = Revisions { primary: PrimaryRevision(primary.revision), standby: record.revision };
     if revisions.watches_can_resume() {
         let report = RevisionsReport { revisions, steps: Vec::new(), is_announced: false, script: None };
         return Ok(Ending::new(report, Ok(Outcome::Success)));
@@ -49,7 +50,7 @@ pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
     let members = pair.standby.members().await.context("the members of the standby's etcd cannot be read")?;
     let members: Vec<Member> = members.into_iter().map(member).collect();
     let layout = layout(&config, &pair.standby, options.layout).await?;
-    let steps = steps(layout, &members, revisions.standby, revisions.bump(), is_announced).or_else(refuse)?;
+    let steps = steps(layout, &members, revisions.standby.get(), revisions.bump(), is_announced).or_else(refuse)?;
 
     let mut report = RevisionsReport { revisions, steps, is_announced, script: None };
     if options.prepare {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use common_etcd::Etcd;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_inspect::changes::changes_since;
 use etcd_sync_pair::link::pair::Pair;
@@ -30,11 +31,11 @@ pub(super) struct Changes<'a> {
 impl Changes<'_> {
     /// The primary's values at one of its revisions, for the keys that have changed since. Returns `None` if they cannot
     /// be read, as after a compaction. The caller then reports them as unknown.
-    pub(super) async fn in_primary_history(self, revision: Revision) -> Option<Values> {
+    pub(super) async fn in_primary_history(self, revision: PrimaryRevision) -> Option<Values> {
         let Pair { primary, keys, .. } = self.pair;
         let read = async {
-            primary.read(ReadRange::single(keys.role.clone(), true, revision)).await?;
-            self.read_values(primary, self.changed_keys(revision).await?, revision, |_| false).await
+            primary.read(ReadRange::single(keys.role.clone(), true, revision.get())).await?;
+            self.read_values(primary, self.changed_keys(revision).await?, revision.get(), |_| false).await
         };
         read.await
             .inspect_err(|error| debug!(error = format!("{error:#}"), "the primary's history cannot be read"))
@@ -45,14 +46,14 @@ impl Changes<'_> {
     /// the brake is on. Without `has_same_history`, the primary's history is not used.
     pub(super) async fn unapplied(
         self,
-        applied: Revision,
-        read_at: Revision,
+        applied: PrimaryRevision,
+        read_at: StandbyRevision,
         has_same_history: bool,
     ) -> Result<Values> {
         let keys = self.unapplied_keys(applied, has_same_history).await?;
         let local =
             local_keys(&self.pair.standby, &self.pair.keys).await.context("the standby's record cannot be read")?;
-        self.read_values(&self.pair.standby, keys, read_at, |key| local.contains(key)).await
+        self.read_values(&self.pair.standby, keys, read_at.get(), |key| local.contains(key)).await
     }
 
     /// Reads the waiting or else the live value of each key.
@@ -81,9 +82,9 @@ impl Changes<'_> {
         Ok(values)
     }
 
-    async fn changed_keys(self, after: Revision) -> Result<BTreeSet<Bytes>> {
+    async fn changed_keys(self, after: PrimaryRevision) -> Result<BTreeSet<Bytes>> {
         let mut keys = BTreeSet::new();
-        let read = changes_since(&self.pair.primary, self.scope, after, |event| {
+        let read = changes_since(&self.pair.primary, self.scope, after.get(), |event| {
             keys.insert(Bytes::copy_from_slice(event.key()));
             true
         });
@@ -91,7 +92,7 @@ impl Changes<'_> {
         Ok(keys)
     }
 
-    async fn unapplied_keys(self, applied: Revision, has_same_history: bool) -> Result<BTreeSet<Bytes>> {
+    async fn unapplied_keys(self, applied: PrimaryRevision, has_same_history: bool) -> Result<BTreeSet<Bytes>> {
         if has_same_history {
             match self.changed_keys(applied).await {
                 Ok(keys) => return Ok(keys),
@@ -115,12 +116,17 @@ impl Changes<'_> {
     }
 
     /// Adds those of `keys` that the primary lacks, or has written after `applied`.
-    async fn add_changed(self, keys: Vec<Bytes>, applied: Revision, changed: &mut BTreeSet<Bytes>) -> Result<()> {
+    async fn add_changed(
+        self,
+        keys: Vec<Bytes>,
+        applied: PrimaryRevision,
+        changed: &mut BTreeSet<Bytes>,
+    ) -> Result<()> {
         let mut found =
             self.pair.primary.read_many(keys.iter().map(|key| ReadRange::single(key.clone(), true, 0)).collect());
         for key in keys {
             let page = found.try_next().await.context("the primary cannot be read")?;
-            if page.and_then(|mut page| page.kvs.pop()).is_none_or(|kv| kv.mod_revision > applied) {
+            if page.and_then(|mut page| page.kvs.pop()).is_none_or(|kv| PrimaryRevision(kv.mod_revision) > applied) {
                 changed.insert(Bytes::copy_from_slice(&key));
             }
         }

@@ -3,11 +3,11 @@
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_pair::link::record::verify_witness;
 use etcd_sync_planner::rewind::time::When;
 use etcd_sync_planner::write_back::Selection;
@@ -73,7 +73,7 @@ async fn has_same_history(changes: Changes<'_>, record: &ClusterSnapshot) -> Res
     let Some(checkpoint) = record.checkpoint.get()?.filter(|_| is_standby(record)) else { return Ok(false) };
     let primary = &changes.pair.primary;
     if record.approval_request.get()?.is_some_and(|request| request.topic != Topic::Brake)
-        || primary.identity().await?.revision < checkpoint.revision
+        || PrimaryRevision(primary.identity().await?.revision) < checkpoint.revision
     {
         return Ok(false);
     }
@@ -107,7 +107,7 @@ impl Reader<'_> {
             later = replayed.values;
             if let Some(gap) = replayed.gap {
                 let promoted = promoted_at(stored).filter(|_| gap.ending == Ending::Promotion);
-                otherwise = AtUntil::UnknownAfter(if stored.is_current() { end } else { promoted.unwrap_or(0) });
+                otherwise = AtUntil::UnknownAfter(if stored.is_current() { end } else { promoted.unwrap_or_default() });
             }
             if let Some(gap) = gap.take_if(|gap| gap.after.revision >= end) {
                 offer.notes.push(format!("{gap}. These keys may have changed again then."));
@@ -134,7 +134,7 @@ impl Reader<'_> {
         let mut values = Values::new();
         // The brake lets the first deletions pass. Without an undo log, only the ones that it stopped can be restored.
         if let Some(StoredHistory { history, .. }) = self.logs.histories.last().filter(|stored| stored.is_current()) {
-            let mut since_ms = request.asked_ms.saturating_sub(BRAKE_WINDOW_MS);
+            let mut since_ms = request.asked_ms - BRAKE_WINDOW_MS;
             // The brake counts from zero after a resync or a promotion.
             let start_ms = history.span_start_before(request.asked_ms).unwrap_or(history.earliest().at_ms);
             if start_ms > since_ms {
@@ -201,7 +201,7 @@ impl Reader<'_> {
     }
 
     /// Like [`Reader::values_at`], for `--until`. That may lie beyond the standby's last change.
-    async fn values_at_end(&self, stored: &StoredHistory, asked: Asked) -> Result<(Revision, Replayed)> {
+    async fn values_at_end(&self, stored: &StoredHistory, asked: Asked) -> Result<(PrimaryRevision, Replayed)> {
         let nothing = |gap| Replayed { values: Values::new(), gap };
         let last = &stored.history.last().log;
         match (stored.history.resolve(asked), asked) {
@@ -227,7 +227,7 @@ impl Reader<'_> {
         }
     }
 
-    async fn in_primary_history(&self, stored: &StoredHistory, revision: Revision) -> Result<Option<Replayed>> {
+    async fn in_primary_history(&self, stored: &StoredHistory, revision: PrimaryRevision) -> Result<Option<Replayed>> {
         let is_followed =
             stored.record.checkpoint.get()?.is_some_and(|found| found.primary == stored.history.last().primary);
         if !(stored.is_current() && is_followed && self.has_same_history) {
@@ -238,9 +238,9 @@ impl Reader<'_> {
 }
 
 /// The target's revision of the promotion that has ended a history.
-fn promoted_at(stored: &StoredHistory) -> Option<Revision> {
+fn promoted_at(stored: &StoredHistory) -> Option<PrimaryRevision> {
     let is_target = stored.is_last && stored.record.role() == Role::Primary;
-    stored.record.promotion.entry().filter(|_| is_target).map(Promotion::promoted_at)
+    stored.record.promotion.entry().filter(|_| is_target).map(|entry| Promotion::promoted_at(entry).reversed())
 }
 
 /// Adds the values from before `newer` changes. A copy that the standby's clients displaced counts only for such a key.

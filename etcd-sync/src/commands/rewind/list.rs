@@ -3,10 +3,11 @@
 use anyhow::{Context, Result};
 use common_text::wrap;
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Condition;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::rewind::bursts::Source;
@@ -30,7 +31,7 @@ pub(super) struct ListReport {
     listing: Listing,
     reach: Reach,
     /// The primary's last revision that the standby has applied.
-    latest: Revision,
+    latest: PrimaryRevision,
     record: ClusterSnapshot,
     /// The changes that the listing cannot see.
     notes: Vec<String>,
@@ -135,7 +136,7 @@ struct ListJson<'a> {
     #[serde(flatten)]
     listing: &'a Listing,
     rewind: Reach,
-    latest_revision: Revision,
+    latest_revision: PrimaryRevision,
     paused: &'a Option<Condition>,
     paused_kinds: &'a Paused,
     notes: &'a [String],

@@ -5,10 +5,10 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use common_etcd::Etcd;
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::approval::{ApprovalRequest, Topic};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_pair::link::compare::CheckError;
 use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_pair::link::undo_log::{AllSpans, LogError, load_all};
@@ -132,7 +132,7 @@ impl StoredHistory {
         self.is_last && is_standby(&self.record) && self.history.last().may_continue()
     }
 
-    fn name(&self, revision: Revision) -> String {
+    fn name(&self, revision: PrimaryRevision) -> String {
         revision_text(revision, Some(self.history.last().log.earliest.at_ms))
     }
 

@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use common_etcd::Etcd;
 use common_kms::Encryption;
-use common_text::escape;
+use common_text::{UnixMs, escape};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::Header;
@@ -107,7 +107,7 @@ impl OpenSnapshot {
         Ok(true)
     }
 
-    async fn newest_object_ms(&self) -> Result<Option<u64>> {
+    async fn newest_object_ms(&self) -> Result<Option<UnixMs>> {
         let mut newest = None;
         for location in self.file.survey.newest.values() {
             newest = newest.max(self.header(&self.read(*location).await?).and_then(|header| header.created));
@@ -115,7 +115,7 @@ impl OpenSnapshot {
         Ok(newest
             .and_then(|seconds| u64::try_from(seconds).ok())
             .filter(|&seconds| seconds <= LAST_SECOND)
-            .map(|it| it * 1000))
+            .map(|seconds| UnixMs(seconds * 1000)))
     }
 
     async fn complete_selection(&mut self, configured: &Scope) -> Result<()> {

@@ -3,7 +3,7 @@
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
-use common_text::{ago, moment};
+use common_text::{UnixMs, ago, moment};
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::scope::Scope;
@@ -43,8 +43,8 @@ pub(super) struct SnapshotFacts {
     pub has_checksum: bool,
     /// The prefixes of its Kubernetes objects.
     pub prefixes: Vec<String>,
-    /// The creation time of its newest object, in Unix milliseconds.
-    pub newest_object_ms: Option<u64>,
+    /// The creation time of its newest object.
+    pub newest_object_ms: Option<UnixMs>,
     /// Whether it is not known to be of the live cluster. `None` if no cluster was read.
     pub other_cluster: Option<bool>,
 }

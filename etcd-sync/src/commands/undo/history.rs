@@ -8,9 +8,10 @@ use common_etcd::{Error, WatchError};
 use common_kms::Encryption;
 use common_text::count;
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::fence::is_primary;
 use etcd_sync_core::link::saved::Reason;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_inspect::saved::{SaveOutcome, exceeds_limits, save_for_run};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::undo::{ChangeKind, ChangedKey, UndoRefusal, classify_key};
@@ -24,14 +25,14 @@ pub struct HistorySincePromotion<'a> {
     pub config: &'a Config,
     pub pair: &'a Pair,
     pub encryption: &'a Encryption,
-    pub promoted: Revision,
+    pub promoted: StandbyRevision,
 }
 
 impl HistorySincePromotion<'_> {
     /// The keys in scope that changed after the promotion.
     pub async fn written(&self) -> Result<Vec<ChangedKey>> {
         let mut keys = BTreeSet::new();
-        let scan = changes_since(&self.pair.standby, &self.config.scope, self.promoted, |event| {
+        let scan = changes_since(&self.pair.standby, &self.config.scope, self.promoted.get(), |event| {
             keys.insert(event.key().clone());
             true
         });
@@ -41,9 +42,9 @@ impl HistorySincePromotion<'_> {
         })?;
         let mut written = Vec::new();
         let standby = &self.pair.standby;
-        let mut live = standby.get_many(keys.iter().cloned(), self.promoted);
+        let mut live = standby.get_many(keys.iter().cloned(), self.promoted.get());
         let mut waiting_value =
-            standby.get_many(keys.iter().map(|key| self.pair.keys.waiting_entry(key)), self.promoted);
+            standby.get_many(keys.iter().map(|key| self.pair.keys.waiting_entry(key)), self.promoted.get());
         let mut now = standby.get_many(keys.iter().cloned(), 0);
         for key in keys {
             let (live, waiting_value, now) =

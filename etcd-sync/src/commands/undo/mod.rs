@@ -12,11 +12,11 @@ use common_kms::Encryption;
 use common_text::{moment, wrap};
 use etcd_sync_compat::{plans, records};
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::fence::{is_standby, other_role};
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_inspect::links::others;
 use etcd_sync_inspect::roles::{FIRST_TIMEOUT, observe};
 use etcd_sync_pair::link::pair::Pair;
@@ -72,7 +72,7 @@ struct Promoted {
     record: ClusterSnapshot,
     promotion: Promotion,
     /// The promoted cluster's revision at that moment.
-    revision: Revision,
+    revision: StandbyRevision,
     checkpoint: Checkpoint,
     written: Vec<ChangedKey>,
 }
@@ -116,7 +116,7 @@ impl Change for Undo<'_> {
         format!("{}\n{}\n", wrap(&when, "", ""), text(written, SHOWN))
     }
 
-    async fn question(&self, _: &UndoReport) -> Result<Option<Question>> {
+    async fn question(&self, _: &mut Self::Facts, _: &UndoReport) -> Result<Option<Question>> {
         Ok(Some(Question::for_word("undo")))
     }
 
@@ -145,7 +145,7 @@ impl Change for Undo<'_> {
 }
 
 impl Undo<'_> {
-    fn history_since(&self, promoted: Revision) -> HistorySincePromotion<'_> {
+    fn history_since(&self, promoted: StandbyRevision) -> HistorySincePromotion<'_> {
         HistorySincePromotion { config: self.config, pair: &self.pair, encryption: &self.encryption, promoted }
     }
 

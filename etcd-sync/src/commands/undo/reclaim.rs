@@ -16,10 +16,12 @@ use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_planner::procedure::liveness::{Alive, SERVES_NOTHING};
 use etcd_sync_planner::procedure::{Confirmation as Needed, decide};
 use etcd_sync_planner::reclaim::{Plan, ReclaimRefusal};
+use etcd_sync_planner::volumes::Cordons;
 use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use super::flags::ReclaimArgs;
 use super::report::ReclaimReport;
+use crate::commands::change::{self, Change};
 use crate::executor::procedure::liveness::PrimaryProbe;
 use crate::executor::procedure::partition::probe_workloads;
 use crate::executor::role::BecomePrimary;
@@ -34,60 +36,92 @@ pub async fn run(config: Config, options: &ReclaimArgs, confirm: ConfirmArgs) ->
     let side = side_to_reclaim(&observed)?;
     let config = if side == Side::Primary { config.reversed() } else { config };
     let pair = Pair::new(&config)?;
-    let demoted = read_snapshot(&pair.standby, &pair.keys).await.context("the demoted cluster cannot be read")?;
-    let cordons = volumes::cordons(&config, &pair.standby).await;
-    let plan = |run: &str| Plan {
-        cordons: cordons.clone(),
-        reclaimed: config.standby.endpoints().join(", "),
-        lost: config.primary.endpoints().join(", "),
-        run: run.to_owned(),
-        reclaimed_at_ms: None,
-    };
-    let Role::Demoted { token } = demoted.role() else {
-        // An earlier attempt may have changed the role, and then lost the response.
-        return match demoted.reclaim.get()?.filter(|_| demoted.role() == Role::Primary) {
-            Some(reclaim) => {
-                let plan = Plan { reclaimed_at_ms: Some(reclaim.at_ms), ..plan(&reclaim.run) };
-                let outcome = if confirm.dry_run { Outcome::Success } else { Outcome::ActionRequired };
-                Ok(Ending::new(ReclaimReport { plan, is_done: true }, Ok(outcome)))
-            }
-            None => refuse(ReclaimRefusal::NotDemoted),
-        };
-    };
-    let plan = plan(&token);
-    let is_replaced = match observed.role(side.other()) {
-        None => false,
-        Some(Role::None) => true,
-        Some(_) => return refuse(ReclaimRefusal::OtherAnswers { endpoints: plan.lost }),
-    };
-    let probe = PrimaryProbe::new(&config, &pair).await?;
-    let guard = Guard { probe, options, confirm, is_replaced };
-    show(&plan.text());
-    let encryption = config.encryption_or_none();
-    let result = check_and_reclaim(&guard, BecomePrimary::new(&config, &pair, &encryption), &demoted, &token).await;
-    let is_done = matches!(result, Ok(Outcome::ActionRequired));
-    Ok(Ending::new(ReclaimReport { plan, is_done }, result))
+    let other_role = observed.role(side.other()).cloned();
+    change::run(&ReclaimCommand { config: &config, pair: &pair, options, confirm, other_role }, confirm).await
 }
 
-/// `run` is the run that demoted the cluster.
-async fn check_and_reclaim(
-    guard: &Guard<'_>,
-    operation: BecomePrimary<'_>,
-    demoted: &ClusterSnapshot,
-    run: &str,
-) -> Result<Outcome> {
-    let accepted = guard.confirm_down().await?;
-    if guard.confirm.dry_run {
-        return Ok(Outcome::Success);
+struct ReclaimCommand<'a> {
+    config: &'a Config,
+    pair: &'a Pair,
+    options: &'a ReclaimArgs,
+    confirm: ConfirmArgs,
+    /// The role of the cluster at the promoted one's endpoints, if any answers.
+    other_role: Option<Role>,
+}
+
+struct Facts<'a> {
+    demoted: ClusterSnapshot,
+    cordons: Cordons,
+    guard: Guard<'a>,
+    /// The sign of life that the operator has accepted.
+    accepted: Option<Alive>,
+}
+
+impl<'a> Change for ReclaimCommand<'a> {
+    type Facts = Facts<'a>;
+    type Plan = ReclaimReport;
+
+    async fn read(&self) -> Result<Facts<'a>> {
+        let ReclaimCommand { config, pair, options, confirm, .. } = *self;
+        let demoted = read_snapshot(&pair.standby, &pair.keys).await.context("the demoted cluster cannot be read")?;
+        let cordons = volumes::cordons(config, &pair.standby).await;
+        let probe = PrimaryProbe::new(config, pair).await?;
+        let guard = Guard { probe, options, confirm, is_replaced: self.other_role == Some(Role::None) };
+        Ok(Facts { demoted, cordons, guard, accepted: None })
     }
-    guard.confirm.ask_question(&Question::for_word("reclaim"))?.or_refuse()?;
-    // The cluster may have returned during the prompt.
-    if let Some(alive) = guard.probe_once().await.filter(|alive| Some(alive) != accepted.as_ref()) {
-        guard.check(Some(&alive), true)?;
+
+    fn decide(&self, Facts { demoted, cordons, .. }: &Facts<'a>) -> Result<ReclaimReport> {
+        let plan = |run: String| Plan {
+            cordons: cordons.clone(),
+            reclaimed: self.config.standby.endpoints().join(", "),
+            lost: self.config.primary.endpoints().join(", "),
+            run,
+            reclaimed_at_ms: None,
+        };
+        let Role::Demoted { token } = demoted.role() else {
+            // An earlier attempt may have changed the role, and then lost the response.
+            let Some(reclaim) = demoted.reclaim.get()?.filter(|_| demoted.role() == Role::Primary) else {
+                return refuse(ReclaimRefusal::NotDemoted);
+            };
+            let plan = Plan { reclaimed_at_ms: Some(reclaim.at_ms), ..plan(reclaim.run) };
+            return Ok(ReclaimReport { plan, is_done: true });
+        };
+        let plan = plan(token);
+        match self.other_role {
+            None | Some(Role::None) => Ok(ReclaimReport { plan, is_done: false }),
+            Some(_) => refuse(ReclaimRefusal::OtherAnswers { endpoints: plan.lost }),
+        }
     }
-    match operation.reclaim(demoted, &Reclaim::new(run, &guard.options.by, now_ms())).await? {
-        Committed::Applied(_) => Ok(Outcome::ActionRequired),
-        Committed::Outdated => refuse(ReclaimRefusal::Changed),
+
+    fn plan_text(&self, report: &ReclaimReport) -> String {
+        if report.is_done { String::new() } else { report.plan.text() }
+    }
+
+    async fn question(&self, facts: &mut Facts<'a>, report: &ReclaimReport) -> Result<Option<Question>> {
+        if report.is_done {
+            return Ok(None);
+        }
+        facts.accepted = facts.guard.confirm_down().await?;
+        Ok(Some(Question::for_word("reclaim")))
+    }
+
+    async fn execute(&self, facts: Facts<'a>, report: &mut ReclaimReport) -> Result<Outcome> {
+        let Facts { demoted, guard, accepted, .. } = facts;
+        // The cluster may have returned during the prompt.
+        if let Some(alive) = guard.probe_once().await.filter(|alive| Some(alive) != accepted.as_ref()) {
+            guard.check(Some(&alive), true)?;
+        }
+        let encryption = self.config.encryption_or_none();
+        let reclaim = Reclaim::new(&report.plan.run, &self.options.by, now_ms());
+        match BecomePrimary::new(self.config, self.pair, &encryption).reclaim(&demoted, &reclaim).await? {
+            Committed::Applied(_) => report.is_done = true,
+            Committed::Outdated => return refuse(ReclaimRefusal::Changed),
+        }
+        Ok(Outcome::ActionRequired)
+    }
+
+    fn outcome_of_plan(&self, _: &ReclaimReport) -> Result<Outcome> {
+        Ok(if self.confirm.dry_run { Outcome::Success } else { Outcome::ActionRequired })
     }
 }
 

@@ -87,7 +87,7 @@ impl Change for Unlink {
         report.plan.text()
     }
 
-    async fn question(&self, _: &UnlinkReport) -> Result<Option<Question>> {
+    async fn question(&self, _: &mut Self::Facts, _: &UnlinkReport) -> Result<Option<Question>> {
         let prompt = format!("Type {} to remove this record, anything else to cancel: ", self.link);
         Ok(Some(Question { prompt, expected: self.link.clone() }))
     }

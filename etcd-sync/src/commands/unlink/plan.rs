@@ -1,6 +1,6 @@
 //! Plans the removal of a link's record from a cluster. Synchronized keys are not changed.
 
-use common_text::{ago, count};
+use common_text::{UnixMs, ago, count};
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Checkpoint;
@@ -40,8 +40,7 @@ pub struct Facts {
     /// The names of the holds.
     pub holds: Vec<String>,
     pub has_gate: bool,
-    /// Now, in Unix milliseconds.
-    pub now_ms: u64,
+    pub now_ms: UnixMs,
 }
 
 /// The record that `unlink` would remove.
@@ -62,8 +61,7 @@ pub struct Plan {
     pub holds: Vec<String>,
     /// The cluster has the platform's gate, which is removed.
     pub has_gate: bool,
-    /// Now, in Unix milliseconds.
-    pub now_ms: u64,
+    pub now_ms: UnixMs,
 }
 
 impl Plan {
@@ -202,13 +200,14 @@ pub struct PlanJson<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use etcd_sync_core::revision::PrimaryRevision;
     use etcd_sync_state::fixture::checkpoint;
 
     fn plan(role: Role, others: &[&str]) -> Plan {
         Plan {
             link: "prod".into(),
             prefixes: Some("/registry/".into()),
-            checkpoint: Some(Checkpoint { revision: 7, at_ms: 1_000, ..checkpoint() }),
+            checkpoint: Some(Checkpoint { revision: PrimaryRevision(7), at_ms: UnixMs(1_000), ..checkpoint() }),
             role,
             others: others.iter().map(|&name| name.to_owned()).collect(),
             keys: 12,
@@ -216,7 +215,7 @@ mod tests {
             waiting: 0,
             holds: Vec::new(),
             has_gate: false,
-            now_ms: 2_000,
+            now_ms: UnixMs(2_000),
         }
     }
 

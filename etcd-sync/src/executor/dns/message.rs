@@ -148,7 +148,7 @@ pub fn sign(message: &mut Message, key: &TsigKey, fudge_s: u16) -> Result<Option
     };
     let signer = TSigner::new(key.secret.to_vec(), algorithm, fqdn(&key.name)?, fudge_s);
     let signer = signer.map_err(|error| error.to_string())?;
-    message.finalize(&signer, now_ms() / 1000).map_err(|error| error.to_string())
+    message.finalize(&signer, now_ms().seconds()).map_err(|error| error.to_string())
 }
 
 /// The response code, and the error of TSIG if there is one.

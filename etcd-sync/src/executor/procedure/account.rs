@@ -9,6 +9,7 @@ use etcd_sync_compare::check::Report;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision, from_printable};
 use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_inspect::damage::Scanner;
 use etcd_sync_inspect::links::links;
 use etcd_sync_pair::link::pair::Pair;
@@ -115,7 +116,7 @@ pub async fn add_live_revision(account: &mut Account, pair: &Pair, cluster: Clus
     if let Ok(Ok(identity)) = timeout(PRIMARY_TIMEOUT, pair.primary.identity()).await
         && identity.cluster_id == cluster
     {
-        account.add_primary_revision(identity.revision, now_ms());
+        account.add_primary_revision(PrimaryRevision(identity.revision), now_ms());
     }
 }
 

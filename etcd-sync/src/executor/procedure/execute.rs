@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::{Error, Result, bail};
 use common_runtime::traces::SPANS;
-use common_text::causes;
+use common_text::{UnixMs, causes};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::procedure::{SwitchRefusal, has_urgent_tasks, run_report};
 use etcd_sync_state::journal::{Command, Details, Outcome, PlannedStep, Run, State, Step};
@@ -42,8 +42,8 @@ pub struct Executor<'a> {
     pub pair: &'a Pair,
     /// The user and host that run the command.
     pub by: &'a str,
-    /// The start of the command, in Unix milliseconds.
-    pub started_ms: u64,
+    /// The start of the command.
+    pub started_ms: UnixMs,
     /// The directory for a copy of the journal.
     pub journal_folder: Option<&'a Path>,
 }

@@ -122,7 +122,7 @@ impl Journal {
         let id = self.run.id.clone().into_bytes().into();
         let mut compares = vec![Compare::ModRevision { key: key.clone(), revision: self.mod_revision }];
         compares.push(match self.mod_revision {
-            0 => Compare::CreateRevision { key: open_run.clone(), revision: 0 },
+            0 => Compare::absent(open_run.clone()),
             _ => Compare::Value { key: open_run.clone(), value: id },
         });
         let mut success = vec![Op::Put { key: key.clone(), value: value.clone(), lease: 0 }];

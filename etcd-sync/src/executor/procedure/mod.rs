@@ -19,6 +19,7 @@ use anyhow::Result;
 use common_kms::Encryption;
 use common_kube::Cluster;
 use common_runtime::clock::now_ms;
+use common_text::UnixMs;
 use etcd_sync_config::Config;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
@@ -52,8 +53,8 @@ pub struct Context<'a> {
     has_platform: bool,
     /// The transient error that left `has_platform` unknown. No run may be planned then.
     platform_error: Option<String>,
-    /// The start of the command, in Unix milliseconds.
-    started_ms: u64,
+    /// The start of the command.
+    started_ms: UnixMs,
 }
 
 impl<'a> Context<'a> {

@@ -11,12 +11,12 @@ use common_runtime::retry;
 use common_text::count;
 use etcd_sync_compat::roles::promotion_ops;
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Compare, Op};
 use etcd_sync_core::link::fence::{is_primary, other_role};
 use etcd_sync_core::link::reclaim::Reclaim;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_inspect::links::{Link, leaders, links};
 use etcd_sync_pair::link::gate::Gates;
@@ -194,7 +194,7 @@ impl<'a> BecomePrimary<'a> {
             .with_writes(finish);
         if request.needs_silence {
             let key = keys.primary_contact.clone();
-            change = change.with_condition(Compare::ModRevision { key, revision: record.contact_revision });
+            change = change.with_condition(Compare::ModRevision { key, revision: record.contact_revision.get() });
         }
         Ok((change, last))
     }
@@ -222,7 +222,10 @@ pub fn existing_promotion_outcome(record: &ClusterSnapshot, run: &str) -> Result
     })
 }
 
-fn promotion_outcome((phase, revision, offset): (Phase, Revision, u64), promoted_at: Revision) -> Outcome {
+fn promotion_outcome(
+    (phase, revision, offset): (Phase, PrimaryRevision, u64),
+    promoted_at: StandbyRevision,
+) -> Outcome {
     let position = match (phase, offset) {
         (Phase::Streaming, 0) => format!("consistent with revision {revision} of the old primary"),
         (Phase::Streaming, _) => {

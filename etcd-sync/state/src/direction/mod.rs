@@ -9,11 +9,12 @@ mod serving;
 mod tests;
 mod text;
 
+use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Direction, Side, Sides};
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, Phase};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
 use crate::snapshot::ClusterSnapshot;
 
@@ -74,7 +75,7 @@ impl ClusterRecord {
 pub struct CheckpointSource {
     pub id: ClusterId,
     /// The last revision of that cluster that was applied.
-    pub revision: Revision,
+    pub revision: PrimaryRevision,
     /// No first sync or resync is in progress.
     pub is_complete: bool,
 }
@@ -82,9 +83,9 @@ pub struct CheckpointSource {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PromotedAt {
     /// The revision of the promoted cluster.
-    pub revision: Revision,
-    /// Unix milliseconds, by the clock of the host that ran the command.
-    pub at_ms: u64,
+    pub revision: StandbyRevision,
+    /// By the clock of the host that ran the command.
+    pub at_ms: UnixMs,
 }
 
 /// The kind of an unfinished run.
@@ -275,7 +276,8 @@ pub fn is_promoted_later(cluster: &ClusterRecord, other: &ClusterRecord) -> Resu
     }
     let rank = |cluster: &ClusterRecord, other: &ClusterRecord| {
         let revisions = cluster.checkpoint.as_ref().zip(other.promotion);
-        let has_copied = revisions.is_some_and(|(followed, promoted)| followed.revision >= promoted.revision);
+        let has_copied =
+            revisions.is_some_and(|(followed, promoted)| followed.revision >= promoted.revision.reversed());
         let follows = follows(cluster, other);
         (cluster.checkpoint.is_some(), follows && has_copied, cluster.promotion.map(|promoted| promoted.at_ms), follows)
     };

@@ -1,3 +1,7 @@
+use common_text::UnixMs;
+use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
+
 use super::Direction::{Configured, Reversed};
 use super::*;
 
@@ -17,7 +21,11 @@ fn cluster(id: &str, role: Role) -> ClusterRecord {
 
 fn standby(id: &str, of: &str) -> ClusterRecord {
     ClusterRecord {
-        checkpoint: Some(CheckpointSource { id: of.parse().unwrap(), revision: 10, is_complete: true }),
+        checkpoint: Some(CheckpointSource {
+            id: of.parse().unwrap(),
+            revision: PrimaryRevision(10),
+            is_complete: true,
+        }),
         ..cluster(id, Role::Standby)
     }
 }
@@ -25,8 +33,12 @@ fn standby(id: &str, of: &str) -> ClusterRecord {
 /// A cluster that had copied revision `copied` of `over` when it was promoted at its own revision `revision`.
 fn promoted(id: &str, over: &str, copied: Revision, revision: Revision, at_ms: u64) -> ClusterRecord {
     ClusterRecord {
-        checkpoint: Some(CheckpointSource { id: over.parse().unwrap(), revision: copied, is_complete: true }),
-        promotion: Some(PromotedAt { revision, at_ms }),
+        checkpoint: Some(CheckpointSource {
+            id: over.parse().unwrap(),
+            revision: PrimaryRevision(copied),
+            is_complete: true,
+        }),
+        promotion: Some(PromotedAt { revision: StandbyRevision(revision), at_ms: UnixMs(at_ms) }),
         ..cluster(id, Role::Primary)
     }
 }
@@ -41,11 +53,16 @@ fn roles(primary: Option<&ClusterRecord>, standby: Option<&ClusterRecord>) -> Ro
 
 fn every_record(id: &str, peer: &str) -> Vec<Option<ClusterRecord>> {
     let followed = |id: &str, revision| Some(CheckpointSource { id: id.parse().unwrap(), revision, is_complete: true });
-    let promoted = |at_ms| Some(PromotedAt { revision: 20, at_ms });
+    let promoted = |at_ms| Some(PromotedAt { revision: StandbyRevision(20), at_ms });
     let mut all = vec![None];
     for role in [Role::None, Role::Standby, Role::Primary, demoted(), Role::Other("x".into())] {
-        for checkpoint in [None, followed(peer, 10), followed(peer, 30), followed("c", 30)] {
-            for promotion in [None, promoted(1), promoted(2)] {
+        for checkpoint in [
+            None,
+            followed(peer, PrimaryRevision(10)),
+            followed(peer, PrimaryRevision(30)),
+            followed("c", PrimaryRevision(30)),
+        ] {
+            for promotion in [None, promoted(UnixMs(1)), promoted(UnixMs(2))] {
                 for open_run in [None, Some(OpenRun::Copy), Some(OpenRun::Other)] {
                     let role = role.clone();
                     let checkpoint = checkpoint.clone();

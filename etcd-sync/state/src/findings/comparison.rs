@@ -2,8 +2,9 @@
 
 use std::collections::HashSet;
 
+use common_text::UnixMs;
 use etcd_sync_compare::check::Report;
-use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::revision::PrimaryRevision;
 
 /// The part of a key that identifies a Machine object, below any prefix.
 pub const MACHINES: &str = "/platform.tkestack.io/machines/";
@@ -31,7 +32,7 @@ pub enum LastComparison {
 pub struct Comparison {
     pub keys: u64,
     /// The primary's revision at which the keys were compared.
-    pub revision: Revision,
+    pub revision: PrimaryRevision,
     /// A synchronizer was running.
     pub synchronizer: bool,
     /// The number of keys that only the primary has.
@@ -47,8 +48,8 @@ pub struct Comparison {
     pub mismatched_keys: Vec<String>,
     /// The number of differences that were not examined.
     pub unproved: u64,
-    /// The end time, in Unix milliseconds by the monitor's clock. `None` for the preflight's own comparison.
-    pub ended_ms: Option<u64>,
+    /// The end time by the monitor's clock. `None` for the preflight's own comparison.
+    pub ended_ms: Option<UnixMs>,
 }
 
 impl Comparison {
@@ -82,7 +83,7 @@ impl Comparison {
     ///
     /// If the checkpoint has reached the compared revision and most listed keys have arrived, the unlisted ones count
     /// as unverified instead of missing.
-    pub fn remove_arrived(&mut self, arrived: &HashSet<String>, applied: Revision) {
+    pub fn remove_arrived(&mut self, arrived: &HashSet<String>, applied: PrimaryRevision) {
         let unnamed = self.missed.saturating_sub(self.missed_keys.len() as u64);
         self.missed_keys.retain(|key| !arrived.contains(key));
         self.too_large.take_if(|(key, _)| arrived.contains(key));

@@ -1,13 +1,13 @@
 //! Messages about objects that the standby's API server cannot read, for `status` and the preflight.
 
-use common_text::{ago, count};
+use common_text::{UnixMs, ago, count};
 use etcd_sync_core::link::read_back::ReadBack;
 
 pub const REMEDY: &str = "configure the standby's API server with the primary's encryption configuration and restart \
     it; its log names the key";
 
 /// Summarizes the read-back in one line.
-pub fn summary(read: &ReadBack, now_ms: u64) -> String {
+pub fn summary(read: &ReadBack, now_ms: UnixMs) -> String {
     match (&read.not_asked, unreadable(read)) {
         (_, Some(unreadable)) => format!("{unreadable}: {REMEDY}"),
         (Some(why), None) => format!("the standby's API server was not queried: {why}"),
@@ -32,12 +32,15 @@ mod tests {
 
     #[test]
     fn summary_says_whether_standby_api_server_can_read_objects_or_was_not_queried() {
-        let good = ReadBack { at_ms: 0, objects: 2, ..ReadBack::default() };
-        assert!(summary(&good, 60_000).contains("read all copied data (2 objects)"));
+        let good = ReadBack { at_ms: UnixMs::ZERO, objects: 2, ..ReadBack::default() };
+        assert!(summary(&good, UnixMs(60_000)).contains("read all copied data (2 objects)"));
         let not_asked = ReadBack { not_asked: Some("no address".into()), ..good.clone() };
-        assert!(summary(&not_asked, 0).ends_with("was not queried: no address") && unreadable(&not_asked).is_none());
+        assert!(
+            summary(&not_asked, UnixMs::ZERO).ends_with("was not queried: no address")
+                && unreadable(&not_asked).is_none()
+        );
         let bad = Unreadable { resource: "secrets".into(), why: "500".into() };
-        let text = summary(&ReadBack { unreadable: vec![bad], ..good }, 0);
+        let text = summary(&ReadBack { unreadable: vec![bad], ..good }, UnixMs::ZERO);
         assert!(text.starts_with("the standby's API server cannot read secrets (500): configure"), "{text}");
     }
 }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use common_text::count;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_undo_log::Moment;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -54,7 +54,7 @@ pub enum Action {
     VerifyDns { addresses: Vec<String> },
     ResolveInPod { domain: String, pod: String },
     Restart { selectors: Vec<String>, workload_clusters: Option<u64>, command: Option<String> },
-    FindDivergence { revision: Option<Revision> },
+    FindDivergence { revision: Option<StandbyRevision> },
     Save { values: u64, file: String },
     SaveReplaced,
     BecomeStandby { cluster: Option<ClusterId>, primary: ClusterId },
@@ -156,7 +156,7 @@ impl fmt::Display for Action {
             }
             Self::FindDivergence { revision } => match revision {
                 None => write!(f, "find unsynchronized writes"),
-                Some(0) => write!(f, "find unsynchronized writes (point of divergence unknown)"),
+                Some(StandbyRevision::ZERO) => write!(f, "find unsynchronized writes (point of divergence unknown)"),
                 Some(revision) => write!(f, "find unsynchronized writes after revision {revision}"),
             },
             Self::Save { values, file } => write!(f, "save {} in {file}", count(*values, "value")),

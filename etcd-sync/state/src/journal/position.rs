@@ -1,7 +1,8 @@
 //! The standby's replication position, which determines the writes that a failover may lose.
 
-use etcd_sync_core::etcd::kv::Revision;
+use common_text::UnixMs;
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_undo_log::Moment;
 use serde::{Deserialize, Serialize};
 
@@ -10,14 +11,14 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 pub struct Loss {
     /// The last revision of the primary that was applied.
-    pub applied_revision: Revision,
+    pub applied_revision: PrimaryRevision,
     /// If not 0, only this many changes of `applied_revision` were applied.
     pub offset: u64,
     /// The replication phase. During a copy, the standby matches no single revision of the primary.
     #[serde(default = "streaming", skip_serializing_if = "is_streaming")]
     pub phase: Phase,
-    /// The time of the checkpoint, in Unix milliseconds.
-    pub applied_ms: u64,
+    /// The time of the checkpoint.
+    pub applied_ms: UnixMs,
     /// The last contact with the primary, if the synchronizer recorded one.
     pub seen: Option<PrimaryContact>,
     /// The primary's revision as the monitor or the command saw it, if that is newer than
@@ -27,12 +28,12 @@ pub struct Loss {
     /// `applied_revision` is the target of a rewind. [`super::Run::set_account`] derives this stored field from the plan.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_rewound: bool,
-    /// The time at which the position was read, in Unix milliseconds.
-    pub now_ms: u64,
+    /// The time at which the position was read.
+    pub now_ms: UnixMs,
 }
 
 impl Loss {
-    pub fn new(checkpoint: &Checkpoint, seen: Option<PrimaryContact>, now_ms: u64) -> Loss {
+    pub fn new(checkpoint: &Checkpoint, seen: Option<PrimaryContact>, now_ms: UnixMs) -> Loss {
         let Checkpoint { revision, offset, phase, at_ms, .. } = *checkpoint;
         Loss {
             applied_revision: revision,

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::link::state::BadRecord;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -92,7 +93,7 @@ impl AcceptedRisks {
 pub struct Attempt {
     /// User and host.
     pub by: String,
-    pub at_ms: u64,
+    pub at_ms: UnixMs,
 }
 
 /// One execution of a step.
@@ -102,10 +103,10 @@ pub struct StepRecord {
     pub step: Step,
     /// The index in [`Run::attempts`].
     pub attempt: usize,
-    pub begun_ms: u64,
+    pub begun_ms: UnixMs,
     /// `None` if the step is running or was interrupted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ended_ms: Option<u64>,
+    pub ended_ms: Option<UnixMs>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<Outcome>,
     /// State for the next attempt. The step stores it before any action that is not idempotent.
@@ -129,9 +130,9 @@ pub enum State {
 #[serde(rename_all = "camelCase")]
 pub struct OutagePeriod {
     /// The start of the step `stop-writers`, or else of the command.
-    pub from_ms: u64,
+    pub from_ms: UnixMs,
     /// The time at which the domain was verified.
-    pub until_ms: u64,
+    pub until_ms: UnixMs,
 }
 
 impl StepRecord {
@@ -240,7 +241,7 @@ impl Run {
     }
 
     /// Records a new call of the command.
-    pub fn attempt(&mut self, by: &str, at_ms: u64) {
+    pub fn attempt(&mut self, by: &str, at_ms: UnixMs) {
         self.attempts.push(Attempt { by: by.to_owned(), at_ms });
     }
 
@@ -313,7 +314,7 @@ impl Run {
     }
 
     /// Records the start of a step, and keeps its note from an earlier attempt.
-    pub fn begin(&mut self, step: Step, at_ms: u64) {
+    pub fn begin(&mut self, step: Step, at_ms: UnixMs) {
         let attempt = self.attempts.len().saturating_sub(1);
         let note = self.note(step).cloned();
         self.steps.push(StepRecord { step, attempt, begun_ms: at_ms, ended_ms: None, outcome: None, note });
@@ -327,7 +328,7 @@ impl Run {
     }
 
     /// Records the end of the running step.
-    pub fn end(&mut self, outcome: Outcome, at_ms: u64) {
+    pub fn end(&mut self, outcome: Outcome, at_ms: UnixMs) {
         if let Some(last) = self.steps.last_mut() {
             last.ended_ms = Some(at_ms);
             last.outcome = Some(outcome);

@@ -1,8 +1,10 @@
 use std::collections::HashSet;
 
+use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::role::PromotionKind;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
 use super::*;
 use crate::fact::Fact;
@@ -23,15 +25,23 @@ fn promotion(run: &str) -> Promotion {
         run: run.into(),
         how: PromotionKind::Failover,
         primary: ClusterId(0xc1),
-        revision: 7,
+        revision: PrimaryRevision(7),
         offset: 0,
-        at_ms: 1,
+        at_ms: UnixMs(1),
     }
 }
 
 fn rejoining() -> Rejoining {
     let primary = ClusterId(0xc2);
-    Rejoining { format: Rejoining::FORMAT, primary, from: 140, file: String::new(), saved: 0, at_ms: 1, done: false }
+    Rejoining {
+        format: Rejoining::FORMAT,
+        primary,
+        from: StandbyRevision(140),
+        file: String::new(),
+        saved: 0,
+        at_ms: UnixMs(1),
+        done: false,
+    }
 }
 
 fn resync() -> Resync {
@@ -47,7 +57,7 @@ fn every_change() -> Vec<RoleChange> {
     vec![
         RoleChange::promote(keys, &promotion("r1"), Vec::new()),
         RoleChange::promote(keys, &promotion(Promotion::BY_HAND), Vec::new()),
-        RoleChange::reclaim(keys, &Reclaim::new("r1", "ada", 1)),
+        RoleChange::reclaim(keys, &Reclaim::new("r1", "ada", UnixMs(1))),
         RoleChange::demote(keys, "r1"),
         RoleChange::clear_demotion(keys, &ClusterSnapshot::default()),
         RoleChange::revert_promotion(keys, &checkpoint()),
@@ -111,7 +121,8 @@ fn cleared_demotion_restores_the_earlier_role() {
     let of_link =
         Fact::decode(entry(&"/a link's promotion".into(), self::promotion("r0").encode(), 4), Promotion::decode);
     assert_eq!(cleared(ClusterSnapshot { promotion: of_link, ..ClusterSnapshot::default() }), [delete(&keys.role)]);
-    let reclaim = Fact::decode(entry(&RECLAIM.into(), Reclaim::new("r0", "ada", 1).encode(), 4), Reclaim::decode);
+    let reclaim =
+        Fact::decode(entry(&RECLAIM.into(), Reclaim::new("r0", "ada", UnixMs(1)).encode(), 4), Reclaim::decode);
     assert_eq!(cleared(ClusterSnapshot { reclaim, ..ClusterSnapshot::default() }), [put(&keys.role, ROLE_PRIMARY)]);
 }
 
@@ -119,7 +130,10 @@ fn cleared_demotion_restores_the_earlier_role() {
 fn rejoin_treats_existing_keys_as_synchronized() {
     let other = StateKeys::new("other");
     let first = resync().checkpoint(&rejoining());
-    assert_eq!((first.phase, first.seen, first.base, first.writes), (Phase::Resync, 140, 0, 4));
+    assert_eq!(
+        (first.phase, first.seen, first.base, first.writes),
+        (Phase::Resync, StandbyRevision(140), StandbyRevision::ZERO, 4)
+    );
     assert_eq!((first.accepted_deletions, first.primary), (Some(7), ClusterId(0xc2)));
     let ops = rejoin().with_reset_of(&other).ops(&[]);
     assert!(ops.contains(&put(&keys().checkpoint, first.encode())));

@@ -1,7 +1,7 @@
 //! Typed actions. They become command lines and sentences only for display.
 
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::side::Side;
+use etcd_sync_core::revision::PrimaryRevision;
 
 use super::state::LastCheck;
 
@@ -64,7 +64,7 @@ pub enum Action {
         last_check: LastCheck,
     },
     /// Promotes the standby as it was at this revision of the primary.
-    FailoverTo(Revision),
+    FailoverTo(PrimaryRevision),
     ResumeFailover,
     ResumeSwitchover,
     /// Makes the old primary the standby.

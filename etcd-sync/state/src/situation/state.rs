@@ -1,9 +1,10 @@
 //! The observed state of a pair.
 
-use etcd_sync_core::etcd::kv::Revision;
+use common_text::UnixMs;
 use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::{Phase, PrimaryContact, STALLED_MS};
+use etcd_sync_core::revision::PrimaryRevision;
 
 /// The maximum age of a contact that counts as current. A leader records one every few seconds.
 const CONTACT_AGE_MAX_MS: u64 = 30_000;
@@ -29,7 +30,7 @@ pub struct ClusterState {
     /// The reason why replication into this cluster is paused.
     pub pause: Option<Pause>,
     /// The primary's revision before the deletions that passed the brake, if the standby can be rewound to it.
-    pub before_deletions: Option<Revision>,
+    pub before_deletions: Option<PrimaryRevision>,
     /// A synchronizer is a candidate in the link's leader election.
     pub has_synchronizer: bool,
     /// The synchronizer has a backlog and makes no progress.
@@ -193,6 +194,6 @@ pub fn is_stalled(phase: Option<Phase>, is_behind: bool, reported: bool, contact
 }
 
 /// Whether a synchronizer is running and has had recent contact with the primary.
-pub fn is_receiving(contact: Option<&PrimaryContact>, runs: bool, now_ms: u64) -> bool {
+pub fn is_receiving(contact: Option<&PrimaryContact>, runs: bool, now_ms: UnixMs) -> bool {
     contact.is_some_and(|contact| runs && now_ms.abs_diff(contact.at_ms) < CONTACT_AGE_MAX_MS)
 }

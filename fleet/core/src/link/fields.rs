@@ -1,5 +1,6 @@
 //! The spec and status of a Link. Unknown values are omitted, and times are in RFC 3339.
 
+use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -158,7 +159,9 @@ fn validate(spec: &Value, status: &Value) -> Result<Report, String> {
     for (field, time) in [("observedAt", &mut status.observed_at), ("verdictAt", &mut status.verdict_at)] {
         if let Some(text) = time {
             // Normalize the timestamp, because browsers accept fewer formats than this parser.
-            *text = common_text::moment(parse_time(text).ok_or_else(|| format!("status.{field} is not a valid time"))?);
+            *text = common_text::moment(UnixMs(
+                parse_time(text).ok_or_else(|| format!("status.{field} is not a valid time"))?,
+            ));
         }
     }
     Ok(Report { spec, status, problem: None })

@@ -1,6 +1,6 @@
 //! Derives a Link's status from the responses of a monitor. All ages are measured with the monitor's clock.
 
-use common_text::moment;
+use common_text::{UnixMs, moment};
 use serde::Deserialize;
 
 use super::fields::{ConsistencyResult, LinkStatus, NAME_CHARS_MAX, REASON_CHARS_MAX, truncate};
@@ -58,7 +58,7 @@ impl MonitorState {
             // A keys-only comparison reports zero mismatches without reading the values. In that case, use the count of
             // the last comparison that read them.
             status.mismatched = Some(last.mismatched).filter(|&count| last.deep || count > 0).or(mismatched);
-            status.verdict_at = last.ended_ms.map(moment);
+            status.verdict_at = last.ended_ms.map(UnixMs).map(moment);
         }
         (status.verdict, status.message) = match self.verdict() {
             Ok(_) if mismatched > Some(0) => (Some(ConsistencyResult::NotConsistent), None),
@@ -141,7 +141,7 @@ struct Comparison {
 
 impl Observed {
     fn status(&self) -> LinkStatus {
-        let empty_status = LinkStatus { observed_at: Some(moment(self.at_ms)), ..LinkStatus::default() };
+        let empty_status = LinkStatus { observed_at: Some(moment(UnixMs(self.at_ms))), ..LinkStatus::default() };
         // The monitor repeats the last known values of a cluster that it cannot read. Omit these stale values.
         if !self.standby.reachable {
             return empty_status;

@@ -12,6 +12,7 @@ use etcd_sync_fleet_core::registration::Phase;
 use etcd_sync_fleet_core::registration::agent::request_names;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt};
+use serde::Serialize;
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -73,7 +74,8 @@ pub async fn run(args: &Args, parent: &Cluster) -> Result<()> {
     common_runtime::stdout::print(&match args.output {
         Output::Text => format!("Approved cluster {} as {}/{}.\n", args.id, escape(&namespace), escape(&name)),
         Output::Json => {
-            format!("{:#}\n", json!({"clusterId": args.id, "key": args.key, "namespace": namespace, "name": name}))
+            let document = ApproveJson { cluster_id: args.id.clone(), key: args.key.clone(), name, namespace };
+            serde_json::to_string_pretty(&document)? + "\n"
         }
     });
     Ok(())
@@ -104,4 +106,14 @@ fn fingerprint(text: &str) -> Result<String, &'static str> {
     Some(text.trim().to_ascii_lowercase())
         .filter(|key| key.len() == 32 && key.bytes().all(|byte| byte.is_ascii_hexdigit()))
         .ok_or("expected 32 hexadecimal digits, as in the agent's log")
+}
+
+/// The document of `approve`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ApproveJson {
+    cluster_id: String,
+    key: String,
+    name: String,
+    namespace: String,
 }

@@ -14,6 +14,7 @@ use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::{ListParams, PostParams};
 use kube::{Api, ResourceExt};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::Output;
@@ -73,9 +74,8 @@ pub async fn run(args: &Args, parent: &Cluster) -> Result<ExitCode> {
         Err(error) => (name, "unknown", error.to_string()),
     });
     if args.output == Output::Json {
-        let checks =
-            rows.each_ref().map(|(name, result, message)| json!({"name": name, "result": result, "message": message}));
-        stdout::print(&format!("{:#}\n", json!({"checks": checks})));
+        let checks = rows.iter().map(|(name, result, message)| FindingJson { message, name, result }).collect();
+        stdout::print(&(serde_json::to_string_pretty(&CheckJson { checks })? + "\n"));
     } else {
         for (name, result, message) in &rows {
             let heading = format!("{result:<9}{name:<14}");
@@ -260,4 +260,17 @@ async fn get(parent: &Cluster, path: &str) -> Result<Value> {
         Err(error) if error.status() == Some(404) => Ok(Value::Null),
         result => Ok(result?),
     }
+}
+
+/// The document of `check`.
+#[derive(Serialize)]
+struct CheckJson<'a> {
+    checks: Vec<FindingJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct FindingJson<'a> {
+    message: &'a str,
+    name: &'a str,
+    result: &'a str,
 }

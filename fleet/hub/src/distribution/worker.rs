@@ -171,7 +171,7 @@ impl Worker {
 }
 
 fn now_ms() -> i64 {
-    clock::now_ms() as i64
+    clock::now_ms().signed()
 }
 
 /// The UID, the generation, which a deletion also increases, and the pause of a rollout.

@@ -48,7 +48,7 @@ impl Cache {
         let clusters = clusters.iter().map(|cluster| source::cluster(cluster, hub.last_heartbeat(cluster))).collect();
         let contents = self.lock();
         let is_current = contents.is_listed && contents.failed_at.is_none_or(|at| at.elapsed() < OUTAGE_GRACE);
-        is_current.then(|| Overview::new(&contents.index, clusters, now_ms()))
+        is_current.then(|| Overview::new(&contents.index, clusters, now_ms().get()))
     }
 
     /// Keeps the cache current. It relists after every failure, because a resumed watch sends no event that shows its

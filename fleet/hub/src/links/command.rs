@@ -8,7 +8,7 @@ use anyhow::{Result, bail};
 use common_kube::paging::{continue_token, page_params};
 use common_kube::request;
 use common_runtime::clock::now_ms;
-use common_text::{count, escape, escape_json, moment, short_age, wide_table, wrap};
+use common_text::{UnixMs, count, escape, escape_json, moment, short_age, wide_table, wrap};
 use etcd_sync_fleet_api::cluster::{Lease, ManagedCluster};
 use etcd_sync_fleet_core::link::{Cluster, Health, Index, Overview, Row, Summary, truncate};
 use etcd_sync_fleet_core::names::AGENT_LEASE;
@@ -39,7 +39,7 @@ pub async fn list(args: ListArgs, client: Client) -> Result<ExitCode> {
     for_each(&client, |link| source::insert(&mut index, &link)).await?;
     for_each(&client, |cluster| registered.push(cluster)).await?;
     let clusters = stream::iter(registered).map(|cluster| with_heartbeat(&client, cluster));
-    let overview = Overview::new(&index, clusters.buffered(LEASE_READS_MAX).collect().await, now_ms());
+    let overview = Overview::new(&index, clusters.buffered(LEASE_READS_MAX).collect().await, now_ms().get());
     let text = match args.output {
         Output::Text => text(&overview),
         Output::Json => escape_json(&serde_json::to_string_pretty(&overview)?) + "\n",
@@ -130,7 +130,7 @@ fn cells(row: &Row, now_ms: u64) -> [String; 8] {
 fn problem(row: &Row) -> String {
     let cluster = row.cluster.as_ref();
     let heartbeat = cluster.and_then(|cluster| cluster.last_heartbeat_ms);
-    let heartbeat = heartbeat.map(|ms| format!("; last heartbeat at {}", moment(ms))).unwrap_or_default();
+    let heartbeat = heartbeat.map(|ms| format!("; last heartbeat at {}", moment(UnixMs(ms)))).unwrap_or_default();
     let name = cluster.map_or("-", |cluster| &cluster.name);
     wrap(&format!("{name} ({}): {}{heartbeat}", row.namespace, escape(&row.reason)), "", "    ")
 }

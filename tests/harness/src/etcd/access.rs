@@ -96,7 +96,7 @@ impl Cluster {
         if login {
             command.env("ETCDCTL_USER", USER).env("ETCDCTL_PASSWORD", PASSWORD);
         }
-        command.arg("--command-timeout=60s").args(args);
+        command.arg(format!("--command-timeout={}s", crate::exact::WAIT_TIMEOUT.as_secs())).args(args);
         run_tool("etcdctl", command, args).await
     }
 

@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::{Event, KeyRange};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Topic};
@@ -83,7 +84,7 @@ async fn accept(link: &Link, request: &ApprovalRequest) -> Result<()> {
         primary_raft: None,
         groups,
         earlier: vec![],
-        given_ms: SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis() as u64,
+        given_ms: UnixMs(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis() as u64),
         by: "operator".into(),
     };
     link.standby.put(&link.keys.approval, approval.encode()).await?;

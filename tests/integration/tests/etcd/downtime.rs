@@ -71,7 +71,7 @@ async fn deletions_arrive(compacted: Compacted) -> Result<()> {
         if compacted == Compacted::Both {
             link.standby.compact(link.standby.revision().await?).await?;
         }
-        let before = link.checkpoint().await?.map_or(0, |checkpoint| checkpoint.revision);
+        let before = link.checkpoint().await?.map_or(0, |checkpoint| checkpoint.revision.get());
         ensure!(before < link.primary.revision().await?, "the record is ahead: nothing was compacted away");
 
         link.expire_leader().await?;

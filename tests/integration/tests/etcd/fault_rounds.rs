@@ -257,7 +257,7 @@ impl Rounds {
         let is_restore = matches!(fault, Fault::RestorePrimary { .. } | Fault::RestoreStandby);
         await_until("equal, or paused for approval", WAIT_TIMEOUT, || async {
             let is_asked = self.approval_request().await?.is_some();
-            let checkpoint = self.link.checkpoint().await?.map_or(0, |checkpoint| checkpoint.revision);
+            let checkpoint = self.link.checkpoint().await?.map_or(0, |checkpoint| checkpoint.revision.get());
             let resumed = !is_restore && checkpoint >= target;
             Ok((!is_asked && !resumed).then(|| format!("at {checkpoint} of {target}")))
         })

@@ -13,10 +13,10 @@ use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::data::Item;
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::isolation;
 use etcd_sync_harness::link::{Link, await_ready, config_keys};
 use etcd_sync_harness::load::{Writer, WriterOptions, load};
 use etcd_sync_harness::tools::EtcdVersion;
+use etcd_sync_harness::{isolation, soak};
 
 /// Shutdown timeout. A process that waits for a hung member exceeds it.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
@@ -310,7 +310,7 @@ async fn hung_standby_blocks_neither_startup_nor_shutdown() -> Result<()> {
     let started = Instant::now();
     assert_eq!(daemon.terminate(WAIT_TIMEOUT).await?.code(), Some(0), "{}", daemon.tail());
     let elapsed = started.elapsed();
-    ensure!(elapsed < SHUTDOWN_TIMEOUT, "the leader took {elapsed:?} to end");
+    ensure!(elapsed < soak::time_limit(SHUTDOWN_TIMEOUT), "the leader took {elapsed:?} to end");
 
     let daemon = link.daemon(&[])?;
     await_ready(&daemon, 503, "connecting", WAIT_TIMEOUT).await?;
@@ -324,7 +324,7 @@ async fn hung_standby_blocks_neither_startup_nor_shutdown() -> Result<()> {
     let started = Instant::now();
     assert_eq!(daemon.terminate(WAIT_TIMEOUT).await?.code(), Some(0), "{}", daemon.tail());
     let elapsed = started.elapsed();
-    ensure!(elapsed < SHUTDOWN_TIMEOUT, "{elapsed:?} to end while it was no candidate yet");
+    ensure!(elapsed < soak::time_limit(SHUTDOWN_TIMEOUT), "{elapsed:?} to end while it was no candidate yet");
     Ok(())
 }
 

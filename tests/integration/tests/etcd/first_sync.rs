@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_harness::compare::{await_true, dump};
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::data;
@@ -222,6 +223,7 @@ async fn compact_every_second(cluster: &Cluster, compactions: &AtomicU64) -> Res
 /// Waits for the extra checkpoint that follows a first sync of [`config_keys`], once the daemon has watched its own writes.
 pub async fn await_checkpoint_covers_copy(link: &Link) -> Result<()> {
     let copied = link.standby.get(&config_keys(1)[0]).await?.context("the key was not copied")?.create_revision;
-    let is_covered = || async { Ok(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.seen >= copied)) };
+    let is_covered =
+        || async { Ok(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.seen >= StandbyRevision(copied))) };
     await_true("the checkpoint covers the copy", WAIT_TIMEOUT, is_covered).await
 }

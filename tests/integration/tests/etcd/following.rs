@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::data::Random;
@@ -135,7 +136,7 @@ async fn monitor_detects_unapplied_changes_and_has_no_result_if_primary_hangs() 
 
     daemon.pause()?;
     let mut checkpoint = link.checkpoint().await?.context("a checkpoint")?;
-    checkpoint.revision = link.primary.put("/registry/secrets/apps/never-sent", "lost").await?;
+    checkpoint.revision = PrimaryRevision(link.primary.put("/registry/secrets/apps/never-sent", "lost").await?);
     link.standby.put(&link.keys.checkpoint, checkpoint.encode()).await?;
     let report = check(&monitor).await?;
     ensure!(

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::etcd::kv::{Event, Revision};
 use etcd_sync_core::link::state::{Checkpoint, ROLE_PRIMARY};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::STATE_ROOT;
 use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::daemon::{Daemon, run_command};
@@ -53,7 +54,7 @@ impl Fixture {
     async fn await_epoch(&self, epoch: Revision) -> Result<()> {
         await_until("the new leader's epoch is in the checkpoint", WAIT_TIMEOUT, || async {
             let found = self.link.checkpoint().await?.context("there is a checkpoint")?.epoch;
-            Ok((found != epoch).then(|| format!("epoch {found}, not {epoch}")))
+            Ok((found != StandbyRevision(epoch)).then(|| format!("epoch {found}, not {epoch}")))
         })
         .await
     }
@@ -78,8 +79,8 @@ fn assert_one_writer(records: &[(Revision, Checkpoint)]) {
     }
 }
 
-fn epochs(records: &[(Revision, Checkpoint)]) -> Vec<Revision> {
-    let mut epochs: Vec<Revision> = records.iter().map(|(_, record)| record.epoch).collect();
+fn epochs(records: &[(Revision, Checkpoint)]) -> Vec<StandbyRevision> {
+    let mut epochs: Vec<StandbyRevision> = records.iter().map(|(_, record)| record.epoch).collect();
     epochs.dedup();
     epochs
 }
@@ -117,7 +118,10 @@ async fn of_two_daemons_one_writes_and_the_other_takes_over_when_it_is_killed() 
     old.wait_line("waiting behind another leader", WAIT_TIMEOUT).await?;
     let records = fixture.finish_and_read_checkpoints().await?;
     assert_eq!(epochs(&records), [first, second]);
-    assert!(records.iter().filter(|(_, record)| record.epoch == first).count() > 20, "the first leader did little");
+    assert!(
+        records.iter().filter(|(_, record)| record.epoch == StandbyRevision(first)).count() > 20,
+        "the first leader did little"
+    );
     Ok(())
 }
 
@@ -163,7 +167,8 @@ async fn leader_whose_election_key_is_deleted_writes_nothing_until_reelected() -
     let records = link.checkpoints(&link.standby_history(1).await?)?;
     assert_one_writer(&records);
     assert_eq!(epochs(&records), [first, second]);
-    let late = records.iter().filter(|(revision, record)| *revision > deleted && record.epoch == first);
+    let late =
+        records.iter().filter(|(revision, record)| *revision > deleted && record.epoch == StandbyRevision(first));
     assert_eq!(late.count(), 0, "records of an epoch that was over");
     Ok(())
 }

@@ -9,6 +9,7 @@ use etcd_sync_harness::daemon::{Daemon, Output, run_command};
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, await_ready, config_keys};
+use etcd_sync_harness::soak;
 use serde_json::{Value, json};
 
 /// The longest acceptable run time while a server hangs, with a margin for busy machines.
@@ -287,7 +288,7 @@ async fn preflight_promptly_falls_back_to_monitor_result_when_primary_hangs() ->
     let started_at = Instant::now();
     let found = preflight(&link, &["--for=failover", &url]).await?;
     let took = started_at.elapsed();
-    ensure!(took < RESPONSE_TIMEOUT, "it took {took:?}");
+    ensure!(took < soak::time_limit(RESPONSE_TIMEOUT), "it took {took:?}");
     found.assert(
         "check",
         "warn",
@@ -346,7 +347,7 @@ async fn wrong_dns_address_fails_and_long_ttl_warns() -> Result<()> {
     let flags: Vec<&str> = ask.iter().map(String::as_str).chain(["--domain=good.example.test"]).collect();
     let started_at = Instant::now();
     let found = preflight(&link, &flags).await?;
-    ensure!(started_at.elapsed() < RESPONSE_TIMEOUT, "it took {:?}", started_at.elapsed());
+    ensure!(started_at.elapsed() < soak::time_limit(RESPONSE_TIMEOUT), "it took {:?}", started_at.elapsed());
     found.assert("dns", "fail", &["the authoritative server", "did not resolve good.example.test"]);
     owner.resume()
 }

@@ -10,6 +10,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::approval::{ApprovalRequest, Topic};
 use etcd_sync_core::link::history::HistoryRecord;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_harness::compare::{await_until, dump};
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
@@ -235,7 +236,7 @@ async fn restore_is_detected_despite_identical_last_deletion() -> Result<()> {
     fixture.link.await_equal(WAIT_TIMEOUT).await?;
     await_until("the last keys are on record", WAIT_TIMEOUT, || async {
         let record = fixture.history_record().await?;
-        Ok((record.revision < deleted_at).then(|| "older ones".to_owned()))
+        Ok((record.revision < PrimaryRevision(deleted_at)).then(|| "older ones".to_owned()))
     })
     .await?;
     ensure!(daemon.terminate(WAIT_TIMEOUT).await?.success());

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, Revision, printable};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_harness::client::Client;
 use etcd_sync_harness::compare::{Difference, await_true, dump};
 use etcd_sync_harness::daemon::Daemon;
@@ -217,7 +218,10 @@ async fn huge_revisions_are_replicated_completely() -> Result<()> {
     }
     ensure!((puts, deletes) == (1000, 1000), "{puts} puts and {deletes} deletions of 1,000 each");
     let inside = link.checkpoints(&events)?.into_iter().filter(|(_, record)| record.offset > 0);
-    ensure!(inside.clone().any(|(_, record)| record.revision == written), "the record never stood inside the revision");
+    ensure!(
+        inside.clone().any(|(_, record)| record.revision == PrimaryRevision(written)),
+        "the record never stood inside the revision"
+    );
     drop(daemon);
     Ok(())
 }
@@ -244,7 +248,7 @@ async fn huge_revision_is_applied_once_despite_kill() -> Result<()> {
         };
         let (revision, ()) = tokio::try_join!(write, kill)?;
         let record = link.checkpoint().await?.context("there is a record")?;
-        inside += usize::from(record.revision == revision && record.offset > 0);
+        inside += usize::from(record.revision == PrimaryRevision(revision) && record.offset > 0);
         link.expire_leader().await?;
         // This mass deletion is intended.
         daemon = link.daemon(&["--brake-keys=0", "--brake-resource-keys=0"])?;

@@ -10,17 +10,16 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::link::band::BAND;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::daemon::{Daemon, Output};
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::http;
 use etcd_sync_harness::kube::objects::{APPS, config_map};
 use etcd_sync_harness::kube::{ControlPlane, PairOptions};
-use etcd_sync_harness::ports;
 use etcd_sync_harness::process::Process;
-use etcd_sync_harness::tools;
 use etcd_sync_harness::virtual_ip::VirtualIp;
+use etcd_sync_harness::{http, ports, tools};
 use futures_util::StreamExt;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::runtime::utils::Backoff;
@@ -102,7 +101,8 @@ async fn raise_revisions(sites: &Sites<'_>, primary: Site<'_>, standby: Site<'_>
     await_until("the copy after the restore has ended", WAIT_TIMEOUT, || async {
         let keys = StateKeys::new("default");
         let checkpoint = Checkpoint::decode(&standby.etcd.get(&keys.checkpoint).await?.context("a checkpoint")?.value)?;
-        Ok((checkpoint.phase != Phase::Streaming || checkpoint.seen < BAND).then(|| format!("{checkpoint:?}")))
+        Ok((checkpoint.phase != Phase::Streaming || checkpoint.seen < StandbyRevision(BAND))
+            .then(|| format!("{checkpoint:?}")))
     })
     .await?;
     let proof = sites.command("revisions", primary, standby, &[]).await?;

@@ -19,6 +19,7 @@ const REPLICAS: usize = 4;
 const TRANSFORMER: &str = "service_name=cluster-transformer";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn a_switchover_killed_while_it_restarts_pods_restarts_none_twice() -> Result<()> {
     let (fixture, east) = tokio::try_join!(Fixture::start(), restart::Site::start("east"))?;
     let outcome = switchover(&fixture, &east).await;

@@ -7,8 +7,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value, json};
 
 use crate::etcd::cluster_id::ClusterId;
-use crate::etcd::kv::Revision;
 use crate::link::history::{Contradiction, KeyConflict};
+use crate::revision::PrimaryRevision;
 
 /// The reason for an approval request. The names of variants and fields are stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,17 +35,17 @@ pub enum Evidence {
     /// The primary lacks the last applied change.
     WitnessMissing {
         key: String,
-        revision: Revision,
+        revision: PrimaryRevision,
     },
     /// A value from before the checkpoint differs from its unedited copy.
     ValueDiffers {
         key: String,
-        revision: Revision,
+        revision: PrimaryRevision,
     },
     /// The watch delivered an unknown change from before the checkpoint.
     UnappliedChange {
         key: String,
-        revision: Revision,
+        revision: PrimaryRevision,
     },
     EmptyPrimary,
     SmallerPrimary,

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
 
 use crate::etcd::cluster_id::ClusterId;
@@ -186,8 +187,8 @@ pub struct ApprovalRequest {
     /// The expected losses, if the leader has counted them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub losses: Option<Losses>,
-    /// Time of the request, in Unix milliseconds.
-    pub asked_ms: u64,
+    /// Time of the request.
+    pub asked_ms: UnixMs,
     /// The replica that made the request.
     pub holder: String,
 }
@@ -232,8 +233,8 @@ pub struct Approval {
     /// start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<EarlierApproval>,
-    /// Time of the approval, in Unix milliseconds.
-    pub given_ms: u64,
+    /// Time of the approval.
+    pub given_ms: UnixMs,
     /// The user, replica or flag that approved.
     pub by: String,
 }
@@ -259,8 +260,8 @@ impl Approval {
     }
 
     /// Whether the approval is for this primary and has not expired. A clock that is behind does not invalidate it.
-    pub fn is_valid(&self, primary: ClusterId, now_ms: u64) -> bool {
-        self.primary == primary && now_ms < self.given_ms.saturating_add(APPROVAL_TTL_MS)
+    pub fn is_valid(&self, primary: ClusterId, now_ms: UnixMs) -> bool {
+        self.primary == primary && now_ms < self.given_ms + APPROVAL_TTL_MS
     }
 
     /// The approved evidence for a topic, including that of earlier approvals.
@@ -276,7 +277,7 @@ impl Approval {
     }
 
     /// Whether the approval is for this request, and has not expired.
-    pub fn approves(&self, request: &ApprovalRequest, now_ms: u64) -> bool {
+    pub fn approves(&self, request: &ApprovalRequest, now_ms: UnixMs) -> bool {
         self.is_valid(request.primary, now_ms)
             && self.evidence_on(request.topic).any(|approved| approved.is_same_incident(&request.evidence))
     }
@@ -330,7 +331,7 @@ mod tests {
             },
             primary: ClusterId(0xc1),
             losses: None,
-            asked_ms: 1,
+            asked_ms: UnixMs(1),
             holder: "h".into(),
         };
         let approval = Approval {
@@ -343,11 +344,11 @@ mod tests {
             primary_raft: None,
             groups: vec![],
             earlier: vec![],
-            given_ms: 1,
+            given_ms: UnixMs(1),
             by: "me".into(),
         };
-        assert!(approval.approves(&request(13, "2026-01-02T00:00:00Z"), 2));
-        assert!(!approval.approves(&request(8, "2026-01-01T00:00:00Z"), 2));
+        assert!(approval.approves(&request(13, "2026-01-02T00:00:00Z"), UnixMs(2)));
+        assert!(!approval.approves(&request(8, "2026-01-01T00:00:00Z"), UnixMs(2)));
     }
 
     #[test]
@@ -374,7 +375,7 @@ mod tests {
             evidence: Evidence::DeletionLimit,
             primary: ClusterId(0xc1),
             losses: Some(losses.clone()),
-            asked_ms: 1,
+            asked_ms: UnixMs(1),
             holder: "h".into(),
         };
         assert_eq!(ApprovalRequest::decode(&request.encode()), Ok(request));
@@ -388,7 +389,7 @@ mod tests {
             primary_raft: None,
             groups: losses.groups.into_keys().collect(),
             earlier: vec![],
-            given_ms: 1,
+            given_ms: UnixMs(1),
             by: "me".into(),
         };
         assert_eq!(Approval::decode(&approval.encode()), Ok(approval.clone()));
@@ -398,8 +399,11 @@ mod tests {
         let broad_approval = Approval { groups: vec![group], ..approval.clone() };
         assert!(broad_approval.covers(&scope(), b"/registry/configmaps/other/c"));
         assert!(!broad_approval.covers(&scope(), b"/registry/secrets/other/c"));
-        assert!(approval.is_valid(ClusterId(0xc1), APPROVAL_TTL_MS) && !approval.is_valid(ClusterId(0xc2), 2));
-        assert!(!approval.is_valid(ClusterId(0xc1), 1 + APPROVAL_TTL_MS));
+        assert!(
+            approval.is_valid(ClusterId(0xc1), UnixMs(APPROVAL_TTL_MS))
+                && !approval.is_valid(ClusterId(0xc2), UnixMs(2))
+        );
+        assert!(!approval.is_valid(ClusterId(0xc1), UnixMs(1 + APPROVAL_TTL_MS)));
     }
 
     #[test]
@@ -415,7 +419,7 @@ mod tests {
             primary_raft: None,
             groups: vec![],
             earlier: vec![EarlierApproval { topic: Topic::OtherPrimary, evidence: other.clone() }],
-            given_ms: 1,
+            given_ms: UnixMs(1),
             by: "me".into(),
         };
         assert_eq!(Approval::decode(&approval.encode()), Ok(approval.clone()));

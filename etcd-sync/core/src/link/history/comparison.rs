@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::record::{Changed, Created, HistoryRecord};
 use crate::etcd::kv::{KeyValue, Revision};
 use crate::link::witness::content_hash;
+use crate::revision::{PrimaryRevision, StandbyRevision};
 
 /// A recorded key as the primary has it now.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,9 +37,9 @@ pub enum HistoryComparison {
     /// The histories match up to a revision.
     Same {
         /// Proved up to this revision of the primary.
-        revision: Revision,
+        revision: PrimaryRevision,
         /// The standby's data up to this standby revision came from the matching part. 0 if unknown.
-        standby_revision: Revision,
+        standby_revision: StandbyRevision,
     },
     /// No recorded key confirms or contradicts the history.
     Unknown,
@@ -56,36 +57,36 @@ pub enum KeyConflict {
 
 pub fn compare_with_record(record: &HistoryRecord, observed: &ObservedKeys) -> HistoryComparison {
     let found = |key: &str| observed.get(key).and_then(Option::as_ref);
-    let mut revision = 0;
-    let mut standby_revision = 0;
-    let mut record_match = |entry_revision: Revision, entry_standby_revision: Revision| {
+    let mut revision = PrimaryRevision::ZERO;
+    let mut standby_revision = StandbyRevision::ZERO;
+    let mut record_match = |entry_revision: PrimaryRevision, entry_standby_revision: StandbyRevision| {
         revision = revision.max(entry_revision);
         standby_revision = standby_revision.max(entry_standby_revision);
     };
     for entry in &record.changed {
         let Some(now) = found(&entry.key) else { continue };
-        if now.mod_revision == entry.revision && now.hash == entry.hash {
+        if PrimaryRevision(now.mod_revision) == entry.revision && now.hash == entry.hash {
             record_match(entry.revision, entry.standby_revision);
-        } else if now.mod_revision <= record.revision {
+        } else if PrimaryRevision(now.mod_revision) <= record.revision {
             let key = entry.key.clone();
             let found = now.mod_revision;
             let recorded = record.revision;
-            return HistoryComparison::Different(KeyConflict::Changed { key, found, recorded });
+            return HistoryComparison::Different(KeyConflict::Changed { key, found, recorded: recorded.get() });
         }
     }
     for entry in &record.created {
         let Some(now) = found(&entry.key) else { continue };
-        if now.create_revision == entry.revision {
+        if PrimaryRevision(now.create_revision) == entry.revision {
             record_match(entry.revision, entry.standby_revision);
-        } else if now.create_revision <= record.revision {
+        } else if PrimaryRevision(now.create_revision) <= record.revision {
             let key = entry.key.clone();
             let found = now.create_revision;
             let recorded = entry.revision;
-            return HistoryComparison::Different(KeyConflict::Created { key, found, recorded });
+            return HistoryComparison::Different(KeyConflict::Created { key, found, recorded: recorded.get() });
         }
     }
     match revision {
-        0 => HistoryComparison::Unknown,
+        PrimaryRevision::ZERO => HistoryComparison::Unknown,
         revision => HistoryComparison::Same { revision, standby_revision },
     }
 }
@@ -94,9 +95,11 @@ pub fn compare_with_record(record: &HistoryRecord, observed: &ObservedKeys) -> H
 pub fn unchanged_keys(record: &HistoryRecord, observed: &ObservedKeys) -> (Vec<Changed>, Vec<Created>) {
     let found = |key: &str| observed.get(key).and_then(Option::as_ref);
     let is_unchanged = |entry: &&Changed| {
-        found(&entry.key).is_some_and(|now| now.mod_revision == entry.revision && now.hash == entry.hash)
+        found(&entry.key)
+            .is_some_and(|now| PrimaryRevision(now.mod_revision) == entry.revision && now.hash == entry.hash)
     };
-    let is_same_object = |entry: &&Created| found(&entry.key).is_some_and(|now| now.create_revision == entry.revision);
+    let is_same_object =
+        |entry: &&Created| found(&entry.key).is_some_and(|now| PrimaryRevision(now.create_revision) == entry.revision);
     let changed = record.changed.iter().filter(is_unchanged).cloned().collect();
     (changed, record.created.iter().filter(is_same_object).cloned().collect())
 }
@@ -105,6 +108,7 @@ pub fn unchanged_keys(record: &HistoryRecord, observed: &ObservedKeys) -> (Vec<C
 mod tests {
     use super::*;
     use crate::etcd::cluster_id::ClusterId;
+    use common_text::UnixMs;
 
     fn record() -> HistoryRecord {
         let changed = |key: &str, revision, standby_revision| Changed {
@@ -119,11 +123,14 @@ mod tests {
             primary: ClusterId(0xc1),
             primary_raft: None,
             standby_raft: None,
-            revision: 100,
-            consistent: 100,
-            changed: vec![changed("a", 98, 500), changed("b", 70, 400)],
-            created: vec![created("c", 90, 450)],
-            at_ms: 0,
+            revision: PrimaryRevision(100),
+            consistent: PrimaryRevision(100),
+            changed: vec![
+                changed("a", PrimaryRevision(98), StandbyRevision(500)),
+                changed("b", PrimaryRevision(70), StandbyRevision(400)),
+            ],
+            created: vec![created("c", PrimaryRevision(90), StandbyRevision(450))],
+            at_ms: UnixMs::ZERO,
         }
     }
 
@@ -139,11 +146,14 @@ mod tests {
     fn history_matches_up_to_the_newest_unchanged_key() {
         let same = |revision, standby_revision| HistoryComparison::Same { revision, standby_revision };
         let compare = |all: &[(&str, Revision, Revision, &str)]| compare_with_record(&record(), &observed_keys(all));
-        assert_eq!(compare(&[("a", 1, 98, "a"), ("b", 1, 70, "b")]), same(98, 500));
+        assert_eq!(compare(&[("a", 1, 98, "a"), ("b", 1, 70, "b")]), same(PrimaryRevision(98), StandbyRevision(500)));
         // Key `a` has changed since the record, so only `b` counts.
-        assert_eq!(compare(&[("a", 1, 140, "x"), ("b", 1, 70, "b")]), same(70, 400));
+        assert_eq!(compare(&[("a", 1, 140, "x"), ("b", 1, 70, "b")]), same(PrimaryRevision(70), StandbyRevision(400)));
         // Re-encryption has changed every key, so only the creation revision counts.
-        assert_eq!(compare(&[("a", 1, 140, "x"), ("b", 1, 141, "y"), ("c", 90, 142, "z")]), same(90, 450));
+        assert_eq!(
+            compare(&[("a", 1, 140, "x"), ("b", 1, 141, "y"), ("c", 90, 142, "z")]),
+            same(PrimaryRevision(90), StandbyRevision(450))
+        );
         assert_eq!(compare(&[("a", 1, 140, "x"), ("c", 130, 142, "z")]), HistoryComparison::Unknown);
         assert_eq!(compare(&[]), HistoryComparison::Unknown, "what is absent proves nothing");
     }

@@ -4,6 +4,7 @@
 use super::record::{Changed, Created};
 use crate::etcd::kv::{KeyValue, Revision};
 use crate::link::witness::{content_hash, witness_key};
+use crate::revision::{PrimaryRevision, StandbyRevision};
 
 /// Maximum length of each list.
 const ENTRIES_MAX: usize = 16;
@@ -17,7 +18,7 @@ pub struct Recent {
     changed: Vec<Timed<Changed>>,
     created: Vec<Timed<Created>>,
     /// Revision of the newest recorded change.
-    newest: Revision,
+    newest: PrimaryRevision,
     version: u64,
 }
 
@@ -30,7 +31,7 @@ struct Timed<T> {
 
 trait Entry {
     fn key(&self) -> &str;
-    fn revision(&self) -> Revision;
+    fn revision(&self) -> PrimaryRevision;
 }
 
 impl Entry for Changed {
@@ -38,7 +39,7 @@ impl Entry for Changed {
         &self.key
     }
 
-    fn revision(&self) -> Revision {
+    fn revision(&self) -> PrimaryRevision {
         self.revision
     }
 }
@@ -48,7 +49,7 @@ impl Entry for Created {
         &self.key
     }
 
-    fn revision(&self) -> Revision {
+    fn revision(&self) -> PrimaryRevision {
         self.revision
     }
 }
@@ -56,12 +57,12 @@ impl Entry for Created {
 impl Recent {
     /// Continues from the stored lists.
     pub fn resume(changed: Vec<Changed>, created: Vec<Created>, now_ms: u64) -> Self {
-        let newest = changed.iter().map(|entry| entry.revision).max().unwrap_or(0);
+        let newest = changed.iter().map(|entry| entry.revision).max().unwrap_or(PrimaryRevision::ZERO);
         Recent { changed: timed(changed, now_ms), created: timed(created, now_ms), newest, version: 0 }
     }
 
     /// Both lists, without the entries that are newer than `revision`.
-    pub fn lists(&self, revision: Revision) -> (Vec<Changed>, Vec<Created>) {
+    pub fn lists(&self, revision: PrimaryRevision) -> (Vec<Changed>, Vec<Created>) {
         (up_to(&self.changed, revision), up_to(&self.created, revision))
     }
 
@@ -71,8 +72,8 @@ impl Recent {
     }
 
     /// Records a watched put. All commits up to `standby_revision` are older than this change.
-    pub fn update_put(&mut self, kv: &KeyValue, standby_revision: Revision, now_ms: u64) {
-        self.newest = self.newest.max(kv.mod_revision);
+    pub fn update_put(&mut self, kv: &KeyValue, standby_revision: StandbyRevision, now_ms: u64) {
+        self.newest = self.newest.max(PrimaryRevision(kv.mod_revision));
         let is_new = kv.create_revision == kv.mod_revision;
         self.remove(&kv.key, is_new);
         let due = |last: Option<u64>| last.is_none_or(|at| now_ms >= at + SAMPLE_INTERVAL_MS);
@@ -91,25 +92,25 @@ impl Recent {
         }
     }
 
-    pub fn update_delete(&mut self, key: &[u8], revision: Revision) {
+    pub fn update_delete(&mut self, key: &[u8], revision: PrimaryRevision) {
         self.newest = self.newest.max(revision);
         self.remove(key, true);
     }
 
     /// Samples a page of a copy, whose keys are not ordered by revision.
     pub fn sample_page<'a>(&mut self, kvs: impl Iterator<Item = &'a KeyValue> + Clone) {
-        self.newest = kvs.clone().map(|kv| kv.mod_revision).chain([self.newest]).max().unwrap_or(0);
+        self.newest = kvs.clone().map(|kv| PrimaryRevision(kv.mod_revision)).fold(self.newest, Ord::max);
         // Hash only the newest keys of a page, because after a bulk load every key is newer than the previous one.
         for kv in newest_of(kvs.clone(), |kv| kv.mod_revision) {
-            if would_keep(&self.changed, kv.mod_revision)
-                && let Some(entry) = changed(kv, 0)
+            if would_keep(&self.changed, PrimaryRevision(kv.mod_revision))
+                && let Some(entry) = changed(kv, StandbyRevision::ZERO)
             {
                 insert(&mut self.changed, entry);
             }
         }
         for kv in newest_of(kvs, |kv| kv.create_revision) {
-            if would_keep(&self.created, kv.create_revision)
-                && let Some(entry) = created(kv, 0)
+            if would_keep(&self.created, PrimaryRevision(kv.create_revision))
+                && let Some(entry) = created(kv, StandbyRevision::ZERO)
             {
                 insert(&mut self.created, entry);
             }
@@ -118,7 +119,7 @@ impl Recent {
     }
 
     /// Records the end of a copy. Everything on the standby up to `standby_revision` is older than the newest change.
-    pub fn complete(&mut self, standby_revision: Revision, now_ms: u64) {
+    pub fn complete(&mut self, standby_revision: StandbyRevision, now_ms: u64) {
         for entry in &mut self.changed {
             entry.at_ms = now_ms;
             if entry.entry.revision == self.newest {
@@ -138,20 +139,20 @@ impl Recent {
     }
 }
 
-fn changed(kv: &KeyValue, standby_revision: Revision) -> Option<Changed> {
+fn changed(kv: &KeyValue, standby_revision: StandbyRevision) -> Option<Changed> {
     let key = witness_key(&kv.key)?;
-    Some(Changed { key, revision: kv.mod_revision, hash: content_hash(&kv.value), standby_revision })
+    Some(Changed { key, revision: PrimaryRevision(kv.mod_revision), hash: content_hash(&kv.value), standby_revision })
 }
 
-fn created(kv: &KeyValue, standby_revision: Revision) -> Option<Created> {
-    Some(Created { key: witness_key(&kv.key)?, revision: kv.create_revision, standby_revision })
+fn created(kv: &KeyValue, standby_revision: StandbyRevision) -> Option<Created> {
+    Some(Created { key: witness_key(&kv.key)?, revision: PrimaryRevision(kv.create_revision), standby_revision })
 }
 
 fn timed<T>(entries: Vec<T>, at_ms: u64) -> Vec<Timed<T>> {
     entries.into_iter().map(|entry| Timed { entry, at_ms }).collect()
 }
 
-fn up_to<T: Entry + Clone>(list: &[Timed<T>], revision: Revision) -> Vec<T> {
+fn up_to<T: Entry + Clone>(list: &[Timed<T>], revision: PrimaryRevision) -> Vec<T> {
     list.iter().map(|timed| &timed.entry).filter(|entry| entry.revision() <= revision).cloned().collect()
 }
 
@@ -174,7 +175,7 @@ fn add<T: Entry>(list: &mut Vec<Timed<T>>, entry: T, now_ms: u64) {
 }
 
 /// Whether an entry of that revision would stay in a list ordered by revision.
-fn would_keep<T: Entry>(list: &[Timed<T>], revision: Revision) -> bool {
+fn would_keep<T: Entry>(list: &[Timed<T>], revision: PrimaryRevision) -> bool {
     list.len() < ENTRIES_MAX || list.last().is_some_and(|last| last.entry.revision() < revision)
 }
 
@@ -216,14 +217,14 @@ mod tests {
     #[test]
     fn entry_is_removed_when_its_key_changes_or_is_deleted() {
         let mut recent = Recent::default();
-        recent.update_put(&kv("a", 1, 1), 0, 0);
-        recent.update_put(&kv("b", 2, 2), 0, 1_000);
-        recent.update_put(&kv("a", 1, 3), 0, 1_500);
+        recent.update_put(&kv("a", 1, 1), StandbyRevision::ZERO, 0);
+        recent.update_put(&kv("b", 2, 2), StandbyRevision::ZERO, 1_000);
+        recent.update_put(&kv("a", 1, 3), StandbyRevision::ZERO, 1_500);
         // Key `a` changed before the next entry was due, so only its creation is listed.
-        let (changed, created) = recent.lists(9);
+        let (changed, created) = recent.lists(PrimaryRevision(9));
         assert_eq!((keys(&changed), keys(&created)), (vec!["b"], vec!["b", "a"]));
-        recent.update_delete(b"b", 4);
-        let (changed, created) = recent.lists(9);
+        recent.update_delete(b"b", PrimaryRevision(4));
+        let (changed, created) = recent.lists(PrimaryRevision(9));
         assert_eq!((keys(&changed), keys(&created)), (vec![], vec!["a"]));
     }
 
@@ -232,11 +233,15 @@ mod tests {
         let mut recent = Recent::default();
         let day_s = 24 * 3_600;
         for second in 0..day_s {
-            recent.update_put(&kv(&format!("k{second}"), second, second), second, second as u64 * 1_000);
+            recent.update_put(
+                &kv(&format!("k{second}"), second, second),
+                StandbyRevision(second),
+                second as u64 * 1_000,
+            );
         }
-        let (changed, _) = recent.lists(Revision::MAX);
+        let (changed, _) = recent.lists(PrimaryRevision::MAX);
         assert_eq!(changed.len(), ENTRIES_MAX);
-        let ages: Vec<i64> = changed.iter().map(|entry| day_s - entry.revision).collect();
+        let ages: Vec<i64> = changed.iter().map(|entry| day_s - entry.revision.get()).collect();
         assert!(ages.iter().filter(|age| **age <= 10).count() >= 3, "{ages:?}");
         assert!(ages.iter().filter(|age| (60..3_600).contains(*age)).count() >= 3, "{ages:?}");
         assert!(ages.iter().any(|age| *age > 3_600), "{ages:?}");
@@ -247,12 +252,12 @@ mod tests {
         let mut recent = Recent::default();
         let page: Vec<KeyValue> = (1..=100).map(|n| kv(&format!("k{n}"), 101 - n, n)).collect();
         recent.sample_page(page.iter());
-        recent.complete(77, 0);
-        let (changed, created) = recent.lists(99);
+        recent.complete(StandbyRevision(77), 0);
+        let (changed, created) = recent.lists(PrimaryRevision(99));
         assert_eq!(keys(&changed)[..2], ["k99", "k98"]);
         assert_eq!(keys(&created)[..2], ["k2", "k3"], "created at 99 and 98");
-        let newest = &recent.lists(100).0[0];
-        assert_eq!((newest.revision, newest.standby_revision), (100, 77));
-        assert_eq!(changed[0].standby_revision, 0, "only the newest change has a standby revision");
+        let newest = &recent.lists(PrimaryRevision(100)).0[0];
+        assert_eq!((newest.revision, newest.standby_revision), (PrimaryRevision(100), StandbyRevision(77)));
+        assert_eq!(changed[0].standby_revision, StandbyRevision::ZERO, "only the newest change has a standby revision");
     }
 }

@@ -1,12 +1,13 @@
 //! The stored data that identifies the histories of both clusters.
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
 
 use super::raft::RaftMark;
 use crate::etcd::cluster_id::ClusterId;
-use crate::etcd::kv::Revision;
 use crate::link::state::BadRecord;
+use crate::revision::{PrimaryRevision, StandbyRevision};
 
 /// The last change of a key on the primary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,11 +15,11 @@ use crate::link::state::BadRecord;
 pub struct Changed {
     pub key: String,
     /// The primary's revision of the change.
-    pub revision: Revision,
+    pub revision: PrimaryRevision,
     /// [`super::content_hash`] of its value.
     pub hash: String,
     /// All data written to the standby up to this standby revision precedes the change. 0 if unknown.
-    pub standby_revision: Revision,
+    pub standby_revision: StandbyRevision,
 }
 
 /// The creation of a key on the primary.
@@ -27,9 +28,9 @@ pub struct Changed {
 pub struct Created {
     pub key: String,
     /// The primary's revision of the creation.
-    pub revision: Revision,
+    pub revision: PrimaryRevision,
     /// As in [`Changed::standby_revision`].
-    pub standby_revision: Revision,
+    pub standby_revision: StandbyRevision,
 }
 
 /// Raft positions and sampled keys, used to detect a restore. Written in the same transaction as the checkpoint.
@@ -43,16 +44,16 @@ pub struct HistoryRecord {
     pub primary_raft: Option<RaftMark>,
     pub standby_raft: Option<RaftMark>,
     /// The primary's revision at which the lists were exact.
-    pub revision: Revision,
+    pub revision: PrimaryRevision,
     /// The primary's revision that the standby last matched, or 0 if none in this history. After an interrupted copy,
     /// the checkpoint is ahead of it.
-    pub consistent: Revision,
+    pub consistent: PrimaryRevision,
     /// Recently changed keys, newest first.
     pub changed: Vec<Changed>,
     /// Recently created keys, newest first.
     pub created: Vec<Created>,
-    /// Time of the write, in Unix milliseconds.
-    pub at_ms: u64,
+    /// Time of the write.
+    pub at_ms: UnixMs,
 }
 
 impl HistoryRecord {

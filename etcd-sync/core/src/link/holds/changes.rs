@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
+use common_text::UnixMs;
 
 use super::{DURATION_SECONDS, HOLDER, HoldRecord, LABEL, Selection, Slot, Slots, is_own, namespace_and_name};
 use crate::etcd::kv::{KeyValue, Revision};
@@ -11,6 +12,7 @@ use crate::link::own_object::{encrypt, new_uid};
 use crate::link::state::StateKeys;
 use crate::object::encryption::Keyring;
 use crate::object::lease::Lease;
+use crate::revision::StandbyRevision;
 
 /// The Lease duration of most controllers. It is assumed if a Lease states none, or more than [`STEP_DOWN_SECONDS_MAX`].
 const STEP_DOWN_SECONDS_DEFAULT: u64 = 15;
@@ -42,8 +44,7 @@ pub struct Renewal<'a> {
     /// The Lease that the standby's API server wrote last. Holds are encrypted like it, because one value that the API
     /// server cannot read would stop all elections and heartbeats.
     pub sample: Option<&'a KeyValue>,
-    /// Now, in Unix milliseconds.
-    pub now_ms: u64,
+    pub now_ms: UnixMs,
 }
 
 /// Plans the writes of one process, and times the leaders that step down.
@@ -79,7 +80,7 @@ impl Planner {
                 record.step_down_seconds = self.time_step_down(key, record, monotonic_ms);
             } else {
                 self.step_down_ends_ms.remove(key);
-                let step_down = step_down_seconds(slot, renewal.now_ms / 1_000);
+                let step_down = step_down_seconds(slot, renewal.now_ms.seconds());
                 // A leader renews its Lease at any moment, so replace it unconditionally. In any other Lease, a leader
                 // may have appeared since the read.
                 if step_down.is_none() {
@@ -124,7 +125,7 @@ pub fn renew(key: &Bytes, slot: &Slot, renewal: Renewal<'_>) -> Result<Option<Ch
 
 /// The writes that delete a record and its hold. A Lease that a controller has taken stays. See [`Slot::is_hold`] for
 /// `promoted_at`.
-pub fn release(keys: &StateKeys, key: &Bytes, slot: &Slot, promoted_at: Option<Revision>) -> Option<Change> {
+pub fn release(keys: &StateKeys, key: &Bytes, slot: &Slot, promoted_at: Option<StandbyRevision>) -> Option<Change> {
     slot.record?;
     let ops = vec![Op::Delete { key: keys.hold_entry(key) }];
     let mut change = Change { key: key.clone(), compares: Vec::new(), ops };
@@ -153,11 +154,11 @@ fn put_hold(key: &Bytes, slot: &Slot, renewal: Renewal<'_>) -> Result<Op, Unencr
         namespace,
         name,
         uid: existing.map_or_else(|| new_uid(key, now_ms), |lease| lease.uid.clone()),
-        created: existing.map_or(now_ms / 1_000, |lease| lease.created),
+        created: existing.map_or(now_ms.seconds(), |lease| lease.created),
         labels: vec![(LABEL.to_owned(), "true".to_owned())],
         holder: HOLDER.to_owned(),
         duration_seconds: Some(DURATION_SECONDS),
-        renewed: Some(now_ms / 1_000),
+        renewed: Some(now_ms.seconds()),
     };
     let value = encrypt(keyring, ("leases", "coordination.k8s.io"), sample, key, hold.encode().into());
     Ok(Op::Put { key: key.clone(), value: value.ok_or(Unencryptable)?, lease: 0 })

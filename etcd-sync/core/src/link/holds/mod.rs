@@ -11,7 +11,10 @@ mod tests;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
+
+use crate::revision::StandbyRevision;
 
 pub use self::changes::{Change, Planner, Renewal, Unencryptable, release, renew};
 pub use self::select::{HOLDS_MAX, RETENTION_MS, Selection, Source, select};
@@ -35,9 +38,9 @@ pub const RENEWAL_INTERVAL_MS: u64 = 3_000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct HoldRecord {
-    /// Since when the primary lacks the Lease, in Unix milliseconds.
+    /// Since when the primary lacks the Lease.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub absent_since_ms: Option<u64>,
+    pub absent_since_ms: Option<UnixMs>,
     /// The hold has replaced a leader, which may act for this many seconds. A process that finds this field waits for
     /// the whole time, so that no clocks of different machines are compared.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -73,10 +76,13 @@ impl Slot {
 
     /// Whether the Lease is a hold. One that cannot be decrypted counts as a hold unless it was written after
     /// `promoted_at`, the revision at which the cluster became the primary.
-    pub fn is_hold(&self, promoted_at: Option<Revision>) -> bool {
+    pub fn is_hold(&self, promoted_at: Option<StandbyRevision>) -> bool {
         match &self.lease {
             Some(lease) => is_own(lease),
-            None => self.lease_revision > 0 && promoted_at.is_none_or(|revision| self.lease_revision < revision),
+            None => {
+                self.lease_revision > 0
+                    && promoted_at.is_none_or(|revision| StandbyRevision(self.lease_revision) < revision)
+            }
         }
     }
 }

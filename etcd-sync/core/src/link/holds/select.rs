@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use common_text::UnixMs;
 
 use super::{HoldRecord, Slots};
 use crate::scope::Scope;
@@ -35,7 +36,7 @@ pub struct Selection {
 }
 
 /// Selects the holds from the recorded ones and the primary's Leases. Without a `source`, the recorded ones stay.
-pub fn select(scope: &Scope, slots: &Slots, source: Option<Source<'_>>, now_ms: u64) -> Selection {
+pub fn select(scope: &Scope, slots: &Slots, source: Option<Source<'_>>, now_ms: UnixMs) -> Selection {
     let recorded = slots.iter().filter_map(|(key, slot)| Some((key.clone(), slot.record?)));
     let mut holds: BTreeMap<Bytes, HoldRecord> = recorded.collect();
     let is_held = |key: &Bytes| scope.controller(key) == Controller::Held;
@@ -44,13 +45,13 @@ pub fn select(scope: &Scope, slots: &Slots, source: Option<Source<'_>>, now_ms: 
 
     holds.retain(|key, record| {
         record.absent_since_ms = (!source.leases.contains(key)).then(|| record.absent_since_ms.unwrap_or(now_ms));
-        let is_over = |since| now_ms.saturating_sub(since) >= RETENTION_MS || source.without_namespace.contains(key);
+        let is_over = |since| now_ms.ms_since(since) >= RETENTION_MS || source.without_namespace.contains(key);
         !(source.is_streaming && record.absent_since_ms.is_some_and(is_over))
     });
 
     // At the limit, a new Lease displaces the hold whose Lease has been gone the longest, but never one that exists.
     let absent = holds.iter().filter_map(|(key, record)| Some((record.absent_since_ms?, key.clone())));
-    let mut displaceable: Vec<(u64, Bytes)> = absent.collect();
+    let mut displaceable: Vec<(UnixMs, Bytes)> = absent.collect();
     displaceable.sort_by_key(|(since, _)| Reverse(*since));
     let mut beyond_limit = 0;
     for key in source.leases.iter().filter(|key| is_held(key)) {

@@ -1,10 +1,12 @@
 use std::collections::BTreeSet;
 
+use common_text::UnixMs;
 use proptest::prelude::*;
 
 use super::*;
 use crate::etcd::request::{Compare, Op};
 use crate::link::state::StateKeys;
+use crate::revision::StandbyRevision;
 use crate::scope::{Scope, ScopeConfig};
 
 const START_MS: u64 = 1_800_000_000_000;
@@ -69,8 +71,8 @@ impl World {
         let slots = self.slots();
         let source =
             Source { leases: &self.primary, is_streaming: self.is_streaming, without_namespace: &BTreeSet::new() };
-        let selection = select(&self.scope, &slots, Some(source), self.now_ms);
-        let renewal = Renewal { keyring: &Keyring::none(), sample: None, now_ms: self.now_ms };
+        let selection = select(&self.scope, &slots, Some(source), UnixMs(self.now_ms));
+        let renewal = Renewal { keyring: &Keyring::none(), sample: None, now_ms: UnixMs(self.now_ms) };
         (self.planner.reconcile(&self.keys, &slots, &selection, renewal, self.now_ms).unwrap(), selection)
     }
 
@@ -223,7 +225,10 @@ fn release_keeps_a_lease_that_a_controller_has_taken() {
     world.lead(1, 15);
     world.put(key(3), "k8s:enc:aescbc:v1:unknown:after".into());
     let slots = world.slots();
-    let changes = slots.iter().filter_map(|(key, slot)| release(&world.keys, key, slot, Some(promoted_at))).collect();
+    let changes = slots
+        .iter()
+        .filter_map(|(key, slot)| release(&world.keys, key, slot, Some(StandbyRevision(promoted_at))))
+        .collect();
     world.apply(changes);
     assert_eq!(world.store.into_keys().collect::<Vec<_>>(), [key(1), key(3)]);
 }

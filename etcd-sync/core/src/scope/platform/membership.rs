@@ -68,6 +68,11 @@ impl PlatformObjects {
         self.unless_reserved(key, self.memberships.get(key).copied().unwrap_or(Membership::Unknown))
     }
 
+    /// Whether the primary's object under a key is known to belong to a workload cluster.
+    pub fn is_workload(&self, key: &[u8]) -> bool {
+        self.membership_of_key(key) == Membership::Workload
+    }
+
     /// The membership of a value. Only the labels count for an object other than the one that the primary has.
     pub fn membership(&self, key: &[u8], header: &Header) -> Membership {
         let known = self.objects.get(key).and_then(|object| object.header.as_ref());

@@ -8,10 +8,10 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::Compare;
 use etcd_sync_core::link::holds::{self, Change, HOLDS_MAX, Planner, Selection, Slots, Source, name, select};
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::{Scope, content};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
@@ -42,7 +42,7 @@ pub struct Pass {
     /// The keys of the holds.
     pub holds: BTreeSet<Bytes>,
     /// The standby's revision at which they were read.
-    pub revision: Revision,
+    pub revision: StandbyRevision,
     /// The longest time for which a former leader may still act.
     step_down: Option<Duration>,
 }
@@ -143,7 +143,11 @@ impl Keeper {
             self.renewal_due = began + RENEWAL_INTERVAL;
         }
         let step_down = self.planner.longest_step_down().map(Duration::from_secs);
-        Ok(Some(Pass { holds: selection.holds.into_keys().collect(), revision: stored.revision, step_down }))
+        Ok(Some(Pass {
+            holds: selection.holds.into_keys().collect(),
+            revision: StandbyRevision(stored.revision),
+            step_down,
+        }))
     }
 
     /// See [`Source::without_namespace`]. Only holds whose Lease is gone from the primary are examined.

@@ -14,6 +14,7 @@ use etcd_sync_core::etcd::request::{Compare, ReadRange, Txn};
 use etcd_sync_core::link::holds::{self, Change, RENEWAL_INTERVAL_MS, Renewal, Slots, Unencryptable};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::controllers::LEASES;
 use futures_util::TryStreamExt;
@@ -139,12 +140,15 @@ impl Holds<'_> {
     }
 
     /// The revision at which the cluster stopped being a standby. It is read only if a Lease cannot be decrypted.
-    async fn promoted_at(&self, slots: &Slots) -> Result<Option<Revision>, Error> {
+    async fn promoted_at(&self, slots: &Slots) -> Result<Option<StandbyRevision>, Error> {
         if slots.values().all(|slot| slot.lease.is_some() || slot.lease_revision == 0) {
             return Ok(None);
         }
         let (role, _) = self.etcd.get(&self.keys.role).await?;
-        Ok(role.filter(|role| Role::of_key(Some(role)) != Role::Standby).map(|role| role.mod_revision))
+        Ok(role
+            .filter(|role| Role::of_key(Some(role)) != Role::Standby)
+            .map(|role| role.mod_revision)
+            .map(StandbyRevision))
     }
 
     /// See [`Renewal::sample`]. A running control plane renews its Leases in `kube-system` every few seconds.

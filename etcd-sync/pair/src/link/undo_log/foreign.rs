@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, Watch, WatchError, WatchMessage};
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_undo_log::Assembler;
 use futures_util::TryStreamExt;
@@ -25,14 +26,19 @@ pub struct ForeignWatch<'a> {
     /// The watch, or the error that ended it.
     watch: Result<Watch, WatchError>,
     assembler: Assembler,
-    seen: Revision,
-    first_changes: BTreeMap<Bytes, Revision>,
+    seen: StandbyRevision,
+    first_changes: BTreeMap<Bytes, StandbyRevision>,
 }
 
 impl<'a> ForeignWatch<'a> {
     /// Begins after a revision of the standby.
-    pub async fn open(standby: &'a Etcd, keys: &'a StateKeys, scope: &'a Scope, after: Revision) -> ForeignWatch<'a> {
-        let watch = standby.watch_ranges(&scope.standby_ranges(), after + 1).await;
+    pub async fn open(
+        standby: &'a Etcd,
+        keys: &'a StateKeys,
+        scope: &'a Scope,
+        after: StandbyRevision,
+    ) -> ForeignWatch<'a> {
+        let watch = standby.watch_ranges(&scope.standby_ranges(), (after + 1).get()).await;
         let assembler = Assembler::new(after + 1);
         ForeignWatch { standby, keys, scope, watch, assembler, seen: after, first_changes: BTreeMap::new() }
     }
@@ -49,9 +55,9 @@ impl<'a> ForeignWatch<'a> {
     }
 
     /// Returns the changes up to now, and the revision at which they end. Returns `None` if they are compacted.
-    pub async fn finish(mut self) -> Result<Option<(ForeignChanges, Revision)>, LogError> {
+    pub async fn finish(mut self) -> Result<Option<(ForeignChanges, StandbyRevision)>, LogError> {
         let until = self.standby.identity().await?.revision;
-        while self.seen < until && self.watch.is_ok() {
+        while self.seen < StandbyRevision(until) && self.watch.is_ok() {
             self.read_message().await;
         }
         match self.watch {
@@ -60,7 +66,7 @@ impl<'a> ForeignWatch<'a> {
             Err(error) => return Err(error.into()),
         }
         let reads =
-            self.first_changes.iter().map(|(key, revision)| ReadRange::single(key.clone(), false, revision - 1));
+            self.first_changes.iter().map(|(key, revision)| ReadRange::single(key.clone(), false, revision.get() - 1));
         match self.standby.read_many(reads.collect()).map_ok(|mut page| page.kvs.pop()).try_collect::<Vec<_>>().await {
             Ok(values) => Ok(Some((self.first_changes.into_keys().zip(values).collect(), self.seen))),
             Err(Error::Compacted { .. }) => Ok(None),
@@ -72,7 +78,7 @@ impl<'a> ForeignWatch<'a> {
         let Ok(watch) = &mut self.watch else { return };
         let revisions = match watch.next().await {
             Ok(WatchMessage::Events { events, complete, .. }) => self.assembler.on_events(&events, &[], complete),
-            Ok(WatchMessage::Progress { revision }) => vec![self.assembler.on_progress(revision)],
+            Ok(WatchMessage::Progress { revision }) => vec![self.assembler.on_progress(StandbyRevision(revision))],
             Err(error) => {
                 self.watch = Err(error);
                 return;

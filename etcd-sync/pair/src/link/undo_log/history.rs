@@ -7,6 +7,7 @@ use common_etcd::{Error, Etcd, WatchError, WatchMessage};
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_STANDBY, StateKeys};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_undo_log::{Assembler, Ending, GapReason, Recorder};
 
@@ -23,14 +24,14 @@ pub async fn recorder_at(
     standby: &Etcd,
     keys: &StateKeys,
     scope: &Arc<Scope>,
-    revision: Revision,
+    revision: StandbyRevision,
 ) -> Result<Result<Recorder, Ending>, LogError> {
     Ok(record_since(standby, keys, scope, revision, revision).await?.map(|(recorder, _)| recorder))
 }
 
 /// Whether the standby has compacted past a revision.
-pub async fn is_compacted(standby: &Etcd, keys: &StateKeys, revision: Revision) -> Result<bool, Error> {
-    match standby.read(ReadRange::single(keys.checkpoint.clone(), true, revision)).await {
+pub async fn is_compacted(standby: &Etcd, keys: &StateKeys, revision: StandbyRevision) -> Result<bool, Error> {
+    match standby.read(ReadRange::single(keys.checkpoint.clone(), true, revision.get())).await {
         Err(Error::Compacted { .. }) => Ok(true),
         read => read.map(|_| false),
     }
@@ -40,16 +41,16 @@ pub async fn is_compacted(standby: &Etcd, keys: &StateKeys, revision: Revision) 
 pub async fn first_readable(
     standby: &Etcd,
     keys: &StateKeys,
-    wanted: Revision,
-    newest: Revision,
-) -> Result<Revision, Error> {
+    wanted: StandbyRevision,
+    newest: StandbyRevision,
+) -> Result<StandbyRevision, Error> {
     if wanted >= newest || !is_compacted(standby, keys, wanted).await? {
         return Ok(wanted.min(newest));
     }
     let mut compacted = wanted;
     let mut readable = newest;
     while compacted + 1 < readable {
-        let middle = compacted.midpoint(readable);
+        let middle = compacted + (readable - compacted) / 2;
         if is_compacted(standby, keys, middle).await? { compacted = middle } else { readable = middle }
     }
     Ok(readable)
@@ -61,8 +62,8 @@ pub(super) async fn record_since(
     standby: &Etcd,
     keys: &StateKeys,
     scope: &Arc<Scope>,
-    after: Revision,
-    until: Revision,
+    after: StandbyRevision,
+    until: StandbyRevision,
 ) -> Result<Result<(Recorder, Vec<Bytes>), Ending>, LogError> {
     let mut earliest = after - LOCAL_HISTORY_MAX;
     loop {
@@ -74,7 +75,7 @@ pub(super) async fn record_since(
         let watch_after = recorder.ledger_revision().max(earliest);
         earliest = match watch(standby, scope, &mut recorder, watch_after, until).await {
             Err(WatchError::Compacted { compact_revision, .. }) if watch_after < after => {
-                compact_revision.clamp(watch_after + 1, after)
+                StandbyRevision(compact_revision.clamp((watch_after + 1).get(), after.get()))
             }
             Err(WatchError::Client(Error::MessageTooLarge { .. })) if watch_after < after => after,
             Err(WatchError::Compacted { .. }) => return Ok(Err(GapReason::Compaction.into())),
@@ -88,20 +89,20 @@ async fn watch(
     standby: &Etcd,
     scope: &Scope,
     recorder: &mut Recorder,
-    after: Revision,
-    until: Revision,
+    after: StandbyRevision,
+    until: StandbyRevision,
 ) -> Result<Vec<Bytes>, WatchError> {
     if after >= until {
         return Ok(Vec::new());
     }
-    let mut watch = standby.watch_ranges_with_previous(&scope.standby_ranges(), after + 1).await?;
+    let mut watch = standby.watch_ranges_with_previous(&scope.standby_ranges(), (after + 1).get()).await?;
     let mut assembler = Assembler::new(after + 1);
     let mut segments = Vec::new();
     let mut reached = after;
     while reached < until {
         let revisions = match watch.next().await? {
             WatchMessage::Events { events, previous, complete } => assembler.on_events(&events, &previous, complete),
-            WatchMessage::Progress { revision } => vec![assembler.on_progress(revision)],
+            WatchMessage::Progress { revision } => vec![assembler.on_progress(StandbyRevision(revision))],
         };
         reached = revisions.last().map_or(reached, |last| last.revision);
         for revision in revisions.iter().filter(|revision| revision.revision <= until) {
@@ -125,16 +126,16 @@ async fn read_state(
     standby: &Etcd,
     keys: &StateKeys,
     scope: &Arc<Scope>,
-    revision: Revision,
+    revision: StandbyRevision,
 ) -> Result<Result<Recorder, Ending>, LogError> {
     let value = async |key: &Bytes| {
         Ok::<_, Error>(
-            standby.read(ReadRange::single(key.clone(), false, revision)).await?.kvs.pop().map(|kv| kv.value),
+            standby.read(ReadRange::single(key.clone(), false, revision.get())).await?.kvs.pop().map(|kv| kv.value),
         )
     };
     let local = async {
         let range = KeyRange::prefix(&keys.local_prefix);
-        let mut pages = standby.pages(ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision });
+        let mut pages = standby.pages(ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision: revision.get() });
         let mut local = Vec::new();
         while let Some(page) = pages.next().await? {
             local.extend(page.kvs.iter().map(|kv| Bytes::copy_from_slice(&kv.key[keys.local_prefix.len()..])));

@@ -12,6 +12,7 @@ use common_etcd::{Error, Etcd, WatchError, WriteError};
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::BadRecord;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_undo_log::{Damaged, Head, LogKeys, Reach};
 
 pub use self::foreign::{ForeignChanges, ForeignWatch};
@@ -47,13 +48,13 @@ pub enum LogError {
 #[derive(Clone, Debug)]
 pub struct StoredHead {
     pub head: Head,
-    pub revision: Revision,
+    pub revision: StandbyRevision,
 }
 
 /// Reads the head at a revision (0: the newest). Returns `None` if the link has no undo log.
 pub async fn read_head(standby: &Etcd, keys: &LogKeys, revision: Revision) -> Result<Option<StoredHead>, LogError> {
     let stored = standby.read(ReadRange::single(keys.head.clone(), false, revision)).await?.kvs.pop();
-    stored.map(|kv| Ok(StoredHead { head: Head::decode(&kv)?, revision: kv.mod_revision })).transpose()
+    stored.map(|kv| Ok(StoredHead { head: Head::decode(&kv)?, revision: StandbyRevision(kv.mod_revision) })).transpose()
 }
 
 /// Lists the keys of all segments at a revision (0: the newest).

@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use common_etcd::Etcd;
 use common_runtime::clock::now_ms;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::fence::is_primary;
 use etcd_sync_core::link::state::{ROLE_PRIMARY, StateKeys};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_undo_log::{Ending, GapReason, LogKeys, Retention};
 
@@ -31,7 +33,7 @@ pub async fn expire_after_window(etcd: &Etcd, keys: &StateKeys, scope: &Arc<Scop
     let Some(stored) = read_head(etcd, &log_keys, revision).await? else { return Ok(()) };
     let (segments, _) = stored.head.sort_keys(&log_keys, &segment_keys(etcd, &log_keys, revision).await?);
     let mut log = Retention::new(stored.head.clone(), segments);
-    let last = end_span(etcd, keys, scope, &mut log, role.mod_revision).await?;
+    let last = end_span(etcd, keys, scope, &mut log, StandbyRevision(role.mod_revision)).await?;
     let mut head = log.head;
     head.gap = None;
     for ended in &mut head.ended {
@@ -45,8 +47,8 @@ pub async fn expire_after_window(etcd: &Etcd, keys: &StateKeys, scope: &Arc<Scop
             return Ok(());
         }
     }
-    let expires_ms = head.ended.last().and_then(|ended| ended.expires_ms).unwrap_or(0);
-    attach_lease(etcd, keys, expires_ms.saturating_sub(now_ms()) / 1_000 + 1).await
+    let expires_ms = head.ended.last().and_then(|ended| ended.expires_ms).unwrap_or(UnixMs::ZERO);
+    attach_lease(etcd, keys, expires_ms.ms_since(now_ms()) / 1_000 + 1).await
 }
 
 /// Ends the current span at the standby's revision `promoted`, and returns its last segment.
@@ -55,7 +57,7 @@ async fn end_span(
     keys: &StateKeys,
     scope: &Arc<Scope>,
     log: &mut Retention,
-    promoted: Revision,
+    promoted: StandbyRevision,
 ) -> Result<Option<NewSegment>, LogError> {
     let Some(span) = log.head.span else { return Ok(None) };
     if promoted - span.cursor > UNSTORED_REVISIONS_MAX {

@@ -6,9 +6,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_runtime::clock::now_ms;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_state::snapshot::ClusterSnapshot;
 use etcd_sync_undo_log::{Damaged, Ending, GapReason, LogKeys, Moment, Reach, Recorder, SegmentInfo, UndoLog};
@@ -39,7 +41,7 @@ pub struct LoadedLog {
 pub enum LogPart {
     Whole,
     /// The segments that were written from this time on, in Unix milliseconds. They are not enough for a replay.
-    Since(u64),
+    Since(UnixMs),
     /// Only the changes that are not stored yet. They are not enough for a replay.
     Unstored,
 }
@@ -76,7 +78,7 @@ async fn load_at(
     part: LogPart,
 ) -> Result<LoadedLog, LogError> {
     let log_keys = LogKeys::new(keys);
-    let stored = read_head(standby, &log_keys, record.revision).await?;
+    let stored = read_head(standby, &log_keys, record.revision.get()).await?;
     let stored = stored.ok_or_else(|| LogError::Unavailable(Box::default()))?;
     let unavailable = |reason| LogError::Unavailable(Box::new(Reach::new(&stored.head, reason, now_ms())));
     let (Some(span), Some(checkpoint)) = (stored.head.span, record.checkpoint.get()?) else {
@@ -85,13 +87,13 @@ async fn load_at(
     let mut segments = Vec::new();
     if part != LogPart::Unstored {
         let (mut wanted, _) =
-            stored.head.sort_keys(&log_keys, &segment_keys(standby, &log_keys, record.revision).await?);
+            stored.head.sort_keys(&log_keys, &segment_keys(standby, &log_keys, record.revision.get()).await?);
         wanted.retain(|segment| span.contains(segment));
         check_size(&wanted, stored.head.bytes)?;
         if let LogPart::Since(since_ms) = part {
             wanted.retain(|segment| segment.written_ms >= since_ms);
         }
-        segments = read_segments(standby, &log_keys, &wanted, record.revision).await?;
+        segments = read_segments(standby, &log_keys, &wanted, record.revision.get()).await?;
     }
     let mut recorded = record_since(standby, keys, scope, span.cursor, record.revision).await?;
     // The log was complete when the rewind stopped replication, so the history since has no change of the primary.
@@ -106,7 +108,8 @@ async fn load_at(
     let latest = checkpoint.applied();
     let applied = Moment { revision: latest, at_ms: checkpoint.at_ms };
     let complete_ms = UndoLog::complete_until(applied, record.primary_contact.as_ref());
-    let log = UndoLog { earliest: span.earliest, latest, complete_ms, resync_revision: 0, segments };
+    let log =
+        UndoLog { earliest: span.earliest, latest, complete_ms, resync_revision: PrimaryRevision::ZERO, segments };
     Ok(LoadedLog { log, record, head: stored, recorder, is_complete })
 }
 

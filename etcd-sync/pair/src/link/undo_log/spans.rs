@@ -7,8 +7,8 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_state::snapshot::ClusterSnapshot;
 use etcd_sync_undo_log::{Ending, GapReason, History, LogKeys, Moment, Part, Reach, Retention, Span, UndoLog};
@@ -48,13 +48,13 @@ struct Reader<'a> {
     keys: &'a StateKeys,
     log_keys: LogKeys,
     scope: &'a Arc<Scope>,
-    revision: Revision,
+    revision: StandbyRevision,
 }
 
 impl Reader<'_> {
     /// With `awaits_leader`, returns `None` while the leader has more changes than the standby.
     async fn read(&self, awaits_leader: bool) -> Result<Option<(Vec<Part>, Reach)>, LogError> {
-        let Some(stored) = read_head(self.etcd, &self.log_keys, self.revision).await? else {
+        let Some(stored) = read_head(self.etcd, &self.log_keys, self.revision.get()).await? else {
             return Ok(Some(Default::default()));
         };
         let is_behind = match stored.head.span {
@@ -64,7 +64,7 @@ impl Reader<'_> {
         if is_behind && awaits_leader {
             return Ok(None);
         }
-        let stored_keys = segment_keys(self.etcd, &self.log_keys, self.revision).await?;
+        let stored_keys = segment_keys(self.etcd, &self.log_keys, self.revision.get()).await?;
         let (segments, _) = stored.head.sort_keys(&self.log_keys, &stored_keys);
         let log = Retention::new(stored.head, segments);
         let mut parts = self.read_ended(&log).await?;
@@ -128,11 +128,16 @@ impl Reader<'_> {
     async fn read_stored(&self, log: &Retention, span: Span, bytes: u64) -> Result<Vec<Bytes>, LogError> {
         let segments: Vec<_> = log.segments_of(span).copied().collect();
         check_size(&segments, bytes)?;
-        read_segments(self.etcd, &self.log_keys, &segments, self.revision).await
+        read_segments(self.etcd, &self.log_keys, &segments, self.revision.get()).await
     }
 
     /// Adds the changes from the standby's history, and sets the ending. Returns the standby's revision at which they end.
-    async fn add_unstored(&self, part: &mut Part, cursor: Revision, until: Revision) -> Result<Revision, LogError> {
+    async fn add_unstored(
+        &self,
+        part: &mut Part,
+        cursor: StandbyRevision,
+        until: StandbyRevision,
+    ) -> Result<StandbyRevision, LogError> {
         let (recorder, segments) = match record_since(self.etcd, self.keys, self.scope, cursor, until).await? {
             Ok(recorded) => recorded,
             Err(ending) => {
@@ -152,6 +157,12 @@ impl Reader<'_> {
 }
 
 fn part(earliest: Moment, latest: Moment, primary: ClusterId, segments: Vec<Bytes>) -> Part {
-    let log = UndoLog { earliest, latest: latest.revision, complete_ms: latest.at_ms, resync_revision: 0, segments };
+    let log = UndoLog {
+        earliest,
+        latest: latest.revision,
+        complete_ms: latest.at_ms,
+        resync_revision: PrimaryRevision::ZERO,
+        segments,
+    };
     Part { log, primary: primary.to_owned(), ending: None }
 }

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use common_etcd::{Etcd, WriteError};
 use common_runtime::clock::now_ms;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_undo_log::{Head, LogKeys, Moment, SegmentInfo};
 
 use super::{LogError, segment_keys};
@@ -20,7 +20,7 @@ pub struct NewSegment {
 
 impl NewSegment {
     /// `cursor` is the standby's last revision in the segment, and `end` is the position after it.
-    pub fn new(value: Bytes, cursor: Revision, end: Moment) -> NewSegment {
+    pub fn new(value: Bytes, cursor: StandbyRevision, end: Moment) -> NewSegment {
         let bytes = value.len() as u64;
         let parts = value.len().div_ceil(PART_BYTES) as u64;
         NewSegment { info: SegmentInfo { cursor, end, written_ms: now_ms(), bytes, parts }, value }
@@ -33,11 +33,11 @@ impl NewSegment {
 pub async fn commit(
     standby: &Etcd,
     keys: &LogKeys,
-    (head, head_revision): (&Head, Revision),
+    (head, head_revision): (&Head, StandbyRevision),
     segment: Option<&NewSegment>,
     mut txn: Txn,
-) -> Result<Option<Revision>, WriteError> {
-    txn.compares.push(Compare::ModRevision { key: keys.head.clone(), revision: head_revision });
+) -> Result<Option<StandbyRevision>, WriteError> {
+    txn.compares.push(Compare::ModRevision { key: keys.head.clone(), revision: head_revision.get() });
     let mut parts: Vec<Op> = segment.map_or_else(Vec::new, |NewSegment { info, value }| {
         let values = value.chunks(PART_BYTES).map(|chunk| value.slice_ref(chunk));
         keys.parts(info).zip(values).map(|(key, value)| Op::Put { key, value, lease: 0 }).collect()
@@ -48,11 +48,15 @@ pub async fn commit(
         return Ok(None);
     }
     let reply = standby.txn(txn).await?;
-    Ok(reply.succeeded.then_some(reply.revision))
+    Ok(reply.succeeded.then_some(StandbyRevision(reply.revision)))
 }
 
 /// Deletes keys, and returns the revision of the last transaction. Returns `None` if a compare failed.
-pub async fn delete_keys(standby: &Etcd, compares: &[Compare], keys: &[Bytes]) -> Result<Option<Revision>, WriteError> {
+pub async fn delete_keys(
+    standby: &Etcd,
+    compares: &[Compare],
+    keys: &[Bytes],
+) -> Result<Option<StandbyRevision>, WriteError> {
     let deletions: Vec<Op> = keys.iter().map(|key| Op::Delete { key: key.clone() }).collect();
     apply_all(standby, compares, &deletions).await
 }
@@ -75,7 +79,7 @@ pub(super) async fn apply_all(
     standby: &Etcd,
     compares: &[Compare],
     mut ops: &[Op],
-) -> Result<Option<Revision>, WriteError> {
+) -> Result<Option<StandbyRevision>, WriteError> {
     let mut revision = 0;
     while !ops.is_empty() {
         let txn = |some: &[Op]| Txn { compares: compares.to_vec(), success: some.to_vec(), failure: vec![] };
@@ -85,5 +89,5 @@ pub(super) async fn apply_all(
         }
         revision = reply.revision;
     }
-    Ok(Some(revision))
+    Ok(Some(StandbyRevision(revision)))
 }

@@ -1,8 +1,9 @@
 use bytes::Bytes;
-use common_text::WIDTH;
 use common_text::style::Palette;
+use common_text::{UnixMs, WIDTH};
 use etcd_sync_core::link::foreign::DamageKind;
 use etcd_sync_core::link::state::PrimaryContact;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_state::findings::comparison::Comparison;
 use etcd_sync_state::findings::filtered::{Cause as FilterCause, FilteredFact};
 use etcd_sync_state::fixture::checkpoint;
@@ -13,17 +14,21 @@ use serde_json::json;
 use crate::procedure::{loss_report, run_report};
 
 fn caught_up() -> Account {
-    Account::at(Loss::new(&checkpoint(), Some(PrimaryContact { revision: 1, at_ms: 0, stalled: false }), 0))
+    Account::at(Loss::new(
+        &checkpoint(),
+        Some(PrimaryContact { revision: PrimaryRevision(1), at_ms: UnixMs::ZERO, stalled: false }),
+        UnixMs::ZERO,
+    ))
 }
 
 fn completed(command: Command, account: Option<Account>) -> Run {
     let plan = command.steps().iter().map(|&step| PlannedStep { step, action: Action::Compare }).collect();
     let mut run = Run::new("r".into(), command, "default", plan);
     account.into_iter().for_each(|account| run.set_account(account));
-    run.attempt("ada", 0);
+    run.attempt("ada", UnixMs::ZERO);
     while let Some(step) = run.next() {
-        run.begin(step, 0);
-        run.end(Outcome::done(Details::MessageOnly, "equal"), 0);
+        run.begin(step, UnixMs::ZERO);
+        run.end(Outcome::done(Details::MessageOnly, "equal"), UnixMs::ZERO);
     }
     run
 }
@@ -166,10 +171,10 @@ fn stored_differences_count_only_until_replication_resolves_them() {
     };
     let applied = checkpoint().applied();
     let resolved = [(Cause::Mismatched, 1, "/unchanged".to_owned()), (Cause::Unexamined, 2, String::new())];
-    assert_eq!(causes("head", applied), resolved);
+    assert_eq!(causes("head", applied.get()), resolved);
     let unresolved = [(Cause::Mismatched, 5, "/deleted/rewritten/unchanged".to_owned())];
-    assert_eq!(causes("head", applied + 1), unresolved);
-    assert_eq!(causes("checkpoint", applied), unresolved);
+    assert_eq!(causes("head", (applied + 1).get()), unresolved);
+    assert_eq!(causes("checkpoint", applied.get()), unresolved);
 }
 
 #[test]

@@ -1,4 +1,6 @@
+use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_undo_log::EntryKind::{self, Deleted, Marked, Updated};
 use etcd_sync_undo_log::{Commit, Entry, History, Moment, Part, Segment, UndoLog, Version};
 
@@ -13,8 +15,14 @@ fn printed(changes: impl IntoIterator<Item = (u64, EntryKind, KeyValue)>) -> Vec
         let entry = Entry { key: kv.key, kind: kind.into(), revision, previous, is_damaged: false };
         segment.push(&Commit { at_ms: seconds * 1_000, entries: vec![entry], ..Commit::default() });
     }
-    let earliest = Moment { revision: 10, at_ms: 0 };
-    let log = UndoLog { earliest, latest: 99, complete_ms: 0, resync_revision: 0, segments: vec![segment.compress()] };
+    let earliest = Moment { revision: PrimaryRevision(10), at_ms: UnixMs::ZERO };
+    let log = UndoLog {
+        earliest,
+        latest: PrimaryRevision(99),
+        complete_ms: UnixMs::ZERO,
+        resync_revision: PrimaryRevision::ZERO,
+        segments: vec![segment.compress()],
+    };
     let history = &History::of(Part { log, primary: ClusterId::UNKNOWN, ending: None });
     let scope =
         &Scope::new(&ScopeConfig { plain_prefixes: vec!["/gateway/".into()], ..ScopeConfig::default() }).unwrap();

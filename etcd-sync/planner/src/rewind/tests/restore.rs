@@ -1,3 +1,4 @@
+use common_text::UnixMs;
 use etcd_sync_core::link::paused::{Pause, Paused};
 
 use super::*;
@@ -20,8 +21,10 @@ fn plan(selection: &Selection, candidates: Vec<Candidate>, primary: &PrimaryFact
     let scope = &scope();
     let keyring = &Keyring::none();
     let paused = &Paused::default();
-    let mut plan =
-        Plan::new(Options { scope, keyring, selection, revert_edits: false, paused, now_ms: NOW_MS }, candidates);
+    let mut plan = Plan::new(
+        Options { scope, keyring, selection, revert_edits: false, paused, now_ms: UnixMs(NOW_MS) },
+        candidates,
+    );
     plan.check(scope, keyring, primary);
     plan
 }
@@ -122,7 +125,7 @@ fn plan_with(revert_edits: bool, paused: &Paused, candidates: Vec<Candidate>) ->
     let scope = &scope();
     let keyring = &Keyring::none();
     let selection = &Selection::default();
-    Plan::new(Options { scope, keyring, selection, revert_edits, paused, now_ms: NOW_MS }, candidates)
+    Plan::new(Options { scope, keyring, selection, revert_edits, paused, now_ms: UnixMs(NOW_MS) }, candidates)
 }
 
 #[test]

@@ -1,4 +1,6 @@
+use common_text::UnixMs;
 use etcd_sync_core::link::approval::{Evidence, Topic};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_state::fixture::checkpoint;
 use serde_json::json;
 
@@ -10,11 +12,11 @@ fn streaming() -> Status {
         others: vec![],
         role: Role::Standby,
         role_text: Some("standby".into()),
-        checkpoint: Some(Checkpoint { revision: 153, at_ms: 1_000, ..checkpoint() }),
+        checkpoint: Some(Checkpoint { revision: PrimaryRevision(153), at_ms: UnixMs(1_000), ..checkpoint() }),
         promotion: None,
         candidates: vec![
-            Candidate { holder: "pod-a".into(), epoch: 7 },
-            Candidate { holder: "pod-b".into(), epoch: 9 },
+            Candidate { holder: "pod-a".into(), epoch: StandbyRevision(7) },
+            Candidate { holder: "pod-b".into(), epoch: StandbyRevision(9) },
         ],
         condition: None,
         approval_request: None,
@@ -32,10 +34,10 @@ fn streaming() -> Status {
         has_gate: false,
         rewind: Reach::default(),
         copied: Some(json!({ "done": 3, "total": 8 })),
-        primary: Ok(Head { cluster: ClusterId(0xc1), revision: 160 }),
-        contact_ms: Some(2_000),
-        standby_revision: 40,
-        now_ms: 2_500,
+        primary: Ok(Head { cluster: ClusterId(0xc1), revision: PrimaryRevision(160) }),
+        contact_ms: Some(UnixMs(2_000)),
+        standby_revision: StandbyRevision(40),
+        now_ms: UnixMs(2_500),
     }
 }
 
@@ -67,7 +69,7 @@ Revisions        clients with watches must be restarted after a switch. A resume
 fn link_with_a_silent_primary_is_not_replicating() {
     let unreachable_status = Status { primary: Err(HeadError::Failed("refused".into())), ..streaming() };
     assert!(unreachable_status.is_replicating(), "the synchronizer has seen it just now");
-    let silent = Status { now_ms: 62_000, ..unreachable_status };
+    let silent = Status { now_ms: UnixMs(62_000), ..unreachable_status };
     assert!(!silent.is_replicating());
     assert!(
         silent.table(Palette::PLAIN).contains("SILENT           no contact with the primary for 1m"),
@@ -82,7 +84,7 @@ fn last_primary_contact_time_falls_back_to_the_checkpoint_time() {
     let unreachable = Status { primary: Err(HeadError::Failed("refused".into())), ..started.clone() };
     for (status, row) in [(started, "STALLED"), (unreachable, "SILENT")] {
         assert!(status.is_replicating(), "{}", status.table(Palette::PLAIN));
-        let later = Status { now_ms: 62_000, ..status };
+        let later = Status { now_ms: UnixMs(62_000), ..status };
         assert!(
             !later.is_replicating() && later.table(Palette::PLAIN).contains(row),
             "{}",
@@ -93,19 +95,23 @@ fn last_primary_contact_time_falls_back_to_the_checkpoint_time() {
 
 #[test]
 fn status_shows_full_copy_as_stalled_while_the_leader_reports_a_stall() {
-    let resync = Checkpoint { phase: Phase::Resync, revision: 160, ..checkpoint() };
+    let resync = Checkpoint { phase: Phase::Resync, revision: PrimaryRevision(160), ..checkpoint() };
     let stalled = Status { checkpoint: Some(resync), stalled: true, ..streaming() };
     assert!(!stalled.is_replicating());
     assert!(stalled.table(Palette::PLAIN).contains("STALLED"), "{}", stalled.table(Palette::PLAIN));
-    let later = Status { now_ms: 62_000, ..stalled };
+    let later = Status { now_ms: UnixMs(62_000), ..stalled };
     assert!(later.is_replicating(), "a copy that makes progress again stops reporting");
 }
 
 #[test]
 fn paused_copy_shows_its_cause_and_progress() {
-    let copying = Checkpoint { phase: Phase::FirstSync, revision: 0, offset: 2, ..checkpoint() };
-    let paused =
-        Condition { reason: Default::default(), paused: "no space".into(), since_ms: 500, holder: "pod-a".into() };
+    let copying = Checkpoint { phase: Phase::FirstSync, revision: PrimaryRevision::ZERO, offset: 2, ..checkpoint() };
+    let paused = Condition {
+        reason: Default::default(),
+        paused: "no space".into(),
+        since_ms: UnixMs(500),
+        holder: "pod-a".into(),
+    };
     let status = Status {
         checkpoint: Some(copying),
         condition: Some(paused),
@@ -131,10 +137,10 @@ fn status_shows_approvals_and_saved_values() {
     let request = ApprovalRequest {
         format: ApprovalRequest::FORMAT,
         topic: Topic::OtherHistory,
-        evidence: Evidence::WitnessMissing { key: "/a".into(), revision: 1 },
+        evidence: Evidence::WitnessMissing { key: "/a".into(), revision: PrimaryRevision(1) },
         primary: ClusterId(0xc1),
         losses: None,
-        asked_ms: 500,
+        asked_ms: UnixMs(500),
         holder: "pod-a".into(),
     };
     let approval = Approval {
@@ -142,12 +148,12 @@ fn status_shows_approvals_and_saved_values() {
         losses_max: None,
         resync: false,
         topic: Topic::OtherHistory,
-        evidence: Evidence::WitnessMissing { key: "/a".into(), revision: 1 },
+        evidence: Evidence::WitnessMissing { key: "/a".into(), revision: PrimaryRevision(1) },
         primary: ClusterId(0xc1),
         primary_raft: None,
         groups: vec![],
         earlier: vec![],
-        given_ms: 1_500,
+        given_ms: UnixMs(1_500),
         by: "me".into(),
     };
     let pending = Status { approval_request: Some(request.clone()), saved: 1, ..streaming() };
@@ -166,7 +172,10 @@ fn status_shows_approvals_and_saved_values() {
         approved.table(Palette::PLAIN)
     );
     for other in [
-        Approval { evidence: Evidence::WitnessMissing { key: "/a".into(), revision: 2 }, ..approval.clone() },
+        Approval {
+            evidence: Evidence::WitnessMissing { key: "/a".into(), revision: PrimaryRevision(2) },
+            ..approval.clone()
+        },
         Approval { primary: ClusterId(0xc2), ..approval },
     ] {
         let table = Status { approval: Some(other), ..pending.clone() }.table(Palette::PLAIN);
@@ -176,7 +185,8 @@ fn status_shows_approvals_and_saved_values() {
 
 #[test]
 fn status_lists_keys_that_other_clients_changed_or_keep_changing() {
-    let damage = |touch, contested| Damage { touch, since_ms: 0, times: 0, contested, manager: None, unsaved: false };
+    let damage =
+        |touch, contested| Damage { touch, since_ms: UnixMs::ZERO, times: 0, contested, manager: None, unsaved: false };
     let mut keys: BTreeMap<String, Damage> =
         (0..5).map(|n| (format!("/registry/configmaps/a/{n}"), damage(DamageKind::Deleted, false))).collect();
     let contested = Damage { manager: Some("relabeler".into()), ..damage(DamageKind::Edited, true) };

@@ -1,11 +1,13 @@
 //! Decides about one key from its own values.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use common_text::UnixMs;
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::drift::Drift;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::object::{Header, job};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Reason, Scope};
 use etcd_sync_recovery::object;
@@ -56,7 +58,7 @@ pub enum AtUntil {
     #[default]
     AsNow,
     /// The key has not changed, unless the primary has written it after this revision.
-    UnknownAfter(Revision),
+    UnknownAfter(PrimaryRevision),
     AbsentOrUnknown,
     Value(Bytes),
 }
@@ -70,8 +72,7 @@ pub struct Options<'a> {
     pub revert_edits: bool,
     /// The standby's values of these kinds may be older than the earlier moment.
     pub paused: &'a Paused,
-    /// In Unix milliseconds.
-    pub now_ms: u64,
+    pub now_ms: UnixMs,
 }
 
 /// The planned action or the result for a key.
@@ -311,7 +312,9 @@ impl Values<'_> {
         let Candidate { key, current, at_until, .. } = self.candidate;
         let then = match at_until {
             AtUntil::AsNow => return false,
-            AtUntil::UnknownAfter(known) => return current.as_ref().is_some_and(|kv| kv.mod_revision > *known),
+            AtUntil::UnknownAfter(known) => {
+                return current.as_ref().is_some_and(|kv| PrimaryRevision(kv.mod_revision) > *known);
+            }
             AtUntil::AbsentOrUnknown => return true,
             AtUntil::Value(then) => then,
         };
@@ -330,7 +333,7 @@ impl Values<'_> {
     fn is_expired_job(self) -> bool {
         let Options { scope, keyring, now_ms, .. } = self.options;
         object::directory(scope, &self.earlier.key) == b"jobs"
-            && hazard::expiry_of_job(keyring, self.earlier).is_some_and(|expiry| expiry <= now_ms / 1_000)
+            && hazard::expiry_of_job(keyring, self.earlier).is_some_and(|expiry| expiry <= now_ms.seconds())
     }
 
     /// `last` is the newest known value of the key.

@@ -13,10 +13,11 @@ mod rules;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::approval::{Evidence, Topic};
 use etcd_sync_core::object::Header;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::NAMESPACES;
 
@@ -34,7 +35,7 @@ use crate::{Ended, SessionRefusal, Start};
 pub(crate) struct Brake {
     counted: BrakeState,
     /// Arrival time and revision of the last approved deletion.
-    last_approved: (u64, Revision),
+    last_approved: (u64, PrimaryRevision),
     /// Namespaces and CRDs whose contents must be counted. The first is in progress.
     containers: VecDeque<Container>,
     /// Reads of the standby that are not sent yet.
@@ -64,7 +65,7 @@ impl Brake {
     pub(super) fn new(now_ms: u64, counted: BrakeState) -> Self {
         Brake {
             counted: if counted.stopped.is_some() { counted.after_approval() } else { counted },
-            last_approved: (now_ms, 0),
+            last_approved: (now_ms, PrimaryRevision::ZERO),
             ..Brake::default()
         }
     }
@@ -114,7 +115,7 @@ impl Brake {
         self.counted.record_resource(&policy.ctx.scope, &kv.key);
         if header.is_some_and(|header| header.deleting) {
             if self.counted.mark(&kv.key) && !policy.standby.ledger.contains(&kv.key) {
-                self.count_deletion(policy, &kv.key, kv.mod_revision, true);
+                self.count_deletion(policy, &kv.key, PrimaryRevision(kv.mod_revision), true);
             }
             return;
         }
@@ -130,7 +131,7 @@ impl Brake {
         }
     }
 
-    pub(super) fn on_delete(&mut self, policy: &LossPolicy<'_>, key: &Bytes, revision: Revision) {
+    pub(super) fn on_delete(&mut self, policy: &LossPolicy<'_>, key: &Bytes, revision: PrimaryRevision) {
         // Local keys are not deleted.
         if policy.ctx.config.brake.is_off() || policy.standby.ledger.contains(key) {
             return;
@@ -147,7 +148,7 @@ impl Brake {
     }
 
     /// Counts a deletion or a deletion mark.
-    fn count_deletion(&mut self, policy: &LossPolicy<'_>, key: &Bytes, revision: Revision, is_mark: bool) {
+    fn count_deletion(&mut self, policy: &LossPolicy<'_>, key: &Bytes, revision: PrimaryRevision, is_mark: bool) {
         let scope = &policy.ctx.scope;
         if scope.expects_surplus(key) {
             return;
@@ -175,7 +176,7 @@ impl Brake {
 
     /// Returns whether the approval covers the key. If so, records this deletion as the last approved one, which delays
     /// the removal of the approval.
-    fn use_approval(&mut self, policy: &LossPolicy<'_>, key: &[u8], revision: Revision) -> bool {
+    fn use_approval(&mut self, policy: &LossPolicy<'_>, key: &[u8], revision: PrimaryRevision) -> bool {
         let approval = policy.history.approval.as_ref().filter(|approval| approval.topic == Topic::Brake);
         let is_accepted = approval.is_some_and(|approval| approval.covers(&policy.ctx.scope, key));
         if is_accepted {

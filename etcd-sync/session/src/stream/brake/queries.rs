@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision, prefix_end, successor};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, prefix_end, successor};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::link::foreign;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::waiting::Waiting;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 
 use super::Brake;
@@ -30,7 +31,7 @@ pub(super) struct Container {
     pub(super) key: Bytes,
     /// Identifies the contents: the Namespace's key, or the directory of the CRD's objects.
     pub(super) contents_id: Bytes,
-    revision: Revision,
+    revision: PrimaryRevision,
     is_mark: bool,
     progress: Progress,
 }
@@ -45,7 +46,7 @@ enum Progress {
 }
 
 impl Container {
-    pub(super) fn new(key: &Bytes, contents_id: Bytes, revision: Revision, is_mark: bool) -> Self {
+    pub(super) fn new(key: &Bytes, contents_id: Bytes, revision: PrimaryRevision, is_mark: bool) -> Self {
         Container { key: Bytes::copy_from_slice(key), contents_id, revision, is_mark, progress: Progress::New }
     }
 }

@@ -1,9 +1,10 @@
 //! Checks the brake's limits.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyRange, Revision, printable};
+use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::link::approval::{BrakeTrigger, Evidence, Group};
 use etcd_sync_core::object::object_key::ObjectKey;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 
 use super::Brake;
@@ -107,7 +108,7 @@ impl Brake {
 }
 
 /// The first revision of the primary that is not applied as a whole.
-pub(super) fn first_unapplied_revision(standby: &StandbyState) -> Revision {
+pub(super) fn first_unapplied_revision(standby: &StandbyState) -> PrimaryRevision {
     standby.checkpoint.applied() + 1
 }
 

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result};
 use common_text::count;
 use etcd_sync_compare::check::{Finding, Report};
-use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_inspect::comparison::compare as compare_pair;
 use etcd_sync_state::journal::{Details, Outcome, Run, Step};
 use serde::{Deserialize, Serialize};
@@ -73,8 +73,8 @@ pub async fn refresh_comparison(
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct ComparedRevisions {
-    pub primary: Revision,
-    pub standby: Revision,
+    pub primary: PrimaryRevision,
+    pub standby: StandbyRevision,
 }
 
 pub fn compared_revisions(journal: &Journal) -> Option<ComparedRevisions> {

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use common_text::span;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_inspect::links::{from_same_primary, is_streaming};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_state::journal::{Details, Outcome};
@@ -32,19 +32,25 @@ pub async fn drain(context: &Context<'_>, streaming: &BTreeSet<String>, drain_ti
     loop {
         let record = context.record().await?;
         let checkpoint = record.checkpoint.get()?.context("this standby was never synchronized")?;
-        if checkpoint.phase == Phase::Streaming && checkpoint.offset == 0 && checkpoint.revision >= head {
-            let behind = await_other_links(pair, streaming.clone(), head, deadline).await?;
+        if checkpoint.phase == Phase::Streaming
+            && checkpoint.offset == 0
+            && checkpoint.revision >= PrimaryRevision(head)
+        {
+            let behind = await_other_links(pair, streaming.clone(), PrimaryRevision(head), deadline).await?;
             if let Some(link) = behind.awaited {
                 let message = format!(
                     "the link {link} has not reached revision {head}, and the promotion would end it. Check \
                      `etcd-sync status --link {link}`, or increase --drain-timeout"
                 );
-                return Ok(Outcome::failed(Details::LinkBehind { link, target: head }, message));
+                return Ok(Outcome::failed(Details::LinkBehind { link, target: PrimaryRevision(head) }, message));
             }
             let took = span(began.elapsed());
             let stopped = behind.stopped.iter().map(|link| format!("; the link {link} is not streaming and is behind"));
             let message = format!("caught up to revision {head} in {took}{}", String::from_iter(stopped));
-            return Ok(Outcome::done(Details::Drained { revision: head, links_behind: behind.stopped }, message));
+            return Ok(Outcome::done(
+                Details::Drained { revision: PrimaryRevision(head), links_behind: behind.stopped },
+                message,
+            ));
         }
         if let Some(condition) = &record.condition {
             return Ok(Outcome::failed(Details::Paused, format!("replication is paused: {}", condition.paused)));
@@ -65,7 +71,10 @@ pub async fn drain(context: &Context<'_>, streaming: &BTreeSet<String>, drain_ti
                  the synchronizer's log, or increase --drain-timeout",
                 span(drain_timeout)
             );
-            return Ok(Outcome::failed(Details::Behind { revision, target: head, phase: checkpoint.phase }, message));
+            return Ok(Outcome::failed(
+                Details::Behind { revision, target: PrimaryRevision(head), phase: checkpoint.phase },
+                message,
+            ));
         }
     }
 }
@@ -83,7 +92,7 @@ struct LinksBehind {
 async fn await_other_links(
     pair: &Pair,
     mut awaited: BTreeSet<String>,
-    head: Revision,
+    head: PrimaryRevision,
     deadline: Instant,
 ) -> Result<LinksBehind> {
     let is_behind = |record: &ClusterSnapshot| {

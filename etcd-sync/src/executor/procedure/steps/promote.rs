@@ -2,9 +2,9 @@
 
 use anyhow::{Context as _, Result};
 use common_runtime::clock::now_ms;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_inspect::damage::Scanner;
 use etcd_sync_planner::procedure::{Liveness, SwitchRefusal, decide};
 use etcd_sync_state::journal::{AcceptedRisks, Details, LateWrites, Loss, Outcome, Run, Step};
@@ -48,7 +48,7 @@ pub async fn promote_for_switchover(context: &Context<'_>, journal: &mut Journal
 }
 
 /// Adds a warning if the old primary accepted writes between the last check and the promotion. These writes are lost.
-async fn warn_of_late_writes(context: &Context<'_>, verified: Revision, mut outcome: Outcome) -> Outcome {
+async fn warn_of_late_writes(context: &Context<'_>, verified: PrimaryRevision, mut outcome: Outcome) -> Outcome {
     let Details::Promoted { late_writes, .. } = &mut outcome.details else { return outcome };
     let warning = match written_since(context, verified).await {
         Ok(None) => {

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{Event, Revision, printable};
+use etcd_sync_core::etcd::kv::{Event, printable};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 pub use etcd_sync_inspect::changes::changes_since;
 use etcd_sync_inspect::changes::watch_since;
 use etcd_sync_inspect::damage::{DamageScan, Scanner};
@@ -21,9 +22,9 @@ use crate::output::refuse;
 ///
 /// # Errors
 /// The primary cannot be read, or has compacted that history.
-pub async fn written_since(context: &Context<'_>, revision: Revision) -> Result<Option<String>> {
+pub async fn written_since(context: &Context<'_>, revision: PrimaryRevision) -> Result<Option<String>> {
     let mut found = None;
-    changes_since(&context.pair.primary, context.scope, revision, |event| {
+    changes_since(&context.pair.primary, context.scope, revision.get(), |event| {
         found = Some(format!("{} at revision {}", printable(event.key()), event.revision()));
         false
     })
@@ -35,12 +36,12 @@ pub async fn written_since(context: &Context<'_>, revision: Revision) -> Result<
 ///
 /// # Errors
 /// A cluster cannot be read, or the standby has compacted that history.
-pub async fn deleted_since(context: &Context<'_>, revision: Revision) -> Result<Option<String>> {
+pub async fn deleted_since(context: &Context<'_>, revision: StandbyRevision) -> Result<Option<String>> {
     let mut gone: BTreeSet<Bytes> = BTreeSet::new();
     // Watch the state keys too. The newest revision is usually a journal entry, and receiving it avoids the wait for a
     // progress notification.
     let ranges = context.scope.standby_ranges();
-    watch_since(&context.pair.standby, context.scope, &ranges, revision, |event| {
+    watch_since(&context.pair.standby, context.scope, &ranges, revision.get(), |event| {
         match event {
             Event::Put(kv) => drop(gone.remove(&kv.key)),
             Event::Delete { key, .. } => drop(gone.insert(key.clone())),

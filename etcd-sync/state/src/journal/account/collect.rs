@@ -3,10 +3,12 @@
 use std::collections::{BTreeSet, HashSet};
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_compare::check::{CappedList, Difference, Report, SurplusReason};
-use etcd_sync_core::etcd::kv::{Revision, printable};
+use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::foreign::DamageKind;
 use etcd_sync_core::link::state::PrimaryContact;
+use etcd_sync_core::revision::PrimaryRevision;
 
 use super::{Account, Cause, Ledgers, LinkState};
 use crate::damage::Damaged;
@@ -16,7 +18,7 @@ use crate::verdict::{CheckRecord, is_old};
 
 impl Account {
     /// Adds a revision that the primary had at `at_ms`.
-    pub fn add_primary_revision(&mut self, revision: Revision, at_ms: u64) {
+    pub fn add_primary_revision(&mut self, revision: PrimaryRevision, at_ms: UnixMs) {
         if let Some(position) = &mut self.position {
             position.observe_primary(PrimaryContact { revision, at_ms, stalled: false });
         }

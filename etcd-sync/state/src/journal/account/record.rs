@@ -11,6 +11,7 @@ use etcd_sync_core::link::ledger::UNKNOWN_ORIGIN;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::link::too_large::TooLarge;
+use etcd_sync_core::revision::StandbyRevision;
 
 use crate::verdict::{CheckRecord, Keys};
 
@@ -41,7 +42,8 @@ impl LinkState {
         self.unexamined += retain_keys(&mut check.surplus, has_caught_up, |key| present.contains_key(key));
         // A later write alone proves nothing, because it may have changed only the status.
         if has_caught_up {
-            let is_unchanged = |key: &str| present.get(key).is_some_and(|at| *at <= check.standby_revision);
+            let is_unchanged =
+                |key: &str| present.get(key).is_some_and(|at| StandbyRevision(*at) <= check.standby_revision);
             self.unexamined += retain_keys(&mut check.mismatched, has_caught_up, is_unchanged);
         }
     }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -52,36 +52,36 @@ pub enum Details {
     /// The primary's demotion mark was removed.
     DemotionCleared,
     /// The cluster is idle at its `revision`.
-    WritesStopped { revision: Revision },
+    WritesStopped { revision: PrimaryRevision },
     /// The cluster was not found to be idle.
     NotIdle,
     /// The standby has the primary's `revision`. `links_behind` do not stream, and were not awaited.
-    Drained { revision: Revision, links_behind: Vec<String> },
+    Drained { revision: PrimaryRevision, links_behind: Vec<String> },
     /// The standby is still at the primary's `revision`, and has not reached `target`.
-    Behind { revision: Revision, target: Revision, phase: Phase },
+    Behind { revision: PrimaryRevision, target: PrimaryRevision, phase: Phase },
     /// Another link has not reached the primary's revision `target`.
-    LinkBehind { link: String, target: Revision },
+    LinkBehind { link: String, target: PrimaryRevision },
     /// Replication is paused.
     Paused,
     /// The link has no leader.
     NoSynchronizer,
     /// The clusters have the same keys and values at the primary's `revision`.
-    Equal { revision: Revision, keys: u64 },
+    Equal { revision: PrimaryRevision, keys: u64 },
     /// The clusters differ at the primary's `revision`.
-    Different { revision: Revision, missed: u64, mismatched: u64 },
+    Different { revision: PrimaryRevision, missed: u64, mismatched: u64 },
     /// The comparison ended before it had examined these differences.
     Unexamined { differences: u64 },
     /// Replication was stopped at the primary's `revision`.
-    ReplicationStopped { revision: Revision },
+    ReplicationStopped { revision: PrimaryRevision },
     /// The values that the run removes were saved.
     Saved { values: u64, place: Place },
     /// The keys returned to the primary's `revision`. Controllers keep changing `contested` keys.
-    Rewound { revision: Revision, keys: u64, contested: u64 },
+    Rewound { revision: PrimaryRevision, keys: u64, contested: u64 },
     /// The standby became the primary. `revision`, `offset` and `phase` are those of its last checkpoint.
     Promoted {
         /// The promoted cluster's own revision.
-        promoted_revision: Revision,
-        revision: Revision,
+        promoted_revision: StandbyRevision,
+        revision: PrimaryRevision,
         offset: u64,
         phase: Phase,
         late_writes: LateWrites,
@@ -114,7 +114,7 @@ pub enum Details {
     /// A restart of `pods` pods ran. The message lists the `problems`.
     Restarted { pods: u64, problems: u64, command_failed: bool },
     /// The old primary diverged after `revision`, which is 0 if unknown. The counts are its unsynchronized keys.
-    Diverged { revision: Revision, compared_revision: Revision, written: u64, deleted: u64, older: u64 },
+    Diverged { revision: StandbyRevision, compared_revision: StandbyRevision, written: u64, deleted: u64, older: u64 },
     /// Volumes and deferred objects wait again.
     ReturnedToWaiting { objects: u64 },
     /// The role cannot change until these links have saved their values.
@@ -123,12 +123,12 @@ pub enum Details {
     BecameStandby { primary: ClusterId },
     /// The copy reached the primary's `revision`. The other fields describe clients' writes during the command.
     Converged {
-        revision: Revision,
+        revision: PrimaryRevision,
         saved: u64,
         place: Option<Place>,
         deleted: u64,
         /// The revisions that were compacted before their writes could be saved.
-        compacted: Option<(Revision, Revision)>,
+        compacted: Option<(StandbyRevision, StandbyRevision)>,
     },
     /// Details that this release cannot read. They are written back unchanged.
     #[serde(untagged)]

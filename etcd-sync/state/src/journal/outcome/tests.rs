@@ -1,4 +1,6 @@
+use common_text::UnixMs;
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use serde_json::{Value, json};
 
 use super::*;
@@ -26,7 +28,7 @@ fn each_status(details: Details) -> [(Outcome, EarlierOutcome); 4] {
 
 #[test]
 fn earlier_releases_read_outcomes_with_details() {
-    for (outcome, earlier) in each_status(Details::WritesStopped { revision: 7 }) {
+    for (outcome, earlier) in each_status(Details::WritesStopped { revision: PrimaryRevision(7) }) {
         // A switch is encoded through a `Value`, which may reorder the fields.
         for stored in [serde_json::to_string(&outcome).unwrap(), json!(outcome).to_string()] {
             assert_eq!(serde_json::from_str::<EarlierOutcome>(&stored).unwrap(), earlier);
@@ -47,8 +49,8 @@ fn outcomes_of_earlier_releases_are_read_and_written_unchanged() {
 #[test]
 fn unknown_details_survive_a_rewrite_of_the_run() {
     let mut run = Run::new("r".into(), Command::Failover, "default", Vec::new());
-    run.attempt("ada", 0);
-    run.begin(Step::Promote, 0);
+    run.attempt("ada", UnixMs::ZERO);
+    run.begin(Step::Promote, UnixMs::ZERO);
     for details in [
         json!({ "type": "newer", "keys": 3 }),
         json!({ "type": "skipped", "reason": "newer" }),
@@ -68,15 +70,15 @@ fn unknown_details_survive_a_rewrite_of_the_run() {
 #[test]
 fn unknown_fields_of_known_details_are_ignored() {
     let stored = json!({ "type": "writes-stopped", "revision": 7, "newer": true });
-    assert_eq!(Details::deserialize(stored).unwrap(), Details::WritesStopped { revision: 7 });
+    assert_eq!(Details::deserialize(stored).unwrap(), Details::WritesStopped { revision: PrimaryRevision(7) });
 }
 
 #[test]
 fn details_have_a_stable_format() {
     let saved = |location: Location| Details::Saved { values: 3, place: Place::from_name(location.name()) };
     let promoted = Details::Promoted {
-        promoted_revision: 9,
-        revision: 7,
+        promoted_revision: StandbyRevision(9),
+        revision: PrimaryRevision(7),
         offset: 0,
         phase: Phase::Streaming,
         late_writes: LateWrites::Found,

@@ -3,6 +3,7 @@
 use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::revision::PrimaryRevision;
 
 use super::{
     Advice, ClusterRole, ClusterState, DirectWrites, LastCheck, OpenRun, PairState, Pause, Promoted, RunCommand,
@@ -94,7 +95,11 @@ fn links_into(base: ClusterState) -> impl Iterator<Item = ClusterState> {
         ClusterState { has_just_rejoined: true, ..base },
         ClusterState { pause: Some(Pause::Other), ..base },
         running,
-        ClusterState { pause: Some(Pause::Approval(Topic::Brake)), before_deletions: Some(7), ..running },
+        ClusterState {
+            pause: Some(Pause::Approval(Topic::Brake)),
+            before_deletions: Some(PrimaryRevision(7)),
+            ..running
+        },
         ClusterState { is_stalled: true, ..running },
     ];
     paused.chain(others).flat_map(|link| {

@@ -30,7 +30,7 @@ impl Seed {
     pub async fn new(database: Database) -> Result<Seed> {
         let args = StorageArgs::url(database.url());
         let store = Store::open(&args, Access::Write(&WriteArgs::default())).await?;
-        let now_ms = common_runtime::clock::now_ms() as i64 / 1_000 * 1_000 - HOUR_MS;
+        let now_ms = common_runtime::clock::now_ms().signed() / 1_000 * 1_000 - HOUR_MS;
         let mut seed = Seed { database, now_ms, store, decoder: Decoder::new(&Options::default())?, feeds: [].into() };
         for (cluster, alias) in [(PRIMARY, Some(Alias::Primary)), (STANDBY, Some(Alias::Standby)), (EDGE, None)] {
             let feed = Feed {

@@ -41,7 +41,7 @@ async fn commands_work_on_postgres_while_both_clusters_are_down() -> Result<()> 
 
 /// Returns the revisions at which the ConfigMap `shop/settings` was created, changed and deleted.
 async fn record_and_lose_both_clusters(database: &Database) -> Result<[i64; 3]> {
-    let now = format_time(now_ms().cast_signed());
+    let now = format_time(now_ms().signed());
     let pod_spec = |image: &str| json!({"containers": [{"image": "sidecar"}, {"image": image}]});
     let deployment = Object::new("Deployment", "shop/web").with("spec.template.spec", pod_spec("nginx:1.27"));
     let set = Object::new("ReplicaSet", "shop/web-1").owned_by(&deployment);

@@ -110,7 +110,7 @@ async fn diff_is_inconclusive_for_kind_that_catalog_does_not_store() -> Result<(
     let store = Store::open(&StorageArgs::url(database.url()), Access::Write(&WriteArgs::default())).await?;
     let kinds = [Kind { resource: GroupResource::new("", "pods"), ..Kind::default() }];
     for cluster in ["one", "two"] {
-        let now_ms = now_ms().cast_signed();
+        let now_ms = now_ms().signed();
         let feed =
             Feed { cluster: cluster.into(), source: Source::Kubernetes, last_contact_ms: now_ms, ..Feed::default() };
         store.apply(Batch { feed: &feed, changes: &[], kinds: &kinds, now_ms }).await?;

@@ -42,10 +42,14 @@ async fn decoded_objects_match_api_server_with_kms_and_cbor() -> Result<()> {
     let site =
         Site::start(KubernetesVersion::default(), &plugin.config(&["*.*"]), "AllAlpha=true,AllBeta=true").await?;
     let compared = site.compare_all(Encoding::Cbor).await?;
-    let missing: Vec<_> = built_in_kinds().iter().filter(|kind| !compared.contains(&kind.resource)).collect();
-    ensure!(missing.is_empty(), "no object of these kinds was compared: {missing:?}");
-    for kind in built_in_kinds() {
-        assert_eq!(Some(kind), discover(site.plane.api(), &kind.resource).await?.as_ref());
+    ensure!(compared.len() > 55, "only {} resources were compared", compared.len());
+    // The catalog's list of built-in kinds is that of 1.36.
+    if KubernetesVersion::default() == KubernetesVersion::V1_36 {
+        let missing: Vec<_> = built_in_kinds().iter().filter(|kind| !compared.contains(&kind.resource)).collect();
+        ensure!(missing.is_empty(), "no object of these kinds was compared: {missing:?}");
+        for kind in built_in_kinds() {
+            assert_eq!(Some(kind), discover(site.plane.api(), &kind.resource).await?.as_ref());
+        }
     }
     site.compare_events().await
 }

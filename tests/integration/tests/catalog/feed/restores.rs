@@ -11,6 +11,7 @@ use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::band::{BAND, BandMark};
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_harness::catalog::{Catalog, PRIMARY, STANDBY, pair_flags};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
@@ -159,7 +160,13 @@ async fn feed_continues_after_announced_revision_bump_and_etcd_cluster_id_change
     let mut fixture = Fixture::start().await?;
     let (band_key, backup) = (StateKeys::new("default").revision_bump_marker, fixture.folder.path().join("marked"));
     let revision = fixture.cluster.revision().await?;
-    fixture.cluster.put(&band_key, BandMark { format: 1, revision, bump: BAND, at_ms: now_ms() }.encode()).await?;
+    fixture
+        .cluster
+        .put(
+            &band_key,
+            BandMark { format: 1, revision: StandbyRevision(revision), bump: BAND, at_ms: now_ms() }.encode(),
+        )
+        .await?;
     fixture.catalog.await_current(PRIMARY, &fixture.cluster).await?;
     fixture.catalog.kill()?;
     fixture.cluster.snapshot_save(&backup).await?;

@@ -11,6 +11,7 @@ use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::kube::{Api, ControlPlane, PlaneOptions, etcd_key};
 use etcd_sync_harness::load::load;
 use etcd_sync_harness::soak;
+use etcd_sync_harness::tools::KubernetesVersion;
 use serde_json::{Value, json};
 
 use super::selectors;
@@ -18,6 +19,20 @@ use super::states::States;
 
 /// Maximum number of random objects of a kind on which field selectors are compared.
 const SELECTED_MAX: usize = 20;
+
+/// The kinds that Kubernetes 1.34 does not serve in the catalog's version, which is that of 1.36.
+const NOT_IN_1_34: [&str; 8] = [
+    "DeviceTaintRule",
+    "MutatingAdmissionPolicy",
+    "MutatingAdmissionPolicyBinding",
+    "PodCertificateRequest",
+    "PodGroup",
+    "ResourcePoolStatusRequest",
+    "StorageVersionMigration",
+    "Workload",
+];
+/// The kinds whose tables have changed since 1.34. Only `make soak` compares them.
+const OTHER_TABLE_IN_1_34: [&str; 4] = ["IngressClass", "Node", "Pod", "ServiceAccount"];
 
 /// The number of random objects of a kind.
 fn sample_size(kind: &str) -> usize {
@@ -55,8 +70,11 @@ async fn tables_and_field_selectors_equal_those_of_the_api_server() -> Result<()
     let service =
         json!({"apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService", "metadata": metadata, "spec": spec});
     plane.api().create(&service).await?;
-    let mut states = States::new(soak::seed()?, now_ms().cast_signed());
-    for kind in built_in_kinds() {
+    let mut states = States::new(soak::seed()?, now_ms().signed());
+    let is_1_34 = plane.options().version == KubernetesVersion::V1_34;
+    let is_served = |kind: &&Kind| !(is_1_34 && NOT_IN_1_34.contains(&kind.kind.as_str()));
+    let kinds: Vec<&Kind> = built_in_kinds().iter().filter(is_served).collect();
+    for kind in &kinds {
         let (name, resource) = (kind.kind.as_str(), &kind.resource);
         let count = soak::rounds(sample_size(name), 20 * sample_size(name));
         let mut items = Vec::new();
@@ -77,6 +95,9 @@ async fn tables_and_field_selectors_equal_those_of_the_api_server() -> Result<()
         for items in [items, last] {
             load(&etcd.client(), items, 1).await?;
         }
+        if is_1_34 && OTHER_TABLE_IN_1_34.contains(&name) {
+            continue;
+        }
         let rows = compare(plane.api(), kind).await.with_context(|| name)?;
         ensure!(rows.len() >= count, "{name}: only {} rows", rows.len());
         if name == "Pod" {
@@ -84,7 +105,7 @@ async fn tables_and_field_selectors_equal_those_of_the_api_server() -> Result<()
             ensure!(statuses.len() >= 20, "the pods have too few states: {statuses:?}");
         }
     }
-    selectors::compare(plane.api()).await
+    selectors::compare(plane.api(), &kinds).await
 }
 
 /// Compares the table of a kind, and returns the API server's rows.
@@ -93,9 +114,9 @@ async fn compare(api: &Api, kind: &Kind) -> Result<Vec<Value>> {
     let root = if resource.group.is_empty() { "api" } else { "apis" };
     let version = api_version(&resource.group, &kind.versions[0]);
     let path = format!("/{root}/{version}/{}?includeObject=Object", resource.resource);
-    let before = now_ms().cast_signed();
+    let before = now_ms().signed();
     let answer = api.request_as("GET", &path, "application/json;as=Table;v=v1;g=meta.k8s.io", None).await?;
-    let after = now_ms().cast_signed() + 1;
+    let after = now_ms().signed() + 1;
     ensure!(answer.status == 200, "{path}: {}", answer.text());
     let live = answer.json()?;
 
@@ -105,7 +126,7 @@ async fn compare(api: &Api, kind: &Kind) -> Result<Vec<Value>> {
     let expected: Vec<Value> =
         live["columnDefinitions"].as_array().context("no columns")?.iter().map(without_description).collect();
     assert_eq!(columns[0], json!(["Cluster", "string", "", 0]));
-    assert_eq!(columns[1..], expected);
+    ensure!(columns[1..] == expected, "the columns are {columns:?}, not {expected:?}");
 
     let rows = live["rows"].as_array().cloned().unwrap_or_default();
     for row in &rows {

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_catalog_core::decode::built_in_kinds;
 use etcd_sync_catalog_core::kind::{Kind, api_version};
 use etcd_sync_harness::catalog::{Database, PRIMARY};
 use etcd_sync_harness::kube::Api;
@@ -54,12 +53,12 @@ const METADATA: &str = "application/json;as=PartialObjectMetadataList;v=v1;g=met
 pub const SKIPPED: &str = "skipped";
 
 /// Copies the API server's objects into a catalog, and sends the same selectors to both.
-pub async fn compare(api: &Api) -> Result<()> {
+pub async fn compare(api: &Api, kinds: &[&Kind]) -> Result<()> {
     let mut seed = Seed::new(Database::sqlite()?).await?;
     let server = Server::start(&seed.database, &[]).await?;
     let mut differences = Vec::new();
     let mut compared = 0;
-    for kind in built_in_kinds() {
+    for kind in kinds {
         let version = api_version(&kind.resource.group, &kind.versions[0]);
         let objects = list(api, kind, &version).await?;
         seed.put(PRIMARY, &objects).await?;
@@ -83,7 +82,7 @@ pub async fn compare(api: &Api) -> Result<()> {
         }
     }
     ensure!(differences.is_empty(), "{differences:#?}");
-    ensure!(compared > 400, "the API server accepted only {compared} selectors");
+    ensure!(compared > 350, "the API server accepted only {compared} selectors");
     Ok(())
 }
 

@@ -34,7 +34,9 @@ pub async fn watches_have_the_requested_version(fixture: &Versions) -> Result<()
             watches.push((cluster, watch));
         }
         let label = selector.split('=').next().context("no field")?;
-        fixture.site.api().patch(&object, &json!({"metadata": {"labels": {label: "watched"}}})).await?;
+        // Kubernetes 1.34 rejects this autoscaler after a conversion to `v1` and back.
+        let patched = object.replace("autoscaling/v1", "autoscaling/v2");
+        fixture.site.api().patch(&patched, &json!({"metadata": {"labels": {label: "watched"}}})).await?;
         let mut expected = fixture.site.api().need(&object).await?;
         expected["metadata"] = Value::Null;
         for (cluster, mut watch) in watches {

@@ -1,6 +1,7 @@
 //! Objects that differ between versions, and CRDs with many forms of printer columns.
 
 use etcd_sync_harness::kube::objects::{self, GROUP};
+use etcd_sync_harness::tools::KubernetesVersion;
 use serde_json::{Value, json};
 
 use crate::controller::site::NAMESPACE;
@@ -152,14 +153,10 @@ pub fn autoscalers() -> [Value; 2] {
     [full, autoscaler("plain")]
 }
 
-/// An Event of each group, and a built-in object that Kubernetes 1.36 stores as beta.
+/// An Event of each group, and a built-in object that the API server stores as beta.
 pub fn others() -> [Value; 3] {
     let metadata = |name: &str| json!({"name": name, "namespace": NAMESPACE});
     let pod = |name: &str| json!({"apiVersion": "v1", "kind": "Pod", "namespace": NAMESPACE, "name": name});
-    let mutation =
-        json!({"patchType": "JSONPatch", "jsonPatch": {"expression": "[JSONPatch{op: 'remove', path: '/a'}]"}});
-    let rule =
-        json!({"apiGroups": ["example.org"], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["none"]});
     [
         json!({
             "apiVersion": "v1", "kind": "Event", "metadata": metadata("old"), "involvedObject": pod("a"), "type": "Normal",
@@ -171,9 +168,26 @@ pub fn others() -> [Value; 3] {
             "related": pod("a"), "type": "Warning", "reason": "Failed", "note": "no node", "action": "Bind",
             "eventTime": "2001-01-02T03:04:05.000006Z", "reportingController": "scheduler", "reportingInstance": "s1",
         }),
-        json!({
-            "apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingAdmissionPolicy", "metadata": {"name": "unbound"},
-            "spec": {"matchConstraints": {"resourceRules": [rule]}, "mutations": [mutation], "reinvocationPolicy": "Never"},
-        }),
+        stored_as_beta().2,
     ]
+}
+
+/// A resource that has just reached v1, and is still stored as beta: its group, its name and an object.
+pub fn stored_as_beta() -> (&'static str, &'static str, Value) {
+    if KubernetesVersion::default() == KubernetesVersion::V1_34 {
+        let class = json!({
+            "apiVersion": "storage.k8s.io/v1", "kind": "VolumeAttributesClass", "metadata": {"name": "fast"},
+            "driverName": "csi.example.com", "parameters": {"iops": "500"},
+        });
+        return ("storage.k8s.io", "volumeattributesclasses", class);
+    }
+    let mutation =
+        json!({"patchType": "JSONPatch", "jsonPatch": {"expression": "[JSONPatch{op: 'remove', path: '/a'}]"}});
+    let rule =
+        json!({"apiGroups": ["example.org"], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["none"]});
+    let policy = json!({
+        "apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingAdmissionPolicy", "metadata": {"name": "unbound"},
+        "spec": {"matchConstraints": {"resourceRules": [rule]}, "mutations": [mutation], "reinvocationPolicy": "Never"},
+    });
+    ("admissionregistration.k8s.io", "mutatingadmissionpolicies", policy)
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 
 use super::changes;
-use super::manifests::custom_path;
+use super::manifests::{custom_path, stored_as_beta};
 use super::site::{ALL, LIMITED, NEWEST, TABLE, Versions};
 use crate::api::client::{COLLECTIONS, RESOURCES, names};
 use crate::api::watch;
@@ -46,6 +46,7 @@ async fn built_in_kinds_are_converted(fixture: &Versions) -> Result<()> {
         ["/api/v1", "/apis/events.k8s.io/v1"].map(|base| format!("{base}/namespaces/{NAMESPACE}/events"));
     let [v1, v2] = ["v1", "v2"]
         .map(|version| format!("/apis/autoscaling/{version}/namespaces/{NAMESPACE}/horizontalpodautoscalers"));
+    let (beta_group, beta_resource, _) = stored_as_beta();
     for cluster in [PRIMARY, ALL, LIMITED] {
         for path in [
             core.as_str(),
@@ -58,7 +59,7 @@ async fn built_in_kinds_are_converted(fixture: &Versions) -> Result<()> {
             &v1,
             &format!("{v1}/full"),
             &v2,
-            "/apis/admissionregistration.k8s.io/v1/mutatingadmissionpolicies",
+            &format!("/apis/{beta_group}/v1/{beta_resource}"),
         ] {
             fixture.compare_objects(cluster, path).await?;
         }

@@ -37,18 +37,18 @@ impl Versions {
         let webhook = Webhook::start().await?;
         site.install_crds().await?;
         populate(&site, &webhook).await?;
-        let groups = [GROUP, "autoscaling", "", "admissionregistration.k8s.io"];
+        let (beta_group, beta_resource, _) = manifests::stored_as_beta();
+        let groups = [GROUP, "autoscaling", "", beta_group];
         let rules = json!([{"apiGroups": groups, "resources": ["*"], "verbs": ["list", "watch"]}]);
         let (reader, limited) = (site.reader().await?, site.account("limited", rules).await?);
         let entry = |group: &str, versions: &[&str], name: &str| json!({"group": group, "versions": versions, "resources": [name]});
-        let (events, policies) =
-            (entry("events.k8s.io", &[], "events"), entry(groups[3], &[], "mutatingadmissionpolicies"));
+        let (events, beta) = (entry("events.k8s.io", &[], "events"), entry(beta_group, &[], beta_resource));
         for (name, token, resources) in [
-            (ALL, &reader, json!([entry(GROUP, &[], "*"), entry("autoscaling", &[], "*"), events, policies])),
+            (ALL, &reader, json!([entry(GROUP, &[], "*"), entry("autoscaling", &[], "*"), events, beta])),
             (
                 LIMITED,
                 &limited,
-                json!([entry(GROUP, &["v1", "v2"], "*"), entry("autoscaling", &["v1"], "*"), events, policies]),
+                json!([entry(GROUP, &["v1", "v2"], "*"), entry("autoscaling", &["v1"], "*"), events, beta]),
             ),
             (NEWEST, &reader, json!([entry(GROUP, &["v2"], "widgets")])),
         ] {

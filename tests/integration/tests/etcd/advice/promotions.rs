@@ -1,6 +1,7 @@
 //! Situations after a promotion.
 
 use etcd_sync_core::link::role::Promotion;
+use etcd_sync_core::revision::StandbyRevision;
 
 use super::*;
 
@@ -159,7 +160,9 @@ async fn latest_promotion_wins_despite_clock_skew() -> Result<()> {
     let stored = standby.get(key).await?.expect("it was promoted");
     let first = Promotion::decode(&stored.value)?;
     let (at_ms, promoted_revision) = (first.at_ms + 3_600_000, Some(stored.mod_revision));
-    standby.put(key, Promotion { at_ms, promoted_revision, ..first }.encode()).await?;
+    standby
+        .put(key, Promotion { at_ms, promoted_revision: promoted_revision.map(StandbyRevision), ..first }.encode())
+        .await?;
     keep_promoted(&mut operator, "two-primaries").await?;
 
     let back = ["failover", "--follow-roles", "--yes", "--accept-unchecked", "--despite-live-primary=lose its writes"];

@@ -5,6 +5,7 @@ use etcd_sync_core::etcd::request::Txn;
 use etcd_sync_core::link::ledger::UNKNOWN_ORIGIN;
 use etcd_sync_core::link::reverted::save_ops;
 use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::profiles::Profiles;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::link::await_ready;
@@ -128,7 +129,10 @@ async fn a_failover_names_a_key_that_repair_restored_after_the_primary_deleted_i
     // Simulate a leader that applied the primary's deletion before it saw the standby's.
     link.primary.delete(&stale).await?;
     let recorded = link.standby.get(&link.keys.checkpoint).await?.context("it exists")?;
-    let checkpoint = Checkpoint { revision: link.primary.revision().await?, ..Checkpoint::decode(&recorded.value)? };
+    let checkpoint = Checkpoint {
+        revision: PrimaryRevision(link.primary.revision().await?),
+        ..Checkpoint::decode(&recorded.value)?
+    };
     link.standby.put(&link.keys.checkpoint, checkpoint.encode()).await?;
     link.primary.kill_all()?;
     link.standby.delete(&correct).await?;

@@ -91,10 +91,10 @@ async fn switch_under_load(link: &Link, keys: Vec<Bytes>, args: &[&str]) -> Resu
 
     let promotion = link.standby.get(&link.keys.promotion).await?.context("there is no promotion")?;
     let revision = Promotion::decode(&promotion.value)?.revision;
-    let expected = dump(&link.primary.client(), &registry(), revision).await?;
+    let expected = dump(&link.primary.client(), &registry(), revision.get()).await?;
     let difference = Difference::between(&expected, &dump_standby(&link.standby.client(), &link.keys, 0).await?);
     ensure!(difference.is_empty(), "{difference}");
-    Ok(revision)
+    Ok(revision.get())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::terminal::Terminal;
 
@@ -96,7 +97,7 @@ async fn repair_ignores_standby_only_objects_even_if_leader_watch_lagged() -> Re
     }
     link.standby.put(&edited, value("local", 2)).await?;
     link.standby.put(&replaced, value("second", 1)).await?;
-    let checkpoint = Checkpoint { seen, ..link.checkpoint().await?.context("no checkpoint")? };
+    let checkpoint = Checkpoint { seen: StandbyRevision(seen), ..link.checkpoint().await?.context("no checkpoint")? };
     let entries = [&edited, &replaced].map(|key| (link.keys.local_entry(key.as_bytes()), Default::default()));
     let writes = entries.into_iter().chain([(link.keys.checkpoint.clone(), checkpoint.encode())]);
     let success = writes.map(|(key, value)| Op::Put { key, value, lease: 0 }).collect();

@@ -59,7 +59,7 @@ async fn await_recovered(link: &Link) -> Result<()> {
     await_until("the standby's watch has caught up", WAIT_TIMEOUT, || async {
         link.primary.put(&config_keys(1)[0], "after the fault").await?;
         link.await_caught_up(WAIT_TIMEOUT).await?;
-        let seen = link.checkpoint().await?.map_or(0, |checkpoint| checkpoint.seen);
+        let seen = link.checkpoint().await?.map_or(0, |checkpoint| checkpoint.seen.get());
         Ok((seen < head).then(|| format!("it is at revision {seen} of {head}")))
     })
     .await

@@ -3,6 +3,7 @@
 
 use anyhow::ensure;
 use etcd_sync_core::link::foreign::Damage;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::etcd::Cluster;
 
@@ -146,7 +147,7 @@ async fn failover_does_not_read_the_history_that_the_leader_has_examined() -> Re
     await_true("the checkpoint covers the writes", WAIT_TIMEOUT, || async {
         link.primary.put(&config_keys(2)[1], "changed").await?;
         link.await_caught_up(WAIT_TIMEOUT).await?;
-        Ok(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.seen >= last_write))
+        Ok(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.seen >= StandbyRevision(last_write)))
     })
     .await?;
     for _ in 0..LATE_WRITES {

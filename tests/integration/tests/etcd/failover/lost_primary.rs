@@ -1,6 +1,7 @@
 //! Failover after the loss of the primary.
 
 use anyhow::{Result, ensure};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_harness::link::config_keys;
 use etcd_sync_harness::ports;
 use etcd_sync_pair::Side;
@@ -41,10 +42,16 @@ async fn a_failover_says_what_is_lost_and_promotes() -> Result<()> {
     ensure!(output.stdout.lines().any(is_loss), "{}", output.stdout);
     let runs = journal(&link).await?;
     let loss: Loss = runs[0].loss.clone().context("the loss is not recorded")?;
-    ensure!((loss.applied_revision, loss.offset) == (seen, 0), "{loss:?}, and the primary was at {seen}");
+    ensure!(
+        (loss.applied_revision, loss.offset) == (PrimaryRevision(seen), 0),
+        "{loss:?}, and the primary was at {seen}"
+    );
     for (key, revision) in written {
         let is_on_standby = link.standby.get(&key).await?.is_some_and(|kv| kv.value == "never arrives");
-        ensure!(is_on_standby == (revision <= loss.applied_revision), "{key:?} of revision {revision}: {loss:?}");
+        ensure!(
+            is_on_standby == (PrimaryRevision(revision) <= loss.applied_revision),
+            "{key:?} of revision {revision}: {loss:?}"
+        );
     }
     ensure!(runs[0].state == State::Completed);
     ensure!(role(&link.standby, &link).await? == "primary");

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_harness::daemon::run_command;
 use etcd_sync_pair::Side;
 use etcd_sync_state::journal::{Loss, State};
@@ -72,7 +73,7 @@ async fn failover_and_rejoin_agree_on_changes_lost_from_partly_replicated_transa
     await_write_denied(&daemon).await?;
     kill_leader(&link, &daemon).await?;
     let record = link.checkpoint().await?.context("there is a record")?;
-    ensure!(record.phase == Phase::Streaming && record.revision == revision, "{record:?}");
+    ensure!(record.phase == Phase::Streaming && record.revision == PrimaryRevision(revision), "{record:?}");
     let applied = usize::try_from(record.offset)?;
     ensure!((100..ops.len()).contains(&applied), "it stands at change {applied} of {}", ops.len());
     link.primary.kill_all()?;
@@ -101,7 +102,7 @@ async fn failover_and_rejoin_agree_on_changes_lost_from_partly_replicated_transa
     ensure!(shown["runs"][0]["nothingLost"] == false, "{shown:#}");
     let runs = journal(&link).await?;
     let loss: Loss = runs[0].loss.clone().context("the loss is not recorded")?;
-    ensure!((loss.applied_revision, loss.offset) == (revision, record.offset), "{loss:?}");
+    ensure!((loss.applied_revision, loss.offset) == (PrimaryRevision(revision), record.offset), "{loss:?}");
     ensure!(loss.revisions_behind().is_none_or(|known| known >= 1), "{loss:?}");
     ensure!(runs[0].state == State::Completed && role(&link.standby, &link).await? == "primary");
     // Exactly the reported number of changes was applied.

@@ -1,6 +1,7 @@
 //! The new primary is lost after a switchover, and the demoted cluster is reclaimed.
 
 use anyhow::ensure;
+use common_text::UnixMs;
 use etcd_sync_core::link::reclaim::{RECLAIM, Reclaim};
 use etcd_sync_harness::docs::{arguments, commands, page};
 use etcd_sync_harness::etcd::Cluster;
@@ -142,7 +143,7 @@ async fn abandoned_switchover_returns_the_role_of_a_reclaimed_cluster() -> Resul
     let folder = tempfile::tempdir()?;
     let (link, _daemon) = start_caught_up_link().await?;
     link.primary.put(&link.keys.role, "primary").await?;
-    link.primary.put(RECLAIM, Reclaim::new("earlier", "ada", 1).encode()).await?;
+    link.primary.put(RECLAIM, Reclaim::new("earlier", "ada", UnixMs(1)).encode()).await?;
     let stopped = run(&link, "switchover", folder.path(), &["--yes", "--stop-writers-command=false"]).await?;
     ensure!(role(&link.primary, &link).await?.starts_with("demoted:"), "{stopped:?}");
     let output = run(&link, "journal", folder.path(), &["--abandon"]).await?;

@@ -4,6 +4,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::state::{Condition, Phase};
 use etcd_sync_harness::daemon::{Output, run_command};
@@ -112,7 +113,7 @@ async fn nothing_is_deleted_while_replication_is_paused() -> Result<()> {
     let condition = Condition {
         reason: Default::default(),
         paused: "the primary's history went back".into(),
-        since_ms: 1,
+        since_ms: UnixMs(1),
         holder: "somebody".into(),
     };
     link.standby.put(&link.keys.condition, serde_json::to_vec(&condition)?).await?;

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::{Op, Txn};
@@ -21,6 +22,7 @@ use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::rejoining::{Rejoining, Resync};
 use etcd_sync_core::link::role::{Promotion, PromotionKind};
 use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_STANDBY};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_harness::compare::{await_true, dump};
 use etcd_sync_harness::daemon::{Output, run_command, run_command_with};
@@ -79,7 +81,7 @@ async fn promote_and_reverse(link: Link) -> Result<Link> {
         primary: record.primary,
         revision: record.revision,
         offset: record.offset,
-        at_ms: 1,
+        at_ms: UnixMs(1),
     };
     let leaders: Vec<Bytes> = link.candidates().await?.into_iter().map(|kv| kv.key).collect();
     let client = link.standby.client();
@@ -280,10 +282,10 @@ async fn rejoin_applies_deletion_limit_to_deletions_beyond_those_confirmed() -> 
     let rejoining = Rejoining {
         format: Rejoining::FORMAT,
         primary: ClusterId(link.primary.client().cluster_id().await?),
-        from: link.standby.revision().await?,
+        from: StandbyRevision(link.standby.revision().await?),
         file: String::new(),
         saved: 0,
-        at_ms: 1,
+        at_ms: UnixMs(1),
         done: false,
     };
     let scope = Scope::new(&ScopeConfig::default())?.fingerprint();

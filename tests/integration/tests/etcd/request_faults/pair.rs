@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::{Daemon, Output, run_command_with};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
@@ -108,7 +109,7 @@ impl Pair {
         let has_caught_up = || async {
             let stored = self.cluster(1 - primary).get(&self.link.keys.checkpoint).await?;
             let checkpoint = Checkpoint::decode(&stored.context("there is no checkpoint")?.value)?;
-            Ok(checkpoint.phase == Phase::Streaming && checkpoint.applied() >= head)
+            Ok(checkpoint.phase == Phase::Streaming && checkpoint.applied() >= PrimaryRevision(head))
         };
         await_true("the standby catches up", WAIT_TIMEOUT, has_caught_up).await.with_context(|| synchronizer.tail())?;
         Ok(synchronizer)

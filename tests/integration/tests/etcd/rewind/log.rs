@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::KeyRange;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::data::Random;
@@ -288,7 +289,8 @@ async fn recorder_knows_local_keys_that_the_ledger_does_not_list_yet() -> Result
 
     let (standby, scope) = (link.standby.store(Side::Standby)?, Arc::new(Scope::new(&ScopeConfig::default())?));
     let are_local = async || -> Result<[bool; 2]> {
-        let recorder = recorder_at(&standby, &link.keys, &scope, revision).await?.ok().context("no recorder")?;
+        let recorder =
+            recorder_at(&standby, &link.keys, &scope, StandbyRevision(revision)).await?.ok().context("no recorder")?;
         Ok([copy, local].map(|key| recorder.is_local(key.as_bytes())))
     };
     assert_eq!(are_local().await?, [false, true]);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use common_text::UnixMs;
 use anyhow::{Result, ensure};
 use common_runtime::clock::now_ms;
 use etcd_sync_core::link::state::PrimaryContact;
@@ -67,7 +68,7 @@ async fn edits_are_reverted_only_with_the_flag_and_are_saved_first() -> Result<(
     link.await_contact(WAIT_TIMEOUT).await?;
     let expected = snapshot(&link).await?;
     // The time has whole seconds. It is unambiguous once the leader has seen the primary unchanged after it.
-    let at_ms = now_ms().next_multiple_of(1_000);
+    let at_ms = UnixMs(now_ms().get().next_multiple_of(1_000));
     await_true("the leader has seen the primary again", WAIT_TIMEOUT, || async {
         let contact = link.standby.get(&link.keys.primary_contact).await?.context("there is no contact")?;
         Ok(serde_json::from_slice::<PrimaryContact>(&contact.value)?.at_ms > at_ms)

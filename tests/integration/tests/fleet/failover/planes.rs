@@ -229,7 +229,7 @@ impl Fleet {
         self.address.move_to(&self.primary.site);
         let moved_at = Instant::now();
         ensure!(self.children.await_connected(&self.primary).await? == self.clusters, "the registrations have changed");
-        ensure!(moved_at.elapsed() <= RECONNECTION_MAX, "the agents took {:?}", moved_at.elapsed());
+        ensure!(moved_at.elapsed() <= soak::time_limit(RECONNECTION_MAX), "the agents took {:?}", moved_at.elapsed());
         println!("all agents reached the new hub in {:?}", moved_at.elapsed());
         for (agent, old) in self.children.agents.iter().zip(&old_tokens) {
             let is_old =

@@ -8,11 +8,12 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use common_text::count;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
+use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::role::PromotionKind;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_pair::link::record::waiting_keys;
 use etcd_sync_pair::link::undo_log::{ForeignWatch, LoadedLog};
 use etcd_sync_planner::procedure::{SwitchRefusal, decide};
@@ -59,7 +60,7 @@ pub struct Planned {
     pub plan: Plan,
     pub earlier: BTreeMap<Bytes, EarlierValue>,
     /// The standby's revision at which the undo log ended.
-    revision: Revision,
+    revision: StandbyRevision,
     /// The recorder at that revision, which knows the local keys.
     recorder: Recorder,
     is_complete: bool,

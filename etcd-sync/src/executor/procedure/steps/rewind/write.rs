@@ -7,6 +7,7 @@ use common_etcd::WriteError;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn, TxnReply};
 use etcd_sync_core::link::commit_log::CommitLog;
 use etcd_sync_core::link::fence::{is_standby, mark};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_pair::link::record::commit_log;
 use etcd_sync_planner::procedure::SwitchRefusal;
 use etcd_sync_planner::rewind::standby::Change;
@@ -73,7 +74,7 @@ impl<'a> StoppedStandby<'a> {
         };
         let (sent, reply) = self.context.pair.standby.txn_batch(writes, txn).await;
         if let Ok(TxnReply { succeeded: true, revision, .. }) = reply {
-            self.commit_log.borrow_mut().release(id, Some(revision));
+            self.commit_log.borrow_mut().release(id, Some(StandbyRevision(revision)));
         }
         (sent, reply)
     }

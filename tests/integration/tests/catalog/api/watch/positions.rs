@@ -77,7 +77,7 @@ async fn check_watches_across_fills_and_cluster_deletion(fixture: &mut Fixture, 
     // to the change log.
     store.begin_fill("new", "", None, false);
     let mut restored = feed("new", 2, 3);
-    restored.last_contact_ms = common_runtime::clock::now_ms() as i64;
+    restored.last_contact_ms = common_runtime::clock::now_ms().signed();
     apply(&store, &restored, &[change("a", 2, "restored")]).await?;
     let (began, now_ms) = (Position { timeline: 2, revision: 3 }, restored.last_contact_ms);
     store.sweep(Sweep { cluster: "new", from: "", until: None, began, now_ms }).await?;

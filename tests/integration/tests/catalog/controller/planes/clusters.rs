@@ -85,7 +85,7 @@ async fn a_new_crd_is_found(site: &Site, catalog: &Catalog) -> Result<()> {
     site.await_same(catalog, "edge", "/apis/dr.example.com/v1/widgets").await?;
     println!("the first object of a new CRD was stored after {:?}", started.elapsed());
     // Outside soak runs, the looser limit only proves that the CRD was found before the periodic discovery.
-    assert!(started.elapsed() < soak::seconds(40, 5));
+    assert!(started.elapsed() < soak::time_limit(Duration::from_secs(5)));
     assert_eq!(stored(catalog, "edge", "widgets").await?[0]["apiVersion"], "dr.example.com/v1");
     let kinds = catalog.database.store().await?.kinds().await?;
     let (_, kind) = kinds.iter().find(|(_, kind)| kind.kind == "Widget").context("no discovery data")?;

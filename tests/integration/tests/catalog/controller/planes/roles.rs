@@ -66,7 +66,7 @@ async fn controller_and_role_config_map_track_primary_or_standby_role() -> Resul
     })
     .await?;
     println!("the first status was written {:?} after the promotion", promoted.elapsed());
-    assert!(promoted.elapsed() < soak::seconds(25, 2));
+    assert!(promoted.elapsed() < soak::time_limit(Duration::from_secs(2)));
     await_role("primary", true).await?;
     site.await_ready("edge").await?;
 

@@ -1,5 +1,6 @@
 //! Promotions of other origins: a switchover, unfinished runs, and a cluster with two links.
 
+use common_text::UnixMs;
 use etcd_sync_state::journal::{Command, Details, Outcome};
 use serde_json::json;
 
@@ -20,9 +21,9 @@ async fn an_unfinished_switchover_and_rejoin_are_discarded() -> Result<()> {
     ensure!(switchover.is_complete() && role(&link.primary, &link).await?.starts_with("demoted:"), "{switchover:?}");
     // The journals of a switchover that stopped after it changed the domain, and of a rejoin that was killed early.
     let mut unfinished = journal(&link).await?.pop().context("the switchover is in the journal")?;
-    unfinished.begin(Step::DnsSwitch, 1);
+    unfinished.begin(Step::DnsSwitch, UnixMs(1));
     unfinished.set_note(json!({ "was": ["10.0.0.10"] }));
-    unfinished.end(Outcome::done(Details::MessageOnly, "changed"), 2);
+    unfinished.end(Outcome::done(Details::MessageOnly, "changed"), UnixMs(2));
     leave_open(&link.standby, &link, &Run { state: State::Open, ..unfinished }).await?;
     leave_open(&link.primary, &link, &Run::new("r1".into(), Command::Rejoin, "default", Vec::new())).await?;
     link.primary.put(key("order"), "production").await?;

@@ -3,6 +3,7 @@
 use anyhow::Result;
 use etcd_sync_core::link::history::Witness;
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_harness::link::{Link, config_keys};
 
 use super::fixture::{INCREMENTAL, Switchover, edit_checkpoint, freeze, put_many, skip_changes};
@@ -24,7 +25,7 @@ async fn compaction_forces_full_comparison() -> Result<()> {
         let key = &config_keys(1)[0];
         let needed = link.primary.put(key, "second").await?;
         link.primary.compact(link.primary.put(key, "third").await?).await?;
-        edit_checkpoint(link, |checkpoint| checkpoint.revision = needed).await?;
+        edit_checkpoint(link, |checkpoint| checkpoint.revision = PrimaryRevision(needed)).await?;
         switchover.await_fallback().await
     })
     .await
@@ -51,7 +52,7 @@ async fn changed_scope_forces_full_comparison() -> Result<()> {
 #[tokio::test]
 async fn changed_history_forces_full_comparison() -> Result<()> {
     ensure_fallback("the primary's history changed", "restored from a backup", async |link, _| {
-        let witness = Witness::new(&config_keys(1)[0], 2, Some(b"never written"), false);
+        let witness = Witness::new(&config_keys(1)[0], PrimaryRevision(2), Some(b"never written"), false);
         edit_checkpoint(link, |checkpoint| checkpoint.witness = witness).await
     })
     .await

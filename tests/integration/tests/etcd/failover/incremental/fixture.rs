@@ -3,6 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
@@ -92,7 +93,7 @@ pub async fn freeze(link: &Link, daemon: &Daemon) -> Result<()> {
 /// Moves the checkpoint to the primary's revision without copying anything, as a faulty synchronizer would.
 pub async fn skip_changes(link: &Link) -> Result<()> {
     let head = link.primary.revision().await?;
-    edit_checkpoint(link, |checkpoint| checkpoint.revision = head).await
+    edit_checkpoint(link, |checkpoint| checkpoint.revision = PrimaryRevision(head)).await
 }
 
 pub async fn edit_checkpoint(link: &Link, edit: impl FnOnce(&mut Checkpoint)) -> Result<()> {

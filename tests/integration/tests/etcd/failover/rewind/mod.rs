@@ -5,6 +5,7 @@ mod interrupted;
 
 use anyhow::{Result, ensure};
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_harness::compare::{Difference, await_true, dump, dump_standby};
 use etcd_sync_harness::data::Random;
 use etcd_sync_harness::exact::{Keys, put_all};
@@ -58,7 +59,7 @@ async fn rewind_to_a_random_revision_equals_the_primary_after_kills_and_compacti
         let cursor = head(&link).await?["span"]["cursor"].as_i64().context("the log has no span")?;
         // A later compaction would be a gap in the log, or make the next leader resync.
         let seen = link.checkpoint().await?.context("there is no checkpoint")?.seen;
-        link.standby.compact(cursor.min(seen)).await?;
+        link.standby.compact(cursor.min(seen.get())).await?;
         // The next leader merges this backlog into few commits.
         await_true("a backlog has built up", WAIT_TIMEOUT, || async { Ok(writer.transactions() > mark + 50) }).await?;
         daemon = link.daemon(&[])?;
@@ -79,7 +80,7 @@ async fn rewind_to_a_random_revision_equals_the_primary_after_kills_and_compacti
     assert_fits(&output.stdout)?;
     ensure_standby_equals(&link, &expected, &local).await?;
     ensure!(role(&link.standby, &link).await? == "primary" && role(&link.primary, &link).await?.starts_with("demoted"));
-    ensure!(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.revision == target));
+    ensure!(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.revision == PrimaryRevision(target)));
 
     let newer = newest.into_iter().filter(|(key, kv)| expected.get(key) != Some(kv));
     let newer: Vec<_> = newer.map(|(key, kv)| (key, kv.value)).collect();

@@ -52,7 +52,7 @@ pub async fn an_unapproved_key_gets_no_token_or_access(
 pub async fn an_expired_token_is_replaced(parent: &Parent, agent: &mut Program) -> Result<()> {
     let token = parent.secret(CREDENTIALS, "token").await?;
     agent.stop().await?;
-    let now = now_ms() / 1_000;
+    let now = now_ms().seconds();
     let (valid, expired) = (with_expiry(parent, &token, now + 3_600)?, with_expiry(parent, &token, now - 3_600)?);
     assert_eq!(parent.send(&valid, "GET", "/api", &Value::Null).await?, 200);
     assert_eq!(parent.send(&expired, "GET", "/api", &Value::Null).await?, 401);

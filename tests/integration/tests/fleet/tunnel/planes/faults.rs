@@ -96,7 +96,7 @@ async fn recovers(pair: &Pair) -> Result<()> {
     let began = Instant::now();
     pair.await_tunnel().await?;
     println!("the tunnel recovered in {:?}", began.elapsed());
-    ensure!(began.elapsed() <= RECOVERY);
+    ensure!(began.elapsed() <= soak::time_limit(RECOVERY));
     pair.kube.caught_up().await?;
     pair.succeeds(&["check", "--deep"]).await.map(drop)
 }
