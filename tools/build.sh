@@ -92,12 +92,19 @@ build_kubernetes() {
   echo "kubernetes-$line $dir"
 }
 
-# Prints the directory for the programs of a release line, and installs conda-forge's builds there if it has any.
+# The patch releases of Kubernetes that conda-forge has, by release line.
+declare -A conda_kubernetes=([1.34]=1.34.3)
+
+# Prints the directory for the programs of a release line: that of conda-forge's builds if they can be installed, and
+# otherwise that of the pinned source.
 ready_kubernetes() {
-  local dir="$cache/kubernetes-$1"
-  [ -d "$dir" ] || from_conda_forge "$dir" kubernetes-{server,node,client}="$1" 2>/dev/null ||
-    echo "conda-forge did not supply Kubernetes $1, so it is built from source" >&2
-  echo "$dir/bin"
+  local version="${conda_kubernetes[$1]:-}" dir
+  dir="$cache/kubernetes-conda-$version"
+  if [ -n "$version" ] && { [ -d "$dir" ] || from_conda_forge "$dir" kubernetes-{server,node,client}="$version"; }; then
+    echo "$dir/bin"
+  else
+    echo "$cache/kubernetes-$(pinned_version "kubernetes-$1" k8s.io/kubernetes)"
+  fi
 }
 
 # Our own program, which prints an object of every kind from Kubernetes' test data. It is built with data.go alone, because the
@@ -289,7 +296,8 @@ from_conda_forge() {
     rm -rf "$dir.$$"
     return 1
   fi
-  mv "$dir.$$" "$dir"
+  # Another process may have been faster.
+  mv -T "$dir.$$" "$dir" 2>/dev/null || rm -rf "$dir.$$"
 }
 
 # All programs of a kubeadm node.
