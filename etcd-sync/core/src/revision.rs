@@ -93,7 +93,7 @@ revision_type! {
 }
 
 revision_type! {
-    /// A revision of the cluster that holds a link's record. It stays the link's standby after a promotion.
+    /// A revision of the cluster that stores a link's record. It stays the link's standby after a promotion.
     StandbyRevision, reversed: PrimaryRevision
 }
 

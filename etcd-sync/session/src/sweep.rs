@@ -3,6 +3,7 @@
 
 mod end;
 mod history;
+mod leased;
 mod live;
 mod save;
 
@@ -19,6 +20,7 @@ use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_core::walk::{Chunk, Joined, ReadTicket, Walk, WalkOptions, join};
 
 use self::history::read_history;
+use self::leased::record_leased;
 use self::live::LiveKeys;
 use super::classify::{Change, decide, is_key_in_scope, take_page};
 use super::commit::{Changes, is_endpoints};
@@ -438,22 +440,6 @@ impl Sweeping {
             }
             let Some((ticket, request)) = self.walk.next_read() else { return };
             shared.out.read(&shared.ctx, ticket.side, request, ReadFor::Walk(ticket));
-        }
-    }
-}
-
-/// Records leased foreign keys as local. They are out of scope now, but would look synchronized if they lost their
-/// lease.
-fn record_leased(scope: &Scope, state: &mut StandbyState, standby: &[KeyValue]) {
-    for kv in standby.iter().filter(|kv| kv.lease != 0) {
-        let is_synchronized = state.origins.own.contains(StandbyRevision(kv.create_revision))
-            || state.origins.revision_bounds.origin(
-                false,
-                StandbyRevision(kv.create_revision),
-                StandbyRevision(kv.mod_revision),
-            ) == Origin::Synchronized;
-        if !is_synchronized && scope.in_scope(&kv.key) {
-            state.ledger.add(kv.key.clone(), StandbyRevision::ZERO, StandbyRevision::ZERO);
         }
     }
 }

@@ -9,10 +9,10 @@ use prost::Message;
 /// The entries of one revision of the standby.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Commit {
-    /// A time at which the primary had none of these changes. 0 if unknown.
+    /// A time at which the primary had none of these changes, in Unix milliseconds. 0 if unknown.
     #[prost(uint64, tag = "1")]
     pub after_ms: u64,
-    /// The time at which the leader sent the primary's changes. 0 if the commit has none.
+    /// The time at which the leader sent the primary's changes, in Unix milliseconds. 0 if the commit has none.
     #[prost(uint64, tag = "2")]
     pub at_ms: u64,
     #[prost(message, repeated, tag = "3")]

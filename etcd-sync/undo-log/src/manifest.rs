@@ -19,7 +19,7 @@ const INLINE_BYTES_MAX: usize = 512;
 /// The primary's changes in one commit, in their order. The field numbers are a storage format.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Manifest {
-    /// A time at which the primary had none of these changes. 0 if unknown.
+    /// A time at which the primary had none of these changes, in Unix milliseconds. 0 if unknown.
     #[prost(uint64, tag = "1")]
     pub after_ms: u64,
     #[prost(message, repeated, tag = "2")]

@@ -71,7 +71,7 @@ impl Resync {
             witness: None,
             scope: self.scope.clone(),
             // Keys created later are not in the file, so they stay as local keys.
-            seen: StandbyRevision(rejoining.from.get()),
+            seen: rejoining.from,
             own: OwnRevisions::default(),
             // As after a complete first sync, keys of any age may be synchronized ones.
             base: StandbyRevision::ZERO,

@@ -115,7 +115,6 @@ fn last_known(facts: &Facts, standby: &StandbyFact) -> String {
 
 /// Whether all changes up to revision `head` are applied.
 fn reached(checkpoint: &Checkpoint, head: PrimaryRevision) -> bool {
-    let is_fully_applied = checkpoint.revision > PrimaryRevision(head.get())
-        || (checkpoint.revision == PrimaryRevision(head.get()) && checkpoint.offset == 0);
+    let is_fully_applied = checkpoint.revision > head || (checkpoint.revision == head && checkpoint.offset == 0);
     checkpoint.phase == Phase::Streaming && is_fully_applied
 }

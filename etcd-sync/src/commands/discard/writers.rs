@@ -2,7 +2,6 @@
 
 use anyhow::Result;
 use common_text::wrap;
-use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_planner::procedure::{STOP_API_SERVER, command_text};
 use etcd_sync_preflight::is_plain_pair;
 use etcd_sync_state::journal::redact::redacted_command;
@@ -58,7 +57,7 @@ pub async fn stop_writers(shared: &Rejoin<'_>, options: &DiscardConfig, run: &st
     Ok(match quiet.await? {
         IdleResult::Idle(revision) => {
             let message = format!("writes stopped at revision {revision}");
-            Outcome::done(Details::WritesStopped { revision: PrimaryRevision(revision) }, message)
+            Outcome::done(Details::WritesStopped { revision }, message)
         }
         IdleResult::TimedOut(timed_out) => {
             Outcome::failed(Details::NotIdle, timed_out.text_for(shared.display_names().target, limit))

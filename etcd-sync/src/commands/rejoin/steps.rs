@@ -4,7 +4,6 @@ use anyhow::{Context, Result, bail};
 use common_runtime::Shutdown;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::rejoining::Rejoining;
-use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_planner::rejoin::{Outcome as Done, Plan, recovered_outcome};
 use etcd_sync_state::journal::{Details, Outcome as Ended, Step};
 use etcd_sync_state::switch_steps;
@@ -112,9 +111,7 @@ impl<'a> RejoinSteps<'a> {
         let rejoining = self.rejoining.as_ref().context("the role was not changed yet")?;
         let recorder = match self.recorder.take() {
             Some(recorder) => recorder,
-            None => {
-                rejoin.record_writes(&self.backup, self.state.clusters[0], StandbyRevision((rejoining.from + 1).get()))
-            }
+            None => rejoin.record_writes(&self.backup, self.state.clusters[0], rejoining.from + 1),
         };
         let mut synchronizer = None;
         let hold_and_copy = async {

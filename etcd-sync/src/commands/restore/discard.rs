@@ -26,7 +26,7 @@ impl Change for DiscardSaved<'_> {
     }
 
     fn decide(&self, saved: &Vec<String>) -> Result<DiscardReport> {
-        Ok(DiscardReport { saved: saved.clone(), discarded: None })
+        Ok(DiscardReport { saved: saved.clone(), is_begun: false, discarded: None })
     }
 
     fn plan_text(&self, report: &DiscardReport) -> String {
@@ -38,6 +38,7 @@ impl Change for DiscardSaved<'_> {
     }
 
     async fn execute(&self, saved: Vec<String>, report: &mut DiscardReport) -> Result<Outcome> {
+        report.is_begun = true;
         let discarded = self.source.values.clear(&self.source.place, 0..saved.len()).await?;
         report.discarded = Some(discarded);
         Ok(Outcome::success_if(discarded == saved.len() as u64))

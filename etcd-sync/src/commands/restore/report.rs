@@ -50,6 +50,8 @@ impl Report for RestoreReport {
 pub(super) struct DiscardReport {
     /// The keys of the saved values.
     pub saved: Vec<String>,
+    /// The deletion has begun. If it fails, the number of deleted values is unknown.
+    pub is_begun: bool,
     pub discarded: Option<u64>,
 }
 
@@ -71,7 +73,11 @@ impl Report for DiscardReport {
     }
 
     fn json(&self) -> Value {
-        to_json(DiscardJson { saved: &self.saved, refused: SetOnFailure, discarded: self.discarded.unwrap_or(0) })
+        to_json(DiscardJson {
+            saved: &self.saved,
+            refused: SetOnFailure,
+            discarded: self.discarded.or((!self.is_begun).then_some(0)),
+        })
     }
 }
 
@@ -94,5 +100,5 @@ struct RestoreJson<'a> {
 struct DiscardJson<'a> {
     saved: &'a [String],
     refused: SetOnFailure,
-    discarded: u64,
+    discarded: Option<u64>,
 }

@@ -2,7 +2,7 @@
 //!
 //! As in a failover, `config.primary` is the cluster that is down, and `config.standby` the one that takes over.
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow, bail};
 use common_runtime::clock::now_ms;
 use common_text::wrap;
 use etcd_sync_config::Config;
@@ -52,8 +52,9 @@ struct ReclaimCommand<'a> {
 struct Facts<'a> {
     demoted: ClusterSnapshot,
     cordons: Cordons,
-    guard: Guard<'a>,
-    /// The sign of life that the operator has accepted.
+    /// An error counts only if the cluster is still to be reclaimed.
+    guard: Result<Guard<'a>>,
+    /// The evidence that the promoted cluster may be up, if the operator has accepted any.
     accepted: Option<Alive>,
 }
 
@@ -65,8 +66,8 @@ impl<'a> Change for ReclaimCommand<'a> {
         let ReclaimCommand { config, pair, options, confirm, .. } = *self;
         let demoted = read_snapshot(&pair.standby, &pair.keys).await.context("the demoted cluster cannot be read")?;
         let cordons = volumes::cordons(config, &pair.standby).await;
-        let probe = PrimaryProbe::new(config, pair).await?;
-        let guard = Guard { probe, options, confirm, is_replaced: self.other_role == Some(Role::None) };
+        let is_replaced = self.other_role == Some(Role::None);
+        let guard = PrimaryProbe::new(config, pair).await.map(|probe| Guard { probe, options, confirm, is_replaced });
         Ok(Facts { demoted, cordons, guard, accepted: None })
     }
 
@@ -101,12 +102,14 @@ impl<'a> Change for ReclaimCommand<'a> {
         if report.is_done {
             return Ok(None);
         }
-        facts.accepted = facts.guard.confirm_down().await?;
+        let guard = facts.guard.as_ref().map_err(|error| anyhow!("{error:#}"))?;
+        facts.accepted = guard.confirm_down().await?;
         Ok(Some(Question::for_word("reclaim")))
     }
 
     async fn execute(&self, facts: Facts<'a>, report: &mut ReclaimReport) -> Result<Outcome> {
         let Facts { demoted, guard, accepted, .. } = facts;
+        let guard = guard?;
         // The cluster may have returned during the prompt.
         if let Some(alive) = guard.probe_once().await.filter(|alive| Some(alive) != accepted.as_ref()) {
             guard.check(Some(&alive), true)?;

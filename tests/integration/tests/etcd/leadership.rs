@@ -79,8 +79,8 @@ fn assert_one_writer(records: &[(Revision, Checkpoint)]) {
     }
 }
 
-fn epochs(records: &[(Revision, Checkpoint)]) -> Vec<StandbyRevision> {
-    let mut epochs: Vec<StandbyRevision> = records.iter().map(|(_, record)| record.epoch).collect();
+fn epochs(records: &[(Revision, Checkpoint)]) -> Vec<Revision> {
+    let mut epochs: Vec<Revision> = records.iter().map(|(_, record)| record.epoch.get()).collect();
     epochs.dedup();
     epochs
 }

@@ -2,7 +2,6 @@
 
 use anyhow::Result;
 use common_text::wrap;
-use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_inspect::links::{Link, others, ranges_of_all_links};
 use etcd_sync_planner::procedure::{STOP_API_SERVER, command_text};
 use etcd_sync_state::journal::redact::redacted_command;
@@ -77,7 +76,7 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
     Ok(match Box::pin(volumes.confirm_pods_stopped(journal)).await? {
         Confirmation::Yes => {
             let message = format!("writes stopped at revision {revision}");
-            Outcome::done(Details::WritesStopped { revision: PrimaryRevision(revision) }, message)
+            Outcome::done(Details::WritesStopped { revision }, message)
         }
         Confirmation::No(reason) => {
             let message = format!("pods may still use the volumes: {reason}");

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use etcd_sync_core::etcd::cluster_id::ClusterId;
+use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use serde::{Deserialize, Serialize};
@@ -52,7 +53,7 @@ pub enum Details {
     /// The primary's demotion mark was removed.
     DemotionCleared,
     /// The cluster is idle at its `revision`.
-    WritesStopped { revision: PrimaryRevision },
+    WritesStopped { revision: Revision },
     /// The cluster was not found to be idle.
     NotIdle,
     /// The standby has the primary's `revision`. `links_behind` do not stream, and were not awaited.

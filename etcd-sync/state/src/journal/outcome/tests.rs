@@ -28,7 +28,7 @@ fn each_status(details: Details) -> [(Outcome, EarlierOutcome); 4] {
 
 #[test]
 fn earlier_releases_read_outcomes_with_details() {
-    for (outcome, earlier) in each_status(Details::WritesStopped { revision: PrimaryRevision(7) }) {
+    for (outcome, earlier) in each_status(Details::WritesStopped { revision: 7 }) {
         // A switch is encoded through a `Value`, which may reorder the fields.
         for stored in [serde_json::to_string(&outcome).unwrap(), json!(outcome).to_string()] {
             assert_eq!(serde_json::from_str::<EarlierOutcome>(&stored).unwrap(), earlier);
@@ -70,7 +70,7 @@ fn unknown_details_survive_a_rewrite_of_the_run() {
 #[test]
 fn unknown_fields_of_known_details_are_ignored() {
     let stored = json!({ "type": "writes-stopped", "revision": 7, "newer": true });
-    assert_eq!(Details::deserialize(stored).unwrap(), Details::WritesStopped { revision: PrimaryRevision(7) });
+    assert_eq!(Details::deserialize(stored).unwrap(), Details::WritesStopped { revision: 7 });
 }
 
 #[test]
