@@ -1,6 +1,6 @@
 //! Lists pods by label and resolves their owners.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use common_kube::paging::{continue_token, page_params};
 use common_kube::{Cluster, Error};
@@ -72,6 +72,24 @@ async fn deployments(cluster: &Cluster, selection: &Selection) -> Result<HashMap
     }
 }
 
+/// Sets [`Pod::is_parallel`] where it matters, which is in the StatefulSets that have a blocking pod.
+pub(crate) async fn mark_parallel(cluster: &Cluster, pods: &mut [Pod]) -> Result<(), Error> {
+    let blocking = pods.iter().filter(|pod| pod.blocks_stateful_set());
+    let sets: BTreeSet<(String, Owner)> =
+        blocking.filter_map(|pod| Some((pod.namespace.clone(), pod.owner.clone()?))).collect();
+    for (namespace, owner) in sets.into_iter().filter(|(_, owner)| is_in_apps_group(owner)) {
+        let api = Api::<StatefulSet>::namespaced(cluster.client(), &namespace);
+        let set =
+            cluster.request(&format!("read StatefulSet {namespace}/{}", owner.name), api.get_opt(&owner.name)).await?;
+        let is_parallel =
+            set.and_then(|set| set.spec?.pod_management_policy).is_some_and(|policy| policy == "Parallel");
+        for pod in pods.iter_mut().filter(|pod| pod.owner.as_ref() == Some(&owner)) {
+            pod.is_parallel = is_parallel;
+        }
+    }
+    Ok(())
+}
+
 /// The owner's desired number of pods.
 pub(crate) async fn desired_pods(cluster: &Cluster, wait: &RestartCondition) -> Result<DesiredReplicas, Error> {
     let owner = &wait.owner;
@@ -130,10 +148,21 @@ fn summarize(pod: ApiPod) -> Pod {
         ended: matches!(phase, "Succeeded" | "Failed"),
         mirror: pod.metadata.annotations.as_ref().is_some_and(|annotations| annotations.contains_key(MIRROR)),
         unready_reason: if ready { None } else { status.and_then(unready_reason) },
+        node_lost: is_node_lost(&pod),
+        is_parallel: false,
         namespace: pod.metadata.namespace.unwrap_or_default(),
         name: pod.metadata.name.unwrap_or_default(),
         uid: pod.metadata.uid.unwrap_or_default(),
     }
+}
+
+/// The node controller marks the pods of a silent node as not ready, and leaves the kubelet's other conditions alone.
+fn is_node_lost(pod: &ApiPod) -> bool {
+    let has =
+        |kind, value| pod.status.as_ref().and_then(|status| condition(status, kind)).is_some_and(|(is, _)| is == value);
+    let has_gates =
+        pod.spec.as_ref().and_then(|spec| spec.readiness_gates.as_ref()).is_some_and(|gates| !gates.is_empty());
+    has("Ready", "False") && has("ContainersReady", "True") && !has_gates
 }
 
 fn controller(meta: &ObjectMeta) -> Option<Owner> {

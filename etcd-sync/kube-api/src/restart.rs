@@ -16,7 +16,7 @@ use kube::Api;
 use kube::api::{DeleteParams, Preconditions};
 use tokio::time::{Instant, sleep};
 
-use crate::pods::{desired_pods, pods};
+use crate::pods::{desired_pods, mark_parallel, pods};
 use crate::workloads::workloads;
 
 /// How often the readiness of pods is checked.
@@ -140,7 +140,11 @@ pub async fn restart_coredns(
 async fn plan_cluster(cluster: &Cluster, selections: Vec<Selection>) -> ClusterPlan {
     let mut plan = ClusterPlan::new(cluster.name());
     for selection in selections {
-        match pods(cluster, &selection).await {
+        let found = async {
+            let mut found = pods(cluster, &selection).await?;
+            mark_parallel(cluster, &mut found).await.map(|()| found)
+        };
+        match found.await {
             Ok(found) => plan.add(selection, found),
             Err(error) => return ClusterPlan::failed(cluster.name(), error.to_string()),
         }

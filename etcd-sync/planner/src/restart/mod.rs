@@ -4,6 +4,7 @@
 //! deleted.
 
 mod report;
+mod stateful_set;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -55,6 +56,10 @@ pub struct Pod {
     pub mirror: bool,
     /// The reason why the pod is not ready, from its status.
     pub unready_reason: Option<String>,
+    /// The pod's node has stopped reporting, so a deletion would not complete.
+    pub node_lost: bool,
+    /// The pod's StatefulSet is known to create pods without waiting for those with lower ordinals.
+    pub is_parallel: bool,
 }
 
 /// The controller of a pod.
@@ -131,12 +136,14 @@ pub enum SkipReason {
     Deleting,
     /// An earlier selector already includes the pod.
     PlannedAbove,
+    /// The pod's StatefulSet would not create it again, because it waits for a pod that does not go away.
+    Blocked,
 }
 
 impl SkipReason {
     /// Whether the operator must restart the pod by hand.
     pub fn needs_manual_restart(self) -> bool {
-        matches!(self, SkipReason::NoOwner | SkipReason::Static | SkipReason::Job)
+        matches!(self, SkipReason::NoOwner | SkipReason::Static | SkipReason::Job | SkipReason::Blocked)
     }
 }
 
@@ -208,8 +215,12 @@ impl ClusterPlan {
             self.services.iter().flat_map(|service| &service.pods).map(|pod| pod.uid.as_str()).collect();
         let mut pods = Vec::new();
         let mut left = Vec::new();
-        for pod in found {
+        let blocked: Vec<bool> = found.iter().map(|pod| stateful_set::is_blocked(pod, &found)).collect();
+        for (pod, is_blocked) in found.into_iter().zip(blocked) {
             match restartable_owner(&pod, &planned_pods) {
+                Ok(_) if is_blocked => {
+                    left.push(SkippedPod { namespace: pod.namespace, name: pod.name, reason: SkipReason::Blocked });
+                }
                 Ok(owner) => {
                     let Pod { namespace, name, uid, ready, .. } = pod;
                     pods.push(PlannedPod { namespace, name, uid, owner, ready });

@@ -251,3 +251,19 @@ fn combined_selector_matches_the_same_services() {
     };
     assert_eq!(SERVICES.iter().flat_map(|one| names(one)).collect::<Vec<_>>(), names(COMBINED_SELECTOR));
 }
+
+#[test]
+fn pods_that_their_stateful_set_would_not_replace_are_not_deleted() {
+    let restarted = |stuck: usize, node_lost: bool, is_parallel: bool| {
+        let mut pods = ["es-0", "es-2", "es-10"].map(|name| Pod { is_parallel, ..stateful_pod(name, name, true) });
+        (pods[stuck].node_lost, pods[stuck].deleting) = (node_lost, !node_lost);
+        let other_set = pod("logs-5", "logs-5", Some(("StatefulSet", "logs")));
+        let plan = plan([&pods[..], &[other_set]].concat());
+        plan.pods().map(|(_, pod)| pod.name.as_str()).collect::<Vec<_>>().join(" ")
+    };
+    for node_lost in [false, true] {
+        assert_eq!(restarted(0, node_lost, false), "logs-5");
+        assert_eq!(restarted(1, node_lost, false), "es-0 logs-5");
+        assert_eq!(restarted(0, node_lost, true), "es-10 es-2 logs-5");
+    }
+}

@@ -68,6 +68,10 @@ impl SkipReason {
 
     pub fn text(self) -> &'static str {
         match self {
+            SkipReason::Blocked => {
+                "its StatefulSet would not create it again, because it or an earlier pod is terminating or on a lost node; \
+                 repair or delete that node, then run `etcd-sync restart-services`"
+            }
             SkipReason::NoOwner => {
                 "no controller owns it, so nothing would recreate it; delete it by hand if you can recreate it"
             }
