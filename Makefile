@@ -294,7 +294,7 @@ require-dist: require-rust
 
 .PHONY: net
 net: ## BIND and HAProxy, whose servers the tests run, and network tools
-	@scripts/require named nslookup nsupdate haproxy ip curl jq openssl envsubst faketime
+	@scripts/require named nslookup nsupdate haproxy ip curl jq openssl envsubst faketime strace
 
 .PHONY: name-servers
 name-servers: net ## Also Knot, PowerDNS, Unbound and dnsmasq, for the long form of the DNS tests

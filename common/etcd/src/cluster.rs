@@ -22,6 +22,7 @@ use crate::options::Options;
 use crate::pool::{Member, Pool};
 use crate::proto::ResponseHeader;
 use crate::replaced::Replaced;
+use crate::route::{MemberList, Route};
 use crate::rpc::{EtcdResponse, Rpc, Transport};
 use crate::timeouts::{self, Timeouts};
 use crate::tls;
@@ -54,6 +55,11 @@ pub(crate) struct Inner {
     pub(crate) options: Options,
     /// Time of the last member list request.
     listed_at: Mutex<Option<Instant>>,
+    member_list: Mutex<Option<MemberList>>,
+    /// Time of the last lookup in [`Options::member_record`].
+    pub(crate) looked_up_at: tokio::sync::Mutex<Option<Instant>>,
+    /// The cluster ID that the members from that record must have.
+    pub(crate) recorded_cluster: OnceLock<u64>,
     pub(crate) request_timeout: Duration,
     pub(crate) connect_timeout: Duration,
     pub(crate) watch_silence: Duration,
@@ -112,6 +118,9 @@ impl Etcd {
                 dialer,
                 options: saved_options,
                 listed_at: Mutex::default(),
+                member_list: Mutex::default(),
+                looked_up_at: tokio::sync::Mutex::default(),
+                recorded_cluster: OnceLock::new(),
                 request_timeout: options.request_timeout,
                 connect_timeout: options.connect_timeout,
                 watch_silence: options.watch_silence,
@@ -132,6 +141,10 @@ impl Etcd {
     pub fn renewed(&self) -> Result<Etcd, Error> {
         let renewed = Etcd::new(self.inner.options.clone())?;
         renewed.inner.pool.inherit_from(&self.inner.pool);
+        // The recorded members have not proved their cluster yet.
+        if let Some(recorded) = self.inner.recorded_cluster.get().filter(|_| !self.has_answered()) {
+            renewed.inner.recorded_cluster.get_or_init(|| *recorded);
+        }
         Ok(renewed)
     }
 
@@ -183,20 +196,19 @@ impl Inner {
     ) -> Result<Q::Response, Error> {
         let per_member: Timeouts = per_member.into();
         let mut attempts = self.attempts(per_member.idle);
-        while let Some((member, timeout)) = attempts.next() {
+        while let Some((member, timeout)) = self.next_attempt(&mut attempts).await {
             let timeouts = per_member.within(timeout);
-            let attempt = self.attempt(&member, method, &request, timeouts);
-            let response = match tokio::time::timeout(timeouts.total, attempt).await {
-                Ok(response) => response,
-                Err(_) => Err(self.timed_out(self.call_context(&member, method.call), timeouts.total).await),
-            };
-            match response {
-                Ok(response) => {
-                    self.pool.record_success(&member);
-                    self.refresh_members_if_due(&member);
-                    return Ok(response);
+            let attempt = async {
+                match tokio::time::timeout(timeouts.total, self.attempt(&member, method, &request, timeouts)).await {
+                    Ok(response) => response,
+                    Err(_) => Err(self.timed_out(self.call_context(&member, method.call), timeouts.total).await),
                 }
-                Err(fault) => attempts.failed(&member, fault)?,
+            };
+            // Without the box, the futures of callers exceed the compiler's depth limit.
+            if let Some(response) = self.try_member(&mut attempts, &member, method.call, Box::pin(attempt)).await? {
+                self.pool.record_success(&member);
+                self.refresh_members_if_due(&member);
+                return Ok(response);
             }
         }
         Err(attempts.error())
@@ -238,10 +250,10 @@ impl Inner {
     /// A member that can be reached, and the connection to it.
     async fn any_connection(&self, call: &'static str) -> Result<(Arc<Member>, Arc<Connection>), Error> {
         let mut attempts = self.attempts(self.request_timeout);
-        while let Some((member, _)) = attempts.next() {
-            match self.verified_connection(&member, call).await {
-                Ok(connection) => return Ok((member, connection)),
-                Err(fault) => attempts.failed(&member, fault)?,
+        while let Some((member, _)) = self.next_attempt(&mut attempts).await {
+            let connect = self.verified_connection(&member, call);
+            if let Some(connection) = self.try_member(&mut attempts, &member, call, connect).await? {
+                return Ok((member, connection));
             }
         }
         Err(attempts.error())
@@ -320,7 +332,8 @@ impl Inner {
             Ok(Err(status)) => Fault::from_status(at, &status),
             Err(waited) => self.timed_out(at, waited).await,
         };
-        if fault.stale {
+        // Behind a load balancer, the next connection may lead to a member that has a quorum.
+        if fault.stale || matches!(fault.error, Error::LostQuorum { .. }) && member.route() != Route::Member {
             member.discard(connection);
         }
         Err(self.invalidate_stale_token(fault, &token).await)
@@ -363,7 +376,9 @@ impl Inner {
         let Some(got) = header.map(|header| header.cluster_id).filter(|&id| id != 0) else {
             return Ok(());
         };
-        let expected = *self.cluster.get_or_init(|| got);
+        // The address of a recorded member may have passed to another cluster, whose ID must not be pinned.
+        let recorded = self.recorded_cluster.get().filter(|&&id| member.is_listed() && id != got);
+        let expected = *recorded.unwrap_or_else(|| self.cluster.get_or_init(|| got));
         if expected == got {
             return Ok(());
         }
@@ -386,6 +401,11 @@ impl Inner {
 
     pub(crate) fn listed_at(&self) -> MutexGuard<'_, Option<Instant>> {
         self.listed_at.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The last member list.
+    pub(crate) fn member_list_cache(&self) -> MutexGuard<'_, Option<MemberList>> {
+        self.member_list.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The cluster ID pinned by the first response.

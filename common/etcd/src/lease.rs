@@ -111,7 +111,7 @@ impl KeepAliveTask {
             sleep_until(next).await;
             let sent = Instant::now();
             let kept = tokio::select! {
-                kept = self.etcd.inner.keep_alive(self.id, self.ttl / 6) => kept,
+                kept = self.etcd.inner.keep_alive(self.id, self.ttl / 3) => kept,
                 () = sleep_until(until) => break,
             };
             match kept {

@@ -1,6 +1,5 @@
 //! Uses the member list to discover fallback endpoints and to detect gRPC proxies.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +12,7 @@ use crate::endpoint::{Address, parse};
 use crate::error::Error;
 use crate::fault::Fault;
 use crate::pool::Member;
+use crate::route::{MemberList, Route};
 use crate::rpc;
 
 pub(crate) const MEMBER_LIST: Method = Method::new("the member list");
@@ -43,22 +43,32 @@ impl Etcd {
         });
         Ok(entries.collect())
     }
+
+    /// The voting members' own addresses, as far as this host can use them. `None` until a member has listed them.
+    pub fn member_addresses(&self) -> Option<Vec<Address>> {
+        self.inner.member_list_cache().as_ref().map(|list| list.addresses.clone())
+    }
+
+    /// The route through the configured endpoints. One member's own address is enough for [`Route::Member`].
+    pub fn route(&self) -> Route {
+        let routes: Vec<Route> = self.inner.pool.given().iter().map(|member| member.route()).collect();
+        [Route::Member, Route::Balancer].into_iter().find(|route| routes.contains(route)).unwrap_or_default()
+    }
 }
 
 impl Inner {
     /// Returns the member list, with the member and the connection that served it.
     pub(crate) async fn member_list(&self) -> Result<(Arc<Member>, Arc<Connection>, MemberListResponse), Error> {
         let mut attempts = self.attempts(self.request_timeout);
-        while let Some((member, timeout)) = attempts.next() {
+        while let Some((member, timeout)) = self.next_attempt(&mut attempts).await {
             let ask = async {
                 let connection = self.verified_connection(&member, MEMBER_LIST.call).await?;
                 let response = self.send(&member, &connection, MEMBER_LIST, rpc::MemberList, timeout).await?;
                 Ok((connection, response))
             };
-            let response: Result<_, Fault> = ask.await;
-            match response {
-                Ok((connection, response)) => return Ok((member, connection, response)),
-                Err(fault) => attempts.failed(&member, fault)?,
+            if let Some((connection, response)) = self.try_member(&mut attempts, &member, MEMBER_LIST.call, ask).await?
+            {
+                return Ok((member, connection, response));
             }
         }
         Err(attempts.error())
@@ -89,55 +99,63 @@ impl Inner {
         }
         let response = self.send(member, &connection, MEMBER_LIST, rpc::MemberList, LIST_TIMEOUT).await;
         match response {
-            Ok(response) => self.pool.set_listed(self.usable_endpoints(member, &connection, &response)),
+            Ok(response) => self.record_members(member, &connection, &response),
             Err(fault) => tracing::debug!(error = %fault.error, "the member list is not known"),
         }
     }
 
-    /// Returns the advertised endpoints that may be used as fallbacks, or none if the responding endpoint is not
-    /// advertised. Such an endpoint is a virtual IP, load balancer or forwarded port. An operator may close it to
-    /// disconnect this client, so the client must not bypass it.
+    /// Stores a member list that `member` has served, and the route through it.
+    pub(crate) fn record_members(&self, member: &Member, connection: &Connection, response: &MemberListResponse) {
+        let (route, list) = self.parse_members(member, connection, response);
+        member.set_route(route, list.members);
+        self.pool.set_listed(self.fallbacks(route, &list));
+        *self.member_list_cache() = Some(list);
+    }
+
+    /// Whether the cluster is known to have no other member.
+    pub(crate) fn has_one_member(&self) -> bool {
+        self.member_list_cache().as_ref().is_some_and(|list| list.members == 1)
+    }
+
+    /// The advertised endpoints that may be used instead of the one that has served `response`.
     pub(crate) fn usable_endpoints(
         &self,
         member: &Member,
         connection: &Connection,
         response: &MemberListResponse,
     ) -> Vec<DialConfig> {
-        let listed =
-            response.members().iter().filter(|listed| !listed.is_learner()).flat_map(|listed| listed.client_urls());
-        let listed: Vec<Address> =
-            listed.filter_map(|url| parse(self.labels(), url, self.dialer.with_tls_files).ok()).collect();
-        let member_address = &member.dial.address;
-        let peer = connection.peer();
-        let is_here = |address: &Address| {
-            let same_ip = peer.is_some_and(|peer| ip(address) == Some(peer.ip()));
-            address.port == member_address.port
-                && address.tls == member_address.tls
-                && (address.host == member_address.host || same_ip)
-        };
-        if !listed.iter().any(is_here) {
-            return Vec::new();
-        }
-        let from_loopback = peer.is_some_and(|peer| peer.ip().is_loopback());
-        listed
-            .into_iter()
-            // Wildcard and loopback addresses of a remote member would lead to the wrong host.
-            .filter(|address| match ip(address) {
-                Some(ip) => !ip.is_unspecified() && (from_loopback || !ip.is_loopback()),
-                None => from_loopback || address.host != "localhost",
-            })
-            .filter_map(|address| self.dialer.dial(address))
-            .collect()
+        let (route, list) = self.parse_members(member, connection, response);
+        self.fallbacks(route, &list)
     }
 
-    /// Fails for a gRPC proxy. A proxy forwards all other requests, but returns its own member list, without a header
-    /// or IDs.
-    pub(crate) async fn check_no_proxy(
+    /// A load balancer is not bypassed, because an operator may close it to disconnect this client.
+    fn fallbacks(&self, route: Route, list: &MemberList) -> Vec<DialConfig> {
+        let addresses = list.addresses.iter().filter(|_| route == Route::Member);
+        addresses.filter_map(|address| self.dialer.dial(address.clone())).collect()
+    }
+
+    fn parse_members(
+        &self,
+        member: &Member,
+        connection: &Connection,
+        response: &MemberListResponse,
+    ) -> (Route, MemberList) {
+        let urls =
+            response.members().iter().filter(|listed| !listed.is_learner()).flat_map(|listed| listed.client_urls());
+        let addresses = urls.filter_map(|url| parse(self.labels(), url, self.dialer.with_tls_files).ok()).collect();
+        let list = MemberList { members: response.members().len(), addresses };
+        let route = list.route(&member.dial.address, connection.peer());
+        (route, list.usable(route, connection.peer()))
+    }
+
+    /// Reads the member list over a new connection, if the member serves it. Fails for a gRPC proxy, which forwards all
+    /// other requests, but returns its own list, without a header or IDs.
+    pub(crate) async fn list_unless_proxy(
         &self,
         member: &Arc<Member>,
         connection: &Arc<Connection>,
         timeout: Duration,
-    ) -> Result<(), Fault> {
+    ) -> Result<Option<MemberListResponse>, Fault> {
         let method = Method { needs_leader: false, ..MEMBER_LIST };
         let response = self.send_unchecked(member, connection, method, rpc::MemberList, timeout).await;
         match response {
@@ -145,7 +163,7 @@ impl Inner {
                 Err(Fault::unsent(Error::GrpcProxy { labels: self.labels(), endpoint: member.url().to_owned() }))
             }
             // A failed request is no evidence of a proxy.
-            _ => Ok(()),
+            response => Ok(response.ok()),
         }
     }
 }
@@ -153,8 +171,4 @@ impl Inner {
 fn is_proxy_response(response: &MemberListResponse) -> bool {
     let unnamed = response.header().is_none_or(|header| header.cluster_id() == 0);
     unnamed || (!response.members().is_empty() && response.members().iter().all(|member| member.id() == 0))
-}
-
-fn ip(address: &Address) -> Option<IpAddr> {
-    address.host.parse().ok()
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,6 +11,7 @@ use common_net::Proxy;
 
 use crate::compression::Compression;
 use crate::labels::Labels;
+use crate::member_record::MemberRecord;
 
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -40,6 +42,8 @@ pub struct Options {
     pub range_stream: bool,
     /// The key that is read to learn the cluster's revision. It need not exist, but the user must be allowed to read it.
     pub probe_key: Bytes,
+    /// The source of further endpoints, if the configured ones fail before the cluster has listed its members.
+    pub member_record: Option<Arc<dyn MemberRecord>>,
 }
 
 impl Options {
@@ -58,6 +62,7 @@ impl Options {
             probe_key: Bytes::from_static(b"health"),
             addresses: BTreeMap::new(),
             proxy: None,
+            member_record: None,
             watch_silence: Duration::from_secs(15),
         }
     }

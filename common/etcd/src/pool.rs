@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use crate::ENDPOINTS;
 use crate::connection::{Connection, DialConfig};
 use crate::error::Error;
+use crate::route::Route;
 
 /// A member's initial back-off. It doubles with each consecutive failure, up to [`LONGEST_BACK_OFF`].
 const FIRST_BACK_OFF: Duration = Duration::from_secs(1);
@@ -36,6 +37,8 @@ pub(crate) struct Member {
     pub dial: DialConfig,
     listed: bool,
     connection: Mutex<Option<Arc<Connection>>>,
+    /// The route through this endpoint, and the number of members behind it.
+    route: Mutex<(Route, usize)>,
     health: Mutex<Health>,
 }
 
@@ -91,9 +94,13 @@ impl Pool {
             }
         };
         for (member, other) in self.given.iter().zip(&other.given) {
+            *lock(&member.route) = *lock(&other.route);
             *lock(&member.health) = known(other);
         }
-        self.set_listed(lock(&other.listed).iter().map(|member| member.dial.clone()).collect());
+        // The reason to bypass a load balancer may have ended.
+        if self.given.iter().all(|member| member.route() != Route::Balancer) {
+            self.set_listed(lock(&other.listed).iter().map(|member| member.dial.clone()).collect());
+        }
         for (member, other) in lock(&self.listed).iter().zip(&*lock(&other.listed)) {
             *lock(&member.health) = known(other);
         }
@@ -149,7 +156,7 @@ impl Pool {
             (false, true) => tracing::warn!(
                 endpoint = member.url(),
                 "no configured endpoint works; continuing with one from the cluster's member list. Correct the \
-                 endpoints before the next start, which uses only the configured ones"
+                 endpoints if their members are gone for good"
             ),
             (true, false) => tracing::info!(endpoint = member.url(), "a configured endpoint works again"),
             _ => {}
@@ -182,7 +189,7 @@ impl Pool {
             }
         }
         drop(health);
-        // Do not reuse a connection that hung or broke. After a lost quorum, the connection itself still works.
+        // Do not reuse a connection that hung or broke. After a lost quorum, its user decides whether to keep it.
         if !matches!(error, Error::LostQuorum { .. }) {
             *lock(&member.connection) = None;
         }
@@ -205,7 +212,13 @@ impl Pool {
 
 impl Member {
     pub(crate) fn new(dial: DialConfig, listed: bool) -> Arc<Self> {
-        Arc::new(Member { dial, listed, connection: Mutex::default(), health: Mutex::default() })
+        Arc::new(Member {
+            dial,
+            listed,
+            connection: Mutex::default(),
+            route: Mutex::default(),
+            health: Mutex::default(),
+        })
     }
 
     pub(crate) fn url(&self) -> &str {
@@ -227,6 +240,29 @@ impl Member {
             self.discard(&connection);
         }
         Arc::clone(lock(&self.connection).get_or_insert_with(|| Connection::new(&self.dial)))
+    }
+
+    /// The shared connection, if there is one. It may not be fresh.
+    pub(crate) fn current_connection(&self) -> Option<Arc<Connection>> {
+        lock(&self.connection).clone()
+    }
+
+    /// Makes this the shared connection.
+    pub(crate) fn adopt(&self, connection: Arc<Connection>) {
+        *lock(&self.connection) = Some(connection);
+    }
+
+    pub(crate) fn route(&self) -> Route {
+        lock(&self.route).0
+    }
+
+    pub(crate) fn set_route(&self, route: Route, members: usize) {
+        *lock(&self.route) = (route, members);
+    }
+
+    /// Whether a new connection is known to have a choice of members.
+    pub(crate) fn is_balancer_of_several(&self) -> bool {
+        matches!(*lock(&self.route), (Route::Balancer, 2..))
     }
 
     /// Forgets a connection, unless another one has taken its place already.

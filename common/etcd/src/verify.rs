@@ -21,6 +21,11 @@ impl Etcd {
     pub fn denies_status(&self) -> bool {
         self.inner.denies_status.load(Ordering::Relaxed)
     }
+
+    /// Whether any member has answered this client, with or without a quorum.
+    pub fn has_answered(&self) -> bool {
+        self.inner.pinned_cluster_id().is_some()
+    }
 }
 
 impl Inner {
@@ -38,8 +43,14 @@ impl Inner {
             let method = Method { call, ..STATUS };
             let status = self.send(member, connection, method, rpc::Status, timeout);
             // Poll the status request first, so that it opens the connection and receives any connection error.
-            let (mut response, no_proxy) =
-                tokio::join!(biased; status, self.check_no_proxy(member, connection, timeout));
+            let (mut response, listed) =
+                tokio::join!(biased; status, self.list_unless_proxy(member, connection, timeout));
+            let record_members = || {
+                if let Some(listed) = listed? {
+                    self.record_members(member, connection, &listed);
+                }
+                Ok(())
+            };
             if matches!(&response, Err(fault) if fault.stale_token) {
                 response = self.send(member, connection, method, rpc::Status, timeout).await;
             }
@@ -50,7 +61,7 @@ impl Inner {
                 read.await.map_err(|fault| Fault { no_effect: true, ..fault })?;
                 self.denies_status.store(true, Ordering::Relaxed);
                 self.omits_leases.store(true, Ordering::Relaxed);
-                return no_proxy;
+                return record_members();
             }
             let status = response.map_err(|fault| Fault { no_effect: true, ..fault })?;
             self.omits_leases.fetch_or(version::omits_leases(status.version()), Ordering::Relaxed);
@@ -59,7 +70,14 @@ impl Inner {
                 let endpoint = member.url().to_owned();
                 return Err(Fault::unsent(Error::Learner { labels: self.labels(), endpoint }));
             }
-            no_proxy
+            record_members()?;
+            // The next connection through a load balancer may lead to a member with a leader.
+            if status.leader() == 0 && member.is_balancer_of_several() {
+                let endpoint = member.url().to_owned();
+                let problem = "etcdserver: no leader".to_owned();
+                return Err(Fault::unsent(Error::LostQuorum { labels: self.labels(), endpoint, problem }));
+            }
+            Ok(())
         };
         // A failure is kept, so that requests waiting for the same connection fail with it instead of querying again one
         // by one; the next request makes a new connection.

@@ -111,7 +111,7 @@ impl Etcd {
             WatchCreateRequest { key, range_end, start_revision, progress_notify: true, prev_kv, fragment: true };
         let inner = &self.inner;
         let mut attempts = inner.attempts(inner.request_timeout);
-        while let Some((member, timeout)) = attempts.next() {
+        while let Some((member, timeout)) = inner.next_attempt(&mut attempts).await {
             let opened = match tokio::time::timeout(timeout, self.open(&member, &create)).await {
                 Ok(opened) => opened,
                 Err(_) => Err(Fault::timeout(inner.call_context(&member, WATCH.call), timeout)),

@@ -68,7 +68,15 @@ impl Config {
         let rules_file = path.map(|path| RulesFile { path, flags, in_pod: service_host(environment).is_some() });
         let scope = rules_file.as_ref().map_or(Ok(scope), RulesFile::scope)?;
         let proxy = global.primary_proxy.proxy()?;
+        let primary = Connection::new(Side::Primary, global.primary.into(), needs.primary, environment)?
+            .with_compression(global.primary_compression)
+            .with_range_stream(global.range_stream)
+            .with_proxy(proxy.clone());
+        let standby = Connection::new(Side::Standby, global.standby.into(), needs.standby, environment)?
+            .with_range_stream(global.range_stream);
         Ok(Config {
+            primary: primary.with_record_in(&standby, &global.link),
+            standby: standby.with_record_in(&primary, &global.link),
             link: global.link,
             follow_roles: global.follow_roles,
             direction: Direction::Configured,
@@ -77,12 +85,6 @@ impl Config {
             rules_file,
             otlp_endpoint: global.traces.otlp_endpoint,
             log: LogConfig { detail: global.detail, ..global.log.into() },
-            primary: Connection::new(Side::Primary, global.primary.into(), needs.primary, environment)?
-                .with_compression(global.primary_compression)
-                .with_range_stream(global.range_stream)
-                .with_proxy(proxy.clone()),
-            standby: Connection::new(Side::Standby, global.standby.into(), needs.standby, environment)?
-                .with_range_stream(global.range_stream),
             scope: Arc::new(scope),
             encryption_config: global.kubernetes.encryption_config.clone(),
             api_servers: api_servers::api_servers(global.kubernetes, proxy, environment)?,
@@ -117,6 +119,12 @@ impl Config {
         }
         std::mem::swap(&mut self.primary.compression, &mut self.standby.compression);
         self.reversed()
+    }
+
+    /// The primary's configured etcd endpoints, and the URL of its API server.
+    pub fn primary_addresses(&self) -> Vec<String> {
+        let api_server = self.api_servers.primary.as_ref().map(|server| &server.url);
+        self.primary.endpoints().iter().chain(api_server).cloned().collect()
     }
 
     /// Loads the decryption keys from the file's current content.

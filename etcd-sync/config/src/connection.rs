@@ -1,14 +1,17 @@
 //! Connection settings of one etcd cluster.
 
 use std::path::Path;
+use std::sync::Arc;
 
-use common_etcd::{Auth, Compression, Etcd, Options, TlsFiles};
+use common_etcd::{Auth, Compression, Etcd, MemberRecord, Options, TlsFiles};
 use common_net::Proxy;
 use common_runtime::config::{ConfigError, Environment};
 use etcd_sync_core::link::side::Side;
+use etcd_sync_core::link::state::StateKeys;
 
 use crate::args::{CompressionArg, ConnectionArgs, RangeStreamArg};
 use crate::environment::ETCDCTL_ENDPOINTS;
+use crate::member_record::RecordInPeer;
 use crate::options::{options, reversed_labels};
 use crate::sources::SOURCES;
 
@@ -21,6 +24,7 @@ pub struct Connection {
     pub(crate) compression: Compression,
     range_stream: bool,
     proxy: Option<Proxy>,
+    member_record: Option<Arc<dyn MemberRecord>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -59,7 +63,15 @@ impl Connection {
                 _ => {}
             }
         }
-        Ok(Connection { side, flag_side: side, flags, compression: Compression::None, range_stream: true, proxy: None })
+        Ok(Connection {
+            side,
+            flag_side: side,
+            flags,
+            compression: Compression::None,
+            range_stream: true,
+            proxy: None,
+            member_record: None,
+        })
     }
 
     pub(crate) fn with_compression(self, wanted: CompressionArg) -> Connection {
@@ -77,6 +89,13 @@ impl Connection {
 
     pub(crate) fn with_proxy(self, proxy: Option<Proxy>) -> Connection {
         Connection { proxy, ..self }
+    }
+
+    /// Lets clients find the other members in the record that `peer` has for `link`.
+    pub(crate) fn with_record_in(&self, peer: &Connection, link: &str) -> Connection {
+        let record =
+            RecordInPeer { peer: peer.options(), keys: StateKeys::new(link), endpoints: self.endpoints().to_vec() };
+        Connection { member_record: Some(Arc::new(record)), ..self.clone() }
     }
 
     pub fn proxy(&self) -> Option<&Proxy> {
@@ -98,6 +117,7 @@ impl Connection {
     pub fn at(&self, endpoint: &str) -> Connection {
         Connection {
             flags: ConnectionArgs { endpoints: vec![endpoint.to_owned()], ..self.flags.clone() },
+            member_record: None,
             ..self.clone()
         }
     }
@@ -121,6 +141,7 @@ impl Connection {
         options.compression = self.compression;
         options.range_stream = self.range_stream;
         options.proxy = self.proxy.clone();
+        options.member_record = self.member_record.clone();
         options
     }
 

@@ -37,6 +37,8 @@ struct State {
     checkpoint: PrimaryRevision,
     last_progress: LastProgress,
     lag: Lag,
+    /// The age of the process at the last reading of the primary's revision.
+    last_contact: Duration,
     compacted: PrimaryRevision,
     headroom_known: bool,
     paused_kinds: Paused,
@@ -191,7 +193,15 @@ impl Health {
 
     /// Records the primary's current revision.
     pub fn update_head(&self, revision: PrimaryRevision) {
-        self.lock().lag.record_head(self.began.elapsed(), revision);
+        let now = self.began.elapsed();
+        let mut state = self.lock();
+        state.lag.record_head(now, revision);
+        state.last_contact = now;
+    }
+
+    /// The time since the last reading of the primary's revision, or else since the start.
+    pub fn contact_age(&self) -> Duration {
+        self.began.elapsed().saturating_sub(self.lock().last_contact)
     }
 
     /// Whether a backlog or a copy has made no progress for [`STALLED_MS`].

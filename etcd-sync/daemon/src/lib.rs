@@ -5,6 +5,7 @@
 //! belong in [`etcd_sync_session`].
 
 mod accept_flags;
+mod addresses;
 mod advice;
 mod approval;
 mod brake;
@@ -32,6 +33,7 @@ mod repair;
 mod retry;
 mod role;
 mod session;
+mod silence;
 mod stall;
 mod term;
 mod time;
@@ -42,6 +44,7 @@ mod watch;
 
 pub use health::Health;
 pub use repair::repair_keys;
+pub use silence::SilenceProbe;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -59,6 +62,7 @@ use etcd_sync_compat::accept_flags::ConsumedFlags;
 use etcd_sync_config::certificates::CertificateFiles;
 use etcd_sync_config::{ApiServers, Config, Connection};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
+use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::paused::Served;
 use etcd_sync_core::link::state::StateKeys;
@@ -78,6 +82,7 @@ use tracing::{error, info, warn};
 use self::health::Role;
 use self::notes::NoteLimit;
 use self::quota::QuotaGuard;
+use self::silence::SilenceRecorder;
 use crate::flags::{LeaseConfig, RunConfig};
 
 /// Bounds of the exponential back-off after failures.
@@ -128,6 +133,8 @@ struct Daemon {
     /// The task that keeps the holds during a term of leadership.
     hold_task: JoinSet<()>,
     hold_task_has_old_keys: bool,
+    /// The fence of this replica while it leads.
+    term: tokio::sync::watch::Sender<Option<Fence>>,
 }
 
 /// Why a term of leadership is over.
@@ -137,7 +144,7 @@ enum TermEnd {
 }
 
 /// Synchronizes until SIGTERM or SIGINT.
-pub async fn run(config: Config, run: RunConfig) -> Result<()> {
+pub async fn run(config: Config, run: RunConfig, probe: impl SilenceProbe) -> Result<()> {
     common_runtime::logging::log_build();
     let stop = Shutdown::on_signals().context("cannot listen for signals")?;
     // Read the API server settings before `--follow-roles` can swap the clusters, because the Lease must stay in this
@@ -152,7 +159,7 @@ pub async fn run(config: Config, run: RunConfig) -> Result<()> {
         return Ok(());
     }
     progress::show(Arc::clone(&health));
-    let mut daemon = new_daemon(&config, run, health, stop)?;
+    let mut daemon = new_daemon(&config, run, Arc::clone(&health), stop)?;
     if let Some(LeaseConfig { namespace, name }) = &daemon.run.lease
         && let Some(cluster) = own_servers.standby_cluster().await?
     {
@@ -162,9 +169,14 @@ pub async fn run(config: Config, run: RunConfig) -> Result<()> {
         tokio::spawn(events::publish(lease.clone(), holder, health, CertificateFiles::new(&config)));
         daemon.lease = Some(lease);
     }
+    let silence = SilenceRecorder { config: &config, pair: daemon.pair(), health: &health, probe };
+    let term = daemon.term.subscribe();
     // Run on a worker thread, like the connections. On the main thread, each change would cost two cross-thread
     // wake-ups.
-    direction::restart_if_replaced(&config, tokio::spawn(Box::pin(daemon.campaign_forever())).await?)
+    tokio::select! {
+        ended = tokio::spawn(Box::pin(daemon.campaign_forever())) => direction::restart_if_replaced(&config, ended?),
+        never = Box::pin(silence.run(term)) => match never {},
+    }
 }
 
 /// Runs the synchronizer inside another command, without an HTTP listener, until it is stopped.
@@ -245,6 +257,7 @@ fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdo
         undo_feed: Arc::default(),
         hold_task: JoinSet::new(),
         hold_task_has_old_keys: false,
+        term: tokio::sync::watch::Sender::new(None),
     })
 }
 

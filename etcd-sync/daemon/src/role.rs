@@ -14,6 +14,7 @@ use etcd_sync_preflight::overlap_failure;
 use etcd_sync_session::{Ended, SessionRefusal, init_role};
 use tracing::info;
 
+use super::addresses::record_value;
 use super::drive::Outcome;
 
 /// Creates the role if there is none (`no_role`), and records a new scope or new addresses. It then checks again for loops
@@ -30,8 +31,10 @@ pub(super) async fn record_role_and_scope(
     let keys = &fence.keys;
     // Check before writing, because the record of a refused link would block the other link.
     refuse_overlap(standby, keys, scope).await?;
-    let wanted = [(&keys.scope, ScopeRecord::of(scope).encode()), (&keys.primary_addresses, addresses.encode())];
-    let recorded = standby.get_all(wanted.clone().map(|(key, _)| key.clone())).await.map_err(Outcome::Failed)?.gets;
+    let recorded =
+        standby.get_all([keys.scope.clone(), keys.primary_addresses.clone()]).await.map_err(Outcome::Failed)?.gets;
+    let addresses = record_value(addresses, primary, recorded.last().and_then(Option::as_ref));
+    let wanted = [(&keys.scope, ScopeRecord::of(scope).encode()), (&keys.primary_addresses, addresses)];
     let mut puts = Vec::new();
     for ((key, value), recorded) in wanted.into_iter().zip(recorded) {
         if no_role || recorded.is_none_or(|kv| kv.value != value) {

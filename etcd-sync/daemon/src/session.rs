@@ -27,6 +27,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::info;
 
+use super::addresses::follow_members;
 use super::condition::ConditionKey;
 use super::drive::{Driver, Outcome};
 use super::holds::Upcoming;
@@ -76,9 +77,11 @@ impl Daemon {
             keyring: Arc::clone(&self.encryption.keyring),
             health: Arc::clone(&self.health),
         };
-        // The read-back task stops with the session.
+        // These tasks stop with the session.
         let mut tasks = JoinSet::new();
         tasks.spawn(reader.run(session.checkpoint().phase != Phase::Streaming));
+        let Pair { primary, standby, .. } = self.pair();
+        tasks.spawn(follow_members(primary, standby, fence.clone(), self.primary_addresses()));
         let (outcome, phase, carried, inherited) = driver.run(session, &mut self.stop).await;
         self.carry_over = carried;
         if inherited.is_some() {
@@ -236,6 +239,7 @@ impl Daemon {
         Ok(counted)
     }
 
+    /// The configured addresses, without the members.
     fn primary_addresses(&self) -> PrimaryAddresses {
         PrimaryAddresses {
             format: PrimaryAddresses::FORMAT,
@@ -243,6 +247,9 @@ impl Daemon {
             endpoints: self.primary_connection.endpoints().to_vec(),
             api_server: self.api_servers.primary.as_ref().map(|server| server.url.clone()),
             proxy: self.primary_connection.proxy().map(|proxy| proxy.url.to_string()),
+            members: Vec::new(),
+            is_balanced: false,
+            earlier: Vec::new(),
         }
     }
 

@@ -36,7 +36,9 @@ impl Daemon {
         };
         let undo_log = self.start_undo_log(&fence);
         self.resume_holds(&fence);
+        self.term.send_replace(Some(fence.clone()));
         let end = self.run_sessions(leadership, fence).await;
+        self.term.send_replace(None);
         self.hold_task.shutdown().await;
         if matches!(end, TermEnd::Stopped) {
             self.flush_undo_log(undo_log).await;

@@ -15,7 +15,7 @@ use etcd_sync_state::direction::{ClusterRecord, OpenRun, Purpose, Roles, Stage, 
 use etcd_sync_state::journal::Command;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tracing::info;
 use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
@@ -23,7 +23,7 @@ use tracing::subscriber::NoSubscriber;
 /// How often the roles are polled.
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// Time limit of the first reading. It is short, because a dead primary delays every start by at least this much.
+/// Time limit for the first answer of a cluster. It is short, because a dead primary delays every start by at least this much.
 pub const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time limit of later readings, which must also succeed with a slow cluster.
@@ -252,7 +252,21 @@ async fn read_in_time(
     limit: Duration,
     logging: Logging,
 ) -> Result<(Etcd, ClusterRecord), String> {
-    let read = timeout(limit, read_record(&client, &keys));
+    let read = async {
+        let give_up = async {
+            sleep(limit).await;
+            if !client.has_answered() {
+                return limit;
+            }
+            // A cluster that has answered is slow, not dead. Its role may decide the direction.
+            sleep(LATER_TIMEOUT.saturating_sub(limit)).await;
+            LATER_TIMEOUT
+        };
+        tokio::select! {
+            record = read_record(&client, &keys) => Ok(record),
+            waited = give_up => Err(waited),
+        }
+    };
     let read = match logging {
         Logging::Unchanged => read.await,
         Logging::Off => read.with_subscriber(NoSubscriber::new()).await,
@@ -260,7 +274,7 @@ async fn read_in_time(
     match read {
         Ok(Ok(record)) => Ok((client, record)),
         Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err(format!("no answer within {limit:?}")),
+        Err(waited) => Err(format!("no answer within {waited:?}")),
     }
 }
 

@@ -9,7 +9,7 @@ use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::waiting_keys;
 use etcd_sync_pair::link::role::role;
-use etcd_sync_planner::procedure::liveness::{Liveness, Server};
+use etcd_sync_planner::procedure::liveness::{Alive, Liveness, Server};
 use tracing::warn;
 
 use crate::executor::procedure::facts;
@@ -79,7 +79,12 @@ async fn role_of_primary(config: &Config) -> Result<Option<Role>> {
             role(&pair.primary).await.map(Some).context("the primary serves, but its role cannot be read")
         }
         Liveness::Unreachable => Ok(None),
-        Liveness::Serving(Server::Api(_)) | Liveness::Responding(_) | Liveness::Unknown(_) => {
+        Liveness::Serving(Server::Api(url)) => refuse(format!(
+            "{}. It may still use the volumes that are waiting here. Stop it first. If it is no longer the primary, make \
+             its etcd reachable, so that its role can be read",
+            Alive::Api(url)
+        )),
+        Liveness::Responding(_) | Liveness::Unknown(_) => {
             warn!(%error, "the primary responds, but it is not known whether it still uses the waiting volumes");
             Ok(None)
         }

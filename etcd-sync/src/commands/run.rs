@@ -4,10 +4,11 @@ use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_daemon::flags::RunConfig;
 
+use crate::executor::procedure::liveness::silent_primary;
 use crate::output::Outcome;
 
 /// Synchronizes until stopped.
 pub async fn run(config: Config, run: RunConfig) -> Result<Outcome> {
-    etcd_sync_daemon::run(config, run).await?;
+    etcd_sync_daemon::run(config, run, silent_primary).await?;
     Ok(Outcome::Success)
 }

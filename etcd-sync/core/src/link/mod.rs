@@ -28,6 +28,7 @@ pub mod reverted;
 pub mod role;
 pub mod saved;
 pub mod side;
+pub mod silence;
 pub mod state;
 pub mod tally;
 pub mod too_large;

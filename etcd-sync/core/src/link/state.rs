@@ -51,6 +51,8 @@ pub struct StateKeys {
     pub primary_contact: Bytes,
     /// The [`super::addresses::PrimaryAddresses`]. Releases before 0.5.0 do not write them.
     pub primary_addresses: Bytes,
+    /// The [`super::silence::PrimarySilence`].
+    pub primary_silence: Bytes,
     /// The result of the chart's last uninstall hook.
     pub uninstall_hook: Bytes,
     /// Keeps running synchronizers from restoring the [gate](super::gate) that the uninstall hook has removed. It expires.
@@ -113,6 +115,7 @@ impl StateKeys {
             rejoin: name("rejoin"),
             primary_contact: name("primary-contact"),
             primary_addresses: name("primary-addresses"),
+            primary_silence: name("primary-silence"),
             uninstall_hook: name("uninstall-hook"),
             gate_removed: name("gate-removed"),
             history: name("history"),

@@ -35,7 +35,7 @@ pub enum Alive {
     #[error("the primary is up: its etcd accepts reads and writes")]
     Etcd,
     #[error(
-        "the primary is up at {0}, where it was last reached, but not at the configured address (--primary-endpoints, or \
+        "the primary is up at its recorded address {0}, but not at the configured address (--primary-endpoints, or \
          active_cluster_vip in the chart)"
     )]
     RecordedEtcd(String),

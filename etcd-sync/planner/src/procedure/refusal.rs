@@ -20,6 +20,18 @@ pub enum SwitchRefusal {
         "this command uses the API server of the primary, which the switchover stops. Run it on the standby cluster"
     )]
     UsesPrimaryApiServer,
+    #[error(
+        "the primary's etcd is reached through kube-vip, which gives up its address when the API servers stop. The \
+         members' own addresses do not answer ({}). Open them for this command and the synchronizer. If the \
+         endpoint is not kube-vip's address, pass --accept client-port",
+        members.join(", ")
+    )]
+    OnlyThroughKubeVip { members: Vec<String> },
+    #[error(
+        "the old primary is no longer marked as demoted by this run, so it may serve users again, as after `undo \
+         --reclaim`. End this run with `etcd-sync journal --abandon`"
+    )]
+    NoLongerDemoted,
     #[error("this standby was never synchronized. Check --standby-endpoints and --link")]
     NeverSynchronized,
     #[error("this cluster is already the primary{}", by_run(run))]

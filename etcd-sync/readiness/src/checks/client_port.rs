@@ -15,29 +15,53 @@ pub async fn gather(context: &SwitchContext<'_>) -> Vec<PortFact> {
     context.connections().await.ports.clone()
 }
 
-/// A closed port fails the check only if a synchronizer is streaming from it.
 pub fn decide(facts: &Facts, ports: Vec<PortFact>) -> Vec<Finding> {
-    let check = Check::ClientPort;
-    let described = ports.iter().map(|port| {
-        let state = if port.connect_error.is_none() { "open" } else { "closed" };
-        format!("{} {}: {state}", port.side, port.address)
-    });
-    let described: Vec<String> = described.collect();
+    let problems: Vec<Finding> =
+        [closed_primary(facts, &ports), unreachable_members(facts, &ports)].into_iter().flatten().collect();
+    if !problems.is_empty() {
+        return problems;
+    }
+    vec![Finding::pass(Check::ClientPort, if ports.is_empty() { "not checked".to_owned() } else { describe(&ports) })]
+}
+
+/// A closed port of the primary fails the check only if a synchronizer is streaming from it.
+fn closed_primary(facts: &Facts, ports: &[PortFact]) -> Option<Finding> {
     let of_primary = ports.iter().filter(|port| port.side == Side::Primary);
     let reason_text = of_primary.clone().find_map(|port| port.connect_error.as_deref());
     let closed = of_primary.clone().count() > 0 && of_primary.clone().all(|port| port.connect_error.is_some());
     if closed && streams(facts) {
         let evidence = format!(
             "a synchronizer streams from the primary, but its client port is not reachable from here ({}; {})",
-            described.join(", "),
+            describe(ports),
             reason_text.unwrap_or_default()
         );
         let fix = "this machine cannot reach the primary, or --primary-endpoints is wrong. Run this command where \
                    the synchronizer runs";
-        let warning = WarningId::PortClosed.about(&[&described.join(", "), &reason_text.unwrap_or_default()]);
-        return vec![facts.fail_unless_failover(check, warning, evidence, fix)];
+        let warning = WarningId::PortClosed.about(&[&describe(ports), &reason_text.unwrap_or_default()]);
+        return Some(facts.fail_unless_failover(Check::ClientPort, warning, evidence, fix));
     }
-    vec![Finding::pass(check, if described.is_empty() { "not checked".to_owned() } else { described.join(", ") })]
+    None
+}
+
+/// Names the members that do not answer, although the standby does.
+fn unreachable_members(facts: &Facts, ports: &[PortFact]) -> Option<Finding> {
+    let closed = ports.iter().filter(|port| port.side == Side::Standby && port.connect_error.is_some());
+    let members = closed.map(|port| port.address.as_str()).collect::<Vec<_>>().join(", ");
+    if members.is_empty() || facts.standby.is_err() {
+        return None;
+    }
+    let evidence = format!("these members of the standby cannot be reached, so they were not checked: {members}");
+    let fix = "start or replace them before the standby must serve users. If only a firewall hides them, check them with \
+               `etcdctl endpoint health --cluster`";
+    Some(Finding::warn(Check::ClientPort, WarningId::MemberUnreachable.about(&[&members]), evidence, fix))
+}
+
+fn describe(ports: &[PortFact]) -> String {
+    let described = ports.iter().map(|port| {
+        let state = if port.connect_error.is_none() { "open" } else { "closed" };
+        format!("{} {}: {state}", port.side, port.address)
+    });
+    described.collect::<Vec<_>>().join(", ")
 }
 
 /// Whether a synchronizer reads from the primary, as the standby's record shows.

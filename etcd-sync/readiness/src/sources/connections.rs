@@ -89,8 +89,12 @@ struct Server {
     proxy: Option<Proxy>,
 }
 
-/// Connects to every etcd member and both API servers.
+/// Connects to the configured etcd endpoints, to every member of the standby, and to both API servers.
 pub async fn inspect_all(config: &Config, clusters: &ApiClients, pair: &Pair) -> Inspection {
+    // The first connection lists the standby's members. Another check reports a standby that does not answer.
+    if !pair.standby.has_answered() {
+        let _ = within(ANSWER_LIMIT, pair.standby.identity()).await;
+    }
     let mut inspection = Inspection::default();
     for one in join_all(servers(config, clusters, pair).iter().map(inspect)).await {
         inspection.certificates.extend(one.certificates);
@@ -144,7 +148,15 @@ fn servers(config: &Config, clusters: &ApiClients, pair: &Pair) -> Vec<Server> {
     {
         let options = connection.options();
         let client = options.tls.and_then(|files| files.cert.zip(files.key));
-        for address in etcd.addresses() {
+        let mut addresses = etcd.addresses();
+        // A single member is behind the configured endpoint.
+        let members = etcd.member_addresses().filter(|members| side == Side::Standby && members.len() > 1);
+        for member in members.unwrap_or_default() {
+            if addresses.iter().all(|address| address.url != member.url) {
+                addresses.push(member);
+            }
+        }
+        for address in addresses {
             servers.push(Server {
                 label: format!("the {side}'s etcd {}", address.url),
                 host: address.host,

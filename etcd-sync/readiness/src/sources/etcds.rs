@@ -23,10 +23,11 @@ use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use crate::options::Purpose;
 
-/// The read timeout, after which a cluster counts as down.
-const READ_TIMEOUT: Duration = Duration::from_secs(5);
-/// The time within which the client gives up on a hung member and tries the next one.
-const HUNG_MEMBER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The read timeout, after which the primary counts as down.
+const PRIMARY_TIMEOUT: Duration = Duration::from_secs(5);
+/// A slow standby is still the one to promote, and each read waits for its pending writes. The client reports a dead
+/// one much earlier.
+const STANDBY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The state of both etcd clusters, or the errors from reading it.
 #[derive(Clone)]
@@ -76,10 +77,9 @@ pub struct PrimaryFact {
 
 impl Etcds {
     pub async fn read(pair: &Pair, scope: &Scope, purpose: Purpose) -> Etcds {
-        let limit = if pair.standby.addresses().len() > 1 { READ_TIMEOUT + HUNG_MEMBER_TIMEOUT } else { READ_TIMEOUT };
         let (standby, primary) = tokio::join!(
-            read_fact(limit, retry_broken(|| standby(pair))),
-            read_fact(READ_TIMEOUT, retry_broken(|| primary(pair, scope, purpose)))
+            read_fact(STANDBY_TIMEOUT, retry_broken(|| standby(pair))),
+            read_fact(PRIMARY_TIMEOUT, retry_broken(|| primary(pair, scope, purpose)))
         );
         Etcds { standby, primary }
     }

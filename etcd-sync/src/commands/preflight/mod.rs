@@ -2,6 +2,8 @@
 
 pub mod flags;
 
+use std::time::Duration;
+
 use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_inspect::situation::Observer;
@@ -78,7 +80,7 @@ async fn observe(config: &Config) -> Result<(Advice, Option<SilentPrimary>)> {
         return Ok((advice, None));
     }
     let pair = Pair::new(config)?;
-    let primary = match tokio::try_join!(probe_primary(config, &pair), await_final_position(&pair)) {
+    let primary = match tokio::try_join!(probe_primary(config, &pair), await_final_position(&pair, Duration::default)) {
         Ok((liveness, position)) => Some(SilentPrimary { alive: liveness.evidence(position.receiving) }),
         // No failover can be predicted. The full report shows what is wrong with the standby.
         Err(_) => None,

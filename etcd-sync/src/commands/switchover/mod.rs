@@ -2,6 +2,7 @@
 
 pub mod direction;
 pub mod flags;
+mod virtual_ip;
 
 use std::collections::BTreeSet;
 
@@ -52,6 +53,7 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending
         if let Err(refusal) = accept(&context, flags, &preflight, &mut prepared.run).on_refusal(effect) {
             return Ok(Ending::new(NotReady(preflight), Err(refusal)));
         }
+        virtual_ip::check_members_are_reachable(&context).await.on_refusal(effect)?;
         let mut account = Account::default();
         let state = link_state(&context.pair, &config.link, &mut account).await;
         add_preflight(&mut account, &state, &preflight);

@@ -95,7 +95,8 @@ pub struct FinalPosition {
 }
 
 /// Waits until the checkpoint stops moving, or until the synchronizer is found to have contact with the primary.
-pub async fn await_final_position(pair: &Pair) -> Result<FinalPosition> {
+/// `silence` is the time for which the leader is known to have had none.
+pub async fn await_final_position(pair: &Pair, silence: impl Fn() -> Duration) -> Result<FinalPosition> {
     let began = Instant::now();
     let (first, mut checkpoint) = record_with_checkpoint(pair).await?;
     let mut record = first.clone();
@@ -106,7 +107,7 @@ pub async fn await_final_position(pair: &Pair) -> Result<FinalPosition> {
     // so its age is unreliable. Without a leader, there is nothing to wait for.
     while !receiving
         && !record.candidates.is_empty()
-        && (unchanged_since.elapsed() < STABLE_FOR || began.elapsed() < CONTACT_WAIT)
+        && (unchanged_since.elapsed() < STABLE_FOR || began.elapsed().max(silence()) < CONTACT_WAIT)
     {
         pair.wait_for_checkpoint_write(record.revision + 1, Instant::now() + POLL_INTERVAL).await?;
         let at = (checkpoint.revision, checkpoint.offset);

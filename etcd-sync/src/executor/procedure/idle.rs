@@ -5,9 +5,11 @@ use std::time::Duration;
 use anyhow::Result;
 use common_etcd::{Etcd, WatchMessage};
 use common_kube::ApiServer;
+use common_runtime::clock::now_ms;
 use common_runtime::retry;
-use common_text::span;
+use common_text::{moment, span};
 use etcd_sync_core::etcd::kv::{Event, KeyRange, Revision, printable};
+use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_inspect::apiserver;
 use tokio::time::{Instant, timeout_at};
 
@@ -19,6 +21,9 @@ pub const IDLE_TIME: Duration = Duration::from_secs(15);
 
 /// The pause between two checks of a cluster that receives writes.
 const PAUSE: Duration = Duration::from_millis(500);
+
+/// The maximum number of API servers that are named.
+const SERVERS_MAX: i64 = 20;
 
 /// The seconds that the suggested timeout adds to the idle time.
 const MARGIN: u64 = 5;
@@ -51,6 +56,7 @@ pub async fn await_idle(
 ) -> Result<IdleResult> {
     let deadline = Instant::now() + limit;
     let has_lease = has_api_server_lease(etcd, prefixes).await?;
+    let mut first_revision = None;
     let mut timed_out =
         IdleTimeout { last: None, required_idle_time: if stopped { IDLE_TIME_IF_STOPPED } else { IDLE_TIME } };
     while Instant::now() < deadline {
@@ -63,6 +69,9 @@ pub async fn await_idle(
             }
             Err(error) => return Err(error.into()),
         };
+        let first_revision = *first_revision.get_or_insert(from);
+        // Any API server that runs has one, whichever node it is on. If they cannot be read, one may exist.
+        let may_have_servers = !endpoint_leases(etcd, prefixes).await.is_ok_and(|leases| leases.is_empty());
         let mut watch = etcd.watch_ranges(ranges, from + 1).await?;
         let began = Instant::now();
         // The watch has delivered everything up to `seen`. `head` is the revision at the end of the idle time.
@@ -71,7 +80,7 @@ pub async fn await_idle(
         let written = loop {
             // Use the short idle time only if a command stopped the writers, and the API server is down or has no
             // lease. An unreachable API server alone is not enough, because the cluster may have others.
-            let stopped = stopped && (is_reachable(api).await == Some(false) || !has_lease);
+            let stopped = stopped && !may_have_servers && (is_reachable(api).await == Some(false) || !has_lease);
             timed_out.required_idle_time = if stopped { IDLE_TIME_IF_STOPPED } else { IDLE_TIME };
             let idle_at = began + timed_out.required_idle_time;
             if head.is_none() && Instant::now() >= idle_at {
@@ -94,11 +103,12 @@ pub async fn await_idle(
             }
         };
         if let Some(key) = written {
-            let last = format!(
-                "{} was written at {}",
-                printable(&key),
-                humantime::format_rfc3339_seconds(std::time::SystemTime::now())
-            );
+            let mut last = format!("{} was written at {}", printable(&key), moment(now_ms()));
+            for (server, renewed) in endpoint_leases(etcd, prefixes).await.unwrap_or_default() {
+                if renewed > first_revision {
+                    last += &format!("; the API server {server} still runs");
+                }
+            }
             writes(&last);
             timed_out.last = Some(last);
         }
@@ -129,6 +139,24 @@ impl IdleTimeout {
             ),
         }
     }
+}
+
+/// The address of each API server that has an endpoint lease, with the revision of its last renewal. A server renews it
+/// every ten seconds, and deletes it when it stops. That of a killed server expires within 15 seconds.
+async fn endpoint_leases(etcd: &Etcd, prefixes: &[&str]) -> Result<Vec<(String, Revision)>> {
+    let mut leases = Vec::new();
+    for prefix in prefixes {
+        let directory = format!("{prefix}masterleases/");
+        let request = ReadRange {
+            range: KeyRange::prefix(directory.as_bytes()),
+            limit: SERVERS_MAX,
+            keys_only: true,
+            revision: 0,
+        };
+        let page = etcd.read(request).await?;
+        leases.extend(page.kvs.iter().map(|kv| (printable(&kv.key[directory.len()..]), kv.mod_revision)));
+    }
+    Ok(leases)
 }
 
 /// Whether the cluster has an API server's endpoint or identity lease. These are gone an hour after the last server

@@ -163,5 +163,6 @@ named_enum! {
         UpdateFails = "update-fails",
         NoResolver = "no-resolver",
         PortClosed = "port-closed",
+        MemberUnreachable = "member-unreachable",
     }
 }

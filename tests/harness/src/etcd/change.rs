@@ -1,11 +1,17 @@
 //! Changes to a cluster's membership and configuration.
 
+use std::process::Command;
+use std::time::{Duration, Instant};
+
 use anyhow::{Context, Result, ensure};
 
 use super::member::Member;
 use super::{Cluster, START_TIMEOUT};
 use crate::certs::Certs;
+use crate::compare::await_until;
+use crate::exact::WAIT_TIMEOUT;
 use crate::ports;
+use crate::process::Process;
 
 impl Cluster {
     /// Replaces [`super::ClusterOptions::extra_args`] and restarts all members.
@@ -50,11 +56,48 @@ impl Cluster {
         Ok(())
     }
 
+    /// Adds a member that stays a learner.
+    pub async fn add_learner(&mut self) -> Result<()> {
+        let (name, scheme) = (format!("m{}", self.members.len()), self.setup.scheme());
+        let learner = Member::joining(name, &ports::free(4)?, &self.peers(), scheme);
+        let urls = format!("--peer-urls={}", learner.peer_url(scheme));
+        self.etcdctl(&["member", "add", &learner.name, &urls, "--learner"]).await?;
+        learner.spawn(&self.setup)?;
+        self.members.push(learner);
+        // A learner never reports itself healthy.
+        await_until("the learner answers", WAIT_TIMEOUT, || async {
+            let status = self.etcdctl_at(self.members.len() - 1, &["endpoint", "status"]).await;
+            Ok(status.err().map(|error| error.to_string()))
+        })
+        .await
+    }
+
+    /// Delays each `fdatasync` of a member, until the result is dropped. Requires `no_fsync: false` and strace.
+    pub async fn slow_down_disk(&self, index: usize, delay: Duration) -> Result<Process> {
+        let id = self.process_id(index)?;
+        let mut command = Command::new("strace");
+        command.args(["--follow-forks", "--quiet=all", "--output=/dev/null", "--trace=fdatasync"]);
+        command.arg(format!("--inject=fdatasync:delay_enter={}", delay.as_micros())).arg(format!("--attach={id}"));
+        let strace = Process::spawn("strace", command)?;
+        await_until("a write is slow", WAIT_TIMEOUT, || async {
+            let began = Instant::now();
+            self.put("slow-disk", "").await?;
+            Ok((began.elapsed() < delay).then(|| format!("it took {:?}", began.elapsed())))
+        })
+        .await?;
+        Ok(strace)
+    }
+
+    /// The value of `--initial-cluster` for the present members.
+    fn peers(&self) -> String {
+        let peers =
+            self.members.iter().map(|member| format!("{}={}", member.name, member.peer_url(self.setup.scheme())));
+        peers.collect::<Vec<_>>().join(",")
+    }
+
     async fn join(&self, name: String) -> Result<Member> {
         let scheme = self.setup.scheme();
-        let others = self.members.iter().map(|member| format!("{}={}", member.name, member.peer_url(scheme)));
-        let others = others.collect::<Vec<_>>().join(",");
-        let new = Member::joining(name, &ports::free(4)?, &others, scheme);
+        let new = Member::joining(name, &ports::free(4)?, &self.peers(), scheme);
         let urls = format!("--peer-urls={}", new.peer_url(scheme));
         self.etcdctl(&["member", "add", &new.name, &urls]).await?;
         new.spawn(&self.setup)?;

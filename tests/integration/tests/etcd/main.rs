@@ -63,6 +63,7 @@ mod round_trips;
 mod rules;
 mod runbook;
 mod security;
+mod sites;
 mod slow;
 mod snapshot;
 mod stdout;

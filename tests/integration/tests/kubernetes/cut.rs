@@ -92,6 +92,10 @@ async fn primary_with_a_ready_api_server_is_not_considered_down() -> Result<()> 
     ]);
     let failover = async || run_command_with(&args, &[("ETCD_SYNC_SILENT_FOR", "1s")], WAIT_TIMEOUT).await;
     let role = async || anyhow::Ok(pair.link.standby.get(&pair.link.keys.role).await?.map(|role| role.value));
+    let is_common = |flag: &&String| !["--yes", "--accept", "--journal"].iter().any(|own| flag.starts_with(own));
+    let activate = [vec!["activate".to_owned()], args[1..].iter().filter(is_common).cloned().collect()].concat();
+    let output = run_command_with(&activate, &[], WAIT_TIMEOUT).await?;
+    ensure!(output.code == Some(1) && output.contains_text("the primary is up: its API server"), "{output:?}");
     let output = failover().await?;
     let printed = output.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     ensure!(

@@ -1,5 +1,6 @@
 //! Gathers the evidence that the primary is down. Everything that promotes without the primary uses [`PrimaryProbe`].
 
+mod credit;
 mod recorded;
 mod servers;
 
@@ -7,14 +8,18 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use etcd_sync_config::Config;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
+use etcd_sync_core::link::role::Role;
 use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::role::role;
 use etcd_sync_planner::procedure::liveness::{Alive, Liveness};
 use etcd_sync_readiness::responding_server;
 use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
 
-pub use self::recorded::{probe_addresses, read_addresses};
+use self::credit::Credit;
+pub use self::recorded::{probe_addresses, probe_members, read_addresses};
 use self::servers::probe_api_server;
 pub use self::servers::probe_etcd;
 use super::facts::{FinalPosition, await_final_position};
@@ -35,33 +40,64 @@ pub async fn probe_primary(config: &Config, pair: &Pair) -> Result<Liveness> {
     Ok(PrimaryProbe::new(config, pair).await?.once().await)
 }
 
+/// Probes the primary once for the leader. Returns its ID if the pair's standby has that role, and has reached the
+/// primary before, and if the primary's whole site is silent now.
+pub async fn silent_primary(config: &Config, pair: &Pair) -> Option<ClusterId> {
+    let (role, probe) = tokio::join!(role(&pair.standby), PrimaryProbe::new(config, pair));
+    let (Ok(Role::Standby), Ok(probe)) = (role, probe) else { return None };
+    let primary = probe.recorded.as_ref()?.primary;
+    (probe.once().await == Liveness::Unreachable).then_some(primary)
+}
+
 impl<'a> PrimaryProbe<'a> {
     pub async fn new(config: &'a Config, pair: &'a Pair) -> Result<Self> {
         Ok(PrimaryProbe { config, pair, recorded: read_addresses(pair).await? })
     }
 
-    /// Watches the primary and the synchronizer for `time`, after the probe `first`. Returns the evidence that the
-    /// primary is up, if any, and the standby's final position.
+    /// Watches the primary and the synchronizer for `time`, after the probe `first`. The silence that the leader has
+    /// observed counts towards that time. Returns the evidence that the primary is up, if any, and the standby's final
+    /// position.
     pub async fn watch(&self, first: Liveness, time: Duration) -> Result<(Option<Alive>, FinalPosition)> {
+        let credit = Credit::default();
+        let silent_primary = self.recorded.as_ref().filter(|_| first == Liveness::Unreachable);
+        let collect_credit = async {
+            match silent_primary {
+                Some(recorded) => credit.collect(self.config, self.pair, recorded.primary).await,
+                None => std::future::pending().await,
+            }
+        };
         let probes = async {
             if matches!(first, Liveness::Serving(_)) {
                 return Ok(first);
             }
             show(&format!("Checking for {} that the primary is down.\n", humantime::format_duration(time)));
-            Ok(first.max(self.repeat_for(time).await))
+            Ok(first.max(self.repeat(time, &credit).await))
         };
-        let (liveness, position) = tokio::try_join!(probes, await_final_position(self.pair))?;
+        let watched = async { tokio::try_join!(probes, await_final_position(self.pair, || credit.total())) };
+        let (liveness, position) = tokio::select! {
+            watched = watched => watched?,
+            never = collect_credit => match never {},
+        };
         Ok((liveness.evidence(position.receiving), position))
     }
 
     /// Probes repeatedly for `time`, so that an election or a load balancer's failover is not mistaken for an outage.
     /// Returns as soon as the primary serves.
     pub async fn repeat_for(&self, time: Duration) -> Liveness {
+        self.repeat(time, &Credit::default()).await
+    }
+
+    async fn repeat(&self, time: Duration, credit: &Credit) -> Liveness {
         let until = Instant::now() + time;
         let mut liveness = Liveness::Unreachable;
         loop {
             liveness = liveness.max(self.once().await);
-            if matches!(liveness, Liveness::Serving(_)) || Instant::now() + PAUSE >= until {
+            let is_settled = match liveness {
+                Liveness::Serving(_) => true,
+                Liveness::Unreachable => credit.total() >= time,
+                Liveness::Responding(_) | Liveness::Unknown(_) => false,
+            };
+            if is_settled || Instant::now() + PAUSE >= until {
                 return liveness;
             }
             tokio::time::sleep(PAUSE).await;

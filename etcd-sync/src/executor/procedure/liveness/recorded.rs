@@ -1,4 +1,4 @@
-//! Probes the addresses at which the primary was last reached, if the configuration has others.
+//! Probes the addresses that were recorded for the primary, if the configuration lacks them.
 
 use std::net::IpAddr;
 
@@ -26,21 +26,39 @@ pub async fn read_addresses(Pair { standby, keys, .. }: &Pair) -> Result<Option<
 
 /// Probes the recorded addresses that are not configured, with the configured credentials.
 pub async fn probe_addresses(config: &Config, recorded: &PrimaryAddresses) -> Liveness {
-    // The standby's own endpoints are skipped too, because two clusters can have the same ID.
-    let configured = [config.primary.endpoints(), config.standby.endpoints()].concat();
-    let endpoints = recorded.endpoints.iter().filter(|endpoint| !configured.contains(endpoint));
-    let members = join_all(endpoints.map(|endpoint| probe_endpoint(config, endpoint, recorded.primary)));
+    let reached = probe_endpoints(config, &recorded.endpoints, recorded.primary);
+    let earlier = probe_endpoints(config, &recorded.earlier, recorded.primary);
     let api_server = match (&config.api_servers.primary, &recorded.api_server) {
         (Some(server), Some(url)) if server.url != *url => Some(ApiServer { url: url.clone(), ..server.clone() }),
         _ => None,
     };
-    let (members, api_server) = tokio::join!(members, probe_api_server(api_server.as_ref()));
-    let liveness = Liveness::strongest(members).max(api_server);
+    let (reached, members, earlier, api_server) =
+        tokio::join!(reached, probe_members(config, recorded), earlier, probe_api_server(api_server.as_ref()));
+    // An earlier address may belong to any server by now, so only the primary's cluster ID counts there.
+    let earlier = earlier.into_iter().filter(|liveness| matches!(liveness, Liveness::Serving(_)));
+    let liveness = Liveness::strongest(reached.into_iter().chain(earlier).chain([members, api_server]));
     match &recorded.proxy {
         Some(proxy) if config.primary.proxy().is_none() => liveness
             .max(Liveness::Unknown(format!("it was last reached through the proxy {proxy}, which is not configured"))),
         _ => liveness,
     }
+}
+
+/// Probes the members' own addresses that are neither configured nor among the recorded endpoints.
+pub async fn probe_members(config: &Config, recorded: &PrimaryAddresses) -> Liveness {
+    let mut members = recorded.members.clone();
+    members.retain(|member| !recorded.endpoints.contains(member));
+    let found = probe_endpoints(config, &members, recorded.primary).await;
+    // An address behind a load balancer may be private to the primary's site, and belong to another server here.
+    let counts = |liveness: &Liveness| !(recorded.is_balanced && matches!(liveness, Liveness::Unknown(_)));
+    Liveness::strongest(found.into_iter().filter(counts))
+}
+
+async fn probe_endpoints(config: &Config, endpoints: &[String], primary_id: ClusterId) -> Vec<Liveness> {
+    // The standby's own endpoints are skipped too, because two clusters can have the same ID.
+    let configured = [config.primary.endpoints(), config.standby.endpoints()].concat();
+    let endpoints = endpoints.iter().filter(|endpoint| !configured.contains(endpoint));
+    join_all(endpoints.map(|endpoint| probe_endpoint(config, endpoint, primary_id))).await
 }
 
 async fn probe_endpoint(config: &Config, endpoint: &str, primary_id: ClusterId) -> Liveness {

@@ -11,6 +11,7 @@ use etcd_sync_state::journal::{AcceptedRisks, Details, LateWrites, Loss, Outcome
 use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use super::compare::{ComparedRevisions, compared_revisions};
+use super::demote::demoted_by;
 use super::since::{check_no_new_deletions, deleted_since, written_since};
 use super::takeover::Takeover;
 use crate::executor::procedure::Context;
@@ -21,18 +22,25 @@ use crate::executor::procedure::liveness::probe_primary;
 use crate::executor::role::{PromotionRequest, existing_promotion_outcome};
 use crate::output::refuse;
 
-/// Promotes a standby that has caught up, unless keys in scope changed after the comparison.
+/// Promotes a standby that has caught up, unless keys in scope changed after the comparison, or the old primary has
+/// its role back.
 pub async fn promote_for_switchover(context: &Context<'_>, journal: &mut Journal) -> Result<Outcome> {
     let ComparedRevisions { primary: verified, standby } =
         compared_revisions(journal).context("the journal has no result of the comparison")?;
+    let run = journal.run();
+    let has_demoted = run.outcome(Step::MarkPrimaryDemoted).is_some_and(|outcome| outcome.details == Details::Demoted);
     let mut takeover = Takeover::new(&context.pair);
     let outcome = context
         .become_primary()
         .promote(
-            PromotionRequest::new(PromotionKind::Switchover, &journal.run().id),
+            PromotionRequest::new(PromotionKind::Switchover, &run.id),
             async |record: &ClusterSnapshot, checkpoint: &Checkpoint| {
                 decide::check_drained(checkpoint, verified).or_else(refuse)?;
                 takeover.on_attempt(record).await;
+                // The old primary may have been reclaimed while the sites could not reach each other.
+                if has_demoted && demoted_by(&context.pair).await?.as_ref() != Some(&run.id) {
+                    return refuse(SwitchRefusal::NoLongerDemoted);
+                }
                 if let Some(what) = written_since(context, verified).await? {
                     return refuse(SwitchRefusal::WrittenAfterComparison { what });
                 }

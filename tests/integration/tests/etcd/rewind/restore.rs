@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use common_text::UnixMs;
 use anyhow::{Result, ensure};
 use common_runtime::clock::now_ms;
+use common_text::UnixMs;
 use etcd_sync_core::link::state::PrimaryContact;
 use etcd_sync_harness::compare::{Difference, await_true, dump};
 use etcd_sync_harness::exact::Keys;

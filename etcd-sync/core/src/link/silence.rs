@@ -1,0 +1,38 @@
+//! The time for which the leader has had no answer from the primary's site.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::etcd::cluster_id::ClusterId;
+use crate::link::state::BadRecord;
+
+/// An unbroken silence that lasted until the record was written.
+///
+/// The record has no time of day, because clocks differ. It counts only for a reader that has seen it change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PrimarySilence {
+    pub format: u32,
+    /// The primary's cluster ID.
+    pub primary: ClusterId,
+    pub silent_ms: u64,
+    /// The leader's configured etcd endpoints and API server. It has probed the recorded addresses too.
+    pub probed: Vec<String>,
+}
+
+impl PrimarySilence {
+    pub const FORMAT: u32 = 1;
+
+    pub fn encode(&self) -> Bytes {
+        serde_json::to_vec(self).expect("it has only plain fields").into()
+    }
+
+    pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
+        BadRecord::decode("record of the primary's silence", Self::FORMAT, value)
+    }
+
+    /// Whether the leader has probed this cluster at all of these addresses.
+    pub fn covers(&self, primary: ClusterId, addresses: &[String]) -> bool {
+        self.primary == primary && addresses.iter().all(|address| self.probed.contains(address))
+    }
+}

@@ -1,0 +1,172 @@
+//! No command creates a second primary.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::daemon::{Daemon, run_command, run_command_with};
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::WAIT_TIMEOUT;
+use etcd_sync_harness::haproxy::Haproxy;
+use etcd_sync_harness::terminal::Terminal;
+use etcd_sync_harness::{ports, soak};
+use etcd_sync_pair::Side;
+use serde_json::{Value, json};
+
+use super::{FAILOVER, KEY, Sites};
+
+async fn start_behind_balancer() -> Result<(Sites, Haproxy, Daemon)> {
+    let mut sites = Sites::start(ClusterOptions::three(), ClusterOptions::default()).await?;
+    let balancer = Haproxy::in_front_of(&sites.link.primary).await?;
+    sites.reach_at(Side::Primary, &balancer.endpoint(&sites.link.primary));
+    let daemon = sites.synchronize().await?;
+    Ok((sites, balancer, daemon))
+}
+
+fn nowhere() -> Result<String> {
+    Ok(format!("http://127.0.0.1:{}", ports::free(1)?[0]))
+}
+
+#[tokio::test]
+async fn loss_of_the_load_balancer_is_no_outage() -> Result<()> {
+    let (sites, balancer, _daemon) = start_behind_balancer().await?;
+    drop(balancer);
+    sites.ensure_failover_is_refused().await
+}
+
+#[tokio::test]
+async fn switchover_continues_through_the_members_if_the_virtual_ip_goes_away() -> Result<()> {
+    let (sites, balancer, daemon) = start_behind_balancer().await?;
+    let lose_address = async {
+        drop(balancer);
+        sites.link.primary.put(KEY, "last").await.map(drop)
+    };
+    let output = sites.switch_over_during(&[], lose_address).await?;
+    ensure!(output.is_complete(), "{output:?}\n{}", daemon.tail());
+    sites.await_value("last").await
+}
+
+#[tokio::test]
+async fn switchover_behind_kube_vip_needs_the_members_own_addresses() -> Result<()> {
+    let (sites, _balancer, _daemon) = start_behind_balancer().await?;
+    let link = &sites.link;
+    link.primary.put("/registry/leases/kube-system/plndr-cp-lock", "").await?;
+    let dry_run = ["switchover", "--dry-run"];
+    let output = sites.run(&dry_run).await?;
+    ensure!(output.code == Some(0), "{output:?}");
+
+    // The synchronizer rewrites the record only after its start, and when the members change.
+    let record = link.standby.get(&link.keys.primary_addresses).await?.context("no record")?;
+    let mut record: Value = serde_json::from_slice(&record.value)?;
+    record["members"] = json!([nowhere()?]);
+    await_true("the switchover refuses", WAIT_TIMEOUT, || async {
+        link.standby.put(&link.keys.primary_addresses, record.to_string()).await?;
+        let output = sites.run(&dry_run).await?;
+        Ok(output.code == Some(1) && output.contains_text("reached through kube-vip"))
+    })
+    .await?;
+    let output = sites.run(&["switchover", "--dry-run", "--accept=client-port"]).await?;
+    ensure!(output.code == Some(0), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn switchover_stops_if_the_old_primary_was_reclaimed_meanwhile() -> Result<()> {
+    let sites = Sites::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    let _daemon = sites.synchronize().await?;
+    let reclaim = async {
+        let mut args = ["undo", "--reclaim", "--yes"].map(str::to_owned).to_vec();
+        args.extend(sites.link.primary.flags(Side::Primary));
+        args.push(format!("--standby-endpoints={}", nowhere()?));
+        let output = run_command(&args).await?;
+        ensure!(output.code == Some(3), "{output:?}");
+        Ok(())
+    };
+    let output = sites.switch_over_during(&[], reclaim).await?;
+    ensure!(output.code == Some(1) && output.contains_text("no longer marked as demoted"), "{output:?}");
+    let abandoned = sites.run(&["journal", "--abandon"]).await?;
+    ensure!(abandoned.code == Some(0), "{abandoned:?}");
+    assert_eq!(
+        [sites.role(&sites.link.primary).await?, sites.role(&sites.link.standby).await?],
+        ["primary", "standby"]
+    );
+    Ok(())
+}
+
+/// The configured API server is stopped, and that of another node renews its lease.
+#[tokio::test]
+async fn switchover_waits_for_every_api_server() -> Result<()> {
+    let sites = Sites::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    let _daemon = sites.synchronize().await?;
+    let server = format!("--active-cluster-vip=127.0.0.1:{}", ports::free(1)?[0]);
+    let token = sites.folder.path().join("token");
+    std::fs::write(&token, "token")?;
+    let token = format!("--primary-api-token-file={}", token.display());
+    let words = [
+        "switchover",
+        "--yes",
+        "--stop-writers-command=true",
+        "--writers-timeout=12s",
+        "--accept=api-servers",
+        &server,
+        &token,
+    ];
+    let renew = async {
+        loop {
+            sites.link.primary.put("/registry/masterleases/10.0.0.2", "").await?;
+            tokio::time::sleep(Duration::from_secs(6)).await;
+        }
+    };
+    let output = tokio::select! {
+        biased;
+        failed = renew => failed,
+        output = sites.run(&words) => output,
+    }?;
+    ensure!(output.code == Some(1) && output.contains_text("the API server 10.0.0.2 still runs"), "{output:?}");
+    ensure!(sites.role(&sites.link.standby).await? == "standby");
+    Ok(())
+}
+
+async fn await_recorded_silence(sites: &Sites, silence: Duration) -> Result<()> {
+    await_true("the silence is recorded", WAIT_TIMEOUT, || async {
+        let Some(stored) = sites.link.standby.get(&sites.link.keys.primary_silence).await? else { return Ok(false) };
+        let record: Value = serde_json::from_slice(&stored.value)?;
+        Ok(record["silentMs"].as_u64().is_some_and(|ms| Duration::from_millis(ms) >= silence))
+    })
+    .await
+}
+
+#[tokio::test]
+async fn failover_credits_the_silence_that_the_leader_has_seen() -> Result<()> {
+    let sites = Sites::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    let _daemon = sites.synchronize().await?;
+    sites.link.primary.kill_all()?;
+    await_recorded_silence(&sites, Duration::from_secs(30)).await?;
+    let began = std::time::Instant::now();
+    let output = run_command_with(&sites.args(&FAILOVER), &[("ETCD_SYNC_SILENT_FOR", "")], WAIT_TIMEOUT).await?;
+    println!("the failover took {:?}", began.elapsed());
+    ensure!(output.is_complete() && output.contains_text("That time counts"), "{output:?}");
+    ensure!(began.elapsed() < soak::time_limit(Duration::from_secs(10)));
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_stale_record_of_silence_gives_no_credit() -> Result<()> {
+    let sites = Sites::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    let daemon = sites.synchronize().await?;
+    sites.link.primary.kill_all()?;
+    await_recorded_silence(&sites, Duration::ZERO).await?;
+    daemon.kill()?;
+    let key = &sites.link.keys.primary_silence;
+    let mut record: Value = serde_json::from_slice(&sites.link.standby.get(key).await?.context("no record")?.value)?;
+    record["silentMs"] = 3_600_000.into();
+    sites.link.standby.put(key, record.to_string()).await?;
+
+    let running = Terminal::start_with(&sites.args(&FAILOVER), &[("ETCD_SYNC_SILENT_FOR", "150s")])?;
+    running.wait_for("that the primary is down", WAIT_TIMEOUT).await?;
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    sites.link.primary.restart_all().await?;
+    let (status, shown) = running.wait(WAIT_TIMEOUT).await?;
+    ensure!(status.code() == Some(1) && shown.contains("the primary is up") && !shown.contains("counts"), "{shown}");
+    Ok(())
+}
