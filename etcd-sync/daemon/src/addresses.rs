@@ -33,7 +33,6 @@ pub(super) fn record_value(configured: &PrimaryAddresses, primary: &Etcd, stored
 pub(super) async fn follow_members(primary: Etcd, standby: Etcd, fence: Fence, configured: PrimaryAddresses) {
     let mut recorded = None;
     loop {
-        sleep(INTERVAL).await;
         let current = members(&primary);
         if current != recorded {
             match update(&primary, &standby, &fence, &configured).await {
@@ -41,6 +40,7 @@ pub(super) async fn follow_members(primary: Etcd, standby: Etcd, fence: Fence, c
                 Err(error) => debug!(%error, "cannot record the primary's members yet"),
             }
         }
+        sleep(INTERVAL).await;
     }
 }
 

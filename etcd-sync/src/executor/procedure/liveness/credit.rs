@@ -9,8 +9,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::silence::PrimarySilence;
 use etcd_sync_pair::link::pair::Pair;
-
-use crate::output::show;
+use tracing::info;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -36,10 +35,7 @@ impl Credit {
                 let record = fresh.and_then(|stored| PrimarySilence::decode(&stored.value).ok());
                 if let Some(record) = record.filter(|record| record.covers(primary, &addresses)) {
                     let silence = Duration::from_millis(record.silent_ms);
-                    show(&format!(
-                        "The synchronizer has had no answer from it for {}. That time counts.\n",
-                        age(silence)
-                    ));
+                    info!("the synchronizer has had no answer from the primary for {}. That time counts", age(silence));
                     self.0.set(Some((silence, Instant::now())));
                     return std::future::pending().await;
                 }
