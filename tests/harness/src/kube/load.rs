@@ -158,7 +158,8 @@ impl<'a> Load<'a> {
 
     fn random_object(&mut self) -> Value {
         let namespace = self.random.pick(&self.namespaces).clone();
-        let name = format!("{}-{}", self.random.suffix(2), self.serial);
+        // Before Kubernetes 1.36, the name of a Service must start with a letter.
+        let name = format!("n{}-{}", self.random.suffix(2), self.serial);
         let owners: Vec<Value> = self.random_owner(&namespace).into_iter().collect();
         match self.random.range(0..NAMESPACED_KINDS + 5) {
             0 => config_map(&namespace, &name, &owners),

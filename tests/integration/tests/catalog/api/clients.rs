@@ -64,7 +64,9 @@ async fn a_cluster_reports_the_version_of_its_control_plane() -> Result<()> {
     }
     server.admin.refused(&format!("{RESOURCES}/clusters/absent/version"), 400, "could not find").await?;
     let all = server.kubectl().await?.run("--cluster clusterpedia version", &[]).await?;
-    ensure!(all.stdout.contains("Server Version: v1.36.0+assumed") && all.stderr.is_empty(), "{all:?}");
+    ensure!(all.stdout.contains("Server Version: v1.36.0+assumed"), "{all:?}");
+    // kubectl 1.34 warns of a server that is two releases newer.
+    ensure!(all.stderr.lines().all(|line| line.contains("between client (1.34) and server (1.36)")), "{all:?}");
     Ok(())
 }
 
