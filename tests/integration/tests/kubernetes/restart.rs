@@ -225,13 +225,15 @@ async fn all_names(api: &Api) -> Result<Vec<String>> {
     Ok(found.iter().filter_map(|pod| pod["metadata"]["name"].as_str().map(str::to_owned)).collect())
 }
 
-/// Replaces the random pod name suffixes in a transcript with the manual's.
+/// Replaces the ends of generated pod names with the manual's. Their template hash depends on the release of Kubernetes.
 fn with_example_names(text: &str, pods: &[String]) -> String {
-    let ends = ["4k7xz", "m2q9d", "x8x2p", "z5t4w", "zw6hn"];
-    let generated_names =
-        pods.iter().filter_map(|pod| Some((pod, pod.rsplit_once('-').filter(|(_, end)| end.len() == 5)?.0)));
+    let ends = ["67585c9bfb-4k7xz", "5d8f7c6b49-m2q9d", "579cbd656c-x8x2p", "67f4bf6ddd-z5t4w", "67f4bf6ddd-zw6hn"];
+    let generated_names = pods.iter().filter_map(|pod| {
+        let (replica_set, _) = pod.rsplit_once('-').filter(|(_, end)| end.len() == 5)?;
+        Some((pod, replica_set.rsplit_once('-')?.0))
+    });
     let text = text.replace("admin.kubeconfig", "workload-1.conf");
-    generated_names.zip(ends).fold(text, |text, ((pod, set), end)| text.replace(pod, &format!("{set}-{end}")))
+    generated_names.zip(ends).fold(text, |text, ((pod, owner), end)| text.replace(pod, &format!("{owner}-{end}")))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
