@@ -17,19 +17,20 @@
 //! the batcher keeps a revision of the primary in one transaction if it fits:
 //!
 //! ```
+//! use etcd_sync_core::revision::PrimaryRevision;
 //! use etcd_sync_session::batch::{BatchLimits, Batcher, Write};
 //!
-//! let mut batcher = Batcher::resume(10, 0);
+//! let mut batcher = Batcher::resume(PrimaryRevision(10), 0);
 //! for (revision, key) in [(11, "a"), (12, "b"), (12, "c")] {
-//!     batcher.push(revision, Some(Write::Delete { key: key.into() }));
+//!     batcher.push(PrimaryRevision(revision), Some(Write::Delete { key: key.into() }));
 //! }
 //! batcher.end_revision();
 //!
 //! let limits = BatchLimits { ops: 2, ..BatchLimits::DEFAULT };
 //! let first = batcher.next(limits, |_| 1).unwrap();
-//! assert_eq!((first.revision, first.writes.len()), (11, 1));
+//! assert_eq!((first.revision, first.writes.len()), (PrimaryRevision(11), 1));
 //! let second = batcher.next(limits, |_| 1).unwrap();
-//! assert_eq!((second.revision, second.writes.len()), (12, 2));
+//! assert_eq!((second.revision, second.writes.len()), (PrimaryRevision(12), 2));
 //! ```
 
 pub mod batch;
