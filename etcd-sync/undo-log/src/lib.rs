@@ -10,6 +10,8 @@
 //! `etcd-sync-daemon` writes the log to the standby, `etcd-sync-pair` reads it, and `etcd-sync-planner` plans rewinds.
 //!
 //! ```
+//! use common_text::UnixMs;
+//! use etcd_sync_core::revision::PrimaryRevision;
 //! use etcd_sync_undo_log::{Commit, Entry, Moment, Segment, UndoLog, Version};
 //!
 //! // Revision 11 replaced "red", and revision 12 replaced "green".
@@ -19,10 +21,16 @@
 //!     let entry = Entry { key: "/color".into(), revision, previous, ..Entry::default() };
 //!     segment.push(&Commit { entries: vec![entry], ..Commit::default() });
 //! }
-//! let earliest = Moment { revision: 10, at_ms: 0 };
-//! let log = UndoLog { earliest, latest: 12, complete_ms: 0, resync_revision: 0, segments: vec![segment.compress()] };
+//! let earliest = Moment { revision: PrimaryRevision(10), at_ms: UnixMs::ZERO };
+//! let log = UndoLog {
+//!     earliest,
+//!     latest: PrimaryRevision(12),
+//!     complete_ms: UnixMs::ZERO,
+//!     resync_revision: PrimaryRevision::ZERO,
+//!     segments: vec![segment.compress()],
+//! };
 //!
-//! let values = log.replay(11)?;
+//! let values = log.replay(PrimaryRevision(11))?;
 //! assert_eq!(values["/color".as_bytes()].version.as_ref().unwrap().value, "green");
 //! # Ok::<_, etcd_sync_undo_log::Unreachable>(())
 //! ```
