@@ -403,10 +403,13 @@ affinity:
 topologySpreadConstraints:
   - topologyKey: kubernetes.io/hostname
     maxSkew: 1
-    whenUnsatisfiable: DoNotSchedule
     {{- if semverCompare ">=1.27.0-0" .root.Capabilities.KubeVersion.Version }}
+    whenUnsatisfiable: DoNotSchedule
     nodeTaintsPolicy: Honor
     matchLabelKeys: [pod-template-hash]
+    {{- else }}
+    {{- /* These versions count a dead node as one with room, so a strict rule would keep an upgrade's new pod Pending. */}}
+    whenUnsatisfiable: ScheduleAnyway
     {{- end }}
     labelSelector:
       matchLabels: {app: {{ .app }}}

@@ -43,7 +43,10 @@ spec:
   replicas: 1
   selector:
     matchLabels: {app: etcd-sync-encryption}
-  strategy: {type: Recreate}
+  # Recreate would wait for ever for a pod that stays Terminating on a dead node.
+  strategy:
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
   template:
     metadata:
       {{- include "etcd-sync.podMetadata" (dict "root" . "app" "etcd-sync-encryption" "values" .Values.encryption) | nindent 6 }}

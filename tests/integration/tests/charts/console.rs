@@ -1,4 +1,5 @@
 //! Runs switchover, rejoin, failover and undo in the chart's console pod, with its permissions and configuration.
+//! One node of the first standby is dead.
 
 use std::net::Ipv4Addr;
 use std::process::Output;
@@ -18,7 +19,7 @@ use crate::bare::NodeCommands;
 use crate::helm::Helm;
 use crate::live::{CHECK, LiveCluster};
 use crate::release::output_text;
-use crate::runbook;
+use crate::{dead_node, runbook};
 
 const ZONE: &str = "example.test";
 const NAME: &str = "global.example.test";
@@ -58,7 +59,11 @@ impl Scenario {
             *live = Some(LiveCluster::start(plane, site, &self.bind).await?);
         }
         self.sites.pair.primary.api().create(&config_map(APPS, "kept", &[])).await?;
+        dead_node::add(self.sites.pair.standby.api()).await?;
         self.install().await.context("install")?;
+        dead_node::strand_pods_of_release(self.sites.pair.standby.api()).await?;
+        let change = json!({"podAnnotations": {"example.test/upgraded": "yes"}});
+        self.standby()?.helm(&self.helm, "upgrade", &change, &["--reuse-values", "--wait"]).await.context("upgrade")?;
         self.standby()?.await_consistent().await?;
         self.install_on_the_primary().await.context("install on the primary")?;
         let bare = NodeCommands::start(&self.sites).await?;

@@ -5,6 +5,7 @@ mod by_hand;
 mod catalog;
 mod console;
 mod contract;
+mod dead_node;
 mod encryption;
 mod fixture;
 mod fleet;

@@ -81,6 +81,10 @@ impl Pods {
             let binding = json!({"apiVersion": "v1", "kind": "Binding", "metadata": metadata, "target": target});
             return api.request("POST", &format!("{path}/binding"), Some(&binding)).await.map(drop);
         }
+        // Other nodes have no kubelet, so their pods stay as they are.
+        if pod["spec"]["nodeName"].as_str().is_some_and(|node| node != NODE) {
+            return Ok(());
+        }
         let Some(running) = self.running.get_mut(uid) else {
             if deleted {
                 return force_delete(api, &path).await;
