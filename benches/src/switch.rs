@@ -2,12 +2,13 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_benches::data;
 use etcd_sync_benches::measure::median;
 use etcd_sync_benches::table::thousands;
+use etcd_sync_harness::black_hole::BlackHole;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::link::Link;
 use serde::Deserialize;
@@ -22,6 +23,9 @@ use crate::{Args, WAIT, peers};
 /// Keys that change between the preflight and the stop of the writers.
 const CHANGES: usize = 100;
 
+/// The time from the failure of the primary to the operator's command.
+const OUTAGE: Duration = Duration::from_secs(45);
+
 /// Switches each pair in every round. `undo` restores the roles in between.
 pub async fn measure(args: &Args, fixtures: &mut Fixtures) -> Result<Section> {
     let [small, large] = args.size_limits();
@@ -34,6 +38,11 @@ pub async fn measure(args: &Args, fixtures: &mut Fixtures) -> Result<Section> {
             times.push(switchover(args, pair, round).await?);
             undo(&pair.link).await?;
         }
+    }
+    let mut default_pauses = [Vec::new(), Vec::new()];
+    for (pair, times) in pairs.iter().zip(&mut default_pauses) {
+        times.push(default_switchover(args, pair).await?.seconds("stop-writers", "promote")?);
+        undo(&pair.link).await?;
     }
     for round in 0..args.rounds {
         for (pair, times) in pairs.iter().zip(&mut failovers) {
@@ -53,12 +62,15 @@ pub async fn measure(args: &Args, fixtures: &mut Fixtures) -> Result<Section> {
     add(&mut section, "Switchover: the step `compare`", "ms", small, steps("compare", "compare", 1e3)?)
         .value_target(AtMost(2_000.0))
         .target(AtMost(2.0));
-    add(&mut section, "Switchover: the whole write pause", "s", small, steps("stop-writers", "promote", 1.0)?);
+    add(&mut section, "Switchover: the write pause with default flags", "s", small, default_pauses);
+    let pauses = steps("stop-writers", "promote", 1.0)?;
+    add(&mut section, "Switchover: the write pause with `--stop-writers-command`", "s", small, pauses);
     for step in ["stop-writers", "drain", "promote"] {
         add(&mut section, &format!("Switchover: the step `{step}`"), "ms", small, steps(step, step, 1e3)?)
             .omit_from_summary();
     }
-    add(&mut section, "Failover with `--silent-for=1s` (default: 30s)", "s", small, failovers);
+    add(&mut section, "Failover after an outage of 45 s, up to the promotion", "s", small, failovers)
+        .value_target(AtMost(5.0));
     Ok(section)
 }
 
@@ -85,10 +97,11 @@ impl Journal {
 
     /// Time from the start of one step to the end of another.
     pub fn seconds(&self, first: &str, last: &str) -> Result<f64> {
-        let find = |name: &str| {
-            self.steps.iter().find(|step| step.step == name).with_context(|| format!("the journal has no step {name}"))
-        };
-        Ok((find(last)?.ended_ms - find(first)?.begun_ms) / 1e3)
+        Ok((self.step(last)?.ended_ms - self.step(first)?.begun_ms) / 1e3)
+    }
+
+    fn step(&self, name: &str) -> Result<&Step> {
+        self.steps.iter().find(|step| step.step == name).with_context(|| format!("the journal has no step {name}"))
     }
 }
 
@@ -137,7 +150,16 @@ async fn switchover(args: &Args, pair: &Pair, round: u8) -> Result<Journal> {
     Journal::read(&journal)
 }
 
-/// Kills the primary, and returns the seconds that the whole command takes.
+/// A switchover without a command that stops the writers. The pair has no API servers whose end would prove the stop.
+async fn default_switchover(args: &Args, pair: &Pair) -> Result<Journal> {
+    let daemon = pair.synchronize(args).await?;
+    let folder = tempfile::tempdir()?;
+    run_to_completion(&pair.link, "switchover", &[&format!("--journal-folder={}", folder.path().display())]).await?;
+    daemon.terminate(WAIT).await?;
+    Journal::read(folder.path())
+}
+
+/// Takes the primary off the network for [`OUTAGE`], and returns the seconds from the command to the promotion.
 async fn failover(args: &Args, pair: &Pair) -> Result<f64> {
     let link = &pair.link;
     let daemon = pair.synchronize(args).await?;
@@ -149,11 +171,15 @@ async fn failover(args: &Args, pair: &Pair) -> Result<f64> {
     .await?;
     collect_garbage(&link.standby).await?;
     link.primary.kill_all()?;
-    let started_at = Instant::now();
-    run_to_completion(link, "failover", &["--silent-for=1s"]).await?;
-    let seconds = started_at.elapsed().as_secs_f64();
+    let _dropped = BlackHole::at(&link.primary.endpoint(0)).await?;
+    tokio::time::sleep(OUTAGE).await;
+    let folder = tempfile::tempdir()?;
+    let started_ms = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs_f64() * 1e3;
+    // The flag restores the default, which the harness shortens.
+    let flags = ["--silent-for=30s", &format!("--journal-folder={}", folder.path().display())];
+    run_to_completion(link, "failover", &flags).await?;
     daemon.terminate(WAIT).await?;
-    Ok(seconds)
+    Ok((Journal::read(folder.path())?.step("promote")?.ended_ms - started_ms) / 1e3)
 }
 
 async fn undo(link: &Link) -> Result<()> {

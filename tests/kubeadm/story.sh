@@ -139,8 +139,10 @@ rejoin() {
 
 fail_over() {
   local began
-  began=$SECONDS
   power_off site-a
+  # An operator decides some time after the outage.
+  sleep 45
+  began=$SECONDS
   operate site-b site-a failover
   await serves site-b
   echo $((SECONDS - began)) >"$LAB/recovery-seconds"

@@ -17,4 +17,7 @@ pub struct RecordedMembers {
 pub trait MemberRecord: Debug + Send + Sync {
     /// Returns `None` if the record cannot be read, or names no members that may be used.
     fn read(&self) -> Pin<Box<dyn Future<Output = Option<RecordedMembers>> + Send + '_>>;
+
+    /// Takes the members that the cluster has just listed. They are empty if the endpoints belong to a load balancer.
+    fn update(&self, members: RecordedMembers);
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use common_etcd_core::cluster_id::ClusterId;
 use etcd_client::MemberListResponse;
 use tokio::time::Instant;
 
@@ -51,12 +52,16 @@ impl Etcd {
 
     /// The route through the configured endpoints. One member's own address is enough for [`Route::Member`].
     pub fn route(&self) -> Route {
-        let routes: Vec<Route> = self.inner.pool.given().iter().map(|member| member.route()).collect();
-        [Route::Member, Route::Balancer].into_iter().find(|route| routes.contains(route)).unwrap_or_default()
+        self.inner.route()
     }
 }
 
 impl Inner {
+    pub(crate) fn route(&self) -> Route {
+        let routes: Vec<Route> = self.pool.given().iter().map(|member| member.route()).collect();
+        [Route::Member, Route::Balancer].into_iter().find(|route| routes.contains(route)).unwrap_or_default()
+    }
+
     /// Returns the member list, with the member and the connection that served it.
     pub(crate) async fn member_list(&self) -> Result<(Arc<Member>, Arc<Connection>, MemberListResponse), Error> {
         let mut attempts = self.attempts(self.request_timeout);
@@ -109,6 +114,9 @@ impl Inner {
         let (route, list) = self.parse_members(member, connection, response);
         member.set_route(route, list.members);
         self.pool.set_listed(self.fallbacks(route, &list));
+        if let Some(header) = response.header() {
+            self.update_record(ClusterId(header.cluster_id()), &list);
+        }
         *self.member_list_cache() = Some(list);
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use common_etcd_core::cluster_id::ClusterId;
 use tokio::time::{Instant, timeout};
 
 use crate::attempts::Attempts;
@@ -10,7 +11,7 @@ use crate::cluster::Inner;
 use crate::endpoint::parse;
 use crate::member_record::RecordedMembers;
 use crate::pool::Member;
-use crate::route::Route;
+use crate::route::{MemberList, Route};
 
 /// The minimum time between two lookups.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -26,13 +27,24 @@ impl Inner {
         attempts.next()
     }
 
+    /// Passes a member list to the record, once a configured endpoint has shown that it leads to this cluster.
+    pub(crate) fn update_record(&self, cluster_id: ClusterId, list: &MemberList) {
+        let Some(record) = &self.options.member_record else { return };
+        let endpoints = match self.route() {
+            Route::Member => list.addresses.iter().map(|address| address.url.clone()).collect(),
+            Route::Balancer => Vec::new(),
+            Route::Unknown => return,
+        };
+        record.update(RecordedMembers { cluster_id, endpoints });
+    }
+
     /// Adds the recorded members to the pool, unless the cluster itself has listed its members.
     pub(crate) async fn look_up_members(&self) {
         let Some(record) = &self.options.member_record else { return };
         // Concurrent requests wait for the same lookup.
         let mut looked_up_at = self.looked_up_at.lock().await;
-        let has_list = self.pool.given().iter().any(|member| member.route() == Route::Member);
-        if has_list || !self.pool.listed().is_empty() || looked_up_at.is_some_and(|at| at.elapsed() < INTERVAL) {
+        let has_list = self.route() == Route::Member || !self.pool.listed().is_empty();
+        if has_list || looked_up_at.is_some_and(|at| at.elapsed() < INTERVAL) {
             return;
         }
         let recorded = timeout(TIMEOUT, record.read()).await;

@@ -25,14 +25,14 @@ pub fn client(server: &ApiServer) -> Result<Client, ClientError> {
     build(server, config(server)?)
 }
 
-fn build(server: &ApiServer, config: Config) -> Result<Client, ClientError> {
+pub(crate) fn build(server: &ApiServer, config: Config) -> Result<Client, ClientError> {
     match &server.proxy {
         Some(proxy) => crate::retry::with_connector(config, Some(proxy.clone())),
         None => crate::retry::client(config),
     }
 }
 
-fn config(server: &ApiServer) -> Result<Config, ClientError> {
+pub(crate) fn config(server: &ApiServer) -> Result<Config, ClientError> {
     let mut config = Config::new(server.url.parse()?);
     if let Some(file) = ca_file(server) {
         use_authorities(&mut config, &file)?;

@@ -1,7 +1,7 @@
 //! The client of one cluster.
 
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use crate::access::{Access, ApiServer, KubeconfigFile};
-use crate::client::client;
-use crate::error::{Error, request};
+use crate::client::{build, client, config};
+use crate::error::{ClientError, Error, request};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -42,22 +42,27 @@ impl Cluster {
 
     /// Creates a client for the current context of a kubeconfig, without connecting.
     pub async fn from_kubeconfig(name: impl Into<String>, file: &Path) -> Result<Cluster, Error> {
-        let bad =
-            |source: Box<dyn std::error::Error + Send + Sync>| Error::Kubeconfig { file: file.to_owned(), source };
-        let kubeconfig = crate::kubeconfig::read(file).map_err(bad)?;
-        let named_proxy = named_proxy(&kubeconfig);
-        let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await;
-        let mut config = config.map_err(|error| bad(error.into()))?;
-        config.connect_timeout = Some(CONNECT_TIMEOUT);
-        config.cluster_url = with_scheme(&config).map_err(|problem| bad(problem.into()))?;
-        // Select the proxy here, because kube matches NO_PROXY against the proxy's address instead of the server's.
-        config.proxy_url = named_proxy.or_else(|| shell_proxy(&config.cluster_url)).and_then(|url| url.parse().ok());
+        let config = kubeconfig_settings(file).await?;
         let access = Access::Kubeconfig(KubeconfigFile::new(file, &config));
-        Ok(Cluster {
-            name: name.into(),
-            client: crate::retry::client(config).map_err(|error| bad(error.into()))?,
-            access,
-        })
+        let client = crate::retry::client(config).map_err(|error| bad_kubeconfig(file, error.into()))?;
+        Ok(Cluster { name: name.into(), client, access })
+    }
+
+    /// Creates a client for one of the API servers behind this cluster's address. It has the same credentials, and expects
+    /// a certificate for the same name.
+    pub async fn at(&self, address: SocketAddr) -> Result<Cluster, Error> {
+        let bad = |source| Error::Client { cluster: self.name.clone(), source };
+        let redirect = |mut config: Config| -> Result<Config, ClientError> {
+            let host = config.cluster_url.host().map(|host| host.trim_matches(['[', ']']).to_owned());
+            config.tls_server_name = config.tls_server_name.or(host);
+            config.cluster_url = format!("https://{address}").parse()?;
+            Ok(config)
+        };
+        let client = match &self.access {
+            Access::Server(server) => config(server).and_then(redirect).and_then(|config| build(server, config)),
+            Access::Kubeconfig(file) => redirect(kubeconfig_settings(&file.file).await?).and_then(crate::retry::client),
+        };
+        Ok(Cluster { client: client.map_err(bad)?, ..self.clone() })
     }
 
     /// Like [`Cluster::from_kubeconfig`], with a timeout, because kube blocks the thread while it runs an exec
@@ -93,6 +98,23 @@ impl Cluster {
     ) -> Result<T, Error> {
         request(&self.name, what, response).await
     }
+}
+
+/// The settings of the current context of a kubeconfig.
+async fn kubeconfig_settings(file: &Path) -> Result<Config, Error> {
+    let kubeconfig = crate::kubeconfig::read(file).map_err(|error| bad_kubeconfig(file, error))?;
+    let named_proxy = named_proxy(&kubeconfig);
+    let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await;
+    let mut config = config.map_err(|error| bad_kubeconfig(file, error.into()))?;
+    config.connect_timeout = Some(CONNECT_TIMEOUT);
+    config.cluster_url = with_scheme(&config).map_err(|problem| bad_kubeconfig(file, problem.into()))?;
+    // Select the proxy here, because kube matches NO_PROXY against the proxy's address instead of the server's.
+    config.proxy_url = named_proxy.or_else(|| shell_proxy(&config.cluster_url)).and_then(|url| url.parse().ok());
+    Ok(config)
+}
+
+fn bad_kubeconfig(file: &Path, source: Box<dyn std::error::Error + Send + Sync>) -> Error {
+    Error::Kubeconfig { file: file.to_owned(), source }
 }
 
 /// The server's URL. Like kubectl, it completes `host:port` with https if the kubeconfig has any TLS setting, and else with http.

@@ -13,7 +13,7 @@ use etcd_sync_core::scope::{Scope, ScopeConfig, ScopeError};
 use crate::api_servers::{self, ApiServers};
 use crate::args::GlobalArgs;
 use crate::connection::Connection;
-use crate::environment::service_host;
+use crate::environment::{service_host, state_folder};
 use crate::profiles_file;
 use crate::rules_file::RulesFile;
 
@@ -74,9 +74,10 @@ impl Config {
             .with_proxy(proxy.clone());
         let standby = Connection::new(Side::Standby, global.standby.into(), needs.standby, environment)?
             .with_range_stream(global.range_stream);
+        let state_folder = state_folder(environment);
         Ok(Config {
-            primary: primary.with_record_in(&standby, &global.link),
-            standby: standby.with_record_in(&primary, &global.link),
+            primary: primary.with_known_members(state_folder.as_deref(), &standby, &global.link),
+            standby: standby.with_known_members(state_folder.as_deref(), &primary, &global.link),
             link: global.link,
             follow_roles: global.follow_roles,
             direction: Direction::Configured,

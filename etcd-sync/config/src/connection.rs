@@ -11,7 +11,8 @@ use etcd_sync_core::link::state::StateKeys;
 
 use crate::args::{CompressionArg, ConnectionArgs, RangeStreamArg};
 use crate::environment::ETCDCTL_ENDPOINTS;
-use crate::member_record::RecordInPeer;
+use crate::member_file::MemberFile;
+use crate::member_record::KnownMembers;
 use crate::options::{options, reversed_labels};
 use crate::sources::SOURCES;
 
@@ -91,11 +92,17 @@ impl Connection {
         Connection { proxy, ..self }
     }
 
-    /// Lets clients find the other members in the record that `peer` has for `link`.
-    pub(crate) fn with_record_in(&self, peer: &Connection, link: &str) -> Connection {
-        let record =
-            RecordInPeer { peer: peer.options(), keys: StateKeys::new(link), endpoints: self.endpoints().to_vec() };
-        Connection { member_record: Some(Arc::new(record)), ..self.clone() }
+    /// Lets clients find the other members in `state_folder`, and in the record that `peer` has for `link`.
+    pub(crate) fn with_known_members(&self, state_folder: Option<&Path>, peer: &Connection, link: &str) -> Connection {
+        // Behind proxies, the same endpoints may belong to several clusters.
+        let folder = state_folder.filter(|_| self.proxy.is_none());
+        let known = KnownMembers {
+            file: folder.map(|folder| MemberFile::new(folder, self.endpoints())),
+            peer: peer.options(),
+            keys: StateKeys::new(link),
+            endpoints: self.endpoints().to_vec(),
+        };
+        Connection { member_record: Some(Arc::new(known)), ..self.clone() }
     }
 
     pub fn proxy(&self) -> Option<&Proxy> {

@@ -70,6 +70,13 @@ pub fn operator_name(environment: &Environment) -> String {
     variable(environment, OPERATOR_VARIABLE).map_or_else(found, str::to_owned)
 }
 
+/// This program's directory below the user's XDG state directory.
+pub fn state_folder(environment: &Environment) -> Option<PathBuf> {
+    let state_home = variable(environment, "XDG_STATE_HOME").map(PathBuf::from);
+    let home = || Some(PathBuf::from(variable(environment, "HOME")?).join(".local/state"));
+    Some(state_home.or_else(home)?.join("etcd-sync"))
+}
+
 /// The value of a variable, unless it is empty.
 pub fn variable<'a>(environment: &'a Environment, name: &str) -> Option<&'a str> {
     environment.get(name)?.to_str().filter(|value| !value.is_empty())

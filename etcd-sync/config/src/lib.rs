@@ -10,6 +10,7 @@ mod deprecated;
 pub mod environment;
 mod file_keys;
 pub mod link_arguments;
+mod member_file;
 mod member_record;
 mod options;
 mod profiles_file;

@@ -7,7 +7,7 @@ use common_etcd::{Error, Etcd, Route};
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::addresses::PrimaryAddresses;
-use etcd_sync_core::link::fence::{Fence, is_standby};
+use etcd_sync_core::link::fence::Fence;
 use tokio::time::sleep;
 use tracing::debug;
 
@@ -50,8 +50,7 @@ async fn update(primary: &Etcd, standby: &Etcd, fence: &Fence, configured: &Prim
     let value = record_value(configured, primary, stored.as_ref());
     if stored.is_none_or(|stored| stored.value != value) {
         let put = Op::Put { key: key.clone(), value, lease: 0 };
-        let txn =
-            Txn { compares: vec![is_standby(&fence.keys), fence.is_leader()], success: vec![put], failure: vec![] };
+        let txn = Txn { compares: fence.leads_standby(), success: vec![put], failure: vec![] };
         standby.txn(txn).await.map_err(|failure| failure.error().clone())?;
     }
     Ok(())

@@ -6,7 +6,7 @@ use common_etcd::Etcd;
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::request::{Op, Txn};
-use etcd_sync_core::link::fence::{Fence, is_standby};
+use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::state::PrimaryContact;
 use etcd_sync_core::revision::PrimaryRevision;
 use tokio::time::Instant;
@@ -47,7 +47,7 @@ impl ContactRecorder {
     pub(super) fn txn_if_due(&mut self, fence: &Fence) -> Option<Txn> {
         let is_quiet = self.last_write.map(|(_, revision)| revision) == Some(self.pending.as_ref()?.revision);
         let put = self.put(fence, if is_quiet { IDLE_INTERVAL } else { STANDALONE_INTERVAL })?;
-        Some(Txn { compares: vec![is_standby(&fence.keys), fence.is_leader()], success: vec![put], failure: vec![] })
+        Some(Txn { compares: fence.leads_standby(), success: vec![put], failure: vec![] })
     }
 
     fn put(&mut self, fence: &Fence, interval: Duration) -> Option<Op> {

@@ -3,7 +3,7 @@
 use common_etcd::Etcd;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::addresses::PrimaryAddresses;
-use etcd_sync_core::link::fence::{Fence, is_standby};
+use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::overlap::ScopeRecord;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::state::StateKeys;
@@ -46,7 +46,7 @@ pub(super) async fn record_role_and_scope(
     }
     let mut init = init_role(keys);
     init.success.extend(puts.clone());
-    let without_role = Txn { compares: vec![is_standby(keys), fence.is_leader()], success: puts, failure: vec![] };
+    let without_role = Txn { compares: fence.leads_standby(), success: puts, failure: vec![] };
     // Creating the role key fails if another link was faster.
     for txn in no_role.then_some(init).into_iter().chain([without_role]) {
         if standby.txn(txn).await.map_err(|failure| Outcome::Failed(failure.error().clone()))?.succeeded {

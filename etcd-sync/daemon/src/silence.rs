@@ -1,12 +1,13 @@
 //! Records for how long the primary's whole site has been silent, so that a failover need not wait that time again.
 
+use std::cell::Cell;
 use std::convert::Infallible;
 use std::time::Duration;
 
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::request::{Op, Txn};
-use etcd_sync_core::link::fence::{Fence, is_standby};
+use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::silence::PrimarySilence;
 use etcd_sync_pair::link::pair::Pair;
 use tokio::sync::watch;
@@ -28,6 +29,8 @@ const PROBE_MAX: Duration = Duration::from_secs(10);
 
 /// A shorter silence is not recorded.
 const SILENCE_MIN: Duration = Duration::from_secs(10);
+/// How often the observed silence is compared with the record.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The minimum time between two writes. A failover waits for the next one.
 const WRITE_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -62,55 +65,88 @@ impl<P: SilenceProbe> SilenceRecorder<'_, P> {
     }
 
     async fn record(&self, fence: &Fence) -> Infallible {
-        let mut silence = Silence::default();
-        let mut written_at = Instant::now();
+        let observed = Cell::new(None);
+        // A probe takes seconds if packets are dropped, and so does a write to a slow standby. Neither waits for the other.
+        tokio::select! {
+            never = self.observe(&observed) => never,
+            never = self.publish(fence, &observed) => never,
+        }
+    }
+
+    /// Keeps the primary's ID and its present silence in `observed`.
+    async fn observe(&self, observed: &Cell<Option<(ClusterId, Silence)>>) -> Infallible {
         loop {
             sleep(PAUSE).await;
             if self.health.contact_age() < CONTACT_AGE_MAX {
-                silence = Silence::default();
+                observed.set(None);
                 continue;
             }
             let began = Instant::now();
             let Some(primary) = (self.probe)(self.config, &self.pair).await else {
-                silence = Silence::default();
+                observed.set(None);
                 sleep(PAUSE_AFTER_ANSWER).await;
                 continue;
             };
-            let silent_for = silence.add_probe(began, Instant::now());
-            // A session may have reached the primary during the probe.
-            if self.health.contact_age() < silent_for {
-                silence = Silence::default();
-            } else if silent_for >= SILENCE_MIN && written_at.elapsed() >= WRITE_INTERVAL {
-                written_at = Instant::now();
-                self.write(fence, primary, silent_for).await;
+            let earlier = observed.get().map(|(_, silence)| silence).filter(|silence| self.is_unbroken(silence));
+            observed.set(Some((primary, Silence::after_probe(earlier, began, Instant::now()))));
+        }
+    }
+
+    /// Rewrites the record while the silence lasts, and removes it when the silence ends.
+    async fn publish(&self, fence: &Fence, observed: &Cell<Option<(ClusterId, Silence)>>) -> Infallible {
+        let key = &fence.keys.primary_silence;
+        let mut written_at: Option<Instant> = None;
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let current = observed.get().filter(|(_, silence)| {
+                silence.length() >= SILENCE_MIN && silence.until.elapsed() <= PROBE_MAX && self.is_unbroken(silence)
+            });
+            match current {
+                Some((primary, silence)) if written_at.is_none_or(|at| at.elapsed() >= WRITE_INTERVAL) => {
+                    written_at = Some(Instant::now());
+                    let silent_ms = silence.length().as_millis() as u64;
+                    let probed = self.config.primary_addresses();
+                    let value = PrimarySilence { format: PrimarySilence::FORMAT, primary, silent_ms, probed }.encode();
+                    self.write(fence, Op::Put { key: key.clone(), value, lease: 0 }).await;
+                }
+                None if written_at.take().is_some() => self.write(fence, Op::Delete { key: key.clone() }).await,
+                _ => {}
             }
         }
     }
 
-    async fn write(&self, fence: &Fence, primary: ClusterId, silent_for: Duration) {
-        let silent_ms = silent_for.as_millis() as u64;
-        let probed = self.config.primary_addresses();
-        let value = PrimarySilence { format: PrimarySilence::FORMAT, primary, silent_ms, probed }.encode();
-        let put = Op::Put { key: fence.keys.primary_silence.clone(), value, lease: 0 };
-        let txn =
-            Txn { compares: vec![is_standby(&fence.keys), fence.is_leader()], success: vec![put], failure: vec![] };
+    /// Whether no session has reached the primary since the silence began.
+    fn is_unbroken(&self, silence: &Silence) -> bool {
+        silence.since.elapsed() <= self.health.contact_age()
+    }
+
+    /// After a failed write the record no longer changes, so no later failover credits it.
+    async fn write(&self, fence: &Fence, change: Op) {
+        let txn = Txn { compares: fence.leads_standby(), success: vec![change], failure: vec![] };
         if let Err(error) = self.pair.standby.txn(txn).await {
             debug!(%error, "cannot record the primary's silence");
         }
     }
 }
 
-/// A series of probes without an answer: the ends of the first and of the last.
-#[derive(Default)]
-struct Silence(Option<(Instant, Instant)>);
+/// A series of probes without an answer.
+#[derive(Clone, Copy)]
+struct Silence {
+    /// The end of the first probe.
+    since: Instant,
+    /// The end of the last probe.
+    until: Instant,
+}
 
 impl Silence {
-    /// Adds a probe that got no answer, and returns the length of the silence.
-    fn add_probe(&mut self, began: Instant, ended: Instant) -> Duration {
-        let unbroken = self.0.filter(|(_, last)| began - *last <= PAUSE_MAX && ended - began <= PROBE_MAX);
-        let since = unbroken.map_or(ended, |(since, _)| since);
-        self.0 = Some((since, ended));
-        ended - since
+    /// The silence after a probe that got no answer. It continues the `earlier` one, unless there was a gap.
+    fn after_probe(earlier: Option<Silence>, began: Instant, ended: Instant) -> Silence {
+        let continued = earlier.filter(|earlier| began - earlier.until <= PAUSE_MAX && ended - began <= PROBE_MAX);
+        Silence { since: continued.map_or(ended, |earlier| earlier.since), until: ended }
+    }
+
+    fn length(&self) -> Duration {
+        self.until - self.since
     }
 }
 
@@ -121,12 +157,14 @@ mod tests {
     #[test]
     fn a_gap_starts_the_count_again() {
         let start = Instant::now();
-        let mut silence = Silence::default();
+        let mut silence = None;
         let probes = [(0, 2), (3, 10), (11, 11), (15, 15), (16, 16), (17, 28), (29, 30)];
         let at = |seconds| start + Duration::from_secs(seconds);
-        assert_eq!(
-            probes.map(|(began, ended)| silence.add_probe(at(began), at(ended)).as_secs()),
-            [0, 8, 9, 0, 1, 0, 2]
-        );
+        let lengths = probes.map(|(began, ended)| {
+            let next = Silence::after_probe(silence, at(began), at(ended));
+            silence = Some(next);
+            next.length().as_secs()
+        });
+        assert_eq!(lengths, [0, 8, 9, 0, 1, 0, 2]);
     }
 }

@@ -3,7 +3,7 @@
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
-use etcd_sync_core::link::fence::{Fence, is_standby};
+use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::role::{RoleError, migrate};
@@ -38,7 +38,7 @@ async fn record_added_keys(standby: &Etcd, fence: &Fence, scope: &Scope) -> Resu
             let put =
                 |kv: &KeyValue| Op::Put { key: fence.keys.local_entry(&kv.key), value: Default::default(), lease: 0 };
             // Failed compares need no handling here, because the session's first transaction then fails too.
-            let compares = || vec![is_standby(&fence.keys), fence.is_leader()];
+            let compares = || fence.leads_standby();
             let txn = |some: &[KeyValue]| Txn {
                 compares: compares(),
                 success: some.iter().map(put).collect(),

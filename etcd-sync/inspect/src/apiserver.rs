@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
-use common_kube::{ApiServer, client};
+use common_kube::{ApiServer, Cluster, Error, client};
 use etcd_sync_config::ApiServers;
 use etcd_sync_core::link::paused::Served;
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use kube::Api;
+use kube::api::ListParams;
 
 use crate::kinds;
 
@@ -22,4 +25,14 @@ pub async fn is_responding(server: &ApiServer) -> Option<bool> {
     let client = client(server).ok()?;
     let response = tokio::time::timeout(TIMEOUT, client.apiserver_version()).await;
     Some(matches!(response, Ok(Ok(_) | Err(kube::Error::Api(_)))))
+}
+
+/// The port at which each API server of the cluster listens on its own address. `None` if the cluster does not list it.
+pub async fn own_port(cluster: &Cluster) -> Result<Option<u16>, Error> {
+    let slices: Api<EndpointSlice> = Api::namespaced(cluster.client(), "default");
+    // The chart's accounts may list every resource, but not get it by name.
+    let selector = ListParams::default().labels("kubernetes.io/service-name=kubernetes");
+    let slices = cluster.request("list the endpoints of the API servers", slices.list(&selector)).await?;
+    let mut ports = slices.into_iter().flat_map(|slice| slice.ports.unwrap_or_default());
+    Ok(ports.find_map(|port| u16::try_from(port.port?).ok()))
 }

@@ -6,6 +6,7 @@ use etcd_sync_config::args::GlobalArgs;
 use etcd_sync_daemon::flags::RunArgs;
 
 use crate::commands::accept::flags::AcceptArgs;
+use crate::commands::activate::ActivateArgs;
 use crate::commands::before_uninstall::flags::BeforeUninstallArgs;
 use crate::commands::bootstrap::flags::BootstrapArgs;
 use crate::commands::check::flags::CheckArgs;
@@ -128,7 +129,7 @@ pub enum CommandArgs {
     /// Activate waiting objects and release holds after a promotion.
     ///
     /// Runs the `activate` step of a switch again, on the cluster of --standby-endpoints.
-    Activate(OutputArgs),
+    Activate(ActivateArgs),
     /// Rehearse a switch without affecting users
     Drill(DrillArgs),
     /// Show past and unfinished switches.

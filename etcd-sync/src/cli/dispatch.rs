@@ -59,7 +59,7 @@ fn command(Invocation { config, command }: Invocation) -> Running {
         CommandConfig::Switchover(switchover) => Box::pin(commands::switchover::run(config, switchover)),
         CommandConfig::Failover(failover) => Box::pin(commands::failover::run(config, failover)),
         CommandConfig::Rewind(rewind) => Box::pin(commands::rewind::run(config, rewind)),
-        CommandConfig::Activate(_) => Box::pin(commands::activate::run(config)),
+        CommandConfig::Activate(activate) => Box::pin(commands::activate::run(config, activate)),
         CommandConfig::Drill(drill) => Box::pin(commands::drill::run(config, drill)),
         CommandConfig::Journal(journal) => Box::pin(commands::journal::run(config, journal)),
         CommandConfig::Repair(repair) => Box::pin(commands::repair::run(config, repair)),
@@ -71,6 +71,6 @@ fn command(Invocation { config, command }: Invocation) -> Running {
         CommandConfig::Rejoin(rejoin) => Box::pin(commands::rejoin::run(config, rejoin)),
         CommandConfig::RestartServices(restart) => Box::pin(commands::restart_services::run(config, restart)),
         CommandConfig::Completion(args) => without_report(ready(Ok(commands::completion::run(args)))),
-        CommandConfig::Console => without_report(commands::console::run()),
+        CommandConfig::Console => without_report(commands::console::run(config)),
     }
 }

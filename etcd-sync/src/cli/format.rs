@@ -41,7 +41,7 @@ impl CommandConfig {
                 TableOutput::Table
             }
             C::Accept(accept) => accept.confirm.output,
-            C::Activate(activate) => activate.output,
+            C::Activate(activate) => activate.output.output,
             C::Check(check) => match check.output {
                 CheckOutput::Text => TableOutput::Table,
                 CheckOutput::Json => TableOutput::Json,

@@ -283,7 +283,7 @@ const PAGES: &[Page] = &[
     },
     Page {
         command: "etcd-sync activate",
-        own_headings: &[],
+        own_headings: &["Limits"],
         examples: [
             ("Activate the waiting objects", "etcd-sync activate --config /etc/etcd-sync/config.yaml"),
             ("The same for another link", "etcd-sync activate --link apps"),

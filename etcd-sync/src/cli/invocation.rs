@@ -9,6 +9,7 @@ use etcd_sync_state::direction::Purpose;
 use crate::cli::args::{Cli, CommandArgs};
 use crate::cli::help::HELP;
 use crate::commands::accept::flags::AcceptArgs;
+use crate::commands::activate::ActivateArgs;
 use crate::commands::before_uninstall::flags::BeforeUninstallArgs;
 use crate::commands::bootstrap::flags::BootstrapArgs;
 use crate::commands::check::flags::CheckArgs;
@@ -53,7 +54,7 @@ pub enum CommandConfig {
     Switchover(SwitchoverConfig),
     Failover(FailoverConfig),
     Rewind(RewindArgs),
-    Activate(OutputArgs),
+    Activate(ActivateArgs),
     Drill(DrillConfig),
     Journal(JournalArgs),
     Repair(ConfirmArgs),

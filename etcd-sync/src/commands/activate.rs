@@ -1,6 +1,9 @@
 //! `etcd-sync activate`: activates the objects that still wait after a promotion.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result};
+use clap::Args;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
@@ -9,26 +12,59 @@ use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::waiting_keys;
 use etcd_sync_pair::link::role::role;
-use etcd_sync_planner::procedure::liveness::{Alive, Liveness, Server};
+use etcd_sync_planner::procedure::liveness::{Alive, Liveness, SERVES_NOTHING, Server};
 use tracing::warn;
 
 use crate::executor::procedure::facts;
-use crate::executor::procedure::liveness::probe_primary;
+use crate::executor::procedure::liveness::PrimaryProbe;
 use crate::executor::role::{Activated, BecomePrimary};
+use crate::flags::outage::OutageArgs;
+use crate::flags::output::OutputArgs;
 use crate::output::{Ending, Outcome, Report, refuse, to_json};
 
+#[derive(Clone, Debug, Args)]
+pub struct ActivateArgs {
+    /// Continue although the primary responds.
+    ///
+    /// WORDS is "it serves nothing". It is needed only if no switch of this link has promoted this cluster.
+    #[arg(long, value_name = "WORDS", value_parser = [SERVES_NOTHING], hide_possible_values = true)]
+    pub despite_live_primary: Option<String>,
+
+    #[command(flatten)]
+    pub outage: OutageArgs,
+
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+/// The proof that a primary whose role cannot be read is down.
+#[derive(Clone, Copy, Debug)]
+pub enum Proof {
+    /// One probe must not find it serving. The promotion had the full proof, or nothing will be activated.
+    OneProbe,
+    /// As in a failover, it must not respond for this time, unless the operator confirms that it serves nothing.
+    Needed { silent_for: Duration, serves_nothing: bool },
+}
+
 /// Activates the waiting objects. Exits with code 1 if any remain.
-pub async fn run(config: Config) -> Result<Ending> {
+pub async fn run(config: Config, options: ActivateArgs) -> Result<Ending> {
     let etcd = config.standby.etcd()?;
     let keys = StateKeys::new(&config.link);
     let encryption = config.encryption()?;
-    // A rejoin needs the old primary's etcd, and refuses until the holds are released. So that etcd may run then.
     let holds = Holds { etcd: &etcd, keys: &keys, encryption: &encryption }.list().await;
     let has_holds = !holds.context("the holds cannot be read")?.is_empty();
     let has_gate = Gates::new(&etcd, &keys, &encryption, &config.scope).exist().await?;
-    let is_only_gate_left = has_gate && waiting_keys(&etcd, &keys).await?.is_empty();
-    if !(has_holds || is_only_gate_left) || promoting_link(&Pair::new(&config)?).await? != Some(PromotingLink::This) {
-        refuse_if_primary_serves(&config).await?;
+    let has_waiting = !waiting_keys(&etcd, &keys).await?.is_empty();
+    if promoting_link(&Pair::new(&config)?).await? == Some(PromotingLink::This) {
+        // A rejoin needs the old primary's etcd, and refuses until the holds are released. So that etcd may run then.
+        if !has_holds && (has_waiting || !has_gate) {
+            refuse_if_primary_serves(&config, Proof::OneProbe).await?;
+        }
+    } else {
+        let will_activate = (has_holds || has_waiting) && role(&etcd).await? == Role::Primary;
+        let serves_nothing = options.despite_live_primary.is_some();
+        let needed = Proof::Needed { silent_for: options.outage.silent_for, serves_nothing };
+        refuse_if_primary_serves(&config, if will_activate { needed } else { Proof::OneProbe }).await?;
     }
     let done = BecomePrimary { config: &config, etcd: &etcd, keys: &keys, encryption: &encryption }
         .activate_and_finish()
@@ -52,8 +88,8 @@ pub async fn promoting_link(pair: &Pair) -> Result<Option<PromotingLink>> {
 }
 
 /// After a failover of another link, this link's primary may still run and manage the same volumes.
-pub async fn refuse_if_primary_serves(config: &Config) -> Result<()> {
-    if matches!(role_of_primary(config).await?, Some(Role::None | Role::Primary)) {
+pub async fn refuse_if_primary_serves(config: &Config, proof: Proof) -> Result<()> {
+    if matches!(role_of_primary(config, proof).await?, Some(Role::None | Role::Primary)) {
         return refuse(format!(
             "the primary of link {0} is still running and uses the volumes that are waiting here. Stop that primary \
              first. To keep it running instead, remove this link and its waiting objects with `etcd-sync unlink {0}`",
@@ -64,13 +100,18 @@ pub async fn refuse_if_primary_serves(config: &Config) -> Result<()> {
 }
 
 /// Reads the role of the link's primary. `None` if its etcd does not serve.
-async fn role_of_primary(config: &Config) -> Result<Option<Role>> {
+async fn role_of_primary(config: &Config, proof: Proof) -> Result<Option<Role>> {
     let pair = Pair::new(config)?;
     let error = match role(&pair.primary).await {
         Ok(role) => return Ok(Some(role)),
         Err(error) => error,
     };
-    match probe_primary(config, &pair).await? {
+    let probe = PrimaryProbe::new(config, &pair).await?;
+    let mut liveness = probe.once().await;
+    if let Proof::Needed { silent_for, .. } = proof {
+        liveness = probe.repeat_for(liveness, "primary", silent_for).await;
+    }
+    match liveness {
         Liveness::Serving(Server::RecordedEtcd(endpoint)) => {
             let found = role(&config.primary.at(&endpoint).etcd()?).await;
             found.map(Some).with_context(|| format!("the primary serves at {endpoint}, but its role cannot be read"))
@@ -84,10 +125,16 @@ async fn role_of_primary(config: &Config) -> Result<Option<Role>> {
              its etcd reachable, so that its role can be read",
             Alive::Api(url)
         )),
-        Liveness::Responding(_) | Liveness::Unknown(_) => {
-            warn!(%error, "the primary responds, but it is not known whether it still uses the waiting volumes");
-            Ok(None)
-        }
+        Liveness::Responding(_) | Liveness::Unknown(_) => match (proof, liveness.evidence(false)) {
+            (Proof::Needed { serves_nothing: false, .. }, Some(alive)) => refuse(format!(
+                "{alive}. It may still use the volumes that are waiting here. If it does not, run `etcd-sync activate \
+                 --despite-live-primary=\"{SERVES_NOTHING}\"`"
+            )),
+            _ => {
+                warn!(%error, "the primary responds, but it is not known whether it still uses the waiting volumes");
+                Ok(None)
+            }
+        },
     }
 }
 

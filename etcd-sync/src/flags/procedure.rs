@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use common_runtime::config::{ConfigError, Environment};
 use common_runtime::flags::{Switch, duration, non_empty_text, number};
-use etcd_sync_config::environment::{operator_name, variable};
+use etcd_sync_config::environment::{operator_name, state_folder};
 use etcd_sync_planner::restart::ELASTICSEARCH;
 use etcd_sync_readiness::ReadinessConfig;
 
@@ -143,7 +143,7 @@ impl ProcedureConfig {
         Ok(ProcedureConfig {
             confirm: args.confirm,
             accept: args.accept,
-            journal_folder: args.journal_folder.or_else(|| journal_folder(environment)),
+            journal_folder: args.journal_folder.or_else(|| state_folder(environment)),
             timeout: args.timeout,
             readiness: args.readiness.into_config(args.timeout),
             dns: DnsConfig::new(args.dns)?,
@@ -152,11 +152,4 @@ impl ProcedureConfig {
             by: operator_name(environment),
         })
     }
-}
-
-/// The default directory for copies of the journal, below the user's XDG state directory.
-pub fn journal_folder(environment: &Environment) -> Option<PathBuf> {
-    let state_home = variable(environment, "XDG_STATE_HOME").map(PathBuf::from);
-    let home = || Some(PathBuf::from(variable(environment, "HOME")?).join(".local/state"));
-    Some(state_home.or_else(home)?.join("etcd-sync"))
 }

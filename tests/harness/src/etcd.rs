@@ -37,6 +37,8 @@ pub struct Cluster {
     setup: ClusterSetup,
     /// The harness's client, created on first use.
     client: Mutex<Option<Client>>,
+    /// The member that the harness's own clients do not use.
+    avoided: Option<usize>,
     // Declared last, so that it is dropped after the processes that write to it.
     folder: Option<TempDir>,
 }
@@ -75,17 +77,25 @@ impl Cluster {
         ensure!(options.members >= 1, "a cluster has at least one member");
         let folder = tempfile::Builder::new().prefix("etcd-sync-cluster-").tempdir().context("make a folder")?;
         let ports = ports::free(4 * options.members)?;
-        let members: Vec<Member> = ports.chunks(4).enumerate().map(|(i, ports)| Member::new(i, ports)).collect();
+        let mut members: Vec<Member> = ports.chunks(4).enumerate().map(|(i, ports)| Member::new(i, ports)).collect();
+        for (member, address) in members.iter_mut().zip(&options.advertised) {
+            member.advertised = Some(*address);
+        }
         Cluster::write_password(folder.path())?;
         let certs = options.tls.then(|| Certs::create_at(folder.path(), &options.addresses)).transpose()?;
+        let peer_certs = match &certs {
+            None if options.peer_tls => Some(Certs::create(folder.path())?),
+            certs => certs.clone(),
+        };
         // etcd derives the cluster ID from the token and the peer addresses, so use the unique folder path as the
         // token.
         let token = options.token.clone().unwrap_or_else(|| folder.path().to_string_lossy().into_owned());
         let path = folder.path().to_owned();
-        let mut setup = ClusterSetup { options, folder: path, certs, token, initial_cluster: String::new() };
-        let peers = members.iter().map(|member| format!("{}={}", member.name, member.peer_url(setup.scheme())));
+        let mut setup =
+            ClusterSetup { options, folder: path, certs, peer_certs, token, initial_cluster: String::new() };
+        let peers = members.iter().map(|member| format!("{}={}", member.name, member.peer_url(setup.peer_scheme())));
         setup.initial_cluster = peers.collect::<Vec<_>>().join(",");
-        Ok(Cluster { members, setup, client: Mutex::default(), folder: Some(folder) })
+        Ok(Cluster { members, setup, client: Mutex::default(), avoided: None, folder: Some(folder) })
     }
 
     async fn start_members(&self) -> Result<()> {

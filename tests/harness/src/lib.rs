@@ -3,6 +3,7 @@
 
 pub mod addresses;
 pub mod bind;
+pub mod black_hole;
 pub mod browser;
 #[cfg(feature = "catalog")]
 pub mod catalog;

@@ -84,6 +84,11 @@ impl Fence {
         Compare::CreateRevision { key: self.leader_key.clone(), revision: self.epoch.get() }
     }
 
+    /// The compares that fail once this replica has lost the leadership, or the cluster is no longer a standby.
+    pub fn leads_standby(&self) -> Vec<Compare> {
+        vec![is_standby(&self.keys), self.is_leader()]
+    }
+
     /// Finds out which compare of a [`Fence::txn`] failed.
     pub fn diagnose(&self, reply: &TxnReply) -> Fenced {
         let get = |index: usize| -> Option<&KeyValue> { reply.gets.get(index).and_then(Option::as_ref) };

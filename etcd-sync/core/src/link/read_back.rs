@@ -18,6 +18,12 @@ pub struct ReadBack {
     /// The error that prevented the check, for display.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub not_asked: Option<String>,
+    /// The addresses of the API servers that have read all encrypted resources. Empty if the standby has one server.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub passed_servers: BTreeSet<String>,
+    /// The addresses of the API servers that could not be asked.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub unasked_servers: BTreeSet<String>,
 }
 
 /// A kind that the standby's API server cannot read.
@@ -27,6 +33,9 @@ pub struct Unreadable {
     pub resource: String,
     /// The API server's error message.
     pub why: String,
+    /// The addresses of the API servers that have failed. Empty if only the configured address has.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub servers: Vec<String>,
 }
 
 impl ReadBack {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use common_etcd::Error;
 use etcd_sync_core::etcd::request::Compare;
-use etcd_sync_core::link::fence::{Fence, is_standby};
+use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_pair::link::holds::{HoldError, Holds, Keeper};
@@ -90,7 +90,7 @@ impl Daemon {
 }
 
 fn guard(fence: &Fence) -> Vec<Compare> {
-    vec![is_standby(&fence.keys), fence.is_leader()]
+    fence.leads_standby()
 }
 
 fn outcome(error: HoldError) -> Outcome {

@@ -9,7 +9,7 @@ use common_etcd::{Error, Etcd, WatchError};
 use common_runtime::clock::now_ms;
 use common_runtime::retry;
 use etcd_sync_core::etcd::request::{Compare, Txn};
-use etcd_sync_core::link::fence::{Fence, is_standby};
+use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::state::{Checkpoint, ROLE_STANDBY};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
@@ -90,7 +90,7 @@ impl Writer {
     }
 
     fn guard(&self) -> Vec<Compare> {
-        vec![is_standby(&self.fence.keys), self.fence.is_leader()]
+        self.fence.leads_standby()
     }
 
     /// Writes the log until something fails, a rewind begins or it is flushed. Returns at once if there is none.

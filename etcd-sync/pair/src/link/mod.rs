@@ -1,5 +1,6 @@
 //! Operations on both clusters of a link: reading its record, comparing keys, and limiting the read rate.
 
+pub mod api_servers;
 mod check_error;
 mod classify;
 pub mod compare;

@@ -95,6 +95,11 @@ pub fn decide(facts: &Facts, api_servers: Sides<ApiServerFact>) -> Vec<Finding> 
             REMEDY,
         ));
     }
+    if let Some(evidence) = facts.standby.as_ref().ok().and_then(|standby| standby.unasked_servers.clone()) {
+        let fix = "let the synchronizer reach these addresses, or check that each server was restarted with the current \
+                   encryption configuration";
+        findings.push(Finding::warn(check, WarningId::ServersNotAsked.about(&[&evidence]), evidence, fix));
+    }
     if findings.is_empty() {
         let evidence = if ready.is_empty() {
             "not checked: neither etcd holds Kubernetes data".to_owned()

@@ -155,6 +155,7 @@ fn healthy_scenario() -> Scenario {
             followers: vec!["etcd-sync-7d9f-m4q1z".into()],
             paused: None,
             unreadable: None,
+            unasked_servers: None,
             paused_kinds: Default::default(),
             primary_contact: None,
             compared: None,

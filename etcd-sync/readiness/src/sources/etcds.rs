@@ -52,6 +52,8 @@ pub struct StandbyFact {
     pub paused: Option<String>,
     /// The copied resources that the standby's API server cannot read, with the errors.
     pub unreadable: Option<String>,
+    /// The API servers that could not be asked to read them.
+    pub unasked_servers: Option<String>,
     pub paused_kinds: Paused,
     pub primary_contact: Option<PrimaryContact>,
     /// The monitor's last comparison, if it is recorded and still valid.
@@ -118,6 +120,7 @@ async fn standby(pair: &Pair) -> Result<StandbyFact, Error> {
         paused: record.condition.map(|condition| condition.paused),
         paused_kinds: record.paused_kinds.clone(),
         unreadable: record.read_back.as_ref().and_then(read_back::unreadable),
+        unasked_servers: record.read_back.as_ref().and_then(read_back::unasked),
         primary_contact: record.primary_contact,
         compared,
         open_run: record.open_run.map(|run| printable(&run.value)),

@@ -34,7 +34,7 @@ use etcd_sync_state::verdict::LastCheckSummary;
 use tracing::warn;
 
 use self::flags::BeforeUninstallArgs;
-use super::activate::{PromotingLink, promoting_link, refuse_if_primary_serves};
+use super::activate::{PromotingLink, Proof, promoting_link, refuse_if_primary_serves};
 use crate::executor::procedure::account::{add_repairs, link_state};
 use crate::executor::procedure::facts::FinalPosition;
 use crate::executor::procedure::liveness::PrimaryProbe;
@@ -93,8 +93,8 @@ async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_f
             return Ok(HookResult::AutoscalersCopied);
         }
         print(&format!("{}.\n", promote(operation, &pair, &waiting, silent_for).await?));
-    } else if promoting_link(&pair).await? == Some(PromotingLink::Other) {
-        refuse_if_primary_serves(config).await?;
+    } else if promoting_link(&pair).await? != Some(PromotingLink::This) {
+        refuse_if_primary_serves(config, Proof::Needed { silent_for, serves_nothing: false }).await?;
     }
     let done = operation.activate_and_finish().await?;
     print(done.gate_text());
@@ -167,10 +167,9 @@ async fn promote(
 ) -> Result<String> {
     let config = operation.config;
     let probe = PrimaryProbe::new(config, pair).await?;
-    let first = probe.once().await;
-    waiting.ensure_primary_down(first.clone().evidence(false)).or_else(refuse)?;
-    let (alive, FinalPosition { loss, .. }) = probe.watch(first, silent_for).await?;
-    waiting.ensure_primary_down(alive).or_else(refuse)?;
+    let ensure_down = |alive| waiting.ensure_primary_down(alive).or_else(refuse);
+    let (alive, FinalPosition { loss, .. }) = probe.watch(silent_for, ensure_down).await?;
+    ensure_down(alive)?;
     let account = estimate_data_loss(config, pair, loss.clone()).await?;
     let mut compared = String::new();
     let precondition = async |record: &ClusterSnapshot, checkpoint: &Checkpoint| {
@@ -185,7 +184,7 @@ async fn promote(
         };
         // Check again that the primary is down: this command or the synchronizer may have reached it meanwhile.
         let receiving = record.primary_contact != loss.seen;
-        waiting.ensure_primary_down(probe.once().await.evidence(receiving)).or_else(refuse)?;
+        ensure_down(probe.once().await.evidence(receiving))?;
         let open_run = record.open_run.as_ref().map(|run| printable(&run.value));
         let other =
             links::other_receiving_links(&pair.standby, &pair.keys).await?.into_iter().next().map(|(name, _)| name);

@@ -23,6 +23,7 @@ use etcd_sync_state::findings::refusal;
 use etcd_sync_state::snapshot::ClusterSnapshot;
 
 use self::flags::BootstrapArgs;
+use crate::executor::procedure::PRIMARY_TIMEOUT;
 use crate::executor::procedure::liveness::{probe_addresses, read_addresses};
 use crate::output::{Outcome, palette, print, refuse};
 
@@ -110,7 +111,9 @@ async fn check_address(config: &Config, pair: &Pair) -> Result<()> {
         return Ok(());
     };
     let configured = config.primary.endpoints().join(", ");
-    if let Liveness::Serving(Server::RecordedEtcd(recorded)) = probe_addresses(config, &addresses).await {
+    if let Liveness::Serving(Server::RecordedEtcd(recorded)) =
+        probe_addresses(config, &addresses, PRIMARY_TIMEOUT).await
+    {
         return refuse(BootstrapRefusal::WrongAddress { configured, recorded });
     }
     let recorded = addresses.endpoints.join(", ");

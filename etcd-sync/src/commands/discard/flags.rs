@@ -6,13 +6,12 @@ use std::time::Duration;
 use clap::Args;
 use common_runtime::config::Environment;
 use common_runtime::flags::{Switch, duration, non_empty_text};
-use etcd_sync_config::environment::{operator_name, service_host};
+use etcd_sync_config::environment::{operator_name, service_host, state_folder};
 use etcd_sync_daemon::flags::holder;
 
 use crate::commands::rejoin::flags::RejoinArgs;
 use crate::flags::confirm::ConfirmArgs;
 use crate::flags::output::{FileOrStdout, file_or_stdout, limit};
-use crate::flags::procedure::journal_folder;
 
 /// `etcd-sync discard`.
 #[derive(Clone, Debug, Args)]
@@ -108,7 +107,7 @@ impl DiscardConfig {
             switched_back: false,
             loser: None,
             timeout: args.timeout,
-            journal_folder: args.journal_folder.or_else(|| journal_folder(environment)),
+            journal_folder: args.journal_folder.or_else(|| state_folder(environment)),
             confirm: args.confirm,
             limit: args.limit,
             in_pod: service_host(environment).is_some(),

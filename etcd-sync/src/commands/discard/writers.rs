@@ -10,7 +10,7 @@ use tracing::warn;
 
 use super::flags::DiscardConfig;
 use crate::commands::rejoin::context::Rejoin;
-use crate::executor::procedure::idle::{IDLE_TIME, IdleResult, await_idle};
+use crate::executor::procedure::idle::{IDLE_TIME, IdleResult, Stop, await_idle};
 use crate::executor::shell;
 use crate::output::{Confirmation, instruct};
 
@@ -53,7 +53,8 @@ pub async fn stop_writers(shared: &Rejoin<'_>, options: &DiscardConfig, run: &st
             warn!("the discarded cluster still receives writes; waiting until they stop: {last}");
         }
     };
-    let quiet = await_idle(&shared.pair.standby, scope.ranges(), api, &prefixes, command.is_some(), limit, report);
+    let stop = if command.is_some() { Stop::ByCommand } else { Stop::Unverified };
+    let quiet = await_idle(&shared.pair.standby, scope.ranges(), api, &prefixes, stop, limit, report);
     Ok(match quiet.await? {
         IdleResult::Idle(revision) => {
             let message = format!("writes stopped at revision {revision}");

@@ -1,6 +1,7 @@
 //! The checks and confirmations that precede a failover.
 
 use std::collections::HashSet;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use common_runtime::clock::now_ms;
@@ -31,6 +32,9 @@ use crate::output::{Confirmation, confirm, palette, refuse, show};
 
 /// The maximum number of damaged keys that are listed.
 const DAMAGED_SHOWN: usize = 20;
+
+/// A preflight that began longer ago is repeated.
+const EARLY_PREFLIGHT_AGE_MAX: Duration = Duration::from_secs(15);
 
 pub(super) struct Guards<'a> {
     pub context: &'a Context<'a>,
@@ -65,8 +69,15 @@ impl Guards<'_> {
         let no_keys = HashSet::new();
         let settled = rewound.as_ref().map_or(&no_keys, |rewound| rewound.settled_keys);
 
-        let (mut account, workloads) = self.find_position(run, rewound.as_ref()).await?;
-        let mut evidence = self.gather(scanner, &mut account, rewound.as_ref()).await?;
+        let began = Instant::now();
+        let ((mut account, workloads), early) =
+            tokio::try_join!(self.find_position(run, rewound.as_ref()), Box::pin(self.early_preflight()))?;
+        let is_primary_silent = !run.accepted.live_primary && !run.accepted.serves_nothing;
+        let preflight = match early.filter(|_| is_primary_silent && began.elapsed() < EARLY_PREFLIGHT_AGE_MAX) {
+            Some(preflight) if self.has_final_checkpoint(&preflight).await? => preflight,
+            _ => run_preflight(self.context, Purpose::Failover).await?,
+        };
+        let mut evidence = self.gather(preflight, scanner, &mut account, rewound.as_ref()).await;
 
         evidence.record_in(run, account, settled);
         let accepted = self.accepted_checks(&evidence.preflight);
@@ -77,6 +88,23 @@ impl Guards<'_> {
         self.confirm_missing(&preflight, &history.damaged, settled, run).await?;
         decide::check_failover_findings(&preflight.findings, &accepted).or_else(refuse)?;
         Ok(preflight)
+    }
+
+    /// Runs the preflight while the primary is probed, if the leader has already seen it down for long enough. Both wait
+    /// for their time limits if packets to the primary are dropped.
+    async fn early_preflight(&self) -> Result<Option<Readiness>> {
+        let probe = PrimaryProbe::new(self.context.config, &self.context.pair).await;
+        // The search for the final position reports a record that cannot be read.
+        let Ok(probe) = probe else { return Ok(None) };
+        if !probe.expects_full_credit(self.flags.outage.silent_for).await {
+            return Ok(None);
+        }
+        run_preflight(self.context, Purpose::Failover).await.map(Some)
+    }
+
+    async fn has_final_checkpoint(&self, preflight: &Readiness) -> Result<bool> {
+        let (_, checkpoint) = facts::record_with_checkpoint(&self.context.pair).await?;
+        Ok(preflight.facts.checkpoint() == Some(&checkpoint))
     }
 
     /// Begins the account at the standby's final position. This may prompt, because the position is final only if the
@@ -119,11 +147,11 @@ impl Guards<'_> {
     /// Reads the standby. A failed read of its ledgers is noted in `account`.
     async fn gather(
         &self,
+        preflight: Readiness,
         scanner: &mut Scanner<'_>,
         account: &mut Account,
         rewound: Option<&Rewound<'_>>,
-    ) -> Result<Evidence> {
-        let preflight = run_preflight(self.context, Purpose::Failover).await?;
+    ) -> Evidence {
         let mut state = link_state(&self.context.pair, self.executor.link, account).await;
         // Scan the history last, because etcd blocks the standby's writes while it loads the history.
         let mut history = self.scan_history(scanner).await;
@@ -135,7 +163,7 @@ impl Guards<'_> {
                 request.losses = None;
             }
         }
-        Ok(Evidence { preflight, state, history })
+        Evidence { preflight, state, history }
     }
 
     fn accepted_checks(&self, preflight: &Readiness) -> Vec<String> {
@@ -154,11 +182,14 @@ impl Guards<'_> {
         let words = flags.despite_live_primary.as_deref();
         let procedure = context.procedure;
         let probe = PrimaryProbe::new(config, pair).await?;
-        let probed = probe.once().await;
-        let serving_evidence = probed.clone().evidence(false).filter(Alive::serves);
-        decide::check_primary_down(serving_evidence.as_ref(), words, procedure.confirm.yes).or_else(refuse)?;
+        let refuse_if_serving = |first: Option<Alive>| {
+            let serving = first.filter(Alive::serves);
+            decide::check_primary_down(serving.as_ref(), words, procedure.confirm.yes).map(drop).or_else(refuse)
+        };
         let workloads = async { Ok(probe_workloads(&procedure.restart.workload_kubeconfigs).await) };
-        let ((alive, position), workloads) = tokio::try_join!(probe.watch(probed, flags.outage.silent_for), workloads)?;
+        let ((alive, position), workloads) =
+            tokio::try_join!(probe.watch(flags.outage.silent_for, refuse_if_serving), workloads)?;
+        context.primary_silent_at.set(alive.is_none().then(Instant::now));
         let confirmation = decide::check_primary_down(alive.as_ref(), words, procedure.confirm.yes).or_else(refuse)?;
         let Some(alive) = alive else { return Ok((position, workloads)) };
         run.accepted.live_primary = alive.serves();

@@ -5,10 +5,9 @@ use std::path::PathBuf;
 use clap::Args;
 use common_runtime::config::Environment;
 use common_runtime::flags::Switch;
-use etcd_sync_config::environment::operator_name;
+use etcd_sync_config::environment::{operator_name, state_folder};
 
 use crate::flags::output::TableOutput;
-use crate::flags::procedure::journal_folder;
 
 /// `etcd-sync journal`.
 #[derive(Clone, Debug, Args)]
@@ -40,7 +39,7 @@ pub struct JournalArgs {
 
 impl JournalArgs {
     pub fn with_environment(mut self, environment: &Environment) -> Self {
-        self.journal_folder = self.journal_folder.or_else(|| journal_folder(environment));
+        self.journal_folder = self.journal_folder.or_else(|| state_folder(environment));
         self.by = operator_name(environment);
         self
     }

@@ -6,12 +6,11 @@ use std::time::Duration;
 use clap::Args;
 use common_runtime::config::Environment;
 use common_runtime::flags::{Switch, duration, non_empty_text};
-use etcd_sync_config::environment::{operator_name, service_host};
+use etcd_sync_config::environment::{operator_name, service_host, state_folder};
 use etcd_sync_daemon::flags::holder;
 
 use crate::flags::confirm::ConfirmArgs;
 use crate::flags::output::{FileOrStdout, file_or_stdout, limit};
-use crate::flags::procedure::journal_folder;
 
 /// `etcd-sync rejoin`.
 #[derive(Clone, Debug, Args)]
@@ -100,7 +99,7 @@ pub struct RejoinArgs {
 
 impl RejoinArgs {
     pub fn with_environment(mut self, environment: &Environment) -> Self {
-        self.journal_folder = self.journal_folder.or_else(|| journal_folder(environment));
+        self.journal_folder = self.journal_folder.or_else(|| state_folder(environment));
         self.in_pod = service_host(environment).is_some();
         self.holder = format!("rejoin-{}", holder(environment));
         self.by = operator_name(environment);

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use common_runtime::config::Environment;
 use common_runtime::flags::Switch;
+use etcd_sync_config::environment::state_folder;
 
 use crate::flags::output::{FileOrStdout, TableOutput, file_or_stdout};
-use crate::flags::procedure::journal_folder;
 
 /// `etcd-sync revisions`.
 #[derive(Clone, Debug, Args)]
@@ -42,7 +42,7 @@ pub struct RevisionsArgs {
 
 impl RevisionsArgs {
     pub fn with_environment(mut self, environment: &Environment) -> Self {
-        self.state_folder = journal_folder(environment);
+        self.state_folder = state_folder(environment);
         self
     }
 }

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use etcd_sync_planner::procedure::{Liveness, SwitchRefusal};
 use etcd_sync_state::findings::Check;
 
-use crate::executor::procedure::Context;
 use crate::executor::procedure::liveness::{probe_members, read_addresses};
+use crate::executor::procedure::{Context, PRIMARY_TIMEOUT};
 use crate::output::refuse;
 
 /// The Lease that kube-vip renews through the API server to keep the control plane's address.
@@ -29,7 +29,8 @@ pub async fn check_members_are_reachable(context: &Context<'_>) -> Result<()> {
     }
     let leases = scope.kubernetes_prefixes().map(|prefix| Bytes::from(format!("{prefix}{KUBE_VIP_LEASE}")));
     let found = pair.primary.exist(leases.collect()).await.context("the primary cannot be read")?;
-    if !found.contains(&true) || matches!(probe_members(config, &recorded).await, Liveness::Serving(_)) {
+    if !found.contains(&true) || matches!(probe_members(config, &recorded, PRIMARY_TIMEOUT).await, Liveness::Serving(_))
+    {
         return Ok(());
     }
     refuse(SwitchRefusal::OnlyThroughKubeVip { members: recorded.members })

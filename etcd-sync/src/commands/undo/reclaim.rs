@@ -13,7 +13,7 @@ use etcd_sync_inspect::roles::{FIRST_TIMEOUT, Observation, observe};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role_change::Committed;
 use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_planner::procedure::liveness::{Alive, SERVES_NOTHING};
+use etcd_sync_planner::procedure::liveness::{Alive, Liveness, SERVES_NOTHING};
 use etcd_sync_planner::procedure::{Confirmation as Needed, decide};
 use etcd_sync_planner::reclaim::{Plan, ReclaimRefusal};
 use etcd_sync_planner::volumes::Cordons;
@@ -111,7 +111,7 @@ impl<'a> Change for ReclaimCommand<'a> {
         let Facts { demoted, guard, accepted, .. } = facts;
         let guard = guard?;
         // The cluster may have returned during the prompt.
-        if let Some(alive) = guard.probe_once().await.filter(|alive| Some(alive) != accepted.as_ref()) {
+        if let Some(alive) = guard.probe_once().await.evidence(false).filter(|alive| Some(alive) != accepted.as_ref()) {
             guard.check(Some(&alive), true)?;
         }
         let encryption = self.config.encryption_or_none();
@@ -153,15 +153,14 @@ impl Guard<'_> {
     /// Refuses or prompts if the promoted cluster may be up. Returns the evidence that the operator has accepted.
     async fn confirm_down(&self) -> Result<Option<Alive>> {
         let Guard { probe, options, confirm, .. } = self;
-        let mut alive = self.probe_once().await;
-        if !self.is_replaced && !alive.as_ref().is_some_and(Alive::serves) {
-            let time = humantime::format_duration(options.silent_for);
-            show(&format!("Checking for {time} that the new primary is down.\n"));
-            let (later, workloads) =
-                tokio::join!(probe.repeat_for(options.silent_for), probe_workloads(&options.workload_kubeconfig));
-            alive = later.evidence(false).or(alive);
+        let mut liveness = self.probe_once().await;
+        if !self.is_replaced && !matches!(liveness, Liveness::Serving(_)) {
+            let repeated = probe.repeat_for(liveness, "new primary", options.silent_for);
+            let (later, workloads) = tokio::join!(repeated, probe_workloads(&options.workload_kubeconfig));
+            liveness = later;
             show(&wrap(&workloads.text(palette()), "", ""));
         }
+        let alive = liveness.evidence(false);
         if let (Needed::Needed, Some(alive)) = (self.check(alive.as_ref(), confirm.yes)?, &alive) {
             let warning = wrap(&format!("WARNING: {alive}."), "", "");
             let prompt = format!("{warning}If it serves no users, type \"{SERVES_NOTHING}\". Press Enter to stop: ");
@@ -174,11 +173,11 @@ impl Guard<'_> {
         Ok(alive)
     }
 
-    async fn probe_once(&self) -> Option<Alive> {
+    async fn probe_once(&self) -> Liveness {
         if self.is_replaced {
-            Some(Alive::Unknown("another cluster answers at its endpoints".to_owned()))
+            Liveness::Unknown("another cluster answers at its endpoints".to_owned())
         } else {
-            self.probe.once().await.evidence(false)
+            self.probe.once().await
         }
     }
 

@@ -30,9 +30,9 @@ use crate::output::refuse;
 
 /// How long the checkpoint must stay unchanged. A synchronizer may still be writing changes that it received before the
 /// primary failed.
-const STABLE_FOR: Duration = Duration::from_secs(3);
+const STABLE_FOR: Duration = Duration::from_secs(2);
 const STABLE_WAIT_MAX: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The time limit for finding out which cluster an API server belongs to.
 const API_TIMEOUT: Duration = Duration::from_secs(5);

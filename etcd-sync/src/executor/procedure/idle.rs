@@ -1,17 +1,21 @@
 //! Waits until a cluster receives no more writes.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use anyhow::Result;
+use axum::http::Uri;
 use common_etcd::{Etcd, WatchMessage};
 use common_kube::ApiServer;
 use common_runtime::clock::now_ms;
 use common_runtime::retry;
 use common_text::{moment, span};
 use etcd_sync_core::etcd::kv::{Event, KeyRange, Revision, printable};
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_inspect::apiserver;
-use tokio::time::{Instant, timeout_at};
+use etcd_sync_pair::link::api_servers::{EndpointLease, endpoint_leases};
+use futures_util::future::join_all;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// The required idle time if the writers are known to be stopped. Otherwise [`IDLE_TIME`] applies, because a running
 /// control plane renews its leases at least every ten seconds (IdentityLease in pkg/controlplane/apiserver/config.go,
@@ -22,11 +26,35 @@ pub const IDLE_TIME: Duration = Duration::from_secs(15);
 /// The pause between two checks of a cluster that receives writes.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// The maximum number of API servers that are named.
-const SERVERS_MAX: i64 = 20;
+/// The time limit for a connection to an API server that should have stopped.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The seconds that the suggested timeout adds to the idle time.
 const MARGIN: u64 = 5;
+
+/// The knowledge about how the writers were stopped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Stop {
+    /// The operator's command for stopping them has succeeded.
+    ByCommand,
+    /// The only writers are the API servers at these addresses, which the operator stops.
+    OfServers(Vec<String>),
+    Unverified,
+}
+
+impl Stop {
+    /// Looks for the API servers that write to `ranges`, before the operator stops them.
+    pub async fn by_hand(etcd: &Etcd, ranges: &[KeyRange], prefixes: &[&str]) -> Result<Stop> {
+        let mut servers = Vec::new();
+        let mut remaining = ranges.to_vec();
+        for prefix in prefixes {
+            let leases = endpoint_leases(etcd, &[prefix]).await?;
+            remaining.retain(|range| leases.is_empty() || !range.start.starts_with(prefix.as_bytes()));
+            servers.extend(leases.into_iter().map(|lease| lease.address));
+        }
+        Ok(if remaining.is_empty() { Stop::OfServers(servers) } else { Stop::Unverified })
+    }
+}
 
 pub enum IdleResult {
     /// The cluster is idle at this revision.
@@ -43,22 +71,22 @@ pub struct IdleTimeout {
     required_idle_time: Duration,
 }
 
-/// Waits until no key in `ranges`, synchronized or not, has been written for the required idle time. `stopped` means
-/// that a command has stopped the writers. `prefixes` are the API servers' etcd prefixes.
+/// Waits until no key in `ranges`, synchronized or not, has been written for the required idle time. `prefixes` are
+/// the API servers' etcd prefixes.
 pub async fn await_idle(
     etcd: &Etcd,
     ranges: &[KeyRange],
     api: Option<&ApiServer>,
     prefixes: &[&str],
-    stopped: bool,
+    stop: Stop,
     limit: Duration,
     writes: impl Fn(&str),
 ) -> Result<IdleResult> {
     let deadline = Instant::now() + limit;
     let has_lease = has_api_server_lease(etcd, prefixes).await?;
     let mut first_revision = None;
-    let mut timed_out =
-        IdleTimeout { last: None, required_idle_time: if stopped { IDLE_TIME_IF_STOPPED } else { IDLE_TIME } };
+    let required_idle_time = if stop == Stop::ByCommand { IDLE_TIME_IF_STOPPED } else { IDLE_TIME };
+    let mut timed_out = IdleTimeout { last: None, required_idle_time };
     while Instant::now() < deadline {
         let from = match etcd.identity().await {
             Ok(identity) => identity.revision,
@@ -78,9 +106,15 @@ pub async fn await_idle(
         let mut seen = from;
         let mut head = None;
         let written = loop {
-            // Use the short idle time only if a command stopped the writers, and the API server is down or has no
-            // lease. An unreachable API server alone is not enough, because the cluster may have others.
-            let stopped = stopped && !may_have_servers && (is_reachable(api).await == Some(false) || !has_lease);
+            // An unreachable API server alone is no proof, because the cluster may have others.
+            let stopped = !may_have_servers
+                && match &stop {
+                    Stop::ByCommand => !has_lease || is_reachable(api).await == Some(false),
+                    Stop::OfServers(servers) => {
+                        is_reachable(api).await == Some(false) && are_closed(servers, api).await
+                    }
+                    Stop::Unverified => false,
+                };
             timed_out.required_idle_time = if stopped { IDLE_TIME_IF_STOPPED } else { IDLE_TIME };
             let idle_at = began + timed_out.required_idle_time;
             if head.is_none() && Instant::now() >= idle_at {
@@ -104,9 +138,9 @@ pub async fn await_idle(
         };
         if let Some(key) = written {
             let mut last = format!("{} was written at {}", printable(&key), moment(now_ms()));
-            for (server, renewed) in endpoint_leases(etcd, prefixes).await.unwrap_or_default() {
+            for EndpointLease { address, renewed } in endpoint_leases(etcd, prefixes).await.unwrap_or_default() {
                 if renewed > first_revision {
-                    last += &format!("; the API server {server} still runs");
+                    last += &format!("; the API server {address} still runs");
                 }
             }
             writes(&last);
@@ -141,24 +175,6 @@ impl IdleTimeout {
     }
 }
 
-/// The address of each API server that has an endpoint lease, with the revision of its last renewal. A server renews it
-/// every ten seconds, and deletes it when it stops. That of a killed server expires within 15 seconds.
-async fn endpoint_leases(etcd: &Etcd, prefixes: &[&str]) -> Result<Vec<(String, Revision)>> {
-    let mut leases = Vec::new();
-    for prefix in prefixes {
-        let directory = format!("{prefix}masterleases/");
-        let request = ReadRange {
-            range: KeyRange::prefix(directory.as_bytes()),
-            limit: SERVERS_MAX,
-            keys_only: true,
-            revision: 0,
-        };
-        let page = etcd.read(request).await?;
-        leases.extend(page.kvs.iter().map(|kv| (printable(&kv.key[directory.len()..]), kv.mod_revision)));
-    }
-    Ok(leases)
-}
-
 /// Whether the cluster has an API server's endpoint or identity lease. These are gone an hour after the last server
 /// stops.
 async fn has_api_server_lease(etcd: &Etcd, prefixes: &[&str]) -> Result<bool> {
@@ -176,6 +192,18 @@ async fn has_api_server_lease(etcd: &Etcd, prefixes: &[&str]) -> Result<bool> {
 async fn is_reachable(api: Option<&ApiServer>) -> Option<bool> {
     let api = api?;
     apiserver::is_responding(api).await.filter(|answers| *answers || api.proxy.is_none())
+}
+
+/// Whether each of these API servers refuses connections at the configured server's port. A server gives up its lease
+/// when its shutdown begins, and may serve for another minute.
+async fn are_closed(servers: &[String], api: Option<&ApiServer>) -> bool {
+    let url = api.filter(|api| api.proxy.is_none()).and_then(|api| api.url.parse::<Uri>().ok());
+    let Some(port) = url.map(|url| url.port_u16().unwrap_or(443)) else { return false };
+    let refusals = servers.iter().map(async |server| {
+        let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect((server.as_str(), port))).await;
+        matches!(connected, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
+    });
+    join_all(refusals).await.into_iter().all(|is_refused| is_refused)
 }
 
 #[cfg(test)]

@@ -13,7 +13,8 @@ pub mod preflight;
 mod report;
 pub mod steps;
 
-use std::time::Duration;
+use std::cell::Cell;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use common_kms::Encryption;
@@ -49,6 +50,8 @@ pub struct Context<'a> {
     pub dns: Result<Dns, SkipReason>,
     /// The client of the standby's API server.
     pub standby: Result<Cluster, SkipReason>,
+    /// The moment at which a failover's checks have found the primary silent.
+    pub primary_silent_at: Cell<Option<Instant>>,
     /// Alauda Container Platform is installed on the standby, or a flag for it is set.
     has_platform: bool,
     /// The transient error that left `has_platform` unknown. No run may be planned then.
@@ -96,6 +99,7 @@ impl<'a> Context<'a> {
             encryption,
             dns,
             standby,
+            primary_silent_at: Cell::default(),
             has_platform,
             platform_error,
             started_ms,

@@ -125,6 +125,7 @@ named_enum! {
         ServerDown = "server-down",
         NotReady = "not-ready",
         UnreadableResources = "unreadable-resources",
+        ServersNotAsked = "servers-not-asked",
         UnreadableCertificate = "unreadable-certificate",
         ExpiredCa = "expired-ca",
         ExpiresSoon = "expires-soon",

@@ -71,7 +71,8 @@ impl Cluster {
 
     /// Runs `etcdctl` against all members and returns its standard output. etcdctl fails over between endpoints.
     pub async fn etcdctl(&self, args: &[&str]) -> Result<String> {
-        self.etcdctl_with(&self.endpoints().join(","), args, self.setup.options.auth).await
+        let endpoints: Vec<String> = self.used_members().map(|index| self.endpoint(index)).collect();
+        self.etcdctl_with(&endpoints.join(","), args, self.setup.options.auth).await
     }
 
     /// Runs `etcdctl` against one member.
@@ -151,7 +152,17 @@ impl Cluster {
 
     /// Creates a separate client with other credentials, or none.
     pub fn client_as(&self, user: Option<(&str, &str)>) -> Client {
-        Client::new(self.members.iter().map(|member| member.plain_url(&self.setup)).collect(), user)
+        Client::new(self.used_members().map(|index| self.members[index].plain_url(&self.setup)).collect(), user)
+    }
+
+    /// Keeps the harness's clients away from a faulty member, which could apply a write long after its timeout.
+    pub fn avoid_member(&mut self, index: Option<usize>) {
+        self.avoided = index;
+        self.reset_client();
+    }
+
+    pub(super) fn used_members(&self) -> impl Iterator<Item = usize> {
+        (0..self.members.len()).filter(|&index| Some(index) != self.avoided)
     }
 
     /// Drops the cached client, so that the next use reconnects.

@@ -20,20 +20,14 @@ impl Cluster {
         self.restart_all().await
     }
 
-    /// Partitions the first member from the other two, by restarting them with a different peer CA. They keep the
-    /// quorum, and the first still accepts clients. Requires TLS.
-    pub async fn isolate_first_member(&mut self) -> Result<()> {
-        ensure!(self.setup.certs.is_some() && self.members.len() == 3, "it needs three members with TLS");
-        let folder = self.setup.folder.join("other-peers");
-        std::fs::create_dir(&folder).context("make a folder")?;
-        let Certs { ca, server_cert, server_key, .. } = Certs::create(&folder)?;
-        let files = [("trusted-ca", ca), ("cert", server_cert), ("key", server_key)];
-        self.setup
-            .options
-            .extra_args
-            .extend(files.map(|(flag, file)| format!("--peer-{flag}-file={}", file.display())));
+    /// Partitions a member from the other two, by restarting them with a different peer CA. They keep the quorum, and
+    /// the member still accepts clients. It rejoins when it is restarted. Requires TLS between the peers.
+    pub async fn isolate_member(&mut self, index: usize) -> Result<()> {
+        ensure!(self.setup.peer_certs.is_some() && self.members.len() == 3, "it needs three members with TLS");
+        let folder = tempfile::tempdir_in(&self.setup.folder).context("make a folder")?.keep();
+        self.setup.peer_certs = Some(Certs::create(&folder)?);
         self.reset_client();
-        self.restart_members(&[1, 2]).await
+        self.restart_members(&[(index + 1) % 3, (index + 2) % 3]).await
     }
 
     /// Starts the cluster again without any data, under the same ID.
@@ -58,18 +52,13 @@ impl Cluster {
 
     /// Adds a member that stays a learner.
     pub async fn add_learner(&mut self) -> Result<()> {
-        let (name, scheme) = (format!("m{}", self.members.len()), self.setup.scheme());
+        let (name, scheme) = (format!("m{}", self.members.len()), self.setup.peer_scheme());
         let learner = Member::joining(name, &ports::free(4)?, &self.peers(), scheme);
         let urls = format!("--peer-urls={}", learner.peer_url(scheme));
         self.etcdctl(&["member", "add", &learner.name, &urls, "--learner"]).await?;
         learner.spawn(&self.setup)?;
         self.members.push(learner);
-        // A learner never reports itself healthy.
-        await_until("the learner answers", WAIT_TIMEOUT, || async {
-            let status = self.etcdctl_at(self.members.len() - 1, &["endpoint", "status"]).await;
-            Ok(status.err().map(|error| error.to_string()))
-        })
-        .await
+        self.await_learner(self.members.len() - 1).await
     }
 
     /// Delays each `fdatasync` of a member, until the result is dropped. Requires `no_fsync: false` and strace.
@@ -79,6 +68,10 @@ impl Cluster {
         command.args(["--follow-forks", "--quiet=all", "--output=/dev/null", "--trace=fdatasync"]);
         command.arg(format!("--inject=fdatasync:delay_enter={}", delay.as_micros())).arg(format!("--attach={id}"));
         let strace = Process::spawn("strace", command)?;
+        // With several members, a write need not wait for this one.
+        if self.members.len() > 1 {
+            return Ok(strace);
+        }
         await_until("a write is slow", WAIT_TIMEOUT, || async {
             let began = Instant::now();
             self.put("slow-disk", "").await?;
@@ -88,15 +81,60 @@ impl Cluster {
         Ok(strace)
     }
 
+    /// Removes a member, and adds an empty learner at the same addresses, as kubeadm does for a reinstalled node.
+    pub async fn replace_with_learner(&mut self, index: usize) -> Result<()> {
+        let id = self.member_id(index).await?;
+        self.avoid_member(Some(index));
+        self.kill_member(index)?;
+        self.put("elected", "").await?;
+        self.etcdctl(&["member", "remove", &id]).await?;
+        let member = &self.members[index];
+        std::fs::remove_dir_all(member.data_dir(&self.setup)).context("remove a member's data")?;
+        let urls = format!("--peer-urls={}", member.peer_url(self.setup.peer_scheme()));
+        self.etcdctl(&["member", "add", &member.name, &urls, "--learner"]).await?;
+        self.members[index].cluster_to_join = Some(self.peers());
+        let spawned = self.members[index].spawn(&self.setup);
+        // Later starts have the member's data, or begin a new cluster.
+        self.members[index].cluster_to_join = None;
+        spawned?;
+        self.await_learner(index).await
+    }
+
+    /// Makes a learner a voting member, once it has caught up.
+    pub async fn promote_learner(&self, index: usize) -> Result<()> {
+        let id = self.member_id(index).await?;
+        await_until("the learner is promoted", WAIT_TIMEOUT, || async {
+            Ok(self.etcdctl(&["member", "promote", &id]).await.err().map(|error| error.to_string()))
+        })
+        .await?;
+        self.members[index].await_health(&self.setup, START_TIMEOUT).await
+    }
+
+    /// Waits for a learner's status, because it never reports itself healthy.
+    async fn await_learner(&self, index: usize) -> Result<()> {
+        await_until("the learner answers", WAIT_TIMEOUT, || async {
+            Ok(self.etcdctl_at(index, &["endpoint", "status"]).await.err().map(|error| error.to_string()))
+        })
+        .await
+    }
+
+    async fn member_id(&self, index: usize) -> Result<String> {
+        let list = self.etcdctl(&["member", "list"]).await?;
+        let peer_url = self.members[index].peer_url(self.setup.peer_scheme());
+        // The columns are: ID, status, name, peer URLs, client URLs, is learner.
+        let line = list.lines().find(|line| line.split(", ").nth(3) == Some(&peer_url));
+        Ok(line.context("the member is not listed")?.split(", ").next().unwrap_or_default().to_owned())
+    }
+
     /// The value of `--initial-cluster` for the present members.
     fn peers(&self) -> String {
         let peers =
-            self.members.iter().map(|member| format!("{}={}", member.name, member.peer_url(self.setup.scheme())));
+            self.members.iter().map(|member| format!("{}={}", member.name, member.peer_url(self.setup.peer_scheme())));
         peers.collect::<Vec<_>>().join(",")
     }
 
     async fn join(&self, name: String) -> Result<Member> {
-        let scheme = self.setup.scheme();
+        let scheme = self.setup.peer_scheme();
         let new = Member::joining(name, &ports::free(4)?, &self.peers(), scheme);
         let urls = format!("--peer-urls={}", new.peer_url(scheme));
         self.etcdctl(&["member", "add", &new.name, &urls]).await?;
@@ -108,13 +146,8 @@ impl Cluster {
     /// Replaces a member with a new, empty one, and waits until all are healthy. Requires
     /// `--strict-reconfig-check=false`, because etcd otherwise rejects membership changes in quick succession.
     pub async fn replace_member(&mut self, index: usize) -> Result<()> {
-        let list = self.etcdctl(&["member", "list"]).await?;
-        let name = &self.members[index].name;
-        // The columns are: ID, status, name, peer URLs, client URLs, is learner.
-        let line =
-            list.lines().find(|line| line.split(", ").nth(2) == Some(name)).context("a member that is listed")?;
-        let id = line.split(", ").next().unwrap_or_default().to_owned();
-        let new = self.join(format!("{name}-new")).await?;
+        let id = self.member_id(index).await?;
+        let new = self.join(format!("{}-new", self.members[index].name)).await?;
         // Use another member, because the removed one stops before it responds.
         let surviving_index = (index + 1) % self.members.len();
         self.etcdctl_at(surviving_index, &["member", "remove", &id]).await?;

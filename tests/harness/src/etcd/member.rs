@@ -1,6 +1,7 @@
 //! One etcd process.
 
 use std::fs::File;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Mutex, MutexGuard};
@@ -20,6 +21,8 @@ pub(super) struct ClusterSetup {
     pub options: ClusterOptions,
     pub folder: PathBuf,
     pub certs: Option<Certs>,
+    /// The certificates of the members that start from now on, for their peers.
+    pub peer_certs: Option<Certs>,
     pub token: String,
     /// The value of `--initial-cluster`, such as `m0=http://…,m1=…`.
     pub initial_cluster: String,
@@ -28,6 +31,10 @@ pub(super) struct ClusterSetup {
 impl ClusterSetup {
     pub fn scheme(&self) -> &'static str {
         if self.certs.is_some() { "https" } else { "http" }
+    }
+
+    pub fn peer_scheme(&self) -> &'static str {
+        if self.peer_certs.is_some() { "https" } else { "http" }
     }
 }
 
@@ -41,7 +48,9 @@ pub(super) struct Member {
     /// Extra plaintext port of a TLS member, for the test client.
     plain_port: u16,
     /// The cluster to join, including this member. `None` for initial members.
-    cluster_to_join: Option<String>,
+    pub cluster_to_join: Option<String>,
+    /// The client address that the member advertises, if it is not its own.
+    pub advertised: Option<SocketAddr>,
     process: Mutex<Option<Process>>,
 }
 
@@ -56,6 +65,7 @@ impl Member {
             metrics_port,
             plain_port,
             cluster_to_join: None,
+            advertised: None,
             process: Mutex::default(),
         }
     }
@@ -117,7 +127,8 @@ impl Member {
         let client = format!("{}://127.0.0.1:{}", setup.scheme(), self.client_port);
         // The plaintext listener needs no client certificate, and is not advertised.
         let listen = if setup.certs.is_some() { format!("{client},{}", self.plain_url(setup)) } else { client.clone() };
-        let peer = self.peer_url(setup.scheme());
+        let peer = self.peer_url(setup.peer_scheme());
+        let advertised = self.advertised.map_or(client, |address| format!("{}://{address}", setup.scheme()));
         // A single member gets short timeouts, so that it elects itself at once. With several members on a busy
         // machine, short timeouts would cause endless elections.
         let (heartbeat, election) = if options.members == 1 { (25, 125) } else { (100, 1_000) };
@@ -125,7 +136,7 @@ impl Member {
             format!("--name={}", self.name),
             format!("--data-dir={}", self.data_dir(setup).display()),
             format!("--listen-client-urls={listen}"),
-            format!("--advertise-client-urls={client}"),
+            format!("--advertise-client-urls={advertised}"),
             format!("--listen-peer-urls={peer}"),
             format!("--initial-advertise-peer-urls={peer}"),
             format!("--listen-metrics-urls=http://127.0.0.1:{}", self.metrics_port),
@@ -144,8 +155,8 @@ impl Member {
         if let Some(bytes) = options.quota_bytes {
             args.push(format!("--quota-backend-bytes={bytes}"));
         }
-        if let Some(certs) = &setup.certs {
-            for prefix in ["", "peer-"] {
+        for (prefix, certs) in [("", &setup.certs), ("peer-", &setup.peer_certs)] {
+            if let Some(certs) = certs {
                 args.push(format!("--{prefix}cert-file={}", certs.server_cert.display()));
                 args.push(format!("--{prefix}key-file={}", certs.server_key.display()));
                 args.push(format!("--{prefix}trusted-ca-file={}", certs.ca.display()));

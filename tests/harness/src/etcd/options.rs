@@ -1,6 +1,6 @@
 //! Options for test clusters.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use crate::tools::EtcdVersion;
 
@@ -17,6 +17,10 @@ pub struct ClusterOptions {
     pub members: usize,
     /// Use mutual TLS for clients and peers.
     pub tls: bool,
+    /// Use mutual TLS for peers, even without `tls`.
+    pub peer_tls: bool,
+    /// The client addresses that the members advertise instead of their own. The test forwards them.
+    pub advertised: Vec<SocketAddr>,
     /// IP addresses in the members' certificate, in addition to 127.0.0.1.
     pub addresses: Vec<IpAddr>,
     /// Authentication by user and password.
@@ -39,6 +43,8 @@ impl Default for ClusterOptions {
             version: EtcdVersion::default(),
             members: 1,
             tls: false,
+            peer_tls: false,
+            advertised: Vec::new(),
             addresses: Vec::new(),
             auth: false,
             quota_bytes: None,

@@ -10,7 +10,7 @@ use super::{Cluster, ClusterOptions};
 impl Cluster {
     /// Saves a snapshot of the first running member.
     pub async fn snapshot_save(&self, path: &Path) -> Result<()> {
-        let running = self.members.iter().position(|member| member.running()).context("no member runs")?;
+        let running = self.used_members().find(|&index| self.members[index].running()).context("no member runs")?;
         let path = path.to_str().context("the snapshot's path is not UTF-8")?;
         self.etcdctl_at(running, &["snapshot", "save", path]).await.map(drop)
     }
@@ -68,7 +68,7 @@ impl Cluster {
             format!("--data-dir={}", member.data_dir(&self.setup).display()),
             format!("--initial-cluster={}", self.setup.initial_cluster),
             format!("--initial-cluster-token={}", self.setup.token),
-            format!("--initial-advertise-peer-urls={}", member.peer_url(self.setup.scheme())),
+            format!("--initial-advertise-peer-urls={}", member.peer_url(self.setup.peer_scheme())),
         ];
         args.extend(flags.iter().map(|&flag| flag.to_owned()));
         let args: Vec<&str> = args.iter().map(String::as_str).collect();

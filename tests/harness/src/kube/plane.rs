@@ -1,6 +1,7 @@
 //! The kube-apiserver and kube-controller-manager of one cluster.
 
 use std::fs::File;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::{Mutex, MutexGuard};
@@ -108,6 +109,19 @@ impl ControlPlane {
             Ok((response.status != 200).then(|| format!("{}: {}", response.status, response.text())))
         })
         .await
+    }
+
+    /// Starts another kube-apiserver at the same port of `address`, without waiting. It keeps the present encryption
+    /// configuration. The address must be on the loopback interface.
+    pub fn start_other_apiserver(&self, address: IpAddr) -> Result<Process> {
+        let encryption = self.files.path("other-encryption.yaml");
+        std::fs::copy(self.encryption_file()?, &encryption).context("copy the encryption configuration")?;
+        let own = [
+            format!("--bind-address={address}"),
+            format!("--advertise-address={address}"),
+            format!("--encryption-provider-config={}", encryption.display()),
+        ];
+        self.spawn("kube-apiserver", "other-apiserver.log", [&self.apiserver_args()[..], &own].concat())
     }
 
     /// Starts or restarts kube-controller-manager, without waiting.

@@ -149,3 +149,24 @@ async fn a_promotion_through_another_link_does_not_activate_a_serving_primarys_v
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn activation_after_a_promotion_by_hand_needs_the_evidence_of_a_failover() -> Result<()> {
+    let fixture = Fixture::start().await?;
+    let link = &fixture.link;
+    link.standby.put(&link.keys.role, "primary").await?;
+    link.primary.kill_all()?;
+    let without_quorum = Cluster::start(ClusterOptions::three()).await?;
+    without_quorum.kill_member(1)?;
+    without_quorum.kill_member(2)?;
+    let primary = without_quorum.endpoint(0);
+    let phrase = "--despite-live-primary=it serves nothing";
+    for command in [HOOK, &["activate"]] {
+        let refused = run_command(&fixture.args(command, &primary)).await?;
+        ensure!(refused.code == Some(1) && refused.contains_text("--despite-live-primary"), "{refused:?}");
+    }
+    let accepted = run_command(&fixture.args(&["activate", phrase], &primary)).await?;
+    ensure!(accepted.code == Some(0), "{accepted:?}");
+    ensure!(link.standby.get("/registry/persistentvolumes/data").await?.is_some(), "{accepted:?}");
+    Ok(())
+}

@@ -4,12 +4,13 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::daemon::{Daemon, run_command};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::objects::{APPS, namespace, secret};
 use etcd_sync_harness::kube::{KubePair, PairOptions};
 use etcd_sync_harness::link::await_ready;
+use etcd_sync_harness::virtual_ip::VirtualIp;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -168,6 +169,34 @@ async fn unreadable_resources_are_reported_until_the_standby_can_read_them() -> 
         ensure!(metrics.contains("etcd_sync_unreadable_kinds 1"), "{metrics}");
         pair.standby.change_encryption(&config(&[NEW])).await?;
         await_read_back(&pair, RETRY_TIMEOUT, "everything can be read", |read| read["unreadable"] == json!([])).await
+    };
+    pair.explain(Some(&daemon), outcome.await)
+}
+
+/// The standby has two API servers. The configured one cannot be reached at its own address, and the other was not
+/// restarted with the new key.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_api_server_is_asked_or_named() -> Result<()> {
+    let (pair, pod, _folder) = pair(&[NEW, OLD], &[OLD]).await?;
+    let other = VirtualIp::at("192.0.2.77".parse()?)?;
+    let _other_server = pair.standby.start_other_apiserver(other.address())?;
+    pair.standby.change_encryption(&config(&[NEW, OLD])).await?;
+    await_true("the other server runs", WAIT_TIMEOUT, || async {
+        Ok(pair.link.standby.get("/registry/masterleases/192.0.2.77").await?.is_some())
+    })
+    .await?;
+    let daemon = daemon(&pair, &pod, &[])?;
+    let outcome = async {
+        await_read_back(&pair, WAIT_TIMEOUT, "status names both servers", |read| {
+            read["unreadable"][0]["resource"] == "secrets"
+                && read["unreadable"][0]["servers"] == json!([other.address()])
+                && read["unaskedServers"] == json!([pair.standby.options().advertise_address])
+        })
+        .await?;
+        let output = run_command(&[vec!["preflight".to_owned()], pair.flags(&[])?].concat()).await?;
+        ensure!(output.contains_text("cannot read secrets at 192.0.2.77"), "{output:?}");
+        ensure!(output.contains_text("could not be asked"), "{output:?}");
+        Ok(())
     };
     pair.explain(Some(&daemon), outcome.await)
 }

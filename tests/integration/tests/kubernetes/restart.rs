@@ -507,3 +507,18 @@ async fn check_access_errors(site: &Site) -> Result<()> {
     ensure!(wrong.code == Some(2), "{wrong:?}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pods_of_a_stateful_set_that_waits_for_a_dead_node_are_not_restarted() -> Result<()> {
+    let site = Site::start("standby").await?;
+    site.api().create(&workload("StatefulSet", "es", ("service_name", "cpaas-elasticsearch"), 3)).await?;
+    site.await_ready(ES, 3).await?;
+    // Without the node, the deleted pod stays Terminating.
+    site.kwok.kill()?;
+    site.api().delete(&format!("/api/v1/namespaces/{SYSTEM}/pods/es-0")).await?;
+    let serving = site.await_ready(ES, 2).await?;
+    let output = restart_services(&[&site.flag(), "--yes", "--restart-timeout=3s"]).await?;
+    ensure!(output.contains_text("would not create it again"), "{output:?}");
+    ensure!(site.ready(ES).await? == serving, "{output:?}");
+    Ok(())
+}

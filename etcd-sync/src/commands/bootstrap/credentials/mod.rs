@@ -24,6 +24,7 @@ use zeroize::Zeroizing;
 use crate::commands::bootstrap::flags::BootstrapArgs;
 use crate::commands::bootstrap::print_warning;
 use crate::executor::private_file;
+use crate::executor::procedure::PRIMARY_TIMEOUT;
 use crate::executor::procedure::liveness::probe_etcd;
 use crate::output::{print, refuse};
 
@@ -85,7 +86,7 @@ pub async fn prepare(config: &mut Config, options: &BootstrapArgs, link: Option<
         Err(error) => {
             let can_wait = if options.renew {
                 // A primary that is down has not rejected the certificate.
-                !is_due && probe_etcd(&config.primary).await == Liveness::Unreachable
+                !is_due && probe_etcd(&config.primary, PRIMARY_TIMEOUT).await == Liveness::Unreachable
             } else {
                 expiry_s.is_some_and(|expiry_s| expiry_s > now_s || link.is_some_and(Link::needs_no_copy))
             };

@@ -4,12 +4,11 @@ use std::cell::Cell;
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
-use common_text::age;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
+use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::silence::PrimarySilence;
 use etcd_sync_pair::link::pair::Pair;
-use tracing::info;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -23,24 +22,38 @@ impl Credit {
         self.0.get().map_or(Duration::ZERO, |(silence, seen_at)| silence + seen_at.elapsed())
     }
 
-    /// Waits for a record that is written after this call, which proves without a clock that it is current. A failed
-    /// read gives no credit.
+    /// Follows the record. Only one that is written after this call counts, which proves without a clock that it is
+    /// current. The credit ends if the leader removes the record.
     pub async fn collect(&self, config: &Config, pair: &Pair, primary: ClusterId) -> Infallible {
-        let addresses = config.primary_addresses();
-        let mut first_read = None;
+        let mut last_written = None;
         loop {
-            if let Ok((stored, revision)) = pair.standby.get(&pair.keys.primary_silence).await {
-                let first_read = *first_read.get_or_insert(revision);
-                let fresh = stored.filter(|stored| stored.mod_revision > first_read);
-                let record = fresh.and_then(|stored| PrimarySilence::decode(&stored.value).ok());
-                if let Some(record) = record.filter(|record| record.covers(primary, &addresses)) {
-                    let silence = Duration::from_millis(record.silent_ms);
-                    info!("the synchronizer has had no answer from the primary for {}. That time counts", age(silence));
-                    self.0.set(Some((silence, Instant::now())));
-                    return std::future::pending().await;
-                }
+            if let Some(read) = SilenceRead::of(config, pair, primary).await
+                && last_written.replace(read.written).is_some_and(|last| last != read.written)
+            {
+                self.0.set(read.silence.map(|silence| (silence, Instant::now())));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+    }
+}
+
+/// One read of the leader's record.
+pub(super) struct SilenceRead {
+    /// The revision of the record. Zero if there is none.
+    written: Revision,
+    /// The recorded silence, if it covers all addresses of this command. It may be stale.
+    pub silence: Option<Duration>,
+}
+
+impl SilenceRead {
+    /// Returns `None` if the read fails, which gives no credit.
+    pub async fn of(config: &Config, pair: &Pair, primary: ClusterId) -> Option<SilenceRead> {
+        let (stored, _) = pair.standby.get(&pair.keys.primary_silence).await.ok()?;
+        let record = stored.as_ref().and_then(|stored| PrimarySilence::decode(&stored.value).ok());
+        let record = record.filter(|record| record.covers(primary, &config.primary_addresses()));
+        Some(SilenceRead {
+            written: stored.map_or(0, |stored| stored.mod_revision),
+            silence: record.map(|record| Duration::from_millis(record.silent_ms)),
+        })
     }
 }

@@ -7,6 +7,7 @@ mod servers;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use common_text::age;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
@@ -15,18 +16,27 @@ use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::role;
 use etcd_sync_planner::procedure::liveness::{Alive, Liveness};
 use etcd_sync_readiness::responding_server;
+use futures_util::FutureExt;
+use tracing::info;
 use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
 
-use self::credit::Credit;
+use self::credit::{Credit, SilenceRead};
 pub use self::recorded::{probe_addresses, probe_members, read_addresses};
 use self::servers::probe_api_server;
 pub use self::servers::probe_etcd;
+use super::PRIMARY_TIMEOUT;
 use super::facts::{FinalPosition, await_final_position};
 use crate::output::show;
 
 /// The pause between two probes.
 const PAUSE: Duration = Duration::from_secs(1);
+/// How often a pause checks whether a credit has arrived.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The time limit of [`PrimaryProbe::briefly`].
+const BRIEF_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time that etcd and the API server get to answer before the other servers are probed too.
+const OTHERS_DELAY: Duration = Duration::from_millis(250);
 
 /// Probes the primary at its configured addresses, and at those where it was last reached.
 pub struct PrimaryProbe<'a> {
@@ -54,24 +64,25 @@ impl<'a> PrimaryProbe<'a> {
         Ok(PrimaryProbe { config, pair, recorded: read_addresses(pair).await? })
     }
 
-    /// Watches the primary and the synchronizer for `time`, after the probe `first`. The silence that the leader has
-    /// observed counts towards that time. Returns the evidence that the primary is up, if any, and the standby's final
-    /// position.
-    pub async fn watch(&self, first: Liveness, time: Duration) -> Result<(Option<Alive>, FinalPosition)> {
+    /// Watches the primary and the synchronizer for `time`. The silence that the leader has observed counts towards that
+    /// time. `check_first` gets the evidence of the first probe, and may refuse without the wait. Returns the evidence
+    /// that the primary is up, if any, and the standby's final position.
+    pub async fn watch(
+        &self,
+        time: Duration,
+        check_first: impl FnOnce(Option<Alive>) -> Result<()>,
+    ) -> Result<(Option<Alive>, FinalPosition)> {
         let credit = Credit::default();
-        let silent_primary = self.recorded.as_ref().filter(|_| first == Liveness::Unreachable);
         let collect_credit = async {
-            match silent_primary {
+            match &self.recorded {
                 Some(recorded) => credit.collect(self.config, self.pair, recorded.primary).await,
                 None => std::future::pending().await,
             }
         };
         let probes = async {
-            if matches!(first, Liveness::Serving(_)) {
-                return Ok(first);
-            }
-            show(&format!("Checking for {} that the primary is down.\n", humantime::format_duration(time)));
-            Ok(first.max(self.repeat(time, &credit).await))
+            let first = self.once().await;
+            check_first(first.clone().evidence(false))?;
+            Ok(self.repeat(first, "primary", time, &credit).await)
         };
         let watched = async { tokio::try_join!(probes, await_final_position(self.pair, || credit.total())) };
         let (liveness, position) = tokio::select! {
@@ -81,55 +92,94 @@ impl<'a> PrimaryProbe<'a> {
         Ok((liveness.evidence(position.receiving), position))
     }
 
-    /// Probes repeatedly for `time`, so that an election or a load balancer's failover is not mistaken for an outage.
-    /// Returns as soon as the primary serves.
-    pub async fn repeat_for(&self, time: Duration) -> Liveness {
-        self.repeat(time, &Credit::default()).await
+    /// Whether the leader's record suggests that [`Self::watch`] will not have to wait for `time`.
+    pub async fn expects_full_credit(&self, time: Duration) -> bool {
+        let Some(recorded) = &self.recorded else { return false };
+        let read = SilenceRead::of(self.config, self.pair, recorded.primary).await;
+        read.and_then(|read| read.silence).is_some_and(|silence| silence >= time)
     }
 
-    async fn repeat(&self, time: Duration, credit: &Credit) -> Liveness {
-        let until = Instant::now() + time;
-        let mut liveness = Liveness::Unreachable;
-        loop {
-            liveness = liveness.max(self.once().await);
-            let is_settled = match liveness {
-                Liveness::Serving(_) => true,
-                Liveness::Unreachable => credit.total() >= time,
-                Liveness::Responding(_) | Liveness::Unknown(_) => false,
-            };
-            if is_settled || Instant::now() + PAUSE >= until {
-                return liveness;
-            }
-            tokio::time::sleep(PAUSE).await;
+    /// Continues the probe `first` for `time`, so that an election or a load balancer's failover is not mistaken for an
+    /// outage. Returns as soon as the primary serves. `name` is the probed cluster's name for the operator.
+    pub async fn repeat_for(&self, first: Liveness, name: &str, time: Duration) -> Liveness {
+        self.repeat(first, name, time, &Credit::default()).await
+    }
+
+    async fn repeat(&self, first: Liveness, name: &str, time: Duration, credit: &Credit) -> Liveness {
+        let is_settled = |liveness: &Liveness| match liveness {
+            Liveness::Serving(_) => true,
+            Liveness::Unreachable => credit.total() >= time,
+            Liveness::Responding(_) | Liveness::Unknown(_) => false,
+        };
+        if !matches!(first, Liveness::Serving(_)) {
+            show(&format!("Checking for {} that the {name} is down.\n", humantime::format_duration(time)));
         }
+        let until = Instant::now() + time;
+        let mut next_probe = Instant::now() + PAUSE;
+        let mut liveness = first;
+        while !is_settled(&liveness) && next_probe < until {
+            if Instant::now() < next_probe {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            } else {
+                liveness = liveness.max(self.once().await);
+                next_probe = Instant::now() + PAUSE;
+            }
+        }
+        if liveness == Liveness::Unreachable && !credit.total().is_zero() {
+            info!("the synchronizer has had no answer from the primary for {}. That time counts", age(credit.total()));
+        }
+        liveness
     }
 
     pub async fn once(&self) -> Liveness {
+        self.run(Box::pin(self.probe_servers())).await
+    }
+
+    /// Looks for a server that has returned since a probe a moment ago. It does not wait for those that drop packets.
+    pub async fn briefly(&self) -> Liveness {
+        self.run(Box::pin(self.probe_etcd_and_api_server(BRIEF_TIMEOUT))).await
+    }
+
+    async fn run(&self, probe: impl Future<Output = Liveness>) -> Liveness {
         // Failures are expected here, and logging them every second would bury the plan.
-        let liveness = Box::pin(self.probe_servers()).with_subscriber(NoSubscriber::new()).await;
+        let liveness = probe.with_subscriber(NoSubscriber::new()).await;
         match self.config.primary.proxy() {
             Some(proxy) => liveness.through_proxy(&proxy.url.to_string()),
             None => liveness,
         }
     }
 
-    /// Probes etcd and the API server. If neither responds, probes the other servers at their addresses.
+    /// Probes etcd and the API server. If neither responds, the other servers at their addresses count too.
     async fn probe_servers(&self) -> Liveness {
+        let config = self.config;
+        let others = async {
+            let other = self.recorded.as_ref().and_then(|recorded| recorded::other_api_server(config, recorded));
+            responding_server(config, self.pair, other).await.map_or(Liveness::Unreachable, Liveness::Responding)
+        };
+        let others = Box::pin(others).shared();
+        // If packets are dropped, all probes wait for their time limits, so they must overlap.
+        let start_others = async {
+            tokio::time::sleep(OTHERS_DELAY).await;
+            others.clone().await;
+            std::future::pending().await
+        };
+        let liveness = tokio::select! {
+            liveness = self.probe_etcd_and_api_server(PRIMARY_TIMEOUT) => liveness,
+            never = start_others => never,
+        };
+        if liveness == Liveness::Unreachable { others.await } else { liveness }
+    }
+
+    async fn probe_etcd_and_api_server(&self, limit: Duration) -> Liveness {
         let config = self.config;
         let elsewhere = async {
             match &self.recorded {
-                Some(recorded) => probe_addresses(config, recorded).await,
+                Some(recorded) => probe_addresses(config, recorded, limit).await,
                 None => Liveness::Unreachable,
             }
         };
-        let api_server = probe_api_server(config.api_servers.primary.as_ref());
-        let (etcd, api_server, elsewhere) = tokio::join!(probe_etcd(&config.primary), api_server, elsewhere);
-        match Liveness::strongest([etcd, api_server, elsewhere]) {
-            Liveness::Unreachable => {
-                let other = self.recorded.as_ref().and_then(|recorded| recorded::other_api_server(config, recorded));
-                responding_server(config, self.pair, other).await.map_or(Liveness::Unreachable, Liveness::Responding)
-            }
-            liveness => liveness,
-        }
+        let api_server = probe_api_server(config.api_servers.primary.as_ref(), limit);
+        let (etcd, api_server, elsewhere) = tokio::join!(probe_etcd(&config.primary, limit), api_server, elsewhere);
+        Liveness::strongest([etcd, api_server, elsewhere])
     }
 }

@@ -1,6 +1,7 @@
 //! Probes the addresses that were recorded for the primary, if the configuration lacks them.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use axum::http::Uri;
@@ -25,15 +26,19 @@ pub async fn read_addresses(Pair { standby, keys, .. }: &Pair) -> Result<Option<
 }
 
 /// Probes the recorded addresses that are not configured, with the configured credentials.
-pub async fn probe_addresses(config: &Config, recorded: &PrimaryAddresses) -> Liveness {
-    let reached = probe_endpoints(config, &recorded.endpoints, recorded.primary);
-    let earlier = probe_endpoints(config, &recorded.earlier, recorded.primary);
+pub async fn probe_addresses(config: &Config, recorded: &PrimaryAddresses, limit: Duration) -> Liveness {
+    let reached = probe_endpoints(config, &recorded.endpoints, recorded.primary, limit);
+    let earlier = probe_endpoints(config, &recorded.earlier, recorded.primary, limit);
     let api_server = match (&config.api_servers.primary, &recorded.api_server) {
         (Some(server), Some(url)) if server.url != *url => Some(ApiServer { url: url.clone(), ..server.clone() }),
         _ => None,
     };
-    let (reached, members, earlier, api_server) =
-        tokio::join!(reached, probe_members(config, recorded), earlier, probe_api_server(api_server.as_ref()));
+    let (reached, members, earlier, api_server) = tokio::join!(
+        reached,
+        probe_members(config, recorded, limit),
+        earlier,
+        probe_api_server(api_server.as_ref(), limit)
+    );
     // An earlier address may belong to any server by now, so only the primary's cluster ID counts there.
     let earlier = earlier.into_iter().filter(|liveness| matches!(liveness, Liveness::Serving(_)));
     let liveness = Liveness::strongest(reached.into_iter().chain(earlier).chain([members, api_server]));
@@ -45,23 +50,28 @@ pub async fn probe_addresses(config: &Config, recorded: &PrimaryAddresses) -> Li
 }
 
 /// Probes the members' own addresses that are neither configured nor among the recorded endpoints.
-pub async fn probe_members(config: &Config, recorded: &PrimaryAddresses) -> Liveness {
+pub async fn probe_members(config: &Config, recorded: &PrimaryAddresses, limit: Duration) -> Liveness {
     let mut members = recorded.members.clone();
     members.retain(|member| !recorded.endpoints.contains(member));
-    let found = probe_endpoints(config, &members, recorded.primary).await;
+    let found = probe_endpoints(config, &members, recorded.primary, limit).await;
     // An address behind a load balancer may be private to the primary's site, and belong to another server here.
     let counts = |liveness: &Liveness| !(recorded.is_balanced && matches!(liveness, Liveness::Unknown(_)));
     Liveness::strongest(found.into_iter().filter(counts))
 }
 
-async fn probe_endpoints(config: &Config, endpoints: &[String], primary_id: ClusterId) -> Vec<Liveness> {
+async fn probe_endpoints(
+    config: &Config,
+    endpoints: &[String],
+    primary_id: ClusterId,
+    limit: Duration,
+) -> Vec<Liveness> {
     // The standby's own endpoints are skipped too, because two clusters can have the same ID.
     let configured = [config.primary.endpoints(), config.standby.endpoints()].concat();
     let endpoints = endpoints.iter().filter(|endpoint| !configured.contains(endpoint));
-    join_all(endpoints.map(|endpoint| probe_endpoint(config, endpoint, primary_id))).await
+    join_all(endpoints.map(|endpoint| probe_endpoint(config, endpoint, primary_id, limit))).await
 }
 
-async fn probe_endpoint(config: &Config, endpoint: &str, primary_id: ClusterId) -> Liveness {
+async fn probe_endpoint(config: &Config, endpoint: &str, primary_id: ClusterId, limit: Duration) -> Liveness {
     let member = match config.primary.at(endpoint).etcd() {
         Ok(member) => member,
         Err(error) => return Liveness::Unknown(format!("its recorded address {endpoint} cannot be probed: {error}")),
@@ -73,7 +83,7 @@ async fn probe_endpoint(config: &Config, endpoint: &str, primary_id: ClusterId) 
             Liveness::Unreachable
         }
     };
-    match probe_member(endpoint, &member, recognize).await {
+    match probe_member(endpoint, &member, limit, recognize).await {
         // The synchronizer may have run on another host, so only the cluster ID tells whose server this is.
         Liveness::Unknown(_) | Liveness::Responding(_) if is_loopback(endpoint) => Liveness::Unreachable,
         liveness => liveness,

@@ -1,5 +1,7 @@
 //! Probes single servers of the primary.
 
+use std::time::Duration;
+
 use axum::http::Request;
 use common_etcd::{Error, Etcd};
 use common_kube::{ApiServer, Cluster};
@@ -10,20 +12,18 @@ use etcd_sync_inspect::reconnect::{BROKEN_PAUSE, BROKEN_TRIES};
 use etcd_sync_planner::procedure::liveness::{Liveness, Server};
 use futures_util::future::join_all;
 
-use crate::executor::procedure::PRIMARY_TIMEOUT;
-
 /// A request that succeeds only if the API server's etcd has a quorum.
 const READ_WITH_QUORUM: &str = "/api/v1/namespaces/kube-system";
 
 /// Probes the primary's API server. Also tries a read, because an unready server may still serve.
-pub async fn probe_api_server(server: Option<&ApiServer>) -> Liveness {
+pub async fn probe_api_server(server: Option<&ApiServer>, limit: Duration) -> Liveness {
     let Some(Ok(cluster)) = server.map(|server| Cluster::from_server("primary", server)) else {
         return Liveness::Unreachable;
     };
     let url = cluster.access().url();
     let ask = async |path: &str| {
         let request = Request::get(path).body(Vec::new()).expect("the path is valid");
-        tokio::time::timeout(PRIMARY_TIMEOUT, cluster.client().request_text(request)).await
+        tokio::time::timeout(limit, cluster.client().request_text(request)).await
     };
     let serving_result = || Liveness::Serving(Server::Api(url.to_owned()));
     let answers = || Liveness::Responding(format!("its API server {url}"));
@@ -45,9 +45,9 @@ pub async fn probe_api_server(server: Option<&ApiServer>) -> Liveness {
 }
 
 /// Probes the members concurrently, so that one that hangs does not use up the timeout of the others.
-pub async fn probe_etcd(primary: &Connection) -> Liveness {
+pub async fn probe_etcd(primary: &Connection, limit: Duration) -> Liveness {
     let probes = primary.endpoints().iter().map(async |endpoint| match primary.at(endpoint).etcd() {
-        Ok(member) => probe_member(endpoint, &member, |_| Liveness::Serving(Server::Etcd)).await,
+        Ok(member) => probe_member(endpoint, &member, limit, |_| Liveness::Serving(Server::Etcd)).await,
         Err(error) => Liveness::Unknown(error.to_string()),
     });
     Liveness::strongest(join_all(probes).await)
@@ -55,7 +55,12 @@ pub async fn probe_etcd(primary: &Connection) -> Liveness {
 
 /// Probes one etcd member. A broken connection is retried, and with TLS it does not count as an outage: the server may
 /// have rejected the client certificate. `recognize` gets the cluster ID of a member that serves.
-pub async fn probe_member(endpoint: &str, member: &Etcd, recognize: impl Fn(ClusterId) -> Liveness) -> Liveness {
+pub async fn probe_member(
+    endpoint: &str,
+    member: &Etcd,
+    limit: Duration,
+    recognize: impl Fn(ClusterId) -> Liveness,
+) -> Liveness {
     let mut last_failure = None;
     let asked = async {
         for _ in 0..BROKEN_TRIES {
@@ -77,7 +82,7 @@ pub async fn probe_member(endpoint: &str, member: &Etcd, recognize: impl Fn(Clus
         }
         Liveness::Unreachable
     };
-    match (tokio::time::timeout(PRIMARY_TIMEOUT, asked).await, last_failure) {
+    match (tokio::time::timeout(limit, asked).await, last_failure) {
         (Ok(Liveness::Unreachable) | Err(_), Some(why)) if !endpoint.starts_with("http://") => Liveness::Unknown(why),
         (Ok(liveness), _) => liveness,
         (Err(_), _) => Liveness::Unreachable,

@@ -1,5 +1,7 @@
 //! The step `promote`: one transaction makes the standby the primary and blocks the synchronizers of all its links.
 
+use std::time::Duration;
+
 use anyhow::{Context as _, Result};
 use common_runtime::clock::now_ms;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
@@ -18,9 +20,12 @@ use crate::executor::procedure::Context;
 use crate::executor::procedure::account::{add_live_revision, ledgers};
 use crate::executor::procedure::facts::record_with_checkpoint;
 use crate::executor::procedure::journal::Journal;
-use crate::executor::procedure::liveness::probe_primary;
+use crate::executor::procedure::liveness::PrimaryProbe;
 use crate::executor::role::{PromotionRequest, existing_promotion_outcome};
 use crate::output::refuse;
+
+/// A full probe of the primary is repeated before the promotion if the last one is older.
+const PROBE_AGE_MAX: Duration = Duration::from_secs(2);
 
 /// Promotes a standby that has caught up, unless keys in scope changed after the comparison, or the old primary has
 /// its role back.
@@ -101,11 +106,7 @@ pub async fn promote_for_failover(
                 }
                 // Check again that the primary is down: this command or the synchronizer may have reached it meanwhile.
                 let receiving = record.primary_contact != planned_contact;
-                let primary_liveness = if receiving {
-                    Liveness::Unreachable
-                } else {
-                    probe_primary(context.config, &context.pair).await?
-                };
+                let primary_liveness = if receiving { Liveness::Unreachable } else { probe_again(context).await? };
                 decide::check_primary_still_down(primary_liveness.evidence(receiving), serves_nothing).or_else(refuse)
             },
         )
@@ -126,6 +127,12 @@ pub async fn promoted_already(context: &Context<'_>, journal: &mut Journal) -> R
         Some(verified) => warn_of_late_writes(context, verified.primary, outcome).await,
         None => outcome,
     }))
+}
+
+async fn probe_again(context: &Context<'_>) -> Result<Liveness> {
+    let probe = PrimaryProbe::new(context.config, &context.pair).await?;
+    let was_just_silent = context.primary_silent_at.get().is_some_and(|at| at.elapsed() < PROBE_AGE_MAX);
+    Ok(if was_just_silent { probe.briefly().await } else { probe.once().await })
 }
 
 /// Whether the run has already promoted the standby.

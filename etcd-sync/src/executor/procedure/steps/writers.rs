@@ -10,7 +10,7 @@ use tracing::info;
 
 use super::volume_pods::SharedVolumes;
 use crate::executor::procedure::Context;
-use crate::executor::procedure::idle::{IDLE_TIME, IdleResult, await_idle};
+use crate::executor::procedure::idle::{IDLE_TIME, IdleResult, Stop, await_idle};
 use crate::executor::procedure::journal::Journal;
 use crate::executor::shell;
 use crate::flags::procedure::WriterFlags;
@@ -28,6 +28,15 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
     if let Confirmation::No(reason) = Box::pin(volumes.ask_to_stop_pods(command.is_some())).await? {
         return Ok(Outcome::failed(Details::NotConfirmed, reason.to_string()));
     }
+    let ranges = ranges_of_all_links(&context.pair.standby, &context.pair.keys, context.scope).await?;
+    let others = others(&context.pair.standby, &context.pair.keys).await?;
+    let other_links_prefixes: Vec<String> = others.iter().filter_map(Link::prefix_list).flatten().collect();
+    let prefixes: Vec<&str> =
+        context.scope.kubernetes_prefixes().chain(other_links_prefixes.iter().map(String::as_str)).collect();
+    let stop = match command {
+        Some(_) => Stop::ByCommand,
+        None => Stop::by_hand(&context.pair.primary, &ranges, &prefixes).await?,
+    };
     match command {
         // Run it in every attempt, because the writers may have been started again.
         Some(command) => {
@@ -55,18 +64,12 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
             }
         }
     }
-    let ranges = ranges_of_all_links(&context.pair.standby, &context.pair.keys, context.scope).await?;
     let api = context.config.api_servers.primary.as_ref();
-    let others = others(&context.pair.standby, &context.pair.keys).await?;
-    let other_links_prefixes: Vec<String> = others.iter().filter_map(Link::prefix_list).flatten().collect();
-    let prefixes: Vec<&str> =
-        context.scope.kubernetes_prefixes().chain(other_links_prefixes.iter().map(String::as_str)).collect();
     info!("waiting until the primary has had no writes for up to {} s", IDLE_TIME.as_secs());
-    let quiet =
-        await_idle(&context.pair.primary, &ranges, api, &prefixes, command.is_some(), *writers_timeout, |last| {
-            info!("the primary still receives writes, so the wait starts again: {last}")
-        })
-        .await?;
+    let quiet = await_idle(&context.pair.primary, &ranges, api, &prefixes, stop, *writers_timeout, |last| {
+        info!("the primary still receives writes, so the wait starts again: {last}")
+    })
+    .await?;
     let revision = match quiet {
         IdleResult::Idle(revision) => revision,
         IdleResult::TimedOut(timed_out) => {

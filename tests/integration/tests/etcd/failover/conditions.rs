@@ -58,7 +58,7 @@ async fn hung_first_member_does_not_block_failover() -> Result<()> {
 #[tokio::test]
 async fn commands_succeed_despite_one_partitioned_member() -> Result<()> {
     let mut link = start_synchronized_link(ClusterOptions { tls: true, ..ClusterOptions::three() }, 0).await?;
-    link.standby.isolate_first_member().await?;
+    link.standby.isolate_member(0).await?;
     let daemon = link.daemon(&[])?;
     daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
     let commands = [
@@ -204,7 +204,7 @@ async fn random_harmless_conditions_never_block_failover() -> Result<()> {
         match fault {
             Fault::Dead(member) => link.standby.kill_member(member)?,
             Fault::Hung(member) => link.standby.pause_member(member)?,
-            Fault::CutOff => link.standby.isolate_first_member().await?,
+            Fault::CutOff => link.standby.isolate_member(0).await?,
         }
         link.primary.kill_all()?;
         flags.extend(EMERGENCY.map(str::to_owned));

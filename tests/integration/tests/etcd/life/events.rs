@@ -26,7 +26,7 @@ const BULK_KEYS: usize = 20;
 impl Life {
     /// Starts two clusters, and follows the advice until the first is replicated into the second.
     pub async fn begin(setup: Setup, seed: u64) -> Result<Life> {
-        let sites = PerSite(tokio::try_join!(Site::start(), Site::start())?.into());
+        let sites = PerSite(tokio::try_join!(Site::start(setup.layout), Site::start(setup.layout))?.into());
         let operator = Operator::new(setup, &sites)?;
         let mut life = Life { sites, operator, model: Model::new(), random: Random::new(!seed) };
         let live_keys = (0..LIVE_KEYS).map(|index| format!("/app/live/{index}"));
@@ -67,6 +67,15 @@ impl Life {
                 self.bring_back(other, fate).await?;
                 return self.reach_health().await;
             }
+            Step::FailMember { serving: is_serving, member, fault } => {
+                self.survive_member(if is_serving { serving } else { other }, member, fault).await?;
+            }
+            Step::RepairMembers => {
+                for site in &mut self.sites.0 {
+                    site.repair_member().await?;
+                }
+            }
+            Step::HidePrimary => self.hide_primary().await?,
             Step::Switchover(users) => self.switch_over(users).await?,
             Step::Failover { outage, loses_writes } => self.fail_over(outage, loses_writes).await?,
             Step::FailoverToMoment => self.fail_over_to_moment().await?,

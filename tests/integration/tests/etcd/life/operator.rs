@@ -10,13 +10,14 @@ use etcd_sync_harness::saved_keys::read_saved_entries;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::sites::{Name, PerSite, Sites, text};
+use super::sites::{Layout, Name, PerSite, Sites, text};
 
 #[derive(Clone, Copy, Debug)]
 pub struct Setup {
     pub follows_roles: bool,
     /// Commands run in a pod, so they save values in etcd instead of files.
     pub in_pods: bool,
+    pub layout: Layout,
 }
 
 impl Setup {
@@ -78,8 +79,8 @@ impl Operator {
         };
         for name in Name::BOTH {
             let lines = [
-                format!("primary-endpoints: {}", operator.endpoints[name.other()]),
-                format!("standby-endpoints: {}", operator.endpoints[name]),
+                format!("primary-endpoints: {:?}", sites[name.other()].endpoints()),
+                format!("standby-endpoints: {:?}", sites[name].endpoints()),
                 format!("follow-roles: {}", setup.follows_roles),
                 "prefix: none".into(),
                 "plain-prefix: [/app/live/, /app/bulk/]".into(),
@@ -106,10 +107,15 @@ impl Operator {
         Name::BOTH.into_iter().find(|name| *endpoint == self.endpoints[*name])
     }
 
+    /// The variable that names the host's state directory.
+    fn state_variable(&self) -> Result<(&'static str, &str)> {
+        Ok(("XDG_STATE_HOME", self.folder.path().to_str().context("the path is not UTF-8")?))
+    }
+
     /// Runs a command that only reads.
     pub async fn ask(&mut self, arguments: &[String]) -> Result<Reply> {
         *self.counts.entry(arguments[0].clone()).or_default() += 1;
-        let mut environment = vec![("XDG_STATE_HOME", self.folder.path().to_str().context("the path is not UTF-8")?)];
+        let mut environment = vec![self.state_variable()?];
         // A switchover saves no values, and in a pod it would need an API server.
         let is_in_pod = self.setup.in_pods && arguments[0] != "switchover";
         environment.extend(is_in_pod.then_some(("KUBERNETES_SERVICE_HOST", "127.0.0.1")));
@@ -148,9 +154,10 @@ impl Operator {
         }
         self.stop(|site, running| (site, running) == (installation, program)).await?;
         println!("       start {program:?} {}", self.shorten(&arguments.join(" ")));
+        let environment = [self.state_variable()?];
         let daemon = match program {
-            Program::Synchronizer => Daemon::start(&arguments, &[])?,
-            Program::Monitor => Daemon::start_monitor("127.0.0.1", &arguments, &[])?,
+            Program::Synchronizer => Daemon::start(&arguments, &environment)?,
+            Program::Monitor => Daemon::start_monitor("127.0.0.1", &arguments, &environment)?,
         };
         self.services.insert((installation, program), Service { arguments, daemon });
         Ok(())

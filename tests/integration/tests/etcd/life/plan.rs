@@ -29,6 +29,15 @@ pub enum Step {
     RestoreSaved,
     /// The standby's cluster fails, and comes back.
     LoseStandby(Fate),
+    /// One member of three fails, until [`Step::RepairMembers`] or a crash of its site.
+    FailMember {
+        serving: bool,
+        member: usize,
+        fault: Fault,
+    },
+    RepairMembers,
+    /// The primary is reachable only at the own address of one member, and the operator tries a failover.
+    HidePrimary,
     Switchover(Users),
     Failover {
         outage: Outage,
@@ -45,6 +54,19 @@ pub enum Step {
     Return(Fate),
     /// The operator follows the advice until the pair is healthy.
     Reunite,
+}
+
+/// The way in which a member fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fault {
+    NoPower,
+    /// It has lost its peers, but accepts clients.
+    NoPeers,
+    /// It keeps its connections, but answers nothing.
+    Hang,
+    /// It is replaced, and its successor is a learner.
+    Learner,
+    SlowDisk,
 }
 
 /// Where users work after a promotion.
@@ -96,6 +118,13 @@ impl Step {
             Step::MassDeletion => "mass deletion",
             Step::RestoreSaved => "restore of saved values",
             Step::LoseStandby(_) => "lost standby",
+            Step::FailMember { fault: Fault::NoPower, .. } => "member without power",
+            Step::FailMember { fault: Fault::NoPeers, .. } => "member without peers",
+            Step::FailMember { fault: Fault::Hang, .. } => "hanging member",
+            Step::FailMember { fault: Fault::Learner, .. } => "replaced member",
+            Step::FailMember { fault: Fault::SlowDisk, .. } => "slow disk",
+            Step::RepairMembers => "repair of members",
+            Step::HidePrimary => "hidden primary",
             Step::Switchover(Users::Move) => "switchover",
             Step::Switchover(Users::Stay) => "rehearsed switchover",
             Step::Failover { outage: Outage::Partition(Users::Stay), .. } => "rehearsed failover",
@@ -120,6 +149,21 @@ pub fn steps(seed: u64, switches: usize) -> Vec<Step> {
     plan.steps
 }
 
+/// Like [`steps`], for sites of three members. Half of the switches happen while a member has failed.
+pub fn steps_with_member_faults(seed: u64, switches: usize) -> Vec<Step> {
+    let mut plan = Plan { random: Random::new(seed), steps: Vec::new(), has_switched: false };
+    for _ in 0..switches {
+        plan.add_member_fault();
+        plan.add_healthy_period();
+        if plan.random.one_in(2) {
+            plan.steps.push(Step::RepairMembers);
+        }
+        plan.add_switch();
+        plan.steps.push(Step::RepairMembers);
+    }
+    plan.steps
+}
+
 struct Plan {
     random: Random,
     steps: Vec<Step>,
@@ -128,6 +172,16 @@ struct Plan {
 }
 
 impl Plan {
+    fn add_member_fault(&mut self) {
+        let fault = *self.random.pick(&[Fault::NoPower, Fault::NoPeers, Fault::Hang, Fault::Learner, Fault::SlowDisk]);
+        // The first member is the configured one, and the one that a list tries first.
+        let member = *self.random.pick(&[0, 0, 1, 2]);
+        self.steps.push(Step::FailMember { serving: self.random.one_in(2), member, fault });
+        if self.random.one_in(4) {
+            self.steps.push(Step::HidePrimary);
+        }
+    }
+
     fn add_healthy_period(&mut self) {
         for _ in 0..self.random.range(1..5) {
             let step = match self.random.range(0..14) {

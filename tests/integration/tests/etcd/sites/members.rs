@@ -4,13 +4,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::daemon::run_command_with;
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::haproxy::Haproxy;
 use etcd_sync_harness::soak;
+use etcd_sync_harness::terminal::Terminal;
 use etcd_sync_pair::Side;
 
-use super::{KEY, Sites};
+use super::{FAILOVER, KEY, Sites};
 
 const RESUMPTION_MAX: Duration = Duration::from_secs(20);
 
@@ -41,7 +43,7 @@ async fn survive_member_faults(mut sites: Sites) -> Result<()> {
         sites.link.primary.kill_member(0)?;
         ensure_site_works(&sites, "a member has no power").await?;
         sites.link.primary.restart_member(0).await?;
-        sites.link.primary.isolate_first_member().await?;
+        sites.link.primary.isolate_member(0).await?;
         ensure_site_works(&sites, "a member has lost its peers").await?;
         let output = sites.run(&["switchover", "--yes", "--stop-writers-command=true"]).await?;
         ensure!(output.is_complete(), "{output:?}");
@@ -51,11 +53,13 @@ async fn survive_member_faults(mut sites: Sites) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn site_with_a_quorum_works_through_a_list_of_members() -> Result<()> {
     survive_member_faults(Sites::start(three_with_tls(), ClusterOptions::default()).await?).await
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn site_with_a_quorum_works_through_the_address_of_one_member() -> Result<()> {
     let mut sites = Sites::start(three_with_tls(), ClusterOptions::default()).await?;
     sites.reach_at(Side::Primary, &sites.link.primary.endpoint(0));
@@ -113,5 +117,25 @@ async fn preflight_names_a_standby_member_that_is_not_configured_and_has_no_powe
     let output = sites.run(&["preflight"]).await?;
     let member = sites.link.standby.endpoint(2).replace("https://", "");
     ensure!(output.code == Some(1) && output.contains_text(&format!("were not checked: {member}")), "{output:?}");
+    Ok(())
+}
+
+/// No command has run in the pod before its member and the whole primary fail.
+#[tokio::test]
+async fn failover_in_a_console_whose_member_is_down_uses_the_other_members() -> Result<()> {
+    let mut sites = Sites::start(ClusterOptions::default(), three_with_tls()).await?;
+    sites.synchronize().await?.terminate(WAIT_TIMEOUT).await?;
+    sites.reach_at(Side::Standby, &sites.link.standby.endpoint(0));
+    let home = [("HOME", sites.folder.path().to_str().context("the path is not UTF-8")?)];
+    let _console = Terminal::start_with(&sites.args(&["console"]), &home)?;
+    let remembered = sites.folder.path().join(".local/state/etcd-sync/members");
+    await_true("the console knows the members", WAIT_TIMEOUT, || async { Ok(remembered.exists()) }).await?;
+
+    sites.link.primary.kill_all()?;
+    sites.link.standby.kill_member(0)?;
+    sites.link.standby.put("elected", "").await?;
+    let output = run_command_with(&sites.args(&FAILOVER), &home, WAIT_TIMEOUT).await?;
+    ensure!(output.is_complete(), "{output:?}");
+    ensure!(sites.role(&sites.link.standby).await? == "primary");
     Ok(())
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use etcd_sync_harness::black_hole::BlackHole;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::{Daemon, run_command, run_command_with};
 use etcd_sync_harness::etcd::ClusterOptions;
@@ -93,15 +94,20 @@ async fn switchover_stops_if_the_old_primary_was_reclaimed_meanwhile() -> Result
     Ok(())
 }
 
+/// The flags for an API server of the primary that does not run.
+fn stopped_api_server(sites: &Sites) -> Result<[String; 2]> {
+    let token = sites.folder.path().join("token");
+    std::fs::write(&token, "token")?;
+    let server = format!("--active-cluster-vip=127.0.0.1:{}", ports::free(1)?[0]);
+    Ok([server, format!("--primary-api-token-file={}", token.display())])
+}
+
 /// The configured API server is stopped, and that of another node renews its lease.
 #[tokio::test]
 async fn switchover_waits_for_every_api_server() -> Result<()> {
     let sites = Sites::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     let _daemon = sites.synchronize().await?;
-    let server = format!("--active-cluster-vip=127.0.0.1:{}", ports::free(1)?[0]);
-    let token = sites.folder.path().join("token");
-    std::fs::write(&token, "token")?;
-    let token = format!("--primary-api-token-file={}", token.display());
+    let [server, token] = stopped_api_server(&sites)?;
     let words = [
         "switchover",
         "--yes",
@@ -136,15 +142,36 @@ async fn await_recorded_silence(sites: &Sites, silence: Duration) -> Result<()> 
     .await
 }
 
+/// The operator stops the API servers by hand. Without a proof, the wait of 15 seconds would exceed the timeout.
 #[tokio::test]
-async fn failover_credits_the_silence_that_the_leader_has_seen() -> Result<()> {
+async fn switchover_waits_briefly_once_the_leases_of_the_api_servers_are_gone() -> Result<()> {
     let sites = Sites::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     let _daemon = sites.synchronize().await?;
+    let lease = "/registry/masterleases/127.0.0.1";
+    sites.link.primary.put(lease, "").await?;
+    let [server, token] = stopped_api_server(&sites)?;
+    let words = ["switchover", "--yes", "--writers-timeout=14s", "--accept=api-servers", &server, &token];
+    let running = Terminal::start(&sites.args(&words))?;
+    running.wait_for("Stop all writes", WAIT_TIMEOUT).await?;
+    sites.link.primary.delete(lease).await?;
+    let (_, shown) = running.wait(WAIT_TIMEOUT).await?;
+    ensure!(sites.role(&sites.link.standby).await? == "primary", "{shown}");
+    Ok(())
+}
+
+/// The primary's site drops all packets, as after a power cut.
+#[tokio::test]
+async fn failover_credits_the_silence_that_the_leader_has_seen() -> Result<()> {
+    let mut sites = Sites::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    let api_server = nowhere()?;
+    sites.flags.push(api_server.replace("http://", "--primary-api-server="));
+    let _daemon = sites.synchronize().await?;
     sites.link.primary.kill_all()?;
+    let _dropped = [BlackHole::at(&sites.link.primary.endpoint(0)).await?, BlackHole::at(&api_server).await?];
     await_recorded_silence(&sites, Duration::from_secs(30)).await?;
     let began = std::time::Instant::now();
     let output = run_command_with(&sites.args(&FAILOVER), &[("ETCD_SYNC_SILENT_FOR", "")], WAIT_TIMEOUT).await?;
-    println!("the failover took {:?}", began.elapsed());
+    println!("the whole failover took {:?}:\n{}", began.elapsed(), output.stderr);
     ensure!(output.is_complete() && output.contains_text("That time counts"), "{output:?}");
     ensure!(began.elapsed() < soak::time_limit(Duration::from_secs(10)));
     Ok(())

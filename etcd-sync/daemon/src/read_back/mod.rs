@@ -1,31 +1,25 @@
 //! Lists all copied objects through the standby's API server, after each copy and each key rotation. One unreadable
 //! value makes a whole resource fail, which could otherwise stay unnoticed until a switch.
 
+mod listing;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common_etcd::{Error, Etcd};
-use common_kube::Cluster;
-use common_kube::discovery::discover;
-use common_runtime::clock::now_ms;
-use common_runtime::retry;
+use common_etcd::Etcd;
 use etcd_sync_config::ApiServers;
-use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::etcd::request::{Op, Txn};
-use etcd_sync_core::link::fence::{Fence, is_standby};
+use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::read_back::{ReadBack, Unreadable};
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_core::scope::directory::{directory, resource_name};
-use etcd_sync_inspect::kinds::read_kind;
-use etcd_sync_pair::link::sample;
-use etcd_sync_pair::{SampleTarget, resource};
-use etcd_sync_state::findings::read_back::REMEDY;
-use tokio::time::sleep;
-use tracing::{debug, error, info};
+use etcd_sync_state::findings::read_back::{REMEDY, unasked};
+use tokio::time::{Instant, sleep};
+use tracing::{debug, error, info, warn};
 
+use self::listing::Lister;
 use super::health::Health;
 
 /// Polling interval for the end of the copy and for new encryption keys.
@@ -34,9 +28,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay before a failed check is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Attempts at listing a resource. Lists can fail briefly after an API server has received thousands of objects.
-const TRIES: usize = 3;
-const TRIES_PAUSE: Duration = Duration::from_secs(5);
+/// The time that the first value with a new key gets to reach the standby.
+const NEW_KEY_DELAY: Duration = Duration::from_secs(5);
 
 /// Runs the check during one session.
 pub(super) struct Reader {
@@ -61,19 +54,26 @@ impl Reader {
         }
         let mut previous = self.stored_result().await;
         // Plain etcd data has no API server to check.
-        if previous.is_none() && self.synchronized_resources().await.is_ok_and(|written| written.is_empty()) {
+        if previous.is_none() && self.lister().directories().await.is_ok_and(|written| written.is_empty()) {
             return;
         }
+        let mut servers_read_at = Instant::now();
         loop {
             let keys = self.keys();
-            if previous.as_ref().is_some_and(|previous| previous.has_passed(&keys)) {
+            if let Some(passed) = previous.as_ref().filter(|previous| previous.has_passed(&keys)) {
                 self.health.set_unreadable(Some(0));
                 sleep(POLL_INTERVAL).await;
-                continue;
-            }
-            if previous.as_ref().is_some_and(|previous| previous.has_passed(&previous.keys)) {
-                // The first value with a new key was just decrypted. Give it time to reach the standby.
-                sleep(TRIES_PAUSE).await;
+                if servers_read_at.elapsed() < RETRY_INTERVAL {
+                    continue;
+                }
+                servers_read_at = Instant::now();
+                // A node that was down may return with an earlier configuration.
+                let pending = self.lister().pending_servers(&passed.passed_servers).await;
+                if pending.is_ok_and(|pending| pending.is_empty()) && passed.unasked_servers.is_empty() {
+                    continue;
+                }
+            } else if previous.as_ref().is_some_and(|previous| previous.has_passed(&previous.keys)) {
+                sleep(NEW_KEY_DELAY).await;
             }
             let found = self.check(previous.as_ref(), keys).await;
             if self.api_servers.standby.is_none() && self.api_servers.standby_kubeconfig.is_none() {
@@ -102,7 +102,7 @@ impl Reader {
     async fn check(&self, previous: Option<&ReadBack>, keys: BTreeSet<String>) -> ReadBack {
         let listed = match self.api_servers.standby_cluster().await {
             Ok(Some(cluster)) => {
-                self.list_objects(&cluster, previous.filter(|previous| keys.is_subset(&previous.keys))).await
+                self.lister().list(&cluster, previous.filter(|previous| keys.is_subset(&previous.keys))).await
             }
             Ok(None) => Err("no API server of the standby is known: set --standby-api-server".to_owned()),
             Err(error) => Err(error.to_string()),
@@ -126,62 +126,17 @@ impl Reader {
         found
     }
 
+    fn lister(&self) -> Lister<'_> {
+        Lister { standby: &self.standby, scope: &self.scope }
+    }
+
     fn keys(&self) -> BTreeSet<String> {
         self.keyring.used().iter().map(ToString::to_string).collect()
     }
 
-    /// Lists the synchronized resources, or only those that were unreadable in the previous result. Fails if the check
-    /// cannot run.
-    async fn list_objects(&self, cluster: &Cluster, previous: Option<&ReadBack>) -> Result<ReadBack, String> {
-        let before = previous.filter(|previous| !previous.unreadable.is_empty());
-        let written = self.synchronized_resources().await.map_err(|error| error.to_string())?;
-        let mut found = ReadBack { objects: before.map_or(0, |previous| previous.objects), ..ReadBack::default() };
-        for kind in discover(cluster).await.map_err(|error| error.to_string())?.resources {
-            let resource = resource_name(&kind.group, &kind.resource);
-            let is_selected =
-                before.is_none_or(|previous| previous.unreadable.iter().any(|other| other.resource == resource));
-            if !is_selected || !written.contains(&directory(&kind.group, &kind.resource)) {
-                continue;
-            }
-            for left in (0..TRIES).rev() {
-                // Sleep as long as each page took, to limit the load on the API server.
-                let read = read_kind(cluster, &kind, 1).await;
-                debug!(
-                    resource,
-                    objects = read.count,
-                    error = read.error,
-                    "listed all objects through the standby's API server"
-                );
-                match read.error {
-                    None => found.objects += read.count,
-                    Some(why) if read.is_access_error => return Err(why),
-                    Some(_) if left > 0 => {
-                        sleep(retry::jitter(TRIES_PAUSE)).await;
-                        continue;
-                    }
-                    Some(why) => found.unreadable.push(Unreadable { resource: resource.clone(), why }),
-                }
-                break;
-            }
-        }
-        found.at_ms = now_ms();
-        Ok(found)
-    }
-
-    /// The resource directories that have keys in scope on the standby.
-    async fn synchronized_resources(&self) -> Result<BTreeSet<String>, Error> {
-        let mut all = BTreeSet::new();
-        for prefix in self.scope.kubernetes_prefixes() {
-            let sample = sample(&self.standby, prefix, &self.scope, SampleTarget::InScope).await?;
-            let copied = sample.iter().filter(|kv| self.scope.in_scope(&kv.key));
-            all.extend(copied.filter_map(|kv| resource(prefix, &kv.key)).map(printable));
-        }
-        Ok(all)
-    }
-
     /// Writes only if this replica is still the leader and the cluster is still a standby.
     async fn write(&self, change: Op) {
-        let compares = vec![is_standby(&self.fence.keys), self.fence.is_leader()];
+        let compares = self.fence.leads_standby();
         if let Err(error) = self.standby.txn(Txn { compares, success: vec![change], failure: vec![] }).await {
             debug!(%error, "cannot record the result of the read check on the standby's API server");
         }
@@ -195,12 +150,18 @@ fn log_changes(found: &ReadBack, previous: Option<&ReadBack>) {
         error!(
             resource = kind.resource,
             why = kind.why,
+            servers = (!kind.servers.is_empty()).then(|| kind.servers.join(",")),
             "the standby's API server cannot read this resource: {REMEDY}"
         );
     }
     match &found.not_asked {
         Some(why) if previous.is_none_or(|previous| previous.not_asked.as_ref() != Some(why)) => {
             info!(why, "could not check whether the standby's API server can read the copied objects");
+        }
+        None if !found.unasked_servers.is_empty() => {
+            if previous.is_none_or(|previous| previous.unasked_servers != found.unasked_servers) {
+                warn!("{}", unasked(found).unwrap_or_default());
+            }
         }
         None if found.unreadable.is_empty() => {
             info!(objects = found.objects, "the standby's API server can read everything that was copied");
