@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::select_ok;
+use futures_util::future::{select_all, select_ok};
 use tokio::time::{Instant, sleep};
 
 use crate::attempts::Attempts;
@@ -23,6 +23,9 @@ const SILENCE: Duration = Duration::from_millis(750);
 
 /// New connections at once to a load balancer, which may send one of them to the silent member again.
 const BALANCER_CONNECTIONS: usize = 2;
+
+/// The connections to a load balancer that may be opened for one watch.
+const DEDICATED_CONNECTIONS_MAX: u32 = 5;
 
 /// A connection over which a linearizable read has just succeeded.
 struct Alternative {
@@ -62,6 +65,24 @@ impl Inner {
         alternative.member.adopt(alternative.connection);
         self.pool.record_success(&alternative.member);
         Ok(None)
+    }
+
+    /// Opens a connection that is not shared. A load balancer may send it to a member that hangs, so further ones follow
+    /// at intervals, and the first to end decides.
+    pub(crate) async fn dedicated_connection(
+        &self,
+        member: &Arc<Member>,
+        call: &'static str,
+    ) -> Result<Arc<Connection>, Fault> {
+        let count = if member.is_balancer_of_several() { DEDICATED_CONNECTIONS_MAX } else { 1 };
+        let connect = |index: u32| async move {
+            if index > 0 {
+                sleep(SILENCE * index).await;
+            }
+            let connection = Connection::new(&member.dial);
+            self.verify(member, &connection, call).await.map(|()| connection)
+        };
+        select_all((0..count).map(|index| Box::pin(connect(index)))).await.0
     }
 
     /// Resolves once another connection serves while this one answers nothing.

@@ -20,14 +20,16 @@ impl Etcd {
     pub async fn raft_reading(&self) -> Result<Option<RaftReading>, Error> {
         let inner = &self.inner;
         let mut attempts = inner.attempts(inner.request_timeout);
-        while let Some((member, timeout)) = attempts.next() {
-            match inner.raft_reading(&member, timeout).await {
-                Ok(reading) => {
-                    inner.pool.record_success(&member);
-                    return Ok(reading);
+        while let Some((member, timeout)) = inner.next_attempt(&mut attempts).await {
+            let read = async {
+                match inner.raft_reading(&member, timeout).await {
+                    Err(Fault { error: Error::PermissionDenied { .. }, .. }) if self.denies_status() => Ok(None),
+                    reading => reading,
                 }
-                Err(Fault { error: Error::PermissionDenied { .. }, .. }) if self.denies_status() => return Ok(None),
-                Err(fault) => attempts.failed(&member, fault)?,
+            };
+            if let Some(reading) = inner.try_member(&mut attempts, &member, STATUS.call, read).await? {
+                inner.pool.record_success(&member);
+                return Ok(reading);
             }
         }
         Err(attempts.error())

@@ -9,7 +9,6 @@ use tokio::task::JoinHandle;
 use tonic::Code;
 
 use crate::cluster::Etcd;
-use crate::connection::Connection;
 use crate::convert::key_and_range_end;
 use crate::error::{Error, WatchError};
 use crate::fault::{CallContext, Fault, classify_message};
@@ -132,8 +131,7 @@ impl Etcd {
     /// Opens the watch on a dedicated connection, because unread events would fill the HTTP/2 window of a shared one.
     async fn open(&self, member: &Arc<Member>, create: &WatchCreateRequest) -> Result<WatchStream, Fault> {
         let inner = &self.inner;
-        let connection = Connection::new(&member.dial);
-        inner.verify(member, &connection, WATCH.call).await?;
+        let connection = inner.dedicated_connection(member, WATCH.call).await?;
         let mut may_retry = true;
         let wanted = create.start_revision;
         let mut start = create.start_revision;

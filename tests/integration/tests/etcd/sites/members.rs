@@ -139,3 +139,19 @@ async fn failover_in_a_console_whose_member_is_down_uses_the_other_members() -> 
     ensure!(sites.role(&sites.link.standby).await? == "primary");
     Ok(())
 }
+
+/// Each watch has its own connection, so the load balancer sends one of three to the member that hangs.
+#[tokio::test]
+async fn switchover_passes_its_preflight_while_a_member_behind_the_load_balancer_hangs() -> Result<()> {
+    let mut sites = Sites::start(ClusterOptions::three(), ClusterOptions::default()).await?;
+    let balancer = Haproxy::in_front_of(&sites.link.primary).await?;
+    sites.reach_at(Side::Primary, &balancer.endpoint(&sites.link.primary));
+    sites.link.primary.pause_member(0)?;
+    sites.link.primary.put("elected", "").await?;
+    let _daemon = sites.synchronize().await?;
+    for _ in 0..soak::rounds(3, 30) {
+        let output = sites.run(&["switchover", "--dry-run"]).await?;
+        ensure!(output.code == Some(0), "{output:?}");
+    }
+    Ok(())
+}
