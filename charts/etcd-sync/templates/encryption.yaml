@@ -43,7 +43,7 @@ spec:
   replicas: 1
   selector:
     matchLabels: {app: etcd-sync-encryption}
-  # Recreate would wait for ever for a pod that stays Terminating on a dead node.
+  # Recreate would wait forever for a pod that stays Terminating on a dead node.
   strategy:
     type: RollingUpdate
     rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
