@@ -56,4 +56,6 @@ const CONFIRMATIONS: &[&str] = &[
     "unproved-versions",
     "other-cluster-gone",
     "show-values",
+    "export",
+    "skip-hash-check",
 ];

@@ -45,7 +45,7 @@ pub mod revisions;
 pub mod rewind;
 pub mod status;
 mod task;
-mod text;
+pub mod text;
 pub mod undo;
 pub mod volumes;
 pub mod webhooks;

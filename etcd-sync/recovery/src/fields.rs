@@ -9,8 +9,8 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 /// The magic bytes before the envelope `runtime.Unknown`, and its field with the object.
-const MAGIC_BYTES: usize = 4;
-const RAW: u32 = 2;
+pub(crate) const MAGIC_BYTES: usize = 4;
+pub(crate) const RAW: u32 = 2;
 
 /// A field, by its JSON pointer and its protobuf tags. The tags are those of k8s.io/api v0.36.3.
 #[derive(Clone, Copy, Debug)]

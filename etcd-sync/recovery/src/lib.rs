@@ -3,6 +3,7 @@
 //! Rules about stored objects belong here if both the daemon and a command apply them. For example, the daemon's repair
 //! and `rewind restore` write objects in the same [order].
 
+pub mod adjust;
 pub mod approval;
 pub mod brake;
 pub mod deletions;

@@ -2,6 +2,8 @@
 
 use std::io;
 
+use common_etcd_core::kv::Revision;
+
 /// The limit on a database, and on all that an archive unpacks to. etcd advises at most 8 GiB.
 pub(crate) const SIZE_MAX: u64 = 32 << 30;
 pub(crate) const FILES_MAX: usize = 100_000;
@@ -12,8 +14,21 @@ pub enum Error {
     Io(#[from] io::Error),
     #[error(transparent)]
     Database(#[from] etcd_sync_snapshot::Error),
-    #[error("it is damaged: its checksum is wrong. Copy the file again, or use another snapshot")]
+    #[error(
+        "it is damaged: its checksum is wrong. Copy the file again, or use another snapshot. To read it anyway, pass \
+         --skip-hash-check"
+    )]
     Checksum,
+    #[error("URLs are not read. Download the snapshot first, or pipe it to `--from -`")]
+    Url,
+    #[error("the directory has no member/snap/db. Pass a snapshot, or the --data-dir of a stopped etcd")]
+    NoDataDirectory,
+    #[error("standard input is a terminal. Pipe a snapshot to the command")]
+    Terminal,
+    #[error(
+        "it has only the revisions from {first} to {last}. `etcd-sync rewind list --from FILE` shows the useful ones"
+    )]
+    NoSuchRevision { first: Revision, last: Revision },
     #[error("a running etcd has it open, so it can change at any time. Take a snapshot with `etcdctl snapshot save`")]
     InUse,
     #[error("it is encrypted with age. Decrypt it first: age --decrypt --identity KEY --output snapshot FILE")]

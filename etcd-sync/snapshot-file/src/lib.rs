@@ -3,10 +3,11 @@
 //! The file is only read. [`Snapshot::open`] verifies its checksum and its structure before any key is returned.
 
 mod error;
+mod locate;
 mod snapshot;
 mod source;
 mod unpack;
 
 pub use error::Error;
-pub use etcd_sync_snapshot::{Index, Location, Survey};
-pub use snapshot::Snapshot;
+pub use etcd_sync_snapshot::{Deletion, Index, Location, Survey};
+pub use snapshot::{Checksum, Snapshot};

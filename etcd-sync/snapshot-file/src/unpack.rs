@@ -1,12 +1,10 @@
 //! Finds the one database in a compressed file or an archive.
 //!
-//! The copy has no name, so no other user can open it, and it disappears even if the process is killed. The names in an
-//! archive are used only in messages.
+//! The names in an archive are used only in messages.
 
 use std::cell::Cell;
-use std::fs::{File, Permissions};
+use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, Write};
-use std::os::unix::fs::PermissionsExt;
 
 use common_text::escape;
 use etcd_sync_snapshot::{Form, HEAD_BYTES, declared_size};
@@ -14,6 +12,7 @@ use flate2::read::{DeflateDecoder, MultiGzDecoder};
 use rawzip::{CompressionMethod, ZipArchive};
 
 use crate::error::{Error, FILES_MAX, SIZE_MAX};
+use crate::locate::temporary_file;
 use crate::source::Meter;
 
 pub(crate) const BUFFER_BYTES: usize = 256 << 10;
@@ -126,8 +125,7 @@ impl Search {
         if size > SIZE_MAX {
             return Err(Error::TooLarge);
         }
-        let mut copy = tempfile::tempfile().map_err(Error::TemporaryFile)?;
-        copy.set_permissions(Permissions::from_mode(0o600)).map_err(Error::TemporaryFile)?;
+        let mut copy = temporary_file()?;
         let mut limited = reader.take(size + PADDING_MAX);
         let mut meter = Meter::new("unpacking the snapshot", size);
         let mut buffer = vec![0; BUFFER_BYTES];

@@ -33,6 +33,16 @@ pub struct Database<R> {
     keys: Bucket,
     /// Whether the file ends with a checksum of the bytes before it, which the caller should verify.
     pub has_checksum: bool,
+    /// Later changes are ignored. The state is correct only from the last compaction on.
+    pub last_revision: Revision,
+}
+
+/// A key that no longer exists, with its values that are not compacted.
+#[derive(Clone, Debug, Default)]
+pub struct Deletion {
+    pub revision: Revision,
+    /// The oldest comes first.
+    pub values: Vec<Location>,
 }
 
 /// One change. Its key is empty in the entry that `etcdutl snapshot restore --bump-revision` adds.
@@ -67,7 +77,7 @@ impl<R: ReadAt> Database<R> {
         };
         let bolt = Bolt { source, meta };
         let keys = bolt.bucket(b"key")?.ok_or(Error::NotEtcd)?;
-        Ok(Database { bolt, keys, has_checksum })
+        Ok(Database { bolt, keys, has_checksum, last_revision: Revision::MAX })
     }
 
     pub fn source(&self) -> &R {
@@ -86,6 +96,21 @@ impl<R: ReadAt> Database<R> {
             }
         })?;
         Ok(index)
+    }
+
+    /// Finds the wanted keys that were deleted and still have a value, in one pass over the file.
+    pub fn deletions(&self, mut is_wanted: impl FnMut(&[u8]) -> bool) -> Result<BTreeMap<Bytes, Deletion>, Error> {
+        let mut present: BTreeMap<Bytes, Vec<Location>> = BTreeMap::new();
+        let mut deleted = BTreeMap::new();
+        self.for_each_entry(&mut |Entry { revision, is_deletion, record: Record { key, .. }, location }| {
+            if is_deletion {
+                deleted.extend(present.remove_entry(key).map(|(key, values)| (key, Deletion { revision, values })));
+            } else if !key.is_empty() && is_wanted(key) {
+                deleted.remove(key);
+                present.entry(Bytes::copy_from_slice(key)).or_default().push(location);
+            }
+        })?;
+        Ok(deleted)
     }
 
     pub fn read(&self, Location { offset, bytes }: Location) -> Result<KeyValue, Error> {
@@ -115,7 +140,9 @@ impl<R: ReadAt> Database<R> {
                 return Err(Error::Entry { offset });
             }
             let location = Location { offset, bytes: value.len() };
-            visit(Entry { revision: id.revision, is_deletion: id.is_deletion, record, location });
+            if id.revision <= self.last_revision {
+                visit(Entry { revision: id.revision, is_deletion: id.is_deletion, record, location });
+            }
             Ok(())
         })
     }

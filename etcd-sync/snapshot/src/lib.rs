@@ -21,7 +21,7 @@ mod survey;
 mod tests;
 
 pub use bolt::ReadAt;
-pub use database::{CHECKSUM_BYTES, Database, Index, Location};
+pub use database::{CHECKSUM_BYTES, Database, Deletion, Index, Location};
 pub use error::Error;
 pub use form::Form;
 pub use meta::{HEAD_BYTES, declared_size};

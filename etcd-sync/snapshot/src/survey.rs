@@ -19,6 +19,8 @@ const NEWEST_MAX: usize = 64;
 pub struct Survey {
     /// The revision that an etcd would have after restoring the file.
     pub revision: Revision,
+    /// The oldest revision whose state the file has.
+    pub first_revision: Revision,
     /// The prefixes of Kubernetes objects, each with its Namespace `kube-system` if it has one.
     pub prefixes: BTreeMap<String, Option<Location>>,
     /// The values that look like objects and were created last, by the revision of their creation.
@@ -27,7 +29,8 @@ pub struct Survey {
 
 impl Survey {
     pub fn of<R: ReadAt>(database: &Database<R>) -> Result<Survey, Error> {
-        let mut survey = Survey { revision: database.compact_revision()?.max(1), ..Survey::default() };
+        let first_revision = database.compact_revision()?.max(1);
+        let mut survey = Survey { revision: first_revision, first_revision, ..Survey::default() };
         database.for_each_entry(&mut |entry| survey.add(&entry))?;
         // A cluster's prefix can lie below a known one, as `/registry/production/` does.
         let clusters = survey.prefixes.iter().filter(|(_, system)| system.is_some());
@@ -45,9 +48,14 @@ impl Survey {
         Ok(survey)
     }
 
-    fn add(&mut self, Entry { revision, record, location, .. }: &Entry<'_>) {
+    fn add(&mut self, Entry { revision, is_deletion, record, location }: &Entry<'_>) {
         self.revision = self.revision.max(*revision);
         let key = record.key;
+        let prefix = key.strip_suffix(SYSTEM_NAMESPACE.as_bytes()).and_then(|prefix| str::from_utf8(prefix).ok());
+        // No API server deletes this Namespace, so the whole cluster was removed from the etcd.
+        if let Some(prefix) = prefix.filter(|_| *is_deletion) {
+            self.prefixes.remove(prefix);
+        }
         if !looks_like_object(record.value) {
             return;
         }
@@ -55,7 +63,6 @@ impl Survey {
         if self.newest.len() > NEWEST_MAX {
             self.newest.pop_first();
         }
-        let prefix = key.strip_suffix(SYSTEM_NAMESPACE.as_bytes()).and_then(|prefix| str::from_utf8(prefix).ok());
         if let Some(prefix) = prefix.filter(|prefix| prefix.ends_with('/') && !prefix.starts_with("/etcd-sync/")) {
             self.prefixes.insert(prefix.to_owned(), Some(*location));
         } else if let Some(known) = KNOWN_PREFIXES.iter().find(|known| key.starts_with(known.as_bytes()))

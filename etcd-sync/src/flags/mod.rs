@@ -7,4 +7,5 @@ pub mod output;
 pub mod procedure;
 pub mod readiness;
 pub mod restart;
+pub mod space;
 pub mod values;

@@ -14,6 +14,7 @@ use tokio::time::sleep;
 use tracing::warn;
 
 use crate::fence::{Collected, Fence, Outcome, Write};
+use crate::space::{SpaceGuard, growth};
 
 /// The time that controllers get to finish deletions that they have begun. The garbage collector acts within two seconds.
 pub const SETTLE_TIME: Duration = Duration::from_secs(4);
@@ -30,6 +31,8 @@ pub struct Writer<'a, F> {
     pub scope: &'a Scope,
     pub items: &'a [Item],
     pub fence: &'a F,
+    /// The guard of a cluster that serves.
+    pub space: Option<&'a SpaceGuard<'a>>,
 }
 
 impl<F: Fence> Writer<'_, F> {
@@ -63,6 +66,9 @@ impl<F: Fence> Writer<'_, F> {
         let mut may_be_written = false;
         loop {
             let writes = self.fence.prepare(&pending).await?;
+            if let Some(space) = self.space {
+                space.admit(growth(writes.iter().map(|write| write.key.len() + write.value.len()))).await?;
+            }
             tries = if writes.len() < pending.len() { 1 } else { tries + 1 };
             let mut rest = &writes[..];
             let Some((failed, error)) = self.send_all(&mut rest).await else { return Ok(()) };

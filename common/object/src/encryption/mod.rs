@@ -175,6 +175,20 @@ impl Keyring {
         }))
     }
 
+    /// The number of the key or plugin that encrypts new values of a resource. `None` if they are not encrypted. `group`
+    /// is empty for the core.
+    pub fn write_key(&self, resource: &str, group: &str) -> Option<usize> {
+        let entry = *self.resources.entries(resource, group)?.first()?;
+        *self.entries[entry].first()?
+    }
+
+    /// Encrypts `plain` for the etcd key `key` with the key of this number. Returns `None` for a KMS plugin, whose data key
+    /// must come from a stored value: see [`Keyring::encrypt_like`].
+    pub fn encrypt(&self, number: usize, key: &[u8], plain: &[u8]) -> Option<Bytes> {
+        let cipher = self.keys.get(number)?;
+        Some([cipher.prefix.as_bytes(), &cipher.cipher.encrypt(key, plain)?].concat().into())
+    }
+
     /// Encrypts `plain` for the etcd key `key` with the provider and the key of another stored value, so that an API
     /// server that reads one also reads the other. If that value is not encrypted, neither is the result. Returns `None`
     /// if it cannot be decrypted.

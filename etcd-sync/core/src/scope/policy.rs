@@ -97,6 +97,13 @@ impl Policy {
         Ok(())
     }
 
+    /// Keeps only the lines with one of these reasons.
+    pub(crate) fn keep_reasons(&mut self, reasons: &[&str]) {
+        for lines in self.by_first_segment.values_mut().chain([&mut self.others]) {
+            lines.retain(|compiled| reasons.contains(&compiled.line.reason.as_str()));
+        }
+    }
+
     /// The first line that matches a key, given relative to the Kubernetes prefix. Lines for which `overrides` is true
     /// are skipped.
     pub(crate) fn find(&self, relative: &[u8], overrides: impl Fn(MatchLevel) -> bool) -> Option<&Line> {

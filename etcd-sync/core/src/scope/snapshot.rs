@@ -9,7 +9,20 @@ use super::{EXCLUDED_NAMESPACES, OWN_NAMES, Scope, sorted};
 /// Plain keys that are never restored: k3s's and RKE2's encrypted certificates, and the API server's compactor.
 const RESERVED_KEYS: [&str; 2] = ["/bootstrap/*", "compact_rev_key"];
 
+/// The labels of the local profiles whose objects are transient, or are maintained by the control plane itself.
+const TRANSIENT: [&str; 8] =
+    ["allocator", "apiserver_identity", "cluster_ca", "event", "lease_holder", "node_identity", "pod", "request"];
+
 impl Scope {
+    /// Like [`Scope::for_snapshot`], for the cluster that the snapshot was taken from. Objects that must only not reach
+    /// a standby are in scope, and transient ones are not.
+    pub fn for_own_snapshot(&self, prefixes: &[String], namespaces: &[String]) -> Scope {
+        let mut scope = self.clone();
+        scope.rules.retain(Rule::includes);
+        scope.policy.keep_reasons(&TRANSIENT);
+        scope.for_snapshot(prefixes, namespaces)
+    }
+
     /// A copy of this scope with the Kubernetes `prefixes` of a snapshot, and with the selected `namespaces` even if they
     /// are excluded. All other keys are plain. It decides about keys, but its ranges and fingerprint remain the link's.
     pub fn for_snapshot(&self, prefixes: &[String], namespaces: &[String]) -> Scope {

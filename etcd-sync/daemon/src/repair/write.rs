@@ -50,7 +50,7 @@ async fn write(history: &History<'_>, damaged: &[Damaged]) -> Result<Vec<Damaged
     let History { standby, scope, encryption, .. } = *history;
     let items: Vec<Item> = damaged.iter().map(|one| Item::new(scope, &encryption.keyring, &one.before)).collect();
     let fence = Repair { history, damaged, skipped: Mutex::default() };
-    let writer = Writer { etcd: standby, scope, items: &items, fence: &fence };
+    let writer = Writer { etcd: standby, scope, items: &items, fence: &fence, space: None };
     writer.write(&Vec::from_iter(0..items.len())).await.context("some keys were not repaired")?;
     let skipped = fence.skipped();
     Ok(skipped.iter().filter(|(_, why)| **why == Skip::TooLarge).map(|(&index, _)| damaged[index].clone()).collect())

@@ -105,6 +105,11 @@ pub fn revision_text(revision: PrimaryRevision, history_ms: Option<UnixMs>) -> S
 }
 
 impl When {
+    /// The revision in `revision:N`.
+    pub fn plain_revision(&self) -> Option<PrimaryRevision> {
+        if let Form::Revision(revision, None) = self.form { Some(revision) } else { None }
+    }
+
     /// The time in `revision:N@TIME`.
     pub fn history_ms(&self) -> Option<UnixMs> {
         if let Form::Revision(_, time) = self.form { time.map(unix_ms) } else { None }

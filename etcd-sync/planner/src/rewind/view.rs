@@ -11,6 +11,22 @@ use etcd_sync_core::scope::Scope;
 use serde_json::{Value, json};
 
 use etcd_sync_recovery::object;
+use etcd_sync_recovery::relations::RECLAIM_POLICY;
+
+/// The fields that an export omits. An owner gets a new UID too, so the garbage collector would delete its dependents.
+const SERVER_METADATA: [&str; 9] = [
+    "uid",
+    "resourceVersion",
+    "generation",
+    "creationTimestamp",
+    "deletionTimestamp",
+    "deletionGracePeriodSeconds",
+    "managedFields",
+    "selfLink",
+    "ownerReferences",
+];
+/// With these, the volume controller takes a new claim for one that has lost its volume.
+const BINDING_ANNOTATIONS: [&str; 2] = ["pv.kubernetes.io/bind-completed", "pv.kubernetes.io/bound-by-controller"];
 
 #[derive(Clone, Copy)]
 pub struct Viewer<'a> {
@@ -30,7 +46,7 @@ pub struct Document {
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Omission {
     #[error(
-        "only the name is shown, because the value cannot be decrypted ({0}). Pass the --encryption-config of that time"
+        "only the name is shown, because the value cannot be decrypted ({0}). Pass the --encryption-config of that time, or --snapshot-encryption-config"
     )]
     Undecryptable(Undecryptable),
     #[error("only the metadata is shown, because the rest cannot be decoded: {0}")]
@@ -118,6 +134,31 @@ impl Viewer<'_> {
 }
 
 impl Document {
+    /// Whether this is a volume that names the UID of its claim. If no claim has that UID, the controller releases the
+    /// volume, and may destroy its disk.
+    pub fn is_bound_volume(&self) -> bool {
+        self.content["kind"] == "PersistentVolume" && self.content.pointer("/spec/claimRef/uid").is_some()
+    }
+
+    /// Removes the fields that the server sets, and those that name old UIDs. A volume gets the policy `Retain`.
+    pub fn export(&mut self) {
+        let is_volume = self.content["kind"] == "PersistentVolume";
+        let binding: &[(&str, &[&str])] = match self.content["kind"].as_str() {
+            Some("PersistentVolume") => &[("/spec/claimRef", &["uid", "resourceVersion"])],
+            Some("PersistentVolumeClaim") => &[("/metadata/annotations", &BINDING_ANNOTATIONS)],
+            _ => &[],
+        };
+        let of_every_kind: [(&str, &[&str]); 2] = [("", &["status"]), ("/metadata", &SERVER_METADATA)];
+        for (pointer, names) in of_every_kind.iter().chain(binding) {
+            if let Some(fields) = self.content.pointer_mut(pointer).and_then(Value::as_object_mut) {
+                fields.retain(|name, _| !names.contains(&name.as_str()));
+            }
+        }
+        if let Some(policy) = self.content.pointer_mut(RECLAIM_POLICY.0).filter(|_| is_volume) {
+            *policy = json!("Retain");
+        }
+    }
+
     /// The content as YAML, without control characters.
     pub fn yaml(&self) -> String {
         // YAML has escapes only in double quotes. JSON is valid YAML, and quotes every string.

@@ -20,6 +20,7 @@ use etcd_sync_pair::link::snapshot::{applied_scope, read_snapshot};
 use etcd_sync_planner::restore::{RestoreRefusal, State};
 use etcd_sync_planner::write_back::plan::NO_ADMISSION;
 use etcd_sync_state::saved::FileHeader;
+use etcd_sync_write_back::{SpaceEstimate, SpaceGuard};
 
 use self::discard::DiscardSaved;
 use self::flags::{RestoreConfig, RestoreSource};
@@ -57,6 +58,7 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Ending> {
         superseded: &source.superseded,
         markers: &source.markers,
         allow_unproved_encryption: options.allow_unproved_encryption,
+        space: source.is_for_primary.then(|| SpaceGuard::new(&pair.standby, options.space.quota_backend_bytes)),
         states: Default::default(),
         has_conflict: Default::default(),
     };
@@ -88,23 +90,30 @@ struct Restore<'a> {
     logs_keys: bool,
 }
 
-impl Change for Restore<'_> {
+struct Facts {
     /// The obstacle that the checks have found. It is reported after the plan.
-    type Facts = Option<Error>;
+    obstacle: Option<Error>,
+    space: Option<SpaceEstimate>,
+}
+
+impl Change for Restore<'_> {
+    type Facts = Facts;
     type Plan = RestoreReport;
 
     const ON_REFUSAL: Option<&'static str> = Some(NOT_RESTORED);
 
-    async fn read(&self) -> Result<Option<Error>> {
+    async fn read(&self) -> Result<Facts> {
         self.restorer.plan().await?;
-        Ok(Box::pin(self.restorer.check()).await.err())
+        let obstacle = Box::pin(self.restorer.check()).await.err();
+        Ok(Facts { obstacle, space: self.restorer.estimate_space().await? })
     }
 
-    fn decide(&self, _: &Option<Error>) -> Result<RestoreReport> {
+    fn decide(&self, facts: &Facts) -> Result<RestoreReport> {
         Ok(RestoreReport {
             file: self.source.head.clone(),
             origins: self.source.values.origins(),
             plan: self.restorer.report(),
+            space: facts.space,
             result: None,
             cleared: 0,
             limit: self.options.limit,
@@ -117,14 +126,17 @@ impl Change for Restore<'_> {
         if source.is_for_primary && source.items.iter().any(|item| restorer.scope.split(&item.key).is_some()) {
             text += &common_text::wrap(NO_ADMISSION, "NOTE: ", "      ");
         }
-        text + &source.title() + &report.plan.text(report.limit)
+        text += &(source.title() + &report.plan.text(report.limit));
+        text.extend(report.space.map(|space| common_text::wrap(&space.text(), "", "")));
+        text
     }
 
-    async fn question(&self, obstacle: &mut Option<Error>, _: &RestoreReport) -> Result<Option<Question>> {
+    async fn question(&self, facts: &mut Facts, _: &RestoreReport) -> Result<Option<Question>> {
         let Restore { restorer, source, .. } = self;
-        if let Some(obstacle) = obstacle.take() {
+        if let Some(obstacle) = facts.obstacle.take() {
             return Err(obstacle);
         }
+        facts.space.iter().try_for_each(SpaceEstimate::check).or_else(refuse)?;
         let count = restorer.with_state(|state| matches!(state, State::Absent | State::Reverted)).len() as u64;
         let postponed = restorer.with_state(|state| matches!(state, State::AwaitsPromotion | State::Skipped(_)));
         if count == 0 && postponed.is_empty() && source.head.is_none() && !source.items.is_empty() {
@@ -133,10 +145,11 @@ impl Change for Restore<'_> {
         Ok((count > 0).then(|| Question::for_keys(count, "restore them")))
     }
 
-    async fn execute(&self, _: Option<Error>, report: &mut RestoreReport) -> Result<Outcome> {
+    async fn execute(&self, _: Facts, report: &mut RestoreReport) -> Result<Outcome> {
         let Restore { restorer, source, .. } = self;
         // The cluster may have changed while the prompt waited.
         Box::pin(restorer.check()).await?;
+        restorer.estimate_space().await?.iter().try_for_each(SpaceEstimate::check).or_else(refuse)?;
         let written = Box::pin(restorer.restore(&source.order)).await;
         let is_good = report.result.insert(restorer.report()).is_good();
         if self.logs_keys {

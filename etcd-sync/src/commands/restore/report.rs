@@ -4,6 +4,7 @@ use common_text::count;
 use etcd_sync_planner::restore::origins::{OriginJson, Origins};
 use etcd_sync_planner::restore::{Report as Tally, StateJson};
 use etcd_sync_state::saved::FileHeader;
+use etcd_sync_write_back::SpaceEstimate;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -15,6 +16,7 @@ pub(super) struct RestoreReport {
     /// The runs that saved the values in etcd.
     pub origins: Origins,
     pub plan: Tally,
+    pub space: Option<SpaceEstimate>,
     pub result: Option<Tally>,
     /// The number of restored values that are no longer saved.
     pub cleared: u64,
@@ -36,6 +38,7 @@ impl Report for RestoreReport {
         to_json(RestoreJson {
             file: self.file.as_ref(),
             plan: self.plan.json(),
+            space: self.space,
             closed: self.plan.undecryptable(),
             refused: SetOnFailure,
             error: SetOnFailure,
@@ -87,6 +90,7 @@ impl Report for DiscardReport {
 struct RestoreJson<'a> {
     file: Option<&'a FileHeader>,
     plan: Vec<StateJson<'a>>,
+    space: Option<SpaceEstimate>,
     closed: u64,
     refused: SetOnFailure,
     error: SetOnFailure,

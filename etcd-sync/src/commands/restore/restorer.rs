@@ -17,7 +17,9 @@ use etcd_sync_planner::restore::{Item, Report, State, check_role, fenced};
 use etcd_sync_planner::write_back::Selection;
 use etcd_sync_planner::write_back::plan::{Candidate, Options, Plan, PrimaryFacts};
 use etcd_sync_recovery::families;
-use etcd_sync_write_back::{Collected, Fence, Outcome, Sent, Write, Writer, put_if_unchanged};
+use etcd_sync_write_back::{
+    Collected, Fence, Outcome, Sent, SpaceEstimate, SpaceGuard, Write, Writer, growth, put_if_unchanged,
+};
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 
 use super::saved_values::SavedValues;
@@ -41,6 +43,8 @@ pub(super) struct Restorer<'a> {
     pub superseded: &'a [bool],
     pub markers: &'a HashMap<Bytes, Marker>,
     pub allow_unproved_encryption: bool,
+    /// The guard of a primary's space.
+    pub space: Option<SpaceGuard<'a>>,
     /// The planned action or the result for each item.
     pub states: RefCell<Vec<State>>,
     /// A key has changed since the last checks, so the objects that need it must be checked again.
@@ -89,9 +93,24 @@ impl Restorer<'_> {
         plan.refusal(scope, keyring, &facts, self.allow_unproved_encryption).map_or(Ok(()), refuse)
     }
 
+    /// Estimates the space that the planned keys need on a primary.
+    pub(super) async fn estimate_space(&self) -> Result<Option<SpaceEstimate>> {
+        let planned = self.with_state(is_planned);
+        let Some(space) = self.space.as_ref().filter(|_| !planned.is_empty()) else { return Ok(None) };
+        let size = |index| self.values.read(index).map(|kv| kv.key.len() + kv.value.len());
+        let sizes: Vec<usize> = planned.into_iter().map(size).collect::<Result<_, _>>()?;
+        Ok(Some(space.estimate(growth(sizes)).await))
+    }
+
     /// Restores absent keys and reverted edits. `order` describes the same keys as the items.
     pub(super) async fn restore(&self, order: &[families::Item]) -> Result<()> {
-        let writer = Writer { etcd: &self.pair.standby, scope: self.scope, items: order, fence: self };
+        let writer = Writer {
+            etcd: &self.pair.standby,
+            scope: self.scope,
+            items: order,
+            fence: self,
+            space: self.space.as_ref(),
+        };
         writer.write(&self.with_state(is_planned)).await?;
         writer.settle().await
     }

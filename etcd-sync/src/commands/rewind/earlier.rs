@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use common_kms::Encryption;
 use common_text::{count, wrap};
@@ -78,7 +78,11 @@ impl EarlierValues {
     /// The value of one of the [`Self::keys`], with its data key unwrapped.
     pub(super) async fn get(&self, key: &Bytes) -> Result<KeyValue> {
         match &self.values {
-            Values::Snapshot(snapshot, index) => snapshot.read(index[key]).await,
+            // The snapshot may have other keys than the viewer.
+            Values::Snapshot(snapshot, index) => {
+                let kv = snapshot.read(index[key]).await?;
+                Ok(snapshot.decrypt(&kv).unwrap_or(kv))
+            }
             Values::Loaded(loaded) => {
                 let kv = key_value(key, &loaded[key]);
                 self.encryption.unwrap_keys(std::slice::from_ref(&kv)).await;
@@ -99,11 +103,10 @@ impl EarlierValues {
     async fn read_source(config: &Config, target: Option<&Target>, source: &SourceArgs) -> Result<EarlierValues> {
         let encryption = config.encryption()?;
         let mut selection = Selection::from(&source.selection);
-        if let Some(path) = source.file()
-            && let Some(mut snapshot) = OpenSnapshot::open(config, &encryption, path, selection.clone()).await?
-        {
+        if let Some(mut snapshot) = OpenSnapshot::of_source(config, &encryption, source).await? {
+            snapshot.ensure_one_cluster()?;
             if let Some(target) = target {
-                snapshot.identify(target).await?;
+                snapshot.identify(target, &encryption).await?;
             }
             let index = snapshot.selected()?;
             return Ok(EarlierValues {
@@ -145,6 +148,10 @@ pub(super) async fn read_offer(
     source: &SourceArgs,
     is_unattended: bool,
 ) -> Result<Offer> {
+    ensure!(
+        source.from.is_none() || source.to.is_none(),
+        "--to works with the undo log or with a snapshot, but not with saved values. Omit --to or --from"
+    );
     let selection = Selection::from(&source.selection);
     let live = || target.context("this source needs the clusters");
     let mut offer = match (source.file(), &source.from) {

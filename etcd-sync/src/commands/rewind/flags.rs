@@ -13,6 +13,7 @@ use etcd_sync_planner::write_back::Selection;
 
 use crate::flags::confirm::ConfirmArgs;
 use crate::flags::output::{FileOrStdout, TableOutput, file_or_stdout, limit};
+use crate::flags::space::SpaceArgs;
 use crate::flags::values::key;
 
 const SELECTION: &str = "Selection (a key must match every flag, and one entry of each list)";
@@ -27,7 +28,7 @@ pub enum RewindArgs {
     /// Print earlier objects as YAML.
     ///
     /// They come from a snapshot, the undo log or saved values. A file needs no server.
-    Show(ViewArgs),
+    Show(ShowArgs),
     /// Compare earlier objects with the live primary.
     ///
     /// Lines with + are those that a restore would bring back.
@@ -53,6 +54,9 @@ pub struct ListArgs {
     pub from: Option<PathBuf>,
 
     #[command(flatten)]
+    pub snapshot: SnapshotArgs,
+
+    #[command(flatten)]
     pub selection: SelectionArgs,
 
     /// Output format
@@ -71,7 +75,8 @@ pub struct SourceArgs {
     /// The moment whose objects are taken.
     ///
     /// A duration (10m), a local or RFC 3339 time (14:02:10), or revision:N of the primary. While the brake is on, the
-    /// default is the objects that it counted, each with its last value.
+    /// default is the objects that it counted, each with its last value. A snapshot has only revisions, which `rewind list
+    /// --from` shows.
     #[arg(long, value_name = "WHEN", help_heading = SELECTION)]
     pub to: Option<When>,
 
@@ -83,13 +88,46 @@ pub struct SourceArgs {
 
     /// Take a snapshot or saved values instead.
     ///
-    /// An etcd snapshot, also compressed or in an archive; a file that a command has saved; or `saved` for the values in
-    /// the etcd of either cluster. Without a selection, only lost writes and the values that a rewind removed are restored.
-    #[arg(long, value_name = "FILE|saved", conflicts_with_all = ["to", "until"], help_heading = SELECTION)]
+    /// An etcd snapshot, also compressed, in an archive, or as `-` on stdin; the data directory of a stopped etcd; a file
+    /// that a command has saved; or `saved` for the values in the etcd of either cluster. Without a selection, only lost
+    /// writes and the values that a rewind removed are restored.
+    #[arg(long, value_name = "FILE|saved", conflicts_with = "until", help_heading = SELECTION)]
     pub from: Option<PathBuf>,
 
     #[command(flatten)]
+    pub snapshot: SnapshotArgs,
+
+    #[command(flatten)]
     pub selection: SelectionArgs,
+}
+
+/// The way in which a snapshot is read.
+#[derive(Clone, Debug, Args)]
+pub struct SnapshotArgs {
+    /// EncryptionConfiguration of the snapshot's time.
+    ///
+    /// A restore decrypts the values with it, and encrypts them again as --encryption-config prescribes. Default: the
+    /// file of --encryption-config.
+    #[arg(long, value_name = "FILE", help_heading = "Snapshot")]
+    pub snapshot_encryption_config: Option<PathBuf>,
+
+    /// Read a snapshot whose checksum is wrong
+    #[arg(long, switch = false, help_heading = "Snapshot", hide_short_help = true)]
+    pub skip_hash_check: bool,
+}
+
+/// `etcd-sync rewind show`.
+#[derive(Clone, Debug, Args)]
+pub struct ShowArgs {
+    #[command(flatten)]
+    pub view: ViewArgs,
+
+    /// Print objects that kubectl can apply.
+    ///
+    /// It implies --show-values, and omits the UIDs, the owners and the fields that the server sets. A volume gets
+    /// the policy Retain.
+    #[arg(long, switch = false, help_heading = "Output")]
+    pub export: bool,
 }
 
 /// `etcd-sync rewind show` and `etcd-sync rewind diff`.
@@ -164,7 +202,8 @@ pub struct RestoreArgs {
 
     /// Also restore another cluster's volumes and Machines.
     ///
-    /// Use it only if the snapshot's cluster is gone for good. Otherwise two clusters would control them.
+    /// Use it only if the snapshot's cluster is gone for good. Otherwise two clusters would control them. The volumes get
+    /// the policy Retain.
     #[arg(long, switch = false, help_heading = "Guards", hide_short_help = true)]
     pub other_cluster_gone: bool,
 
@@ -186,6 +225,9 @@ pub struct RestoreArgs {
     /// a pod, whose files do not last, the default is etcd (see `rewind restore --from saved`).
     #[arg(long, value_name = "FILE|-", value_parser = file_or_stdout, help_heading = "Guards")]
     pub backup: Option<FileOrStdout>,
+
+    #[command(flatten)]
+    pub space: SpaceArgs,
 
     #[command(flatten)]
     pub confirm: ConfirmArgs,
@@ -248,8 +290,8 @@ impl RewindArgs {
         let live = |source: &SourceArgs| NeedsEtcd { primary: true, standby: source.file().is_none() };
         match self {
             RewindArgs::List(list) => NeedsEtcd { primary: false, standby: list.from.is_none() },
-            RewindArgs::Show(show) if show.source.file().is_some() => NeedsEtcd { primary: false, standby: false },
-            RewindArgs::Show(view) | RewindArgs::Diff(view) => live(&view.source),
+            RewindArgs::Show(show) if show.view.source.file().is_some() => NeedsEtcd { primary: false, standby: false },
+            RewindArgs::Show(ShowArgs { view, .. }) | RewindArgs::Diff(view) => live(&view.source),
             RewindArgs::Restore(restore) => live(&restore.source),
         }
     }
@@ -262,7 +304,9 @@ impl RewindArgs {
     pub fn output(&self) -> TableOutput {
         match self {
             RewindArgs::List(list) => list.output,
-            RewindArgs::Show(view) | RewindArgs::Diff(view) if view.output == ViewOutput::Json => TableOutput::Json,
+            RewindArgs::Show(ShowArgs { view, .. }) | RewindArgs::Diff(view) if view.output == ViewOutput::Json => {
+                TableOutput::Json
+            }
             RewindArgs::Show(_) | RewindArgs::Diff(_) => TableOutput::Table,
             RewindArgs::Restore(restore) => restore.confirm.output,
         }

@@ -1,28 +1,41 @@
 //! `etcd-sync rewind list --from`.
 
+use std::cmp::Reverse;
 use std::path::Path;
 
 use anyhow::{Context, Result};
 use common_text::wrap;
 use etcd_sync_config::Config;
+use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_planner::rewind::inventory::{Inventory, InventoryJson};
+use etcd_sync_planner::text::section;
 use serde::Serialize;
 use serde_json::Value;
 
 use super::flags::ListArgs;
-use super::snapshot::OpenSnapshot;
+use super::snapshot::{OpenSnapshot, Request};
 use super::source::SnapshotFacts;
 use crate::output::{Ending, Outcome, Report, to_json};
 
 struct SnapshotReport {
     facts: SnapshotFacts,
     inventory: Inventory,
+    deleted: Vec<DeletedKey>,
     notes: Vec<String>,
     limit: usize,
 }
 
+/// A deleted key whose value is not compacted.
+#[derive(Serialize)]
+struct DeletedKey {
+    key: String,
+    /// The last revision before its deletion began.
+    revision: Revision,
+}
+
 pub(super) async fn run(config: &Config, file: &Path, options: &ListArgs) -> Result<Ending> {
-    let snapshot = OpenSnapshot::open(config, &config.encryption()?, file, (&options.selection).into()).await?.context(
+    let request = Request { path: file, to: None, options: &options.snapshot, selection: (&options.selection).into() };
+    let snapshot = OpenSnapshot::open(config, &config.encryption()?, request).await?.context(
         "--from needs a regular file with an etcd snapshot, as `etcdctl snapshot save` writes it. For saved values, use \
          `etcd-sync rewind show`",
     )?;
@@ -30,12 +43,36 @@ pub(super) async fn run(config: &Config, file: &Path, options: &ListArgs) -> Res
     for key in snapshot.selected()?.keys() {
         inventory.add(&snapshot.scope, key);
     }
+    let deleted = deleted_keys(&snapshot).await?;
     let mut notes = snapshot.facts.notes();
     notes.extend(options.since.as_ref().map(|_| "--since has no effect on a snapshot.".to_owned()));
     Ok(Ending::new(
-        SnapshotReport { facts: snapshot.facts, inventory, notes, limit: options.limit },
+        SnapshotReport { facts: snapshot.facts, inventory, deleted, notes, limit: options.limit },
         Ok(Outcome::Success),
     ))
+}
+
+/// The selected keys that a restore at an earlier revision can bring back. The last deletion comes first.
+async fn deleted_keys(snapshot: &OpenSnapshot) -> Result<Vec<DeletedKey>> {
+    let is_wanted = |key: &[u8]| snapshot.selection.matches(&snapshot.scope, key) && !snapshot.is_transient_key(key);
+    let mut deleted = Vec::new();
+    for (key, deletion) in snapshot.file.deletions(is_wanted)? {
+        let mut began = deletion.revision;
+        for location in deletion.values.into_iter().rev() {
+            let kv = snapshot.read(location).await?;
+            // Finalizers keep an object for a while after its deletion has begun.
+            if snapshot.header(&kv).is_some_and(|header| header.deleting) {
+                began = kv.mod_revision;
+                continue;
+            }
+            if began > snapshot.file.survey.first_revision && kv.lease == 0 && !snapshot.is_transient(&kv) {
+                deleted.push(DeletedKey { key: printable(&key), revision: began - 1 });
+            }
+            break;
+        }
+    }
+    deleted.sort_by_key(|deleted| Reverse(deleted.revision));
+    Ok(deleted)
 }
 
 impl Report for SnapshotReport {
@@ -45,11 +82,22 @@ impl Report for SnapshotReport {
             text += &wrap(&format!("Its objects are below {}.", self.facts.prefixes.join(" and ")), "", "");
         }
         text.extend(self.notes.iter().map(|note| wrap(note, "NOTE: ", "      ")));
-        text + &self.inventory.text(self.limit)
+        text += &self.inventory.text(self.limit);
+        if !self.deleted.is_empty() {
+            let line = |deleted: &DeletedKey| format!("--to revision:{}  {}", deleted.revision, deleted.key);
+            let heading = "deleted, but still in the file. Each line has the flag that shows or restores its key:";
+            text += &format!("\n{}", section(heading, &Vec::from_iter(self.deleted.iter().map(line)), self.limit));
+        }
+        text
     }
 
     fn json(&self) -> Value {
-        to_json(SnapshotJson { inventory: self.inventory.json(), snapshot: &self.facts, notes: &self.notes })
+        to_json(SnapshotJson {
+            inventory: self.inventory.json(),
+            snapshot: &self.facts,
+            deleted: &self.deleted,
+            notes: &self.notes,
+        })
     }
 }
 
@@ -59,5 +107,6 @@ struct SnapshotJson<'a> {
     #[serde(flatten)]
     inventory: InventoryJson<'a>,
     snapshot: &'a SnapshotFacts,
+    deleted: &'a [DeletedKey],
     notes: &'a [String],
 }

@@ -1,6 +1,7 @@
 //! `etcd-sync rewind`: lists the primary's recent changes, and shows, compares and restores earlier objects.
 
 mod changes;
+mod convert;
 mod diff;
 mod earlier;
 pub mod flags;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
-use common_text::{count, escape, quoted, wrap};
+use common_text::{count, wrap};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::fence::is_standby;
@@ -19,6 +19,7 @@ use etcd_sync_planner::write_back::plan::{
 use etcd_sync_recovery::object::key_value;
 use etcd_sync_state::saved::{Location, SavedBy};
 use etcd_sync_undo_log::Moment;
+use etcd_sync_write_back::{SpaceEstimate, SpaceGuard, growth};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -50,12 +51,17 @@ enum RewindRestoreRefusal {
     #[error("the snapshot is not known to be of this cluster. If it is the right file, pass --accept-other-cluster")]
     OtherCluster,
     #[error(
-        "no live value shows that the API servers can decrypt {key} as the snapshot has it. The safe way is to create such \
-         objects with kubectl, with new UIDs, and then to repeat this command:\n\n    {}\n\nOnly if every API server \
-         still has that very key, pass --allow-unproved-encryption. After a key rotation, that makes the whole resource unreadable",
-        commands.join("\n    ")
+        "no live value shows that the API servers can read {0} as it would be written. Pass their present \
+         EncryptionConfiguration as --encryption-config, and that of the snapshot as --snapshot-encryption-config. If no \
+         object of that resource has the present key yet, first create one with kubectl. Only if every API server has \
+         that very key, pass --allow-unproved-encryption. With a wrong key, the whole resource becomes unreadable"
     )]
-    UnprovedEncryption { key: String, commands: Vec<String> },
+    UnprovedEncryption(String),
+    #[error(
+        "{key} cannot be decrypted ({why}). Pass the EncryptionConfiguration of the snapshot's time as \
+         --snapshot-encryption-config, and the present one as --encryption-config"
+    )]
+    Undecryptable { key: String, why: String },
 }
 
 #[derive(Default)]
@@ -70,6 +76,7 @@ struct RestoreReport {
     protect_disks: Vec<String>,
     /// The plan before any section was declined. It is encoded, because the restore changes it.
     plan: Option<Vec<ItemJson>>,
+    space: Option<SpaceEstimate>,
     saved_in: Option<Location>,
     /// The plan, with the result for each object.
     result: Option<(Plan, Arc<Scope>)>,
@@ -93,6 +100,7 @@ impl Report for RestoreReport {
             paused_kinds,
             protect_disks,
             plan: plan.as_deref(),
+            space: self.space,
             refused: SetOnFailure,
             error: SetOnFailure,
             saved_in: saved_in.as_ref(),
@@ -130,9 +138,10 @@ async fn restore(config: &Config, options: &RestoreArgs, report: &mut RestoreRep
         options.allow_unproved_encryption,
     ) {
         Some(WriteBackRefusal::KeyNotInUse { key }) if offer.snapshot.is_some() => {
-            let selections = plan.select_unproved(scope, keyring, &facts.samples);
-            let commands = selections.iter().map(|selection| create_command(config, options, selection)).collect();
-            refuse(RewindRestoreRefusal::UnprovedEncryption { key, commands })
+            refuse(RewindRestoreRefusal::UnprovedEncryption(key))
+        }
+        Some(WriteBackRefusal::Undecryptable { key, why }) if offer.snapshot.is_some() => {
+            refuse(RewindRestoreRefusal::Undecryptable { key, why })
         }
         harm => harm.map_or(Ok(()), refuse),
     };
@@ -144,8 +153,13 @@ async fn restore(config: &Config, options: &RestoreArgs, report: &mut RestoreRep
     let planned = plan.planned().count() as u64;
     if planned == 0 {
         show("Nothing to restore.\n");
+        return Ok(outcome(&plan));
     }
-    if planned == 0 || options.confirm.dry_run {
+    let space = SpaceGuard::new(&target.pair.primary, options.space.quota_backend_bytes);
+    let estimate = report.space.insert(space.estimate(planned_growth(&plan, &target, options)).await);
+    show(&wrap(&estimate.text(), "", ""));
+    estimate.check().or_else(refuse)?;
+    if options.confirm.dry_run {
         return Ok(outcome(&plan));
     }
     confirm_target(&target, options)?;
@@ -157,9 +171,10 @@ async fn restore(config: &Config, options: &RestoreArgs, report: &mut RestoreRep
     }
     let facts = primary.check(&mut plan, facts).await.context(UNREADABLE)?;
     check_safety(&plan, &facts)?;
+    space.estimate(planned_growth(&plan, &target, options)).await.check().or_else(refuse)?;
     report.saved_in = save_replaced(config, &target, &plan, options).await?;
     let (plan, _) = report.result.insert((plan, Arc::clone(scope)));
-    write(&target, scope, keyring, plan).await?;
+    write(&target, &space, scope, keyring, plan).await?;
     if let Err(error) = from_saved::delete_restored(&offer.entries, plan).await {
         tracing::warn!(error = format!("{error:#}"), "the restored values also stay among the saved ones");
     }
@@ -173,29 +188,13 @@ async fn read_source(
     target: &Target,
     options: &RestoreArgs,
 ) -> Result<(Offer, Arc<Scope>, Selection)> {
-    let selection = Selection::from(&options.source.selection);
-    if let Some(path) = options.source.file()
-        && let Some(snapshot) = OpenSnapshot::open(config, encryption, path, selection.clone()).await?
-    {
-        let scope = Arc::clone(&snapshot.scope);
-        let selection = snapshot.selection.clone();
-        return Ok((from_snapshot::read(snapshot, target, options).await?, scope, selection));
+    if let Some(mut snapshot) = OpenSnapshot::of_source(config, encryption, &options.source).await? {
+        let offer = from_snapshot::read(&mut snapshot, target, encryption, options).await?;
+        return Ok((offer, snapshot.scope, snapshot.selection));
     }
     let is_unattended = options.confirm.yes && !options.confirm.dry_run;
     let offer = read_offer(config, Some(target), &options.source, is_unattended).await?;
-    Ok((offer, Arc::clone(&config.scope), selection))
-}
-
-/// The command that creates objects through the API server, which encrypts them with its present key.
-fn create_command(config: &Config, options: &RestoreArgs, selection: &Selection) -> String {
-    let files = [("from", options.source.file()), ("encryption-config", config.encryption_config.as_deref())];
-    let flags =
-        files.iter().filter_map(|(flag, path)| Some(format!(" --{flag}={}", quoted(&(*path)?.to_string_lossy()))));
-    escape(&format!(
-        "etcd-sync rewind show --show-values{}{} | kubectl create -f -",
-        String::from_iter(flags),
-        selection.flags()
-    ))
+    Ok((offer, Arc::clone(&config.scope), Selection::from(&options.source.selection)))
 }
 
 /// Prints the title of the plan with all notes.
@@ -254,6 +253,13 @@ fn show_plan(plan: &Plan, scope: &Scope, report: &mut RestoreReport) {
     report.plan = Some(plan.json());
     report.paused_kinds = plan.paused_kinds.clone();
     report.protect_disks = plan.protecting_commands();
+}
+
+/// The growth of the target by the planned values, and by the replaced ones if they are saved there.
+fn planned_growth(plan: &Plan, target: &Target, options: &RestoreArgs) -> u64 {
+    let saves_in_target = options.in_pod && options.backup.is_none() && !target.has_standby();
+    let saved = plan.planned().filter_map(|item| item.current.as_ref()).filter(|_| saves_in_target);
+    growth(plan.planned().map(|item| &item.earlier).chain(saved).map(|kv| kv.key.len() + kv.value.len()))
 }
 
 /// Saves the present values of the planned keys. In a pod, they go to the standby's etcd, or else to the target's.
@@ -355,6 +361,7 @@ struct RestoreJson<'a> {
     paused_kinds: &'a [String],
     protect_disks: &'a [String],
     plan: Option<&'a [ItemJson]>,
+    space: Option<SpaceEstimate>,
     refused: SetOnFailure,
     error: SetOnFailure,
     saved_in: Option<&'a Location>,

@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::earlier::EarlierValues;
-use super::flags::{ViewArgs, ViewOutput};
+use super::flags::{ShowArgs, ViewArgs, ViewOutput};
 use super::target::Target;
 use crate::output::{Ending, Outcome, Report, remark, show, to_json};
 
@@ -21,7 +21,8 @@ struct ShowReport {
     notes: Vec<String>,
 }
 
-pub(super) async fn run(config: &Config, options: &ViewArgs) -> Result<Ending> {
+pub(super) async fn run(config: &Config, ShowArgs { view, export }: &ShowArgs) -> Result<Ending> {
+    let options = &ViewArgs { show_values: view.show_values || *export, ..view.clone() };
     let target = match options.source.file() {
         Some(_) => None,
         None => Some(Target::find(config).await?),
@@ -35,8 +36,13 @@ pub(super) async fn run(config: &Config, options: &ViewArgs) -> Result<Ending> {
     let mut is_complete = !values.is_incomplete;
     // The first key and the number of keys, for each reason.
     let mut omissions: BTreeMap<String, (String, u64)> = BTreeMap::new();
+    let mut bound_volumes = 0;
     for key in keys {
-        let document = viewer.show(&values.get(key).await?);
+        let mut document = viewer.show(&values.get(key).await?);
+        if *export {
+            document.export();
+        }
+        bound_volumes += u64::from(document.is_bound_volume());
         let mut comment = String::new();
         if let Some(omission) = &document.omission {
             is_complete &= !matches!(omission, Omission::Undecryptable(_));
@@ -53,6 +59,15 @@ pub(super) async fn run(config: &Config, options: &ViewArgs) -> Result<Ending> {
         let note = format!("For {}, such as {first}, {reason}.", count(keys, "object"));
         remark(&wrap(&note, "NOTE: ", "      "));
         report.notes.push(note);
+    }
+    if bound_volumes > 0 {
+        let warning = format!(
+            "Do not apply this output: it has {} with the UID of a claim. A claim that kubectl creates has another UID, so \
+             the controller releases the volume, and may DELETE ITS DISK. Use `etcd-sync rewind restore`, or pass --export.",
+            count(bound_volumes, "volume")
+        );
+        remark(&wrap(&warning, "WARNING: ", "         "));
+        report.notes.push(warning);
     }
     Ok(Ending::new(report, Ok(Outcome::success_if(is_complete))))
 }

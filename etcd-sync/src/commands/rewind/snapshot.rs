@@ -11,50 +11,125 @@ use common_text::{UnixMs, escape};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::Header;
-use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_core::scope::content::{self, Kinds};
+use etcd_sync_core::scope::policy::ADD_ON;
+use etcd_sync_core::scope::{Decision, Reason, Scope};
+use etcd_sync_planner::rewind::time::When;
 use etcd_sync_planner::write_back::Selection;
-use etcd_sync_recovery::object::is_crd;
-use etcd_sync_snapshot_file::{Index, Location, Snapshot};
+use etcd_sync_recovery::object::{self, is_crd};
+use etcd_sync_snapshot_file::{Checksum, Index, Location, Snapshot};
 
+use super::flags::{SnapshotArgs, SourceArgs};
 use super::source::SnapshotFacts;
 use super::target::Target;
+use crate::output::refuse;
 
 /// The end of the year 9999, after which a time cannot be printed.
 const LAST_SECOND: u64 = 253_402_300_799;
 
+#[derive(Debug, thiserror::Error)]
+#[error("the snapshot has several clusters. Choose one with --prefix, such as {0}")]
+struct SeveralClusters(String);
+
 pub(super) struct OpenSnapshot {
     pub file: Snapshot,
     pub scope: Arc<Scope>,
+    /// The scope for any cluster.
+    portable_scope: Arc<Scope>,
+    /// The scope for the cluster that the snapshot was taken from.
+    own_scope: Arc<Scope>,
     /// The operator's selection, with the names from the snapshot's CRDs.
     pub selection: Selection,
     pub facts: SnapshotFacts,
-    encryption: Encryption,
+    /// The keys of the snapshot's values.
+    pub encryption: Encryption,
+}
+
+/// The flags that name a snapshot and the objects in it.
+pub(super) struct Request<'a> {
+    pub path: &'a Path,
+    pub to: Option<&'a When>,
+    pub options: &'a SnapshotArgs,
+    pub selection: Selection,
 }
 
 impl OpenSnapshot {
+    /// Returns `None` if the source is no snapshot. `live` has the keys of `--encryption-config`.
+    pub(super) async fn of_source(config: &Config, live: &Encryption, source: &SourceArgs) -> Result<Option<Self>> {
+        let Some(path) = source.file() else { return Ok(None) };
+        let selection = Selection::from(&source.selection);
+        OpenSnapshot::open(config, live, Request { path, to: source.to.as_ref(), options: &source.snapshot, selection })
+            .await
+    }
+
     /// Returns `None` if the file is no snapshot.
-    pub(super) async fn open(
-        config: &Config,
-        encryption: &Encryption,
-        path: &Path,
-        selection: Selection,
-    ) -> Result<Option<Self>> {
-        let file = Snapshot::open(path).with_context(|| format!("cannot read {}", escape(&path.to_string_lossy())))?;
+    pub(super) async fn open(config: &Config, live: &Encryption, request: Request<'_>) -> Result<Option<Self>> {
+        let Request { path, to, options, selection } = request;
+        let unreadable = || format!("cannot read {}", display_name(path));
+        let file = Snapshot::open(path, options.skip_hash_check).with_context(unreadable)?;
         let Some(mut file) = file else { return Ok(None) };
+        if let Some(to) = to {
+            let revision = to.plain_revision().context(
+                "a snapshot has no times, so --to needs revision:N. `etcd-sync rewind list --from FILE` shows the revisions",
+            )?;
+            file.go_back_to(revision.get()).with_context(unreadable)?;
+        }
+        let encryption = match &options.snapshot_encryption_config {
+            Some(path) => Encryption::load(Some(path)).context("--snapshot-encryption-config cannot be used")?,
+            None => live.clone(),
+        };
         file.survey.prefixes.retain(|prefix, system| system.is_some() || !contradicts(&config.scope, prefix));
         let prefixes = Vec::from_iter(file.survey.prefixes.keys().cloned());
         let scope = Arc::new(config.scope.for_snapshot(&prefixes, &selection.namespaces));
+        let own_scope = Arc::new(config.scope.for_own_snapshot(&prefixes, &selection.namespaces));
         let facts = SnapshotFacts {
             revision: file.survey.revision,
-            has_checksum: file.has_checksum(),
+            has_checksum: file.checksum != Checksum::Absent,
+            has_wrong_checksum: file.checksum == Checksum::Wrong,
             prefixes: prefixes.iter().map(|prefix| escape(prefix)).collect(),
             newest_object_ms: None,
             other_cluster: None,
         };
-        let mut snapshot = OpenSnapshot { file, scope, selection, facts, encryption: encryption.clone() };
+        let mut snapshot =
+            OpenSnapshot { file, portable_scope: Arc::clone(&scope), scope, own_scope, selection, facts, encryption };
         snapshot.facts.newest_object_ms = snapshot.newest_object_ms().await?;
         snapshot.complete_selection(&config.scope).await?;
         Ok(Some(snapshot))
+    }
+
+    /// Refuses a selection that could mix the objects of several clusters.
+    pub(super) fn ensure_one_cluster(&self) -> Result<()> {
+        match self.cluster_prefixes().nth(1) {
+            Some(second) if self.selection.below.is_empty() => refuse(SeveralClusters(escape(second))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether a key must not return even to the cluster that had it, as a pod or an Event.
+    pub(super) fn is_transient_key(&self, key: &[u8]) -> bool {
+        let is_present_state = match self.portable_scope.decide(key) {
+            Decision::Out(Reason::ClusterLocal { reason: "catalog", .. }) => true,
+            // Network plugins keep their allocations of addresses in such objects.
+            Decision::Out(Reason::ClusterLocal { reason: ADD_ON | "platform", .. }) => {
+                object::name(&self.scope, key).is_some_and(|name| name.group.is_some() && name.namespace.is_none())
+                    && !is_crd(&self.scope, key)
+            }
+            _ => false,
+        };
+        is_present_state
+            || !matches!(self.own_scope.decide(key), Decision::InScope | Decision::Out(Reason::ExcludedNamespace(_)))
+    }
+
+    /// Like [`Self::is_transient_key`], but it also looks at the value.
+    pub(super) fn is_transient(&self, kv: &KeyValue) -> bool {
+        self.is_transient_key(&kv.key)
+            || content::is_filtered(&self.own_scope, &Kinds::default(), &self.encryption.keyring, kv)
+    }
+
+    /// The decrypted object. `None` for a plain key, and for a value that cannot be decrypted.
+    pub(super) fn decrypt(&self, kv: &KeyValue) -> Option<KeyValue> {
+        self.scope.split(&kv.key)?;
+        Some(KeyValue { value: self.encryption.keyring.decrypt(&kv.key, &kv.value).ok()?, ..kv.clone() })
     }
 
     pub(super) fn selected(&self) -> Result<Index> {
@@ -74,15 +149,20 @@ impl OpenSnapshot {
     }
 
     /// Records whether the snapshot is of the target. Its standby counts too, because that may be the former primary.
-    pub(super) async fn identify(&mut self, target: &Target) -> Result<()> {
-        let is_same = self.is_of(&target.pair.primary).await?
-            || (target.has_standby() && self.is_of(&target.pair.standby).await?);
+    pub(super) async fn identify(&mut self, target: &Target, live: &Encryption) -> Result<()> {
+        let is_own = self.is_of(&target.pair.primary, live).await?;
+        let is_same = is_own || (target.has_standby() && self.is_of(&target.pair.standby, live).await?);
         self.facts.other_cluster = Some(!is_same);
+        // A prefix alone would also bring back the stale state of network and storage plugins.
+        let Selection { namespaces, kinds, names, .. } = &self.selection;
+        if is_own && !(namespaces.is_empty() && kinds.is_empty() && names.is_empty()) {
+            self.scope = Arc::clone(&self.own_scope);
+        }
         Ok(())
     }
 
     /// Compares the UIDs of `kube-system`. A snapshot of plain keys has nothing to compare.
-    async fn is_of(&self, etcd: &Etcd) -> Result<bool> {
+    async fn is_of(&self, etcd: &Etcd, encryption: &Encryption) -> Result<bool> {
         let overlaps = |prefix: &[u8], below: &Bytes| below.starts_with(prefix) || prefix.starts_with(below);
         let has_several = self.cluster_prefixes().count() > 1;
         for (prefix, system) in &self.file.survey.prefixes {
@@ -91,11 +171,11 @@ impl OpenSnapshot {
             }
             let key = content::kube_system_key(prefix);
             let live = etcd.get(&key).await.context("the cluster's identity cannot be read")?.0;
-            self.encryption.unwrap_keys(live.as_slice()).await;
-            let uid = |kv: &KeyValue| self.header(kv).map(|header| header.uid);
+            encryption.unwrap_keys(live.as_slice()).await;
             let is_same = match (system, live) {
                 (Some(location), Some(live)) => {
-                    uid(&self.read(*location).await?).is_some_and(|own| uid(&live) == Some(own))
+                    let own = self.header(&self.read(*location).await?);
+                    own.zip(content::header(&encryption.keyring, &live)).is_some_and(|(own, live)| own.uid == live.uid)
                 }
                 (None, None) => true,
                 _ => false,
@@ -132,7 +212,7 @@ impl OpenSnapshot {
         Ok(())
     }
 
-    fn header(&self, kv: &KeyValue) -> Option<Header> {
+    pub(super) fn header(&self, kv: &KeyValue) -> Option<Header> {
         content::header(&self.encryption.keyring, kv)
     }
 }
@@ -142,4 +222,13 @@ fn contradicts(configured: &Scope, guessed: &str) -> bool {
     let start = guessed.as_bytes();
     !configured.kubernetes_prefixes().any(|prefix| prefix == guessed)
         && configured.ranges().iter().any(|range| range.contains(start) || range.start.starts_with(start))
+}
+
+/// The path for messages. A URL may hold credentials.
+fn display_name(path: &Path) -> String {
+    match &*path.to_string_lossy() {
+        "-" => "standard input".to_owned(),
+        url if url.contains("://") => "the value of --from".to_owned(),
+        name => escape(name),
+    }
 }

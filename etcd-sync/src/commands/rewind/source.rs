@@ -41,6 +41,7 @@ pub(super) struct Offer {
 pub(super) struct SnapshotFacts {
     pub revision: Revision,
     pub has_checksum: bool,
+    pub has_wrong_checksum: bool,
     /// The prefixes of its Kubernetes objects.
     pub prefixes: Vec<String>,
     /// The creation time of its newest object.
@@ -63,7 +64,13 @@ impl SnapshotFacts {
                            lack the last writes.";
         let other_cluster = "The snapshot is of another cluster, or of an unknown one: the UID of kube-system is not the \
                              live cluster's. Its cluster IPs and node names may not fit here.";
-        let notes = [(!self.has_checksum, no_checksum), (self.other_cluster == Some(true), other_cluster)];
+        let wrong_checksum =
+            "The file's checksum is wrong, so any of its values may be damaged. Read them before you use them.";
+        let notes = [
+            (!self.has_checksum, no_checksum),
+            (self.has_wrong_checksum, wrong_checksum),
+            (self.other_cluster == Some(true), other_cluster),
+        ];
         notes.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| note.to_owned()).collect()
     }
 }

@@ -9,16 +9,22 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_planner::write_back::plan::{Plan, State};
 use etcd_sync_recovery::families::Item;
-use etcd_sync_write_back::{Collected, Fence, Outcome, Sent, Write, Writer, put_if_unchanged};
+use etcd_sync_write_back::{Collected, Fence, Outcome, Sent, SpaceGuard, Write, Writer, put_if_unchanged};
 
 use super::target::Target;
 
 /// Writes the planned items, and records the result in their states.
-pub(super) async fn write(target: &Target, scope: &Scope, keyring: &Keyring, plan: &mut Plan) -> Result<()> {
+pub(super) async fn write(
+    target: &Target,
+    space: &SpaceGuard<'_>,
+    scope: &Scope,
+    keyring: &Keyring,
+    plan: &mut Plan,
+) -> Result<()> {
     let items: Vec<Item> = plan.items.iter().map(|item| Item::new(scope, keyring, &item.earlier)).collect();
     let planned: Vec<usize> = (0..items.len()).filter(|&index| plan.items[index].is_planned()).collect();
     let fence = Restore { target, scope, keyring, plan: RefCell::new(plan), changed: RefCell::default() };
-    let writer = Writer { etcd: &target.pair.primary, scope, items: &items, fence: &fence };
+    let writer = Writer { etcd: &target.pair.primary, scope, items: &items, fence: &fence, space: Some(space) };
     let written = async {
         writer.write(&planned).await?;
         writer.settle().await

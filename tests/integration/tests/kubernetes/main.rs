@@ -19,6 +19,7 @@ mod live;
 mod load;
 mod mistakes;
 mod namespaces;
+mod new_cluster;
 mod new_standby;
 mod own;
 mod owners;

@@ -9,7 +9,7 @@ use etcd_sync_harness::daemon::{Output, run_program};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::{ControlPlane, PlaneOptions, objects, path};
-use etcd_sync_harness::tools;
+use etcd_sync_harness::tools::{self, HelmVersion};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -38,19 +38,17 @@ const AMBIGUOUS: [&str; 20] = [
     "a\u{2028}b\u{feff}",
 ];
 
-struct Fixture {
-    plane: ControlPlane,
-    etcd: Cluster,
-    folder: TempDir,
+/// A control plane with encrypted Secrets, and a shell for it.
+pub struct Fixture {
+    pub plane: ControlPlane,
+    pub etcd: Cluster,
+    pub folder: TempDir,
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn application_returns_from_a_snapshot_without_a_standby() -> Result<()> {
-    let etcd = Cluster::start(ClusterOptions::default()).await?;
-    let options = PlaneOptions { encryption: Some(encryption(1)), controllers: true, ..PlaneOptions::default() };
-    let fixture =
-        Fixture { plane: ControlPlane::start("primary", &etcd, options).await?, etcd, folder: tempfile::tempdir()? };
-    std::fs::write(fixture.folder.path().join("keys.yaml"), encryption(1))?;
+    let fixture = Fixture::start(encryption("aescbc", 1)).await?;
+    std::fs::write(fixture.folder.path().join("keys.yaml"), encryption("aescbc", 1))?;
     let application = fixture.install().await?;
     fixture.etcd.snapshot_save(&fixture.folder.path().join("snapshot.db")).await?;
     fixture.show_agrees_with_kubectl().await.context("show")?;
@@ -59,14 +57,20 @@ async fn application_returns_from_a_snapshot_without_a_standby() -> Result<()> {
     fixture.rotated_key_of_the_same_name_is_refused_with_working_advice().await.context("a rotated key")
 }
 
-fn encryption(key: u8) -> String {
-    let providers = json!([{"aescbc": {"keys": [{"name": "key1", "secret": BASE64_STANDARD.encode([key; 32])}]}}]);
+pub fn encryption(provider: &str, key: u8) -> String {
+    let providers = json!([{provider: {"keys": [{"name": "key1", "secret": BASE64_STANDARD.encode([key; 32])}]}}]);
     let resources = json!([{"resources": ["secrets"], "providers": providers}]);
     json!({"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration", "resources": resources})
         .to_string()
 }
 
 impl Fixture {
+    pub async fn start(encryption: String) -> Result<Fixture> {
+        let etcd = Cluster::start(ClusterOptions::default()).await?;
+        let options = PlaneOptions { encryption: Some(encryption), ..PlaneOptions::default() };
+        Ok(Fixture { plane: ControlPlane::start("primary", &etcd, options).await?, etcd, folder: tempfile::tempdir()? })
+    }
+
     async fn install(&self) -> Result<Vec<Value>> {
         let api = self.plane.api();
         let mut settings = objects::config_map("default", "web", &[]);
@@ -108,6 +112,9 @@ impl Fixture {
             let applied = self.shell(&format!("{show} --kind secret -o {format} | kubectl apply -f -")).await?;
             ensure!(applied.code == Some(1) && applied.stderr.contains("do not apply"), "{applied:?}");
         }
+        self.succeed("kubectl patch cm web --patch '{\"data\": {\"on\": \"edited\"}}'").await?;
+        self.succeed(&format!("{show} --kind cm --export | kubectl apply -f -")).await?;
+        ensure!(self.succeed("kubectl get cm web -o jsonpath='{.data.on}'").await? == "off");
         let locked = self.shell("etcd-sync rewind show --from snapshot.db --kind secrets").await?;
         ensure!(locked.code == Some(1) && locked.stderr.contains("--encryption-config"), "{locked:?}");
         Ok(())
@@ -143,18 +150,15 @@ impl Fixture {
 
     async fn rotated_key_of_the_same_name_is_refused_with_working_advice(&self) -> Result<()> {
         self.plane.kill_controllers()?;
-        self.plane.change_encryption(&encryption(2)).await?;
+        self.plane.change_encryption(&encryption("aescbc", 2)).await?;
         self.plane.api().create(&objects::secret("default", "new", &[])).await?;
-        let restore = "etcd-sync rewind restore --from snapshot.db --namespace vault --encryption-config keys.yaml --credentials=restore -y";
-        let refused = self.shell(restore).await?;
-        ensure!(refused.code == Some(1) && self.etcd.get("/registry/namespaces/vault").await?.is_none(), "{refused:?}");
-        for advice in refused.stderr.lines().filter(|line| line.contains("| kubectl")) {
-            self.succeed(advice).await?;
-        }
-        let repeated = self.shell(restore).await?;
-        self.succeed("kubectl get -n vault cm/settings; kubectl get secrets -A")
-            .await
-            .with_context(|| format!("{repeated:?}"))?;
+        let restore = "etcd-sync rewind restore --from snapshot.db --namespace vault --credentials=restore -y";
+        let refused = self.shell(&format!("{restore} --encryption-config keys.yaml")).await?;
+        ensure!(refused.code == Some(1) && refused.contains_text("--snapshot-encryption-config"), "{refused:?}");
+        ensure!(self.etcd.get("/registry/namespaces/vault").await?.is_none(), "{refused:?}");
+        let present = self.plane.encryption_file()?;
+        let keys = format!("--snapshot-encryption-config keys.yaml --encryption-config {}", present.display());
+        self.succeed(&format!("{restore} {keys}; kubectl get -n vault cm/settings; kubectl get secrets -A")).await?;
         let login = self.plane.api().need("/api/v1/namespaces/vault/secrets/login").await?;
         let new = self.plane.api().need("/api/v1/namespaces/default/secrets/new").await?;
         let keys =
@@ -169,16 +173,16 @@ impl Fixture {
         await_true("the Deployment has its number of pods", WAIT_TIMEOUT, has_count).await
     }
 
-    async fn succeed(&self, script: &str) -> Result<String> {
+    pub async fn succeed(&self, script: &str) -> Result<String> {
         let output = self.shell(script).await?;
         ensure!(output.code == Some(0), "{script}: {output:?}");
         Ok(output.stdout)
     }
 
-    async fn shell(&self, script: &str) -> Result<Output> {
+    pub async fn shell(&self, script: &str) -> Result<Output> {
         let kubectl = self.plane.options().version.directory()?;
-        let programs =
-            format!("{}:{}:/usr/bin:/bin", tools::etcd_sync()?.with_file_name("").display(), kubectl.display());
+        let [own, helm] = [tools::etcd_sync()?, tools::helm(HelmVersion::default())?].map(|it| it.with_file_name(""));
+        let programs = format!("{}:{}:{}:/usr/bin:/bin", own.display(), helm.display(), kubectl.display());
         let kubeconfig = self.plane.kubeconfig_file();
         let environment = [
             ("PATH", programs.as_str()),

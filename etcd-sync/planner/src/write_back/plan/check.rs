@@ -306,7 +306,7 @@ impl<'a> Outlook<'a> {
     /// Whether a live workload has moved on from a snapshot's object. Such a ReplicaSet would start old code.
     fn is_pruned(&self, item: &Item) -> bool {
         let directory = object::directory(self.scope, &item.earlier.key);
-        item.is_from_snapshot
+        item.snapshot.is_some()
             && item.state == State::ToRestore
             && matches!(directory, b"replicasets" | b"controllerrevisions" | b"jobs")
             && item.has_owners()

@@ -10,6 +10,7 @@ use etcd_sync_core::object::{Header, job};
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Reason, Scope};
+use etcd_sync_recovery::adjust::Adjustment;
 use etcd_sync_recovery::object;
 use etcd_sync_recovery::relations::{self, Group};
 use serde::Serialize;
@@ -44,11 +45,20 @@ pub enum Origin {
     /// A saved value that is not known to be a lost write.
     OtherValue,
     /// A value of any age, and of any key.
-    Snapshot {
-        has_lease: bool,
-        /// The snapshot is of another cluster, which may still use its disks and machines.
-        is_of_running_cluster: bool,
-    },
+    Snapshot(SnapshotValue),
+}
+
+/// The facts about a value from a snapshot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SnapshotValue {
+    pub has_lease: bool,
+    /// The object must not return even to the cluster that had it.
+    pub is_transient: bool,
+    /// The snapshot is of another cluster, which may still use its disks and machines.
+    pub is_of_running_cluster: bool,
+    /// The value has the encryption that the live cluster's configuration prescribes, instead of its own.
+    pub is_encrypted_again: bool,
+    pub adjustment: Option<Adjustment>,
 }
 
 /// The state of a key at the moment of `--until`.
@@ -89,8 +99,9 @@ pub enum State {
     NotLost,
     /// The Job has ended, and its TTL has passed.
     Expired,
-    /// A snapshot's key belongs to one cluster at one time, or is excluded.
-    ClusterLocal,
+    /// A snapshot's object is transient, or is maintained by the cluster itself.
+    #[serde(rename = "cluster-local")]
+    Transient,
     /// A snapshot's key has a lease, so it would never expire.
     Leased,
     /// A snapshot's object is an old revision or run of a workload that still exists.
@@ -116,6 +127,8 @@ pub enum State {
     /// The key has changed again after `--until`.
     ChangedLater,
     OutOfScope,
+    /// A snapshot's object must stay in the cluster that had it.
+    ClusterLocal,
     /// A snapshot's object is in an excluded namespace that the selection does not name.
     ExcludedNamespace,
     /// A snapshot's value is no valid object.
@@ -159,7 +172,7 @@ pub struct Item {
     pub(super) is_irreplaceable: bool,
     /// The earlier value brings back a deleted object or an uninstalled release.
     pub(super) revives: bool,
-    pub(super) is_from_snapshot: bool,
+    pub(super) snapshot: Option<SnapshotValue>,
 }
 
 impl Item {
@@ -168,8 +181,8 @@ impl Item {
         let Options { scope, keyring, .. } = options;
         let key = &candidate.key;
         let earlier = object::key_value(key, &candidate.earlier.clone().unwrap_or_default());
-        let is_from_snapshot = matches!(candidate.origin, Origin::Snapshot { .. });
-        if !is_from_snapshot && content::is_filtered(scope, &Kinds::for_copies(), keyring, &earlier) {
+        let snapshot = if let Origin::Snapshot(value) = candidate.origin { Some(value) } else { None };
+        if snapshot.is_none() && content::is_filtered(scope, &Kinds::for_copies(), keyring, &earlier) {
             return None;
         }
         let header = object::header(scope, keyring, key, &earlier.value);
@@ -201,12 +214,16 @@ impl Item {
             header,
             memberships,
             lacks_volume: false,
-            is_from_snapshot,
+            snapshot,
         })
     }
 
     pub fn is_planned(&self) -> bool {
         matches!(self.state, State::ToRestore | State::ToRevert)
+    }
+
+    pub(super) fn adjustment(&self) -> Option<Adjustment> {
+        self.snapshot?.adjustment
     }
 
     /// Whether the garbage collector could delete the object again.
@@ -245,7 +262,8 @@ impl Values<'_> {
     fn state_by_origin(self) -> Option<State> {
         let Values { options: Options { scope, keyring, revert_edits, .. }, candidate, earlier, .. } = self;
         let state = self.state()?;
-        let Origin::Snapshot { has_lease, is_of_running_cluster } = candidate.origin else { return Some(state) };
+        let Origin::Snapshot(value) = candidate.origin else { return Some(state) };
+        let SnapshotValue { has_lease, is_transient, is_of_running_cluster, .. } = value;
         let current = candidate.current.as_ref();
         let if_wanted = |omitted| (current.is_none() || revert_edits).then_some(omitted);
         match state {
@@ -254,6 +272,7 @@ impl Values<'_> {
             State::OutOfScope if matches!(scope.decide(&earlier.key), Decision::Out(Reason::ExcludedNamespace(_))) => {
                 if_wanted(State::ExcludedNamespace)
             }
+            _ if is_transient => if_wanted(State::Transient),
             State::OutOfScope => if_wanted(State::ClusterLocal),
             _ if content::is_filtered(scope, &Kinds::default(), keyring, earlier) => if_wanted(State::ClusterLocal),
             State::ToRestore | State::ToRevert if is_undecodable(scope, keyring, earlier) => Some(State::Undecodable),
@@ -345,7 +364,7 @@ impl Values<'_> {
             b"cronjobs" => match last {
                 Some(last) => hazard::repeats_run(keyring, earlier, last),
                 // A snapshot does not show the runs that came after it.
-                None => matches!(self.candidate.origin, Origin::Snapshot { .. }),
+                None => matches!(self.candidate.origin, Origin::Snapshot(_)),
             },
             _ => false,
         };

@@ -12,7 +12,7 @@ use std::collections::{BTreeSet, HashSet};
 use bytes::Bytes;
 
 pub use self::check::{PrimaryFacts, WriteBackRefusal};
-pub use self::item::{AtUntil, Candidate, Item, Options, Origin, Section, State};
+pub use self::item::{AtUntil, Candidate, Item, Options, Origin, Section, SnapshotValue, State};
 pub use self::text::{ItemJson, NO_ADMISSION};
 use etcd_sync_recovery::{object, relations};
 

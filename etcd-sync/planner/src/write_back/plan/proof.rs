@@ -1,6 +1,6 @@
 //! Uses the primary's present values as proof that its API servers can read an earlier one.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, HashSet};
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyValue;
@@ -8,12 +8,8 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::{Scope, content};
 use etcd_sync_recovery::object::{self, resource};
 
-use super::{Item, Plan, Section, State};
-use crate::write_back::Selection;
+use super::{Item, Plan, Section};
 use crate::write_back::decodable::StoredType;
-
-/// The longest list of names in a suggested selection.
-const NAMES_MAX: usize = 50;
 
 /// The encryption of a value. A key's name proves nothing, because many clusters call theirs `key1`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -47,42 +43,25 @@ impl Plan {
         for kv in samples {
             in_use.entry(resource(scope, &kv.key)).or_default().insert(Encryption::of(keyring, kv));
         }
+        let has_unknown_key = in_use.values().any(|used| used.contains(&Encryption::UnknownKey));
+        // A cluster that encrypts anything encrypts its Secrets, so they show whether the configuration is its own.
+        let has_secrets = in_use.keys().flatten().any(|(_, directory)| *directory == b"secrets");
         let is_proved = |item: &Item| {
+            let is_encrypted_again = item.snapshot.is_some_and(|value| value.is_encrypted_again);
             match (Encryption::of(keyring, &item.earlier), in_use.get(&resource(scope, &item.earlier.key))) {
                 (Encryption::UnknownKey, _) => false,
+                // A missing or wrong --encryption-config must not turn encrypted values into plain ones.
+                (Encryption::None, _) if is_encrypted_again && has_unknown_key => false,
                 (needed, Some(used)) => used.contains(&needed),
-                (Encryption::None, None) => true,
+                (Encryption::None, None) => !is_encrypted_again || has_secrets,
                 // Other resources show that the primary has the key. Since a snapshot, this one may have got another.
-                (needed, None) => !item.is_from_snapshot && in_use.values().any(|used| used.contains(&needed)),
+                (needed, None) => {
+                    (item.snapshot.is_none() || is_encrypted_again)
+                        && in_use.values().any(|used| used.contains(&needed))
+                }
             }
         };
         self.planned().filter(|item| scope.split(&item.earlier.key).is_some() && !is_proved(item)).collect()
-    }
-
-    /// Selections of exactly the objects with an unproved encryption. Their deleted Namespaces and CRDs come first.
-    pub fn select_unproved(&self, scope: &Scope, keyring: &Keyring, samples: &[KeyValue]) -> Vec<Selection> {
-        let mut items = self.with_unproved_encryption(scope, keyring, samples);
-        let containers: HashSet<Bytes> =
-            items.iter().flat_map(|it| object::containers(scope, &it.earlier.key)).collect();
-        items.extend(self.planned().filter(|it| it.state == State::ToRestore && containers.contains(&it.earlier.key)));
-
-        let mut directories: BTreeMap<(bool, Bytes), BTreeSet<String>> = BTreeMap::new();
-        for key in items.iter().map(|item| &item.earlier.key) {
-            let Some(name) = object::name(scope, key).map(|object| object.name) else { continue };
-            let directory = key.slice(..key.len() - name.len());
-            directories.entry((!object::is_container(scope, key), directory)).or_default().insert(name.to_owned());
-        }
-        let mut selections = Vec::new();
-        for ((_, directory), names) in directories {
-            for names in Vec::from_iter(names).chunks(NAMES_MAX) {
-                selections.push(Selection {
-                    below: vec![directory.clone()],
-                    names: names.to_vec(),
-                    ..Selection::default()
-                });
-            }
-        }
-        selections
     }
 
     /// Asks for a confirmation of a snapshot's objects, unless their version is stable, in a CRD, or among the `samples`.
@@ -94,7 +73,7 @@ impl Plan {
         samples: &[KeyValue],
         present: impl Iterator<Item = &'k Bytes>,
     ) {
-        if !self.planned().any(|item| item.is_from_snapshot) {
+        if !self.planned().any(|item| item.snapshot.is_some()) {
             return;
         }
         let in_use: HashSet<StoredType> = samples.iter().filter_map(|kv| StoredType::of(keyring, kv)).collect();

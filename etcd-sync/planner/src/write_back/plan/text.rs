@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use common_text::{count, quoted};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_recovery::adjust::Adjustment;
 use etcd_sync_recovery::object;
 use serde::Serialize;
 
@@ -33,8 +34,12 @@ impl State {
                 "skipped: changed again after --until. To restore one anyway, select only that key, and omit --until"
             }
             State::OutOfScope => "NOT restored: not in scope with the current flags (--prefix, --rule, ...)",
+            State::Transient => {
+                "skipped: transient or maintained by the cluster, and never restored. Controllers create new pods"
+            }
             State::ClusterLocal => {
-                "skipped: cluster-local or excluded by a rule, and never restored. Controllers create new pods"
+                "NOT restored: cluster-local or excluded by a rule. They return only to the cluster that had them, and \
+                 only if --namespace, --kind or --name selects them"
             }
             State::Leased => "skipped: keys with a lease are never restored, because they would not expire",
             State::Pruned => "omitted: old revisions and runs of workloads that still exist",
@@ -173,12 +178,18 @@ impl Plan {
         let paused = "NOT restored: the changes of these kinds are not recorded, because their replication is paused";
         let shared = "of these have several owners. The garbage collector may remember a restored owner as deleted, and \
                       delete them with their next owner. Restart the primary's kube-controller-manager afterwards";
+        let retained = "of these are volumes that get the policy Retain, so that a mistake cannot destroy their disks. Set \
+                        Delete again when the applications work";
+        let tokens = "of these are token Secrets that return without the lost cluster's token. This cluster issues new \
+                      ones, which their users outside the cluster need";
         let unselected = match self.unselected {
             0 => String::new(),
             keys => format!("The selection omits {}.\n", count(keys, "other deleted key")),
         };
         text + &self.recreated_text(scope, limit)
             + &section(shared, &written(|item| object::owner_uids(item.header.as_ref()).count() > 1), limit)
+            + &section(retained, &written(|item| item.adjustment() == Some(Adjustment::Retained)), usize::MAX)
+            + &section(tokens, &written(|item| item.adjustment() == Some(Adjustment::TokenRemoved)), usize::MAX)
             + &section(no_volume, &written(|item| item.lacks_volume), usize::MAX)
             + &section(uncertain, &written(|item| item.is_uncertain), limit)
             + &section(paused, &self.paused_kinds, usize::MAX)
@@ -217,6 +228,7 @@ impl Plan {
             because_of: item.because_of.as_ref().map(|key| printable(key)),
             volume_gone: item.lacks_volume,
             uncertain: item.is_uncertain,
+            adjustment: item.adjustment(),
         };
         self.items.iter().map(item).collect()
     }
@@ -243,4 +255,6 @@ pub struct ItemJson {
     because_of: Option<String>,
     volume_gone: bool,
     uncertain: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    adjustment: Option<Adjustment>,
 }

@@ -2,8 +2,9 @@
 
 use std::io::Write;
 
-use etcd_sync_harness::daemon::run_command_with;
+use etcd_sync_harness::daemon::{run_command_with, run_program};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
+use etcd_sync_harness::tools;
 use flate2::Compression;
 use flate2::write::{DeflateEncoder, GzEncoder};
 
@@ -129,5 +130,28 @@ async fn members_database_is_read_with_a_warning_once_etcd_has_stopped() -> Resu
     site.etcd.kill_all()?;
     let output = expect(offline(&database, SHOW).await?, 0, VALUE)?;
     ensure!(output.stderr.contains("no checksum") && output.contains_text("lack the last writes"), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn snapshot_is_read_from_stdin_a_data_directory_or_despite_its_checksum() -> Result<()> {
+    let (site, mut snapshot) = start().await?;
+    std::fs::write(site.path("packed"), gzip(&snapshot)?)?;
+    for name in ["snapshot", "packed"] {
+        let program = tools::etcd_sync()?;
+        let script = format!("cat {} | {} rewind {SHOW} --from -", site.path(name).display(), program.display());
+        expect(run_program(Path::new("/bin/sh"), &["-c".to_owned(), script], &[], WAIT_TIMEOUT).await?, 0, VALUE)?;
+    }
+    let url = expect(offline(Path::new("https://user:secret@127.0.0.1/db"), SHOW).await?, 2, "URLs are not read")?;
+    ensure!(!url.contains_text("secret"), "{url:?}");
+    expect(offline(site.folder.path(), SHOW).await?, 2, "no member/snap/db")?;
+    site.etcd.kill_all()?;
+    expect(offline(&site.etcd.data_dir(0), SHOW).await?, 0, VALUE)?;
+
+    *snapshot.last_mut().unwrap() ^= 1;
+    std::fs::write(site.path("snapshot"), snapshot)?;
+    expect(offline(&site.path("snapshot"), SHOW).await?, 2, "--skip-hash-check")?;
+    let output = expect(offline(&site.path("snapshot"), &format!("{SHOW} --skip-hash-check")).await?, 0, VALUE)?;
+    ensure!(output.stderr.contains("checksum is wrong"), "{output:?}");
     Ok(())
 }

@@ -5,7 +5,7 @@ use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_harness::data::Random;
 use etcd_sync_harness::soak;
 use etcd_sync_harness::tools::EtcdVersion;
-use etcd_sync_snapshot_file::Snapshot;
+use etcd_sync_snapshot_file::{Checksum, Snapshot};
 
 use super::*;
 
@@ -81,13 +81,17 @@ async fn change(etcd: &Cluster, random: &mut Random) -> Result<()> {
 async fn compare(file: &Path, etcd: &Cluster) -> Result<()> {
     let served =
         etcd.client().read(ReadRange { range: KeyRange::all(), limit: 0, keys_only: false, revision: 0 }).await?;
-    let snapshot = Snapshot::open(file)?.expect("the file is a snapshot");
+    let snapshot = Snapshot::open(file, false)?.expect("the file is a snapshot");
     let read = snapshot
         .index(|_| true)?
         .into_values()
         .map(|location| snapshot.read(location))
         .collect::<Result<Vec<_>, _>>()?;
-    ensure!(snapshot.has_checksum() && snapshot.survey.revision == served.revision, "{:?}", snapshot.survey);
+    ensure!(
+        snapshot.checksum == Checksum::Correct && snapshot.survey.revision == served.revision,
+        "{:?}",
+        snapshot.survey
+    );
     ensure!(read == served.kvs, "{} keys were read, and {} are served", read.len(), served.kvs.len());
     Ok(())
 }

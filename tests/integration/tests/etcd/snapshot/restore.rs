@@ -2,6 +2,7 @@
 
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
+use etcd_sync_harness::terminal::Terminal;
 
 use super::*;
 
@@ -146,5 +147,106 @@ async fn objects_return_only_below_a_prefix_that_an_api_server_reads() -> Result
     site.put(NAMESPACE, "v1/Namespace", json!({})).await?;
     expect(site.live("restore --namespace kube-system --yes").await?, 0, "restored")?;
     ensure!(site.has(OBJECT).await?);
+    Ok(())
+}
+
+#[tokio::test]
+async fn local_objects_return_only_to_the_cluster_that_had_them() -> Result<()> {
+    const PROXY: &str = "/registry/configmaps/kube-system/kube-proxy";
+    const LEASE: &str = "/registry/leases/kube-system/leader";
+    let site = start_shop().await?;
+    site.put(PROXY, "v1/ConfigMap", json!({})).await?;
+    site.put(LEASE, "coordination.k8s.io/v1/Lease", json!({})).await?;
+    site.save().await?;
+    for key in [PROXY, LEASE] {
+        site.etcd.delete(key).await?;
+    }
+    site.put(SYSTEM, "v1/Namespace", json!({"metadata": {"uid": "another"}})).await?;
+    let restore = "restore --namespace kube-system --accept-other-cluster --yes";
+    expect(site.live(restore).await?, 1, "only to the cluster that had them")?;
+    ensure!(!site.has(PROXY).await?);
+    site.put(SYSTEM, "v1/Namespace", json!({})).await?;
+    expect(site.live(restore).await?, 0, "restored")?;
+    ensure!(site.has(PROXY).await? && !site.has(LEASE).await?);
+    expect(site.live(&format!("{restore} --kind cm,leases")).await?, 1, "never restored").map(drop)
+}
+
+#[tokio::test]
+async fn snapshot_from_after_a_deletion_has_the_objects_until_a_compaction() -> Result<()> {
+    let site = start_shop().await?;
+    let terminating = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
+    site.put(SHOP, "v1/Namespace", terminating).await?;
+    for key in [SETTINGS, SHOP] {
+        site.etcd.delete(key).await?;
+    }
+    let file = site.save().await?;
+    let listed = document(offline(&file, "list --kind namespaces -o json").await?)?;
+    let to = format!("--to revision:{}", listed["deleted"][0]["revision"]);
+    expect(offline(&file, "list").await?, 0, &format!("{to} {SHOP}"))?;
+    expect(offline(&file, "show --to 10m").await?, 2, "revision:N")?;
+    expect(site.live(&format!("restore --namespace shop --yes {to}")).await?, 0, "restored")?;
+    ensure!(site.has(SHOP).await? && site.has(SETTINGS).await?);
+
+    site.etcd.compact(site.etcd.revision().await?).await?;
+    expect(offline(&site.save().await?, &format!("show {to}")).await?, 2, "it has only the revisions").map(drop)
+}
+
+#[tokio::test]
+async fn show_asks_for_one_of_several_clusters_unless_the_others_were_deleted() -> Result<()> {
+    let site = start_shop().await?;
+    site.put("/tenant/namespaces/kube-system", "v1/Namespace", json!({})).await?;
+    site.put("/tenant/configmaps/shop/other", "v1/ConfigMap", json!({})).await?;
+    let show = "show --namespace shop --prefix /unused/";
+    expect(offline(&site.save().await?, show).await?, 1, "Choose one with --prefix")?;
+    site.etcd.etcdctl(&["del", "--prefix", "/tenant/"]).await?;
+    expect(offline(&site.save().await?, show).await?, 0, "name: settings").map(drop)
+}
+
+/// Deleted values keep their space until a compaction.
+#[tokio::test]
+async fn restore_that_would_fill_the_quota_is_refused_until_there_is_room() -> Result<()> {
+    let etcd = Cluster::start(ClusterOptions { quota_bytes: Some(32 << 20), ..ClusterOptions::default() }).await?;
+    let site = Site { etcd, folder: tempfile::tempdir()? };
+    for index in 0..24 {
+        let prefix = if index % 2 == 0 { "app" } else { "old" };
+        site.etcd.put(format!("/{prefix}/{index}"), vec![b'x'; 1_000_000]).await?;
+    }
+    site.save().await?;
+    site.etcd.etcdctl(&["del", "--from-key", "/"]).await?;
+    let revision = site.etcd.revision().await?;
+    for confirmation in ["--dry-run", "--yes"] {
+        expect(site.live(&format!("restore --below /app/ {confirmation}")).await?, 1, "etcdctl defrag")?;
+    }
+    ensure!(site.etcd.revision().await? == revision);
+
+    site.etcd.compact(revision).await?;
+    site.etcd.etcdctl(&["defrag"]).await?;
+    expect(site.live("restore --below /app/ --yes").await?, 0, "of its quota")?;
+    ensure!(site.has("/app/22").await? && site.etcd.etcdctl(&["alarm", "list"]).await?.trim().is_empty());
+    Ok(())
+}
+
+/// Another client fills the database while the prompt waits.
+#[tokio::test]
+async fn restore_is_refused_if_the_space_is_gone_after_the_plan() -> Result<()> {
+    let etcd = Cluster::start(ClusterOptions { quota_bytes: Some(32 << 20), ..ClusterOptions::default() }).await?;
+    let site = Site { etcd, folder: tempfile::tempdir()? };
+    let fill = async |prefix: &str, count: usize| {
+        for index in 0..count {
+            site.etcd.put(format!("{prefix}{index}"), vec![b'x'; 250_000]).await?;
+        }
+        anyhow::Ok(())
+    };
+    fill("/app/", 32).await?;
+    let file = site.save().await?;
+    site.etcd.etcdctl(&["del", "--prefix", "/app/"]).await?;
+    let words = format!("restore --below /app/ {}", site.etcd.flags(Side::Primary).join(" "));
+    let mut terminal = Terminal::start(&arguments(&file, &words))?;
+    terminal.wait_for("write them to the primary", WAIT_TIMEOUT).await?;
+    fill("/other/", 56).await?;
+    terminal.type_line("32")?;
+    let (status, shown) = terminal.wait(WAIT_TIMEOUT).await?;
+    ensure!(!status.success() && shown.contains("defrag"), "{shown}");
+    ensure!(site.etcd.etcdctl(&["alarm", "list"]).await?.trim().is_empty(), "{shown}");
     Ok(())
 }

@@ -51,7 +51,13 @@ impl<'a> StoppedStandby<'a> {
         let items: Vec<Item> = changes.iter().map(item).collect();
         let (puts, deletions): (Vec<usize>, Vec<usize>) =
             (0..changes.len()).partition(|&index| changes[index].wanted.is_some());
-        let writer = Writer { etcd: &pair.standby, scope, items: &items, fence: &Rewind { standby: self, changes } };
+        let writer = Writer {
+            etcd: &pair.standby,
+            scope,
+            items: &items,
+            fence: &Rewind { standby: self, changes },
+            space: None,
+        };
         let written = async {
             writer.write(&puts).await?;
             writer.delete(&deletions).await
