@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use common_runtime::retry::jitter;
 use futures_util::future::{select_all, select_ok};
 use tokio::time::{Instant, sleep};
 
@@ -21,8 +22,9 @@ use crate::rpc;
 /// Twice this time is well below the three seconds that `status` and the monitor wait for a cluster.
 const SILENCE: Duration = Duration::from_millis(750);
 
-/// New connections at once to a load balancer, which may send one of them to the silent member again.
-const BALANCER_CONNECTIONS: usize = 2;
+/// New connections to a load balancer, which may send some of them to the silent member again, and the time between two.
+const BALANCER_CONNECTIONS: u32 = 6;
+const RECONNECTION_INTERVAL: Duration = Duration::from_millis(150);
 
 /// The connections to a load balancer that may be opened for one watch.
 const DEDICATED_CONNECTIONS_MAX: u32 = 5;
@@ -126,30 +128,33 @@ impl Inner {
     /// Reads from all untried members at once, and over new connections to `silent` if it may be a load balancer.
     async fn find_alternative(&self, attempts: &Attempts<'_>, silent: &Arc<Member>) -> Option<Alternative> {
         let reconnections = if attempts.may_reconnect(silent) { BALANCER_CONNECTIONS } else { 0 };
-        let connect = |_| Alternative { member: Arc::clone(silent), connection: Connection::new(&silent.dial) };
-        let known = self.first_to_serve(attempts.untried(), (0..reconnections).map(connect).collect());
+        let reconnect = |index: u32| async move {
+            // Concurrent requests would otherwise connect in step, and round robin would give one only the silent member.
+            sleep(jitter(RECONNECTION_INTERVAL) * index).await;
+            self.read_over(Alternative { member: Arc::clone(silent), connection: Connection::new(&silent.dial) }).await
+        };
+        let reconnected = first_success((0..reconnections).map(reconnect).collect());
+        let known = self.first_to_serve(attempts.untried());
         // The record is in the other cluster, which may be down. So the known members do not wait for it.
         let recorded = async {
             self.look_up_members().await;
-            self.first_to_serve(attempts.untried(), Vec::new()).await
+            self.first_to_serve(attempts.untried()).await
         };
         tokio::select! {
+            Some(alternative) = reconnected => Some(alternative),
             Some(alternative) = known => Some(alternative),
             Some(alternative) = recorded => Some(alternative),
             else => None,
         }
     }
 
-    async fn first_to_serve(&self, members: Vec<Arc<Member>>, mut candidates: Vec<Alternative>) -> Option<Alternative> {
+    async fn first_to_serve(&self, members: Vec<Arc<Member>>) -> Option<Alternative> {
+        let mut reads = Vec::new();
         for member in members {
             let connection = member.connection().await;
-            candidates.push(Alternative { member, connection });
+            reads.push(self.read_over(Alternative { member, connection }));
         }
-        if candidates.is_empty() {
-            return None;
-        }
-        let reads = candidates.into_iter().map(|candidate| Box::pin(self.read_over(candidate)));
-        select_ok(reads).await.ok().map(|(alternative, _)| alternative)
+        first_success(reads).await
     }
 
     async fn read_over(&self, candidate: Alternative) -> Result<Alternative, Fault> {
@@ -158,4 +163,11 @@ impl Inner {
         self.send(member, connection, RANGE, self.probe(), self.request_timeout).await?;
         Ok(candidate)
     }
+}
+
+async fn first_success(reads: Vec<impl Future<Output = Result<Alternative, Fault>>>) -> Option<Alternative> {
+    if reads.is_empty() {
+        return None;
+    }
+    select_ok(reads.into_iter().map(Box::pin)).await.ok().map(|(alternative, _)| alternative)
 }

@@ -25,6 +25,9 @@ use crate::options::Purpose;
 
 /// The read timeout, after which the primary counts as down.
 const PRIMARY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout for a primary that has answered, unless a failover waits. Behind a load balancer, each of the reads may first
+/// reach a member that hangs.
+const SLOW_PRIMARY_TIMEOUT: Duration = Duration::from_secs(20);
 /// A slow standby is still the one to promote, and each read waits for its pending writes. The client reports a dead
 /// one much earlier.
 const STANDBY_TIMEOUT: Duration = Duration::from_secs(120);
@@ -79,10 +82,20 @@ pub struct PrimaryFact {
 
 impl Etcds {
     pub async fn read(pair: &Pair, scope: &Scope, purpose: Purpose) -> Etcds {
-        let (standby, primary) = tokio::join!(
-            read_fact(STANDBY_TIMEOUT, retry_broken(|| standby(pair))),
-            read_fact(PRIMARY_TIMEOUT, retry_broken(|| primary(pair, scope, purpose)))
-        );
+        let give_up = async {
+            tokio::time::sleep(PRIMARY_TIMEOUT).await;
+            if pair.primary.has_answered() && purpose != Purpose::Failover {
+                std::future::pending::<()>().await;
+            }
+        };
+        let primary = async {
+            tokio::select! {
+                biased;
+                read = read_fact(SLOW_PRIMARY_TIMEOUT, retry_broken(|| primary(pair, scope, purpose))) => read,
+                () = give_up => Err(FactError::TimedOut(PRIMARY_TIMEOUT)),
+            }
+        };
+        let (standby, primary) = tokio::join!(read_fact(STANDBY_TIMEOUT, retry_broken(|| standby(pair))), primary);
         Etcds { standby, primary }
     }
 
