@@ -45,7 +45,7 @@ reinstall_with_mistyped_address() {
   must_fail standby_helm install etcd-sync charts/etcd-sync --values pair.yaml --set site=site-b,sites.site-a.vip=10.0.0.19 \
     --rollback-on-failure
   prints "cannot be read at https://10.0.0.19:2379" hook_log bootstrap
-  prints "the primary is up at https://10.0.0.10:2379" hook_log before-uninstall
+  prints "the primary is up at its recorded address https://10.0.0.10:2379" hook_log before-uninstall
   has_role site-b standby
   prints "It refused the uninstallation" on site-b etcd-sync status --config /etc/etcd-sync/config.yaml
   follow_hook_advice

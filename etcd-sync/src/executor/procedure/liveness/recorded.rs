@@ -39,9 +39,14 @@ pub async fn probe_addresses(config: &Config, recorded: &PrimaryAddresses, limit
         earlier,
         probe_api_server(api_server.as_ref(), limit)
     );
+    // Name the address that the operator has configured before, instead of a member behind it.
+    let reached = Liveness::strongest(reached);
+    if matches!(reached, Liveness::Serving(_)) {
+        return reached;
+    }
     // An earlier address may belong to any server by now, so only the primary's cluster ID counts there.
     let earlier = earlier.into_iter().filter(|liveness| matches!(liveness, Liveness::Serving(_)));
-    let liveness = Liveness::strongest(reached.into_iter().chain(earlier).chain([members, api_server]));
+    let liveness = Liveness::strongest(earlier.chain([reached, members, api_server]));
     match &recorded.proxy {
         Some(proxy) if config.primary.proxy().is_none() => liveness
             .max(Liveness::Unknown(format!("it was last reached through the proxy {proxy}, which is not configured"))),
