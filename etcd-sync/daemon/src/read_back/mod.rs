@@ -158,12 +158,12 @@ fn log_changes(found: &ReadBack, previous: Option<&ReadBack>) {
         Some(why) if previous.is_none_or(|previous| previous.not_asked.as_ref() != Some(why)) => {
             info!(why, "could not check whether the standby's API server can read the copied objects");
         }
-        None if !found.unasked_servers.is_empty() => {
-            if previous.is_none_or(|previous| previous.unasked_servers != found.unasked_servers) {
-                warn!("{}", unasked(found).unwrap_or_default());
-            }
+        None if !found.unasked_servers.is_empty()
+            && previous.is_none_or(|previous| previous.unasked_servers != found.unasked_servers) =>
+        {
+            warn!("{}", unasked(found).unwrap_or_default());
         }
-        None if found.unreadable.is_empty() => {
+        None if found.unreadable.is_empty() && found.unasked_servers.is_empty() => {
             info!(objects = found.objects, "the standby's API server can read everything that was copied");
         }
         _ => {}
