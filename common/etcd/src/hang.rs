@@ -129,7 +129,7 @@ impl Inner {
     async fn find_alternative(&self, attempts: &Attempts<'_>, silent: &Arc<Member>) -> Option<Alternative> {
         let reconnections = if attempts.may_reconnect(silent) { BALANCER_CONNECTIONS } else { 0 };
         let reconnect = |index: u32| async move {
-            // Concurrent requests would otherwise connect in step, and round robin would give one only the silent member.
+            // Concurrent requests would otherwise connect together, and round robin could give one only the silent member.
             sleep(jitter(RECONNECTION_INTERVAL) * index).await;
             self.read_over(Alternative { member: Arc::clone(silent), connection: Connection::new(&silent.dial) }).await
         };
