@@ -61,6 +61,7 @@ pub enum Part {
     Check,
     Switch,
     History,
+    Recovery,
     Load,
     Links,
     RangeStream,

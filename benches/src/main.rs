@@ -17,6 +17,7 @@ mod objects;
 mod peers;
 mod profile;
 mod range_stream;
+mod recovery;
 mod report;
 mod results;
 mod rewind;
@@ -98,6 +99,7 @@ async fn measure_part(part: Part, args: &Args, fixtures: &mut Fixtures) -> Resul
         Part::Check => check::measure(args, fixtures).await,
         Part::Switch => switch::measure(args, fixtures).await,
         Part::History => history::measure(args).await,
+        Part::Recovery => recovery::measure(args).await,
         Part::Peers => first_sync::beside_make_mirror(args).await,
         Part::Load => load::measure(args, fixtures.real_objects(args).await?).await,
         Part::Links => distance::measure(args, fixtures.real_objects(args).await?).await,

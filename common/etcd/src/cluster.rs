@@ -72,6 +72,8 @@ pub(crate) struct Inner {
     pub(crate) omits_leases: AtomicBool,
     /// Whether any member supports `RangeStream`.
     pub(crate) has_range_stream: AtomicBool,
+    /// See [`Options::quota_bytes`].
+    pub(crate) quota_bytes: Option<i64>,
     /// Whether any member has denied this user's Status request.
     pub(crate) denies_status: AtomicBool,
 }
@@ -131,6 +133,7 @@ impl Etcd {
                 txn_limits: TxnLimits::default(),
                 omits_leases: AtomicBool::new(false),
                 has_range_stream: AtomicBool::new(false),
+                quota_bytes: options.quota_bytes,
                 denies_status: AtomicBool::new(false),
             }),
         })

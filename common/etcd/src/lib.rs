@@ -77,6 +77,7 @@ pub use member_record::{MemberRecord, RecordedMembers};
 pub use members::MemberEntry;
 pub use options::{Auth, Options, TlsFiles};
 pub use range_stream::RangeStreams;
+pub use read::Pages;
 pub use replaced::Replaced;
 pub use route::Route;
 pub use status::MemberStatus;

@@ -40,6 +40,8 @@ pub struct Options {
     pub compression: Compression,
     /// Whether long ranges may be read with `RangeStream`.
     pub range_stream: bool,
+    /// The quota of members that do not report theirs.
+    pub quota_bytes: Option<i64>,
     /// The key that is read to learn the cluster's revision. It need not exist, but the user must be allowed to read it.
     pub probe_key: Bytes,
     /// The source of further endpoints, if the configured ones fail before the cluster has listed its members.
@@ -59,6 +61,7 @@ impl Options {
             server_name: None,
             compression: Compression::None,
             range_stream: true,
+            quota_bytes: None,
             probe_key: Bytes::from_static(b"health"),
             addresses: BTreeMap::new(),
             proxy: None,

@@ -71,9 +71,11 @@ impl Config {
         let primary = Connection::new(Side::Primary, global.primary.into(), needs.primary, environment)?
             .with_compression(global.primary_compression)
             .with_range_stream(global.range_stream)
+            .with_quota(global.quota_backend_bytes)
             .with_proxy(proxy.clone());
         let standby = Connection::new(Side::Standby, global.standby.into(), needs.standby, environment)?
-            .with_range_stream(global.range_stream);
+            .with_range_stream(global.range_stream)
+            .with_quota(global.quota_backend_bytes);
         let state_folder = state_folder(environment);
         Ok(Config {
             primary: primary.with_known_members(state_folder.as_deref(), &standby, &global.link),

@@ -24,6 +24,7 @@ pub struct Connection {
     flags: ConnectionArgs,
     pub(crate) compression: Compression,
     range_stream: bool,
+    quota_bytes: Option<u64>,
     proxy: Option<Proxy>,
     member_record: Option<Arc<dyn MemberRecord>>,
 }
@@ -70,6 +71,7 @@ impl Connection {
             flags,
             compression: Compression::None,
             range_stream: true,
+            quota_bytes: None,
             proxy: None,
             member_record: None,
         })
@@ -86,6 +88,10 @@ impl Connection {
 
     pub(crate) fn with_range_stream(self, wanted: RangeStreamArg) -> Connection {
         Connection { range_stream: wanted == RangeStreamArg::Auto, ..self }
+    }
+
+    pub(crate) fn with_quota(self, quota_bytes: Option<u64>) -> Connection {
+        Connection { quota_bytes, ..self }
     }
 
     pub(crate) fn with_proxy(self, proxy: Option<Proxy>) -> Connection {
@@ -147,6 +153,7 @@ impl Connection {
         options.server_name = server_name;
         options.compression = self.compression;
         options.range_stream = self.range_stream;
+        options.quota_bytes = self.quota_bytes.and_then(|bytes| i64::try_from(bytes).ok()).filter(|bytes| *bytes > 0);
         options.proxy = self.proxy.clone();
         options.member_record = self.member_record.clone();
         options

@@ -6,6 +6,7 @@ pub const FILE_KEYS: &[&str] = &[
     "accept",
     "accept-deletions",
     "accept-destroyed",
+    "accept-long-history",
     "accept-mismatched",
     "accept-missing",
     "accept-other-cluster",

@@ -1,63 +1,135 @@
-//! Reads the past changes of a cluster from its history.
+//! Finds the keys that have changed in a cluster since a revision.
 
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use common_etcd::{Etcd, WatchMessage};
-use etcd_sync_core::etcd::kv::{Event, KeyRange, Revision};
-use etcd_sync_core::scope::{Decision, Scope};
+use bytes::Bytes;
+use common_etcd::{Error, Etcd, WatchError, WatchMessage};
+use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
+use etcd_sync_core::scope::Scope;
+use etcd_sync_pair::link::history_size;
+use etcd_sync_pair::link::listing::Listing;
 
 /// The longest wait for a cluster's history.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Passes each change in scope after a revision to `each`, until that returns false.
+/// A change of a key that is replicated. Keys with a lease are not.
+#[derive(Clone, Copy, Debug)]
+pub struct KeyChange<'a> {
+    /// A slice of a response, so copy it before keeping it long.
+    pub key: &'a Bytes,
+    pub is_deletion: bool,
+    /// `None` for a deletion that a comparison has found.
+    pub revision: Option<Revision>,
+}
+
+/// Passes the changes after a revision to `each`, until that breaks.
+///
+/// A short history is watched. Otherwise the keys at that revision are compared with the present ones, which gives only
+/// the last change of each key, and none of a key that was created and deleted.
 ///
 /// # Errors
-/// The cluster cannot be read, or has compacted that history ([`common_etcd::WatchError::Compacted`]).
+/// The cluster cannot be read, or has compacted that revision (see [`is_compacted`]).
 pub async fn changes_since(
     etcd: &Etcd,
     scope: &Scope,
     revision: Revision,
-    each: impl FnMut(&Event) -> bool,
+    each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
 ) -> Result<()> {
-    watch_since(etcd, scope, scope.ranges(), revision, each).await
+    changes_in_ranges(etcd, scope, scope.ranges(), revision, each).await
 }
 
 /// Like [`changes_since`], but watches `ranges`. If the cluster's newest revision changed a key in `ranges`, the
 /// function returns without waiting for a progress notification.
-pub async fn watch_since(
+pub async fn changes_in_ranges(
     etcd: &Etcd,
     scope: &Scope,
     ranges: &[KeyRange],
     revision: Revision,
-    mut each: impl FnMut(&Event) -> bool,
+    each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
 ) -> Result<()> {
     let side = etcd.labels().cluster;
     let head = etcd.identity().await.with_context(|| format!("the {side} cannot be read"))?.revision;
     if head <= revision {
         return Ok(());
     }
-    let read_history = async {
-        let mut watch = etcd.watch_ranges(ranges, revision + 1).await?;
-        loop {
-            match watch.next().await? {
-                WatchMessage::Progress { revision } if revision >= head => return Ok(()),
-                WatchMessage::Progress { .. } => {}
-                WatchMessage::Events { events, complete, .. } => {
-                    let is_in_scope = |event: &&Event| match event {
-                        Event::Put(kv) => scope.decide_kv(kv) == Decision::InScope,
-                        Event::Delete { key, .. } => scope.in_scope(key),
-                    };
-                    let ended = events.iter().filter(is_in_scope).any(|event| !each(event));
-                    if ended || (complete && events.last().is_some_and(|event| event.revision() >= head)) {
-                        return Ok(());
-                    }
-                }
-            }
-        }
-    };
-    match tokio::time::timeout(TIMEOUT, read_history).await {
-        Ok(found) => found,
+    if !history_size::is_short(etcd, head - revision, None).await {
+        return Ok(Box::pin(compare(etcd, scope, revision, head, each)).await?);
+    }
+    match tokio::time::timeout(TIMEOUT, watch(etcd, scope, ranges, revision, head, each)).await {
+        Ok(watched) => Ok(watched?),
         Err(_) => bail!("the {side} did not deliver its last changes within {TIMEOUT:?}"),
     }
+}
+
+/// Whether an error of [`changes_since`] means that the cluster has compacted the revision.
+pub fn is_compacted(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(WatchError::Compacted { .. }))
+        || matches!(error.downcast_ref(), Some(Error::Compacted { .. }))
+}
+
+async fn watch(
+    etcd: &Etcd,
+    scope: &Scope,
+    ranges: &[KeyRange],
+    after: Revision,
+    head: Revision,
+    mut each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
+) -> Result<(), WatchError> {
+    let mut watch = etcd.watch_ranges_with_previous(ranges, after + 1).await?;
+    loop {
+        let (events, previous, is_complete) = match watch.next().await? {
+            WatchMessage::Progress { revision } if revision >= head => return Ok(()),
+            WatchMessage::Progress { .. } => continue,
+            WatchMessage::Events { events, previous, complete } => (events, previous, complete),
+        };
+        for (index, event) in events.iter().enumerate().filter(|(_, event)| scope.in_scope(event.key())) {
+            let previous = previous.get(index).and_then(Option::as_ref);
+            let is_replicated = match event {
+                Event::Put(kv) => kv.lease == 0 || previous.is_some_and(|previous| previous.lease == 0),
+                // The previous value is missing only after a compaction.
+                Event::Delete { .. } => previous.is_none_or(|previous| previous.lease == 0),
+            };
+            let is_deletion = matches!(event, Event::Delete { .. });
+            let change = KeyChange { key: event.key(), is_deletion, revision: Some(event.revision()) };
+            if is_replicated && each(change).is_break() {
+                return Ok(());
+            }
+        }
+        if is_complete && events.last().is_some_and(|event| event.revision() >= head) {
+            return Ok(());
+        }
+    }
+}
+
+async fn compare(
+    etcd: &Etcd,
+    scope: &Scope,
+    after: Revision,
+    head: Revision,
+    mut each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
+) -> Result<(), Error> {
+    // Revision 0 would mean the newest one. No key has revision 1.
+    let mut earlier = Listing::new(etcd, scope, after.max(1));
+    let mut present = Listing::new(etcd, scope, head);
+    let (mut old, mut new) = tokio::try_join!(earlier.next(), present.next())?;
+    while let Some(key) = old.iter().chain(&new).map(|kv| &kv.key).min().cloned() {
+        let before = old.take_if(|kv| kv.key == key);
+        let now = new.take_if(|kv| kv.key == key);
+        let is_replicated = before.iter().chain(&now).any(|kv: &KeyValue| kv.lease == 0);
+        let revision = now.as_ref().map(|kv| kv.mod_revision);
+        let is_changed = revision.is_none_or(|revision| revision > after);
+        let change = KeyChange { key: &key, is_deletion: now.is_none(), revision };
+        if is_replicated && is_changed && each(change).is_break() {
+            break;
+        }
+        if before.is_some() {
+            old = earlier.next().await?;
+        }
+        if now.is_some() {
+            new = present.next().await?;
+        }
+    }
+    Ok(())
 }

@@ -18,6 +18,7 @@ use etcd_sync_core::object::Header;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
+use etcd_sync_pair::link::history_size;
 use etcd_sync_pair::link::record::{damaged_keys, is_link_write};
 use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_state::damage::{ChangeTracker, Damaged, TrackerBaseline};
@@ -96,7 +97,8 @@ impl<'a> Scanner<'a> {
         self.await_leader().await?;
         let baseline = self.history.read_scan_start().await?;
         let head = self.history.head().await?;
-        if head - baseline.classified_until <= SHORT_REVISIONS_MAX {
+        let unexamined = head - baseline.classified_until;
+        if unexamined <= SHORT_REVISIONS_MAX && history_size::is_short(self.history.standby, unexamined, None).await {
             return self.scan().await.map(Some);
         }
         let is_compacted = is_compacted(self.history.standby, self.history.keys, baseline.classified_until + 1).await;

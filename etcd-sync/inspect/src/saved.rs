@@ -13,6 +13,7 @@ use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::saved_values;
 use etcd_sync_pair::link::reverted::{saved_data_keys, saved_entries};
 use etcd_sync_pair::link::saved::saved_by_runs;
+use etcd_sync_pair::link::space::{SpaceGuard, growth};
 use etcd_sync_recovery::reverted::SavedValue;
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 use futures_util::TryStreamExt;
@@ -38,6 +39,9 @@ impl SaveOutcome {
 }
 
 /// Saves the values of one run of a command, which limits their size. The writes are conditional on `role`.
+///
+/// # Errors
+/// [`NoSpace`](etcd_sync_pair::link::space::NoSpace) before the first write, if the values do not fit.
 pub async fn save_for_run(
     pair: &Pair,
     role: &Compare,
@@ -61,7 +65,9 @@ pub async fn save_for_run(
         let key = pair.keys.saved_run_entry(&Origin { run: run.to_owned(), reason }, &kv.key);
         Op::Put { key, value: kv.value.clone(), lease: 0 }
     };
-    write(&pair.standby, role, &newest.into_values().map(put).collect::<Vec<_>>()).await
+    let puts: Vec<Op> = newest.into_values().map(put).collect();
+    SpaceGuard::new(&pair.standby).check(growth(puts.iter().map(Op::size_bytes))).await?;
+    write(&pair.standby, role, &puts).await
 }
 
 /// Saves values for the synchronizer, which keeps one for each key. The writes are conditional on `role`.

@@ -13,18 +13,22 @@ use etcd_sync_inspect::saved::SavedStore;
 use etcd_sync_pair::link::reverted::reverted_edits;
 use etcd_sync_pair::link::role::keys_for_writes;
 use etcd_sync_pair::link::snapshot::read_snapshot;
+use etcd_sync_pair::link::space::{SpaceEstimate, SpaceGuard, growth_by};
 use etcd_sync_planner::status::reverted::{self, RevertedEditsJson};
 use etcd_sync_state::damage::{Damaged, DamagedJson, json, text};
 use serde::Serialize;
 use serde_json::Value;
 
 use crate::commands::change::{self, Change};
+use crate::executor::space;
 use crate::flags::confirm::ConfirmArgs;
 use crate::output::{Ending, Outcome, Question, Report, refuse, to_json};
 
 /// Printed if a compaction may hide further damage.
 const COMPACTION_NOTE: &str = "Earlier deletions by other clients are NOT KNOWN: etcd compacted part of this\n\
      standby's history before it was checked.\n";
+
+const UNFINISHED: &str = "the repair did not finish; run the command again to continue";
 
 const KEYS_SHOWN: usize = 50;
 /// The delay before checking again, because the garbage collector and the namespace controller finish work that they
@@ -46,39 +50,49 @@ struct Repair<'a> {
     history: History<'a>,
 }
 
+struct Facts {
+    scan: DamageScan,
+    space: Option<SpaceEstimate>,
+}
+
 impl Change for Repair<'_> {
-    type Facts = DamageScan;
+    type Facts = Facts;
     type Plan = RepairReport;
 
-    async fn read(&self) -> Result<DamageScan> {
+    async fn read(&self) -> Result<Facts> {
         let record = read_snapshot(self.history.standby, self.history.keys).await;
         ensure_standby(record.context("the standby's record cannot be read")?.role_value()).or_else(refuse)?;
-        self.scan().await
+        let scan = self.scan().await?;
+        let space = self.space().estimate_unless_negligible(repair_growth(&scan.damaged)).await;
+        Ok(Facts { scan, space })
     }
 
-    fn decide(&self, scan: &DamageScan) -> Result<RepairReport> {
-        Ok(RepairReport { found: scan.damaged.clone(), is_complete: scan.is_complete, repaired: None })
+    fn decide(&self, Facts { scan, space }: &Facts) -> Result<RepairReport> {
+        Ok(RepairReport { found: scan.damaged.clone(), is_complete: scan.is_complete, space: *space, repaired: None })
     }
 
     fn plan_text(&self, report: &RepairReport) -> String {
-        text(&report.found, KEYS_SHOWN) + if report.is_complete { "" } else { COMPACTION_NOTE }
+        let note = if report.is_complete { "" } else { COMPACTION_NOTE };
+        text(&report.found, KEYS_SHOWN) + note + &space::text(report.space.as_ref())
     }
 
     async fn question(&self, _: &mut Self::Facts, report: &RepairReport) -> Result<Option<Question>> {
+        space::check(report.space.as_ref())?;
         Ok((!report.found.is_empty()).then(|| Question::for_keys(report.found.len() as u64, "repair them")))
     }
 
-    async fn execute(&self, scan: DamageScan, report: &mut RepairReport) -> Result<Outcome> {
+    async fn execute(&self, Facts { scan, .. }: Facts, report: &mut RepairReport) -> Result<Outcome> {
         let History { standby, keys, scope, .. } = self.history;
         let mut left = scan.damaged;
         let mut store = SavedStore::default();
         for _ in 0..ROUNDS_MAX {
+            self.space().check(repair_growth(&left)).await.context(UNFINISHED)?;
             let (containers, rest): (Vec<Damaged>, Vec<Damaged>) =
                 left.into_iter().partition(|one| one.is_container(scope));
             let mut unsaved = Vec::new();
             for some in [containers, rest] {
                 let outcome = repair_keys(&self.history, &mut store, some).await;
-                unsaved.extend(outcome.context("the repair did not finish; run the command again to continue")?);
+                unsaved.extend(outcome.context(UNFINISHED)?);
             }
             tokio::time::sleep(SETTLE_TIME).await;
             left = self.scan().await?.damaged;
@@ -98,16 +112,26 @@ impl Change for Repair<'_> {
 }
 
 impl Repair<'_> {
+    /// A repair precedes a failover, and so has the same reserve.
+    fn space(&self) -> SpaceGuard<'_> {
+        SpaceGuard::for_promotion(self.history.standby)
+    }
+
     async fn scan(&self) -> Result<DamageScan> {
         let History { standby, keys, scope, encryption } = self.history;
         damaged(standby, keys, scope, encryption).await
     }
 }
 
+fn repair_growth(damaged: &[Damaged]) -> u64 {
+    growth_by(damaged.iter().map(|one| &one.before))
+}
+
 struct RepairReport {
     found: Vec<Damaged>,
     /// Whether the standby's whole history was checked.
     is_complete: bool,
+    space: Option<SpaceEstimate>,
     repaired: Option<Repaired>,
 }
 

@@ -3,9 +3,9 @@
 
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use common_etcd::Etcd;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
@@ -13,7 +13,8 @@ use etcd_sync_core::etcd::request::Compare;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_inspect::saved::{exceeds_limits, save_for_run};
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::undo_log::{DEFAULT_QUOTA_BYTES, read_head};
+use etcd_sync_pair::link::space::{NoSpace, RESERVE_PERCENT, SpaceGuard, growth_by};
+use etcd_sync_pair::link::undo_log::read_head;
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 use etcd_sync_state::saved::{FORMAT, FileHeader, Location, SavedBy, file_name, run_name};
 use etcd_sync_undo_log::LogKeys;
@@ -21,17 +22,6 @@ use etcd_sync_undo_log::LogKeys;
 use super::saved_file::{SavedFile, SavedFileWriter};
 use crate::flags::output::FileOrStdout;
 use crate::output::{announce_values_on_stdout, refuse};
-
-const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The default of `--standby-quota-reserve`, for a leader that has not recorded its own.
-const DEFAULT_RESERVE_PERCENT: u64 = 10;
-
-/// The size of an entry's prefix and of etcd's own fields.
-const ENTRY_OVERHEAD_BYTES: u64 = 128;
-
-/// The database grows by up to this factor of the bytes written, because its pages are not full.
-const GROWTH_FACTOR: u64 = 2;
 
 /// The maximum number of files from interrupted attempts.
 const FILES_MAX: u32 = 99;
@@ -193,8 +183,8 @@ impl Backup {
     }
 
     /// Refuses if [`Backup::save_all`] could not save the values. There can be as many as the cluster has keys, so etcd
-    /// limits them by its quota. `written_bytes` is the size of the values that replace them.
-    pub async fn check_room(&self, pair: &Pair, values: &[&KeyValue], written_bytes: u64) -> Result<()> {
+    /// limits them by its quota. `other_growth` is the space that the rest of the command needs.
+    pub async fn check_room(&self, pair: &Pair, values: &[&KeyValue], other_growth: u64) -> Result<()> {
         if let Some(path) = self.file().filter(|path| path.exists()) {
             return refuse(BackupRefusal::FileExists(path.to_owned()));
         }
@@ -203,23 +193,13 @@ impl Backup {
             return Ok(());
         }
         let Pair { standby, keys, .. } = pair;
-        let bytes: u64 = values.iter().map(|kv| (kv.key.len() + kv.value.len()) as u64 + ENTRY_OVERHEAD_BYTES).sum();
         let head = read_head(standby, &LogKeys::new(keys), 0).await.context("the quota reserve cannot be read")?;
-        let reserve = head.and_then(|stored| stored.head.reserve_percent).unwrap_or(DEFAULT_RESERVE_PERCENT);
-        let members = standby.answering_members(STATUS_TIMEOUT).await;
+        let reserve = head.and_then(|stored| stored.head.reserve_percent).unwrap_or(RESERVE_PERCENT);
+        let growth = growth_by(values.iter().copied()) + other_growth;
+        let estimate = SpaceGuard::with_reserve(standby, reserve).estimate(growth).await;
         // A user without the root role may not read the size. The limits for all saved values apply then.
-        let is_small = !exceeds_limits(values.iter().copied());
-        ensure!(
-            is_small || !members.is_empty(),
-            "the size of the database cannot be read, so {}",
-            BackupRefusal::NoRoom
-        );
-        let fits = members.iter().all(|(_, member)| {
-            let reported = member.db_quota_bytes.filter(|quota| *quota > 0).map(i64::unsigned_abs);
-            let limit = reported.unwrap_or(DEFAULT_QUOTA_BYTES) / 100 * 100_u64.saturating_sub(reserve);
-            let needed = member.db_size_bytes.unsigned_abs() + GROWTH_FACTOR * (bytes + written_bytes);
-            needed <= limit || (is_small && reported.is_none())
-        });
+        let is_limited = estimate.database.is_some() || !exceeds_limits(values.iter().copied());
+        let fits = is_limited && estimate.check().is_ok();
         if fits { Ok(()) } else { refuse(BackupRefusal::NoRoom) }
     }
 
@@ -260,7 +240,10 @@ impl Backup {
     }
 
     async fn save_in_etcd(&self, pair: &Pair, role: &Compare, values: &[(&KeyValue, Reason)]) -> Result<()> {
-        save_for_run(pair, role, &run_name(&self.path.to_string_lossy()), values).await?.ensure_done()
+        match save_for_run(pair, role, &run_name(&self.path.to_string_lossy()), values).await {
+            Err(error) if error.is::<NoSpace>() => refuse(BackupRefusal::NoRoom),
+            saved => saved?.ensure_done(),
+        }
     }
 
     fn path_with(&self, suffix: &str) -> PathBuf {

@@ -13,5 +13,6 @@ pub mod saved_entries;
 pub mod saved_file;
 pub mod shell;
 pub mod sign;
+pub mod space;
 pub mod undo_log;
 pub mod volumes;

@@ -8,6 +8,7 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::{Scope, content};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::snapshot::read_snapshot;
+use etcd_sync_pair::link::space::{SpaceGuard, growth_by};
 use etcd_sync_planner::removable::{UninstallAction, classify, copy_into_place};
 use etcd_sync_recovery::families::{Item, order};
 
@@ -23,6 +24,7 @@ pub async fn copy_autoscalers(pair: &Pair, scope: &Scope, encryption: &Encryptio
     let is_live = pair.standby.exist(keys).await.context("the live autoscalers cannot be read")?;
     let absent: Vec<KeyValue> =
         waiting.into_iter().zip(is_live).filter(|(_, is_live)| !is_live).map(|(kv, _)| kv).collect();
+    SpaceGuard::for_promotion(&pair.standby).check(growth_by(&absent)).await?;
     let mut rest = &absent[..];
     while !rest.is_empty() {
         let (_, reply) = pair.standby.txn_batch(&mut rest, |some| copy_into_place(&pair.keys, some)).await;

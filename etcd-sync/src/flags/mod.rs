@@ -7,5 +7,4 @@ pub mod output;
 pub mod procedure;
 pub mod readiness;
 pub mod restart;
-pub mod space;
 pub mod values;

@@ -42,6 +42,9 @@ pub struct Head {
     /// The leader's `--standby-quota-reserve`, which `failover --to` respects too.
     #[serde(default)]
     pub reserve_percent: Option<u64>,
+    /// The space that the standby's database used when the newest span's cursor was stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database_bytes: Option<u64>,
 }
 
 /// An interruption of the log. The standby cannot be rewound to a moment before it.
@@ -73,6 +76,12 @@ impl Head {
     /// The size of all segments.
     pub fn total_bytes(&self) -> u64 {
         self.bytes + self.ended.iter().map(|ended| ended.bytes).sum::<u64>()
+    }
+
+    /// The space that the standby's database used at a span's cursor, if it is recorded.
+    pub fn database_bytes_at(&self, cursor: StandbyRevision) -> Option<u64> {
+        let newest = self.span.or(self.ended.last().map(|ended| ended.span))?;
+        self.database_bytes.filter(|_| newest.cursor == cursor)
     }
 
     /// Extends the span up to the standby's revision `cursor`, with a segment if there were entries.

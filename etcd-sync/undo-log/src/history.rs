@@ -135,7 +135,7 @@ impl History {
                     replay.skip_changes(self.gap_after(index).is_some());
                 }
                 // The primary's changes are complete, but not the copies that the standby's controllers deleted first.
-                Some(ending @ Ending::Gap(_)) if replay.has_unfinished_deletion() => {
+                Some(ending @ (Ending::Gap(_) | Ending::Unread)) if replay.has_unfinished_deletion() => {
                     gap = gap.or(Some(Unrecorded { after: part.latest(), ending }));
                 }
                 _ => {}
@@ -169,7 +169,7 @@ impl History {
 impl Part {
     /// Whether the standby still follows this history, as far as the span shows.
     pub fn may_continue(&self) -> bool {
-        !matches!(self.ending, Some(Ending::NewHistory | Ending::Promotion))
+        !matches!(self.ending, Some(Ending::NewHistory | Ending::Promotion | Ending::Unread))
     }
 
     pub fn latest(&self) -> Moment {

@@ -178,6 +178,11 @@ impl Recorder {
         self.update_local(&self.apply_scope(revision));
     }
 
+    /// Replaces the local keys, instead of completing them with [`Recorder::track_local`].
+    pub fn set_local(&mut self, local: impl IntoIterator<Item = Bytes>) {
+        self.local = local.into_iter().collect();
+    }
+
     fn apply_scope<'a>(&self, revision: &'a RevisionEvents) -> Vec<ScopedEvent<'a>> {
         let events = revision.events.iter().map(|(event, previous)| ScopedEvent {
             event,

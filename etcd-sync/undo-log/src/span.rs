@@ -51,6 +51,9 @@ pub enum Ending {
     Promotion,
     #[error("the primary was replaced or restored")]
     NewHistory,
+    /// A command has left out the changes after the cursor. This is never stored.
+    #[error("the last changes are only in a long history, which is read only with --accept-long-history")]
+    Unread,
     #[error(transparent)]
     Gap(#[from] GapReason),
 }
@@ -85,7 +88,7 @@ impl Ending {
     /// The reason why the standby cannot be rewound past this ending. A promoted cluster resyncs before it records again.
     pub fn gap_reason(self) -> GapReason {
         match self {
-            Ending::Resync | Ending::Promotion | Ending::NewHistory => GapReason::Copy,
+            Ending::Resync | Ending::Promotion | Ending::NewHistory | Ending::Unread => GapReason::Copy,
             Ending::Gap(reason) => reason,
         }
     }

@@ -4,9 +4,7 @@
 //! Each command supplies its own [`Fence`].
 
 mod fence;
-mod space;
 mod writer;
 
 pub use fence::{Collected, Fence, Outcome, Sent, Write, put_if_unchanged};
-pub use space::{NoSpace, SpaceEstimate, SpaceGuard, growth};
 pub use writer::{ROUNDS_MAX, SETTLE_TIME, Writer};

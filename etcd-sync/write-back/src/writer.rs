@@ -7,6 +7,7 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd, WriteError};
 use common_runtime::retry;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_pair::link::space::{SpaceGuard, growth};
 use etcd_sync_recovery::families::{GENERATION_DELAY, Item};
 use etcd_sync_recovery::order::{Stage, stages};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
@@ -14,7 +15,6 @@ use tokio::time::sleep;
 use tracing::warn;
 
 use crate::fence::{Collected, Fence, Outcome, Write};
-use crate::space::{SpaceGuard, growth};
 
 /// The time that controllers get to finish deletions that they have begun. The garbage collector acts within two seconds.
 pub const SETTLE_TIME: Duration = Duration::from_secs(4);
@@ -31,7 +31,7 @@ pub struct Writer<'a, F> {
     pub scope: &'a Scope,
     pub items: &'a [Item],
     pub fence: &'a F,
-    /// The guard of a cluster that serves.
+    /// `None` for the synchronizer, which has its own guard.
     pub space: Option<&'a SpaceGuard<'a>>,
 }
 

@@ -8,6 +8,7 @@ mod host;
 mod member;
 mod options;
 mod restore;
+mod traffic;
 
 use std::path::PathBuf;
 use std::sync::Mutex;
@@ -23,6 +24,7 @@ use crate::ports;
 
 use member::{ClusterSetup, Member};
 pub use options::{ClusterOptions, PASSWORD, USER};
+pub use traffic::LARGE_HISTORY_BYTES;
 
 /// Startup timeout for a member. Generous, because test machines are busy.
 const START_TIMEOUT: Duration = Duration::from_secs(180);

@@ -8,7 +8,7 @@ mod values;
 
 use std::path::PathBuf;
 
-use common_runtime::flags::{Switch, non_empty_text};
+use common_runtime::flags::{Switch, bytes, non_empty_text};
 use common_runtime::logging::LogArgs;
 use common_runtime::traces::TraceArgs;
 
@@ -81,6 +81,12 @@ pub struct GlobalArgs {
 
     #[command(flatten)]
     pub standby: StandbyArgs,
+
+    /// The quota of an etcd that does not report it.
+    ///
+    /// etcd 3.6 and later report theirs. It applies to both clusters. Default: 2GiB is assumed, as in etcd.
+    #[arg(long, global = true, value_name = "SIZE", value_parser = bytes, help_heading = "Standby etcd")]
+    pub quota_backend_bytes: Option<u64>,
 
     #[command(flatten)]
     pub scope: ScopeArgs,

@@ -1,7 +1,7 @@
 //! The space that the standby can spare for the undo log.
 
 use common_etcd::MemberStatus;
-use etcd_sync_pair::link::undo_log::DEFAULT_QUOTA_BYTES;
+use etcd_sync_pair::link::space::DEFAULT_QUOTA_BYTES;
 
 /// The log's largest share of the quota, in percent.
 const QUOTA_PERCENT_MAX: u64 = 5;

@@ -54,6 +54,8 @@ struct OpenLog {
     waiting: Option<NewSegment>,
     /// The last moment that the log reaches with that segment.
     latest: Option<Moment>,
+    /// The space that the standby's database used at the last check.
+    database_bytes: Option<u64>,
     /// Keys that are no longer part of the log. They are deleted after the next write of the head.
     obsolete: Vec<Bytes>,
     obsolete_bytes: u64,
@@ -169,6 +171,7 @@ impl Writer {
             may_begin: false,
             waiting: None,
             latest: None,
+            database_bytes: None,
             obsolete,
             obsolete_bytes: 0,
         }))
@@ -183,6 +186,7 @@ impl Writer {
         // A span begins one check after manifests are written again, because a commit without one would end it.
         log.may_begin = !space.is_low && self.feed.wants_manifests();
         log.space = space;
+        log.database_bytes = members.iter().map(|member| member.db_size_in_use_bytes.unsigned_abs()).max();
         let head = &mut log.retention.head;
         head.limit_bytes = log.space.limit_bytes;
         while let Some(&(deleted_at, _)) = head.uncompacted.first()
@@ -283,10 +287,8 @@ impl Writer {
 
     /// Writes the head if it has changed, with the recorded entries if `takes_entries`. Then deletes obsolete keys.
     async fn store(&self, log: &mut OpenLog, takes_entries: bool) -> Result<()> {
-        if takes_entries
-            && log.waiting.is_none()
-            && let Some(Unwritten { segment, cursor, position, latest }) = self.feed.take_unwritten()
-        {
+        let is_cursor_recent = takes_entries && log.waiting.is_none();
+        if is_cursor_recent && let Some(Unwritten { segment, cursor, position, latest }) = self.feed.take_unwritten() {
             log.latest = latest;
             if segment.is_empty() {
                 log.retention.extend(cursor, None);
@@ -307,6 +309,9 @@ impl Writer {
         }
         if *head == log.stored.head {
             return Ok(());
+        }
+        if is_cursor_recent && head.span.map(|span| span.cursor) != log.stored.head.span.map(|span| span.cursor) {
+            head.database_bytes = log.database_bytes;
         }
         if log.stored.head.full_ms.is_none()
             && let Some(warning) = Reach::new(head, None, now_ms()).warning()
@@ -364,7 +369,9 @@ impl Writer {
 fn log_ending(ending: Ending) {
     match ending {
         Ending::Resync | Ending::Promotion => info!(%ending, "a span of the undo log has ended; its values stay"),
-        Ending::NewHistory | Ending::Gap(_) => warn!(%ending, "the undo log has a gap; its earlier values stay"),
+        Ending::NewHistory | Ending::Unread | Ending::Gap(_) => {
+            warn!(%ending, "the undo log has a gap; its earlier values stay")
+        }
     }
 }
 

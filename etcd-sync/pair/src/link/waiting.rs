@@ -12,6 +12,8 @@ use etcd_sync_core::scope::Scope;
 use futures_util::TryStreamExt;
 use futures_util::future::try_join_all;
 
+use super::space::growth_by;
+
 /// Values read at once: volumes and claims are small.
 const PAGE: i64 = 250;
 const KEYS_PAGE: i64 = 5_000;
@@ -30,14 +32,14 @@ pub async fn waiting(standby: &Etcd, keys: &StateKeys, revision: Revision) -> Re
     Ok(waiting)
 }
 
-/// The total size of the waiting keys and values.
-pub async fn waiting_bytes(standby: &Etcd, keys: &StateKeys) -> Result<i64, Error> {
+/// The most that the standby's database grows when the waiting objects are activated.
+pub async fn activation_growth(standby: &Etcd, keys: &StateKeys) -> Result<u64, Error> {
     let mut bytes = 0;
     let mut pages = standby.pages(waiting_request(keys, 0));
     while let Some(page) = pages.next().await? {
-        bytes += page.kvs.iter().map(|kv| kv.key.len() + kv.value.len()).sum::<usize>();
+        bytes += growth_by(&page.kvs);
     }
-    Ok(i64::try_from(bytes).unwrap_or(i64::MAX))
+    Ok(bytes)
 }
 
 fn waiting_request(keys: &StateKeys, revision: Revision) -> ReadRange {

@@ -343,17 +343,6 @@ fn quota_fails_only_if_the_data_cannot_fit() {
     assert_eq!(quota(false, 3000, member(200, Some(2048))).0, Level::Warn);
     let (level, text) = quota(true, 3000, member(200, None));
     assert!(level == Level::Warn && text.contains("(assumed) 2048 MiB"), "{text}");
-    // With the primary down, only the waiting objects count. The promotion writes them a second time.
-    let waits = |mib: i64| {
-        let standby_members = vec![member(1000, Some(2048))];
-        worst(
-            quota::decide(&quota::Input { standby_members, waiting_bytes: mib << 20, ..Default::default() }),
-            Check::Quota,
-        )
-    };
-    assert_eq!(waits(1048).0, Level::Pass);
-    let (level, text) = waits(1049);
-    assert!(level == Level::Fail && text.contains("need 1049 MiB more") && text.contains("defrag"), "{text}");
 }
 
 #[test]

@@ -21,6 +21,7 @@ mod members;
 mod outage;
 mod outside;
 mod paused_kinds;
+mod promotion_space;
 mod readiness;
 mod revisions;
 mod role;
@@ -54,6 +55,7 @@ fn checks<'a>(context: &'a SwitchContext<'_>) -> Vec<LocalBoxFuture<'a, Decide>>
         check(compaction::gather(context), compaction::decide),
         check_facts(role::decide),
         check(failover::gather(context), failover::decide),
+        check(promotion_space::gather(context), promotion_space::decide),
         check_facts(revisions::decide),
         check_facts(paused_kinds::decide),
         check(members::gather(context), members::decide),

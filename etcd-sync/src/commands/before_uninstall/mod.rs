@@ -40,6 +40,7 @@ use crate::executor::procedure::facts::FinalPosition;
 use crate::executor::procedure::liveness::PrimaryProbe;
 use crate::executor::removable::copy_autoscalers;
 use crate::executor::role::{BecomePrimary, PromotionRequest, with_retries};
+use crate::executor::space;
 use crate::output::{Outcome, print, refuse};
 
 /// The time limit for reading the standby's etcd, which may be electing a leader.
@@ -170,6 +171,7 @@ async fn promote(
     let ensure_down = |alive| waiting.ensure_primary_down(alive).or_else(refuse);
     let (alive, FinalPosition { loss, .. }) = probe.watch(silent_for, ensure_down).await?;
     ensure_down(alive)?;
+    space::check(space::estimate_promotion(pair, 0).await?.as_ref())?;
     let account = estimate_data_loss(config, pair, loss.clone()).await?;
     let mut compared = String::new();
     let precondition = async |record: &ClusterSnapshot, checkpoint: &Checkpoint| {

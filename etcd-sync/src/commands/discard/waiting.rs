@@ -7,24 +7,29 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::space::{SpaceGuard, growth_by};
 use etcd_sync_planner::discard::return_to_waiting;
 use futures_util::future::try_join_all;
 
 /// Objects read at once.
 const READS_AT_ONCE: usize = 128;
 
+const NOT_MOVED: &str = "the objects cannot be moved (none are lost; run this command again)";
+
 /// Moves the live objects among `keys` to their waiting entries, and returns their number. `role` must be unchanged.
 pub async fn move_to_waiting(pair: &Pair, role: Option<&KeyValue>, keys: &[Bytes]) -> Result<u64> {
+    let space = SpaceGuard::new(&pair.standby);
     let mut moved = 0;
     for page in keys.chunks(READS_AT_ONCE) {
         let found = try_join_all(page.iter().map(|key| pair.standby.get(key))).await;
         let found = found.context("the volumes and deferred objects cannot be read")?;
         let live: Vec<KeyValue> = found.into_iter().filter_map(|(kv, _)| kv).collect();
+        space.admit(growth_by(&live)).await.context(NOT_MOVED)?;
         let mut rest = &live[..];
         while !rest.is_empty() {
             let (batch, reply) =
                 pair.standby.txn_batch(&mut rest, |some| return_to_waiting(&pair.keys, role, some)).await;
-            let reply = reply.context("the objects cannot be moved (none are lost; run this command again)")?;
+            let reply = reply.context(NOT_MOVED)?;
             ensure!(
                 reply.succeeded,
                 "another client changed a volume or the role. Stop it, then run this command again"

@@ -18,7 +18,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use self::flags::JournalArgs;
-use crate::executor::procedure::journal::Journal;
+use crate::executor::procedure::journal::{Journal, is_out_of_space};
 use crate::executor::procedure::lock::RunLock;
 use crate::executor::procedure::steps::{EarlierMark, Released, clear_demoted, demoted_by, release_rewind};
 use crate::executor::procedure::{PRIMARY_TIMEOUT, run_json};
@@ -107,10 +107,20 @@ async fn abandon(config: &Config, options: &JournalArgs) -> Result<Ending> {
     let pair = Pair::new(config)?;
     // Fail early on a wrong endpoint, because taking the lock would retry for minutes.
     pair.standby.identity().await?;
-    let run_lock = RunLock::acquire(&pair.standby, &pair.keys, &options.by).await?;
-    let abandoned = run_lock.while_locked(abandon_open_run(config, &pair, options)).await;
-    run_lock.release().await;
-    let (run, message) = abandoned?;
+    let abandon = Box::pin(abandon_open_run(config, &pair, options));
+    let (run, message) = match RunLock::acquire(&pair.standby, &pair.keys, &options.by).await {
+        Ok(run_lock) => {
+            let abandoned = run_lock.while_locked(abandon).await;
+            run_lock.release().await;
+            abandoned?
+        }
+        // A full etcd grants no lock, and accepts no further step of the run.
+        Err(error) if is_out_of_space(&error) => match RunLock::holder(&pair.standby, &pair.keys).await? {
+            Some(holder) => return refuse(JournalRefusal::Running { holder }),
+            None => abandon.await?,
+        },
+        Err(error) => return Err(error),
+    };
     Ok(Ending::new(JournalReport::Abandoned { run, message }, Ok(Outcome::Success)))
 }
 
@@ -118,6 +128,8 @@ async fn abandon(config: &Config, options: &JournalArgs) -> Result<Ending> {
 enum JournalRefusal {
     #[error("every run is finished, so there is nothing to abandon")]
     AllFinished,
+    #[error("{holder} is executing a run of this link. Wait for that command, or stop it first")]
+    Running { holder: String },
     #[error(
         "every run is finished, so there is nothing to abandon. The primary keeps the demotion mark of run {run}, \
          because that run switched over from it or belongs to another cluster"
@@ -138,12 +150,19 @@ enum JournalRefusal {
 async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -> Result<(Option<Run>, String)> {
     let folder = options.journal_folder.as_deref();
     // This comes first, so that an interruption cannot leave replication stopped without a run to abandon.
-    let rewind_note = release_rewind(pair).await?.map(|released| match released {
-        Released::Unchanged => "No key was rewound, so replication continues and the undo log stays.",
-        Released::PartlyRewound => {
-            "The standby is partly rewound, so it needs a resync from the primary. Until that ends, it matches no revision."
-        }
-    });
+    let rewind_note = match release_rewind(pair).await {
+        Ok(None) => None,
+        Ok(Some(Released::Unchanged)) => Some("No key was rewound, so replication continues and the undo log stays."),
+        Ok(Some(Released::PartlyRewound)) => Some(
+            "The standby is partly rewound, so it needs a resync from the primary. Until that ends, it matches no \
+             revision.",
+        ),
+        Err(error) if is_out_of_space(&error) => Some(
+            "Replication stays stopped, because the standby is out of space. Compact and defragment it, run `etcdctl \
+             alarm disarm`, and then run `etcd-sync journal --abandon` again.",
+        ),
+        Err(error) => return Err(error),
+    };
     let Some(mut journal) = Journal::open(&pair.standby, &pair.keys, folder).await? else {
         if let Some(note) = rewind_note {
             return Ok((None, wrap(note, "", "")));

@@ -9,7 +9,6 @@ use common_runtime::flags::Switch;
 
 use crate::flags::confirm::ConfirmArgs;
 use crate::flags::output::limit;
-use crate::flags::space::SpaceArgs;
 
 /// `etcd-sync restore`.
 #[derive(Clone, Debug, Args)]
@@ -46,9 +45,6 @@ pub struct RestoreArgs {
     #[arg(long, switch = false)]
     pub allow_unproved_encryption: bool,
 
-    #[command(flatten)]
-    pub space: SpaceArgs,
-
     /// The plan and the confirmation.
     #[command(flatten)]
     pub confirm: ConfirmArgs,
@@ -65,7 +61,6 @@ pub struct RestoreConfig {
     pub accept_other_cluster: bool,
     pub without_primary: bool,
     pub allow_unproved_encryption: bool,
-    pub space: SpaceArgs,
     /// The number of keys to show per outcome.
     pub limit: usize,
 }
@@ -80,7 +75,6 @@ impl RestoreConfig {
             accept_other_cluster,
             without_primary,
             allow_unproved_encryption,
-            space,
             limit,
         } = args;
         let unusable = |kind, problem: &str| clap::Error::raw(kind, format!("{problem}\n")).into();
@@ -95,15 +89,7 @@ impl RestoreConfig {
                 return Err(unusable(ErrorKind::ArgumentConflict, "<FILE> and --saved are both set: omit one of them"));
             }
         };
-        Ok(RestoreConfig {
-            source,
-            confirm,
-            accept_other_cluster,
-            without_primary,
-            allow_unproved_encryption,
-            space,
-            limit,
-        })
+        Ok(RestoreConfig { source, confirm, accept_other_cluster, without_primary, allow_unproved_encryption, limit })
     }
 }
 

@@ -17,10 +17,10 @@ use etcd_sync_pair::link::compare::CheckError;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::{keys_for_writes, role};
 use etcd_sync_pair::link::snapshot::{applied_scope, read_snapshot};
+use etcd_sync_pair::link::space::{SpaceEstimate, SpaceGuard};
 use etcd_sync_planner::restore::{RestoreRefusal, State};
 use etcd_sync_planner::write_back::plan::NO_ADMISSION;
 use etcd_sync_state::saved::FileHeader;
-use etcd_sync_write_back::{SpaceEstimate, SpaceGuard};
 
 use self::discard::DiscardSaved;
 use self::flags::{RestoreConfig, RestoreSource};
@@ -58,7 +58,7 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Ending> {
         superseded: &source.superseded,
         markers: &source.markers,
         allow_unproved_encryption: options.allow_unproved_encryption,
-        space: source.is_for_primary.then(|| SpaceGuard::new(&pair.standby, options.space.quota_backend_bytes)),
+        space: SpaceGuard::new(&pair.standby),
         states: Default::default(),
         has_conflict: Default::default(),
     };

@@ -1,10 +1,10 @@
 //! The reports of `restore`.
 
 use common_text::count;
+use etcd_sync_pair::link::space::SpaceEstimate;
 use etcd_sync_planner::restore::origins::{OriginJson, Origins};
 use etcd_sync_planner::restore::{Report as Tally, StateJson};
 use etcd_sync_state::saved::FileHeader;
-use etcd_sync_write_back::SpaceEstimate;
 use serde::Serialize;
 use serde_json::Value;
 

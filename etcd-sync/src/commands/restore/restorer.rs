@@ -13,13 +13,12 @@ use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::reverted::Marker;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::space::{SpaceEstimate, SpaceGuard, growth};
 use etcd_sync_planner::restore::{Item, Report, State, check_role, fenced};
 use etcd_sync_planner::write_back::Selection;
 use etcd_sync_planner::write_back::plan::{Candidate, Options, Plan, PrimaryFacts};
 use etcd_sync_recovery::families;
-use etcd_sync_write_back::{
-    Collected, Fence, Outcome, Sent, SpaceEstimate, SpaceGuard, Write, Writer, growth, put_if_unchanged,
-};
+use etcd_sync_write_back::{Collected, Fence, Outcome, Sent, Write, Writer, put_if_unchanged};
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 
 use super::saved_values::SavedValues;
@@ -43,8 +42,7 @@ pub(super) struct Restorer<'a> {
     pub superseded: &'a [bool],
     pub markers: &'a HashMap<Bytes, Marker>,
     pub allow_unproved_encryption: bool,
-    /// The guard of a primary's space.
-    pub space: Option<SpaceGuard<'a>>,
+    pub space: SpaceGuard<'a>,
     /// The planned action or the result for each item.
     pub states: RefCell<Vec<State>>,
     /// A key has changed since the last checks, so the objects that need it must be checked again.
@@ -93,24 +91,25 @@ impl Restorer<'_> {
         plan.refusal(scope, keyring, &facts, self.allow_unproved_encryption).map_or(Ok(()), refuse)
     }
 
-    /// Estimates the space that the planned keys need on a primary.
+    /// Estimates the space that the planned keys need.
     pub(super) async fn estimate_space(&self) -> Result<Option<SpaceEstimate>> {
         let planned = self.with_state(is_planned);
-        let Some(space) = self.space.as_ref().filter(|_| !planned.is_empty()) else { return Ok(None) };
+        if planned.is_empty() {
+            return Ok(None);
+        }
         let size = |index| self.values.read(index).map(|kv| kv.key.len() + kv.value.len());
         let sizes: Vec<usize> = planned.into_iter().map(size).collect::<Result<_, _>>()?;
-        Ok(Some(space.estimate(growth(sizes)).await))
+        let growth = growth(sizes);
+        if self.is_primary {
+            return Ok(Some(self.space.estimate(growth).await));
+        }
+        Ok(self.space.estimate_unless_negligible(growth).await)
     }
 
     /// Restores absent keys and reverted edits. `order` describes the same keys as the items.
     pub(super) async fn restore(&self, order: &[families::Item]) -> Result<()> {
-        let writer = Writer {
-            etcd: &self.pair.standby,
-            scope: self.scope,
-            items: order,
-            fence: self,
-            space: self.space.as_ref(),
-        };
+        let writer =
+            Writer { etcd: &self.pair.standby, scope: self.scope, items: order, fence: self, space: Some(&self.space) };
         writer.write(&self.with_state(is_planned)).await?;
         writer.settle().await
     }

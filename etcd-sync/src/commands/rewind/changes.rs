@@ -1,6 +1,7 @@
 //! Finds the primary's changes that the undo log lacks, from etcd's own history or by a comparison.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
@@ -84,9 +85,9 @@ impl Changes<'_> {
 
     async fn changed_keys(self, after: PrimaryRevision) -> Result<BTreeSet<Bytes>> {
         let mut keys = BTreeSet::new();
-        let read = changes_since(&self.pair.primary, self.scope, after.get(), |event| {
-            keys.insert(Bytes::copy_from_slice(event.key()));
-            true
+        let read = changes_since(&self.pair.primary, self.scope, after.get(), |change| {
+            keys.insert(Bytes::copy_from_slice(change.key));
+            ControlFlow::Continue(())
         });
         read.await?;
         Ok(keys)

@@ -13,7 +13,6 @@ use etcd_sync_planner::write_back::Selection;
 
 use crate::flags::confirm::ConfirmArgs;
 use crate::flags::output::{FileOrStdout, TableOutput, file_or_stdout, limit};
-use crate::flags::space::SpaceArgs;
 use crate::flags::values::key;
 
 const SELECTION: &str = "Selection (a key must match every flag, and one entry of each list)";
@@ -57,6 +56,9 @@ pub struct ListArgs {
     pub snapshot: SnapshotArgs,
 
     #[command(flatten)]
+    pub history: HistoryArgs,
+
+    #[command(flatten)]
     pub selection: SelectionArgs,
 
     /// Output format
@@ -98,7 +100,20 @@ pub struct SourceArgs {
     pub snapshot: SnapshotArgs,
 
     #[command(flatten)]
+    pub history: HistoryArgs,
+
+    #[command(flatten)]
     pub selection: SelectionArgs,
+}
+
+/// The way in which the undo log is read.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct HistoryArgs {
+    /// Read a promoted cluster's history even if it is long.
+    ///
+    /// The last changes before a promotion may be only there. etcd blocks all writes while it loads its history.
+    #[arg(long, switch = false, help_heading = "Guards", hide_short_help = true)]
+    pub accept_long_history: bool,
 }
 
 /// The way in which a snapshot is read.
@@ -225,9 +240,6 @@ pub struct RestoreArgs {
     /// a pod, whose files do not last, the default is etcd (see `rewind restore --from saved`).
     #[arg(long, value_name = "FILE|-", value_parser = file_or_stdout, help_heading = "Guards")]
     pub backup: Option<FileOrStdout>,
-
-    #[command(flatten)]
-    pub space: SpaceArgs,
 
     #[command(flatten)]
     pub confirm: ConfirmArgs,

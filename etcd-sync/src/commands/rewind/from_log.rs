@@ -40,9 +40,9 @@ enum UndoLogRefusal {
 pub(super) async fn read(config: &Config, target: &Target, options: &SourceArgs, is_unattended: bool) -> Result<Offer> {
     let pair = &target.pair;
     let logs = if target.has_standby() {
-        Logs::read(config, &pair.standby, Some(&pair.primary)).await?
+        Logs::read(config, &pair.standby, Some(&pair.primary), options.history).await?
     } else {
-        Logs::read(config, &pair.primary, None).await?
+        Logs::read(config, &pair.primary, None, options.history).await?
     };
     if let (Peer::Unreadable(error), []) = (&target.other, &logs.histories[..]) {
         bail!("the undo log is in the standby. {error}");

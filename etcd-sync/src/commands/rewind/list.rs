@@ -41,7 +41,7 @@ pub(super) async fn run(config: &Config, options: &ListArgs) -> Result<ListRepor
     let scope = &config.scope;
     let pair = Pair::new(config)?;
     let encryption = config.encryption()?;
-    let logs = Logs::read(config, &pair.standby, Some(&pair.primary)).await?;
+    let logs = Logs::read(config, &pair.standby, Some(&pair.primary), options.history).await?;
     let newest = logs.newest()?;
     let since = options.since.as_ref().map(|since| undo_log::target(since, logs.earliest())).transpose()?;
     let values = values_to_decode(&logs, scope)?;

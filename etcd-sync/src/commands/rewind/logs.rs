@@ -11,17 +11,22 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_pair::link::compare::CheckError;
 use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_pair::link::undo_log::{AllSpans, LogError, load_all};
+use etcd_sync_pair::link::undo_log::{AllSpans, LogError, LongHistory, load_all};
 use etcd_sync_planner::rewind::time::{When, revision_text};
 use etcd_sync_state::snapshot::ClusterSnapshot;
-use etcd_sync_undo_log::{History, Moment, Reach, Target, Unreachable};
+use etcd_sync_undo_log::{Ending, History, Moment, Reach, Target, Unreachable};
 use tokio::time::timeout;
 
+use super::flags::HistoryArgs;
 use crate::executor::undo_log;
 use crate::output::refuse;
 
 /// The time that the second cluster has for its first answer. After a failover, it may be gone.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+
+const LONG_HISTORY_NOTE: &str = "The last changes before the promotion are only in the history of the promoted cluster, \
+    and are left out. That history may be long, and etcd blocks all writes while it loads it. To read it anyway, pass \
+    --accept-long-history.";
 
 pub(super) struct Logs {
     /// Oldest first.
@@ -43,9 +48,9 @@ pub(super) struct StoredHistory {
 
 impl Logs {
     /// Reads the log of `first`, and that of `second` if the pair has switched.
-    pub(super) async fn read(config: &Config, first: &Etcd, second: Option<&Etcd>) -> Result<Logs> {
+    pub(super) async fn read(config: &Config, first: &Etcd, second: Option<&Etcd>, args: HistoryArgs) -> Result<Logs> {
         let keys = StateKeys::new(&config.link);
-        let spans = read_one(config, first).await?;
+        let spans = read_one(config, first, args).await?;
         if spans.record.checkpoint.get()?.is_some_and(|checkpoint| !config.scope.matches(&checkpoint.scope)) {
             return refuse(CheckError::OtherScope);
         }
@@ -56,7 +61,7 @@ impl Logs {
             && (!is_standby(&logs.record) || read_snapshot(first, &keys).await?.rejoin.exists())
         {
             match timeout(ANSWER_TIMEOUT, second.identity()).await {
-                Ok(Ok(_)) => logs.add(read_one(config, second).await?),
+                Ok(Ok(_)) => logs.add(read_one(config, second, args).await?),
                 Ok(Err(_)) | Err(_) => {
                     logs.notes.push("The other cluster does not answer, so its undo log is not included.".to_owned());
                 }
@@ -67,6 +72,9 @@ impl Logs {
     }
 
     fn add(&mut self, AllSpans { histories, record, reach }: AllSpans) {
+        if histories.iter().any(|history| history.last().ending == Some(Ending::Unread)) {
+            self.notes.push(LONG_HISTORY_NOTE.to_owned());
+        }
         let count = histories.len();
         for (index, history) in histories.into_iter().enumerate() {
             let is_last = index + 1 == count;
@@ -150,8 +158,9 @@ pub(super) fn is_standby(record: &ClusterSnapshot) -> bool {
     record.role() == Role::Standby
 }
 
-async fn read_one(config: &Config, etcd: &Etcd) -> Result<AllSpans> {
-    match Box::pin(load_all(etcd, &StateKeys::new(&config.link), &config.scope)).await {
+async fn read_one(config: &Config, etcd: &Etcd, args: HistoryArgs) -> Result<AllSpans> {
+    let long_history = if args.accept_long_history { LongHistory::Read } else { LongHistory::Skip };
+    match Box::pin(load_all(etcd, &StateKeys::new(&config.link), &config.scope, long_history)).await {
         Err(error @ LogError::Damaged(_)) => refuse(error),
         read => read.context("the undo log cannot be read"),
     }

@@ -12,6 +12,7 @@ use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_pair::link::space::{SpaceEstimate, SpaceGuard, growth_by};
 use etcd_sync_planner::write_back::Selection;
 use etcd_sync_planner::write_back::plan::{
     ItemJson, NO_ADMISSION, Options, Plan, PrimaryFacts, Section, WriteBackRefusal,
@@ -19,7 +20,6 @@ use etcd_sync_planner::write_back::plan::{
 use etcd_sync_recovery::object::key_value;
 use etcd_sync_state::saved::{Location, SavedBy};
 use etcd_sync_undo_log::Moment;
-use etcd_sync_write_back::{SpaceEstimate, SpaceGuard, growth};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -155,7 +155,7 @@ async fn restore(config: &Config, options: &RestoreArgs, report: &mut RestoreRep
         show("Nothing to restore.\n");
         return Ok(outcome(&plan));
     }
-    let space = SpaceGuard::new(&target.pair.primary, options.space.quota_backend_bytes);
+    let space = SpaceGuard::new(&target.pair.primary);
     let estimate = report.space.insert(space.estimate(planned_growth(&plan, &target, options)).await);
     show(&wrap(&estimate.text(), "", ""));
     estimate.check().or_else(refuse)?;
@@ -259,7 +259,7 @@ fn show_plan(plan: &Plan, scope: &Scope, report: &mut RestoreReport) {
 fn planned_growth(plan: &Plan, target: &Target, options: &RestoreArgs) -> u64 {
     let saves_in_target = options.in_pod && options.backup.is_none() && !target.has_standby();
     let saved = plan.planned().filter_map(|item| item.current.as_ref()).filter(|_| saves_in_target);
-    growth(plan.planned().map(|item| &item.earlier).chain(saved).map(|kv| kv.key.len() + kv.value.len()))
+    growth_by(plan.planned().map(|item| &item.earlier).chain(saved))
 }
 
 /// Saves the present values of the planned keys. In a pod, they go to the standby's etcd, or else to the target's.
@@ -279,7 +279,7 @@ async fn save_replaced(
         (target.pair.reversed(), target.fence())
     };
     let backup = Backup::new(SavedBy::Rewind, &config.link, options.backup.clone(), options.in_pod);
-    backup.check_room(&pair, &replaced, plan.planned().map(|item| item.earlier.value.len() as u64).sum()).await?;
+    backup.check_room(&pair, &replaced, growth_by(plan.planned().map(|item| &item.earlier))).await?;
     // A second `--from saved` must not swap the values back.
     let reason = if options.source.from.is_some() { Reason::Replaced } else { Reason::Rewound };
     let location = backup.save_all(&pair, &target.pair.primary, &replaced, reason, &role).await?;

@@ -1,10 +1,12 @@
 //! Finds and saves the writes to a cluster since its promotion.
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::time::SystemTime;
 
 use anyhow::{Context, Result};
-use common_etcd::{Error, WatchError};
+use bytes::Bytes;
+use common_etcd::Error;
 use common_kms::Encryption;
 use common_text::count;
 use etcd_sync_config::Config;
@@ -12,12 +14,13 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::fence::is_primary;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::revision::StandbyRevision;
+use etcd_sync_inspect::changes::{changes_since, is_compacted};
 use etcd_sync_inspect::saved::{SaveOutcome, exceeds_limits, save_for_run};
 use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::space::NoSpace;
 use etcd_sync_planner::undo::{ChangeKind, ChangedKey, UndoRefusal, classify_key};
 use futures_util::TryStreamExt;
 
-use crate::executor::procedure::steps::changes_since;
 use crate::output::refuse;
 
 /// This cluster's history since its promotion.
@@ -32,14 +35,11 @@ impl HistorySincePromotion<'_> {
     /// The keys in scope that changed after the promotion.
     pub async fn written(&self) -> Result<Vec<ChangedKey>> {
         let mut keys = BTreeSet::new();
-        let scan = changes_since(&self.pair.standby, &self.config.scope, self.promoted.get(), |event| {
-            keys.insert(event.key().clone());
-            true
+        let scan = changes_since(&self.pair.standby, &self.config.scope, self.promoted.get(), |change| {
+            keys.insert(Bytes::copy_from_slice(change.key));
+            ControlFlow::Continue(())
         });
-        scan.await.or_else(|error| match error.downcast_ref() {
-            Some(WatchError::Compacted { .. }) => refuse(UndoRefusal::Compacted),
-            _ => Err(error),
-        })?;
+        scan.await.or_else(|error| if is_compacted(&error) { refuse(UndoRefusal::Compacted) } else { Err(error) })?;
         let mut written = Vec::new();
         let standby = &self.pair.standby;
         let mut live = standby.get_many(keys.iter().cloned(), self.promoted.get());
@@ -83,7 +83,9 @@ impl HistorySincePromotion<'_> {
         let outcome = if exceeds_limits(replaced.iter().map(|(kv, _)| *kv)) {
             SaveOutcome::TooMany
         } else {
-            save_for_run(self.pair, &is_primary(keys), &run, &replaced).await?
+            save_for_run(self.pair, &is_primary(keys), &run, &replaced)
+                .await
+                .or_else(|error| if error.is::<NoSpace>() { refuse(error) } else { Err(error) })?
         };
         match outcome {
             SaveOutcome::Done => Ok(replaced.len()),

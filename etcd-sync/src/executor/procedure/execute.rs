@@ -14,6 +14,7 @@ use super::Context;
 use super::journal::{Journal, new_id};
 use super::lock::RunLock;
 use super::report::{JournalCopy, SwitchReport};
+use crate::executor::space;
 use crate::executor::undo_log::expire_if_promoted;
 use crate::output::{self, Ending, OnRefusal, is_refusal, palette, refuse, show};
 
@@ -221,6 +222,12 @@ pub async fn confirm_and_execute(
     // Without a prompt, the steps of a failover follow at once, and would repeat the plan.
     if confirm.dry_run || !confirm.yes || prepared.run.command != Command::Failover {
         show(&format!("\n{}", run_report::plan_text(&prepared.run)));
+        // A rewind has shown its own estimate. The preflight has reported a failed read.
+        if prepared.run.rewind_target().is_none()
+            && let Ok(estimate) = space::estimate_promotion(&context.pair, 0).await
+        {
+            show(&space::text(estimate.as_ref()));
+        }
     }
     if confirm.dry_run {
         return Ok(Ending::new(SwitchReport::DryRun(prepared.run), Ok(output::Outcome::Success)));

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail};
-use common_etcd::Etcd;
+use common_etcd::{Error, Etcd, WriteError};
 use common_runtime::clock::now_ms;
 use common_runtime::retry::{self, Retryable};
 use etcd_sync_compat::{plans, records};
@@ -70,10 +70,14 @@ impl Journal {
     /// Reads all runs, oldest first. Skips unreadable entries with a warning.
     pub async fn all(etcd: &Etcd, keys: &StateKeys) -> Result<Vec<Run>> {
         let mut runs = Vec::new();
+        let (open, revision) = etcd.get(&keys.open_run).await.context("the journal cannot be read")?;
+        let is_open = |run: &Run| open.as_ref().is_some_and(|open| open.value == run.id.as_bytes());
         let range = KeyRange::prefix(&keys.journal_prefix);
-        let mut pages = etcd.pages(ReadRange { range, limit: PAGE, keys_only: false, revision: 0 });
+        let mut pages = etcd.pages(ReadRange { range, limit: PAGE, keys_only: false, revision });
         while let Some(page) = pages.next().await.context("the journal cannot be read")? {
             let read = |kv: &KeyValue| match records::run(&kv.value) {
+                // A run that was abandoned on a full etcd keeps its entry unchanged.
+                Ok(run) if run.state == State::Open && !is_open(&run) => Some(Run { state: State::Abandoned, ..run }),
                 Ok(run) => Some(run),
                 Err(error) => {
                     warn!(entry = printable(&kv.key), %error, "skipping a journal entry that cannot be read");
@@ -111,7 +115,20 @@ impl Journal {
     }
 
     pub async fn abandon(&mut self) -> Result<()> {
-        self.update(|run| run.state = State::Abandoned).await
+        match self.update(|run| run.state = State::Abandoned).await {
+            Err(error) if is_out_of_space(&error) => self.close_without_space().await,
+            stored => stored,
+        }
+    }
+
+    /// Deletes only the key that names the open run, because a full etcd accepts nothing but deletions.
+    async fn close_without_space(&self) -> Result<()> {
+        let open_run = self.keys.open_run.clone();
+        let is_open = Compare::Value { key: open_run.clone(), value: self.run.id.clone().into_bytes().into() };
+        let txn = Txn { compares: vec![is_open], success: vec![Op::Delete { key: open_run }], failure: vec![] };
+        // The compare fails if the first write, which raised the alarm, was still applied.
+        self.etcd.txn(txn).await.context("the run may not have been abandoned (run the same command again)")?;
+        Ok(())
     }
 
     async fn save(&mut self) -> Result<()> {
@@ -134,7 +151,7 @@ impl Journal {
         let txn = Txn { compares, success, failure: vec![Op::Get { key }] };
         let reply = (|| self.etcd.txn(txn.clone()))
             .retry(retry::constant(PAUSE).with_max_times(TRIES - 1))
-            .when(|failure| failure.error().is_transient())
+            .when(|failure| failure.error().is_transient() && !matches!(failure.error(), Error::NoSpace { .. }))
             .await
             .map_err(|failure| failure.error().clone())
             .context("stopped because the journal cannot be written (run the same command again to continue)")?;
@@ -162,6 +179,12 @@ impl Journal {
             self.folder = None;
         }
     }
+}
+
+/// Whether etcd has refused a write because of its alarm NOSPACE.
+pub fn is_out_of_space(error: &anyhow::Error) -> bool {
+    let cause = error.downcast_ref::<WriteError>().map(WriteError::error).or(error.downcast_ref());
+    matches!(cause, Some(Error::NoSpace { .. }))
 }
 
 /// The ID of a new run: the time in milliseconds, then four bits of the process ID.

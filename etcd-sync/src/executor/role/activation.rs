@@ -17,6 +17,7 @@ use etcd_sync_core::link::waiting::{WaitUntil, kind_of, volume_of};
 use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
+use etcd_sync_pair::link::space::{SpaceGuard, growth_by};
 use etcd_sync_planner::activate::{
     ActivationDecision, Blocker, activation_txn, decide, is_bound_elsewhere, required_claim,
 };
@@ -35,6 +36,8 @@ const READS_AT_ONCE: usize = 250;
 const TRIES: usize = 5;
 /// The maximum number of keys listed for each reason.
 const NAMED_MAX: usize = 5;
+
+const NOT_ACTIVATED: &str = "cannot activate the waiting objects (none are lost; run the command again)";
 
 /// The guards that a promotion has lifted.
 #[derive(Clone, Copy, Debug, Default)]
@@ -129,6 +132,7 @@ pub(super) struct Activation<'a> {
     pub keys: &'a StateKeys,
     pub scope: &'a Scope,
     pub encryption: &'a Encryption,
+    pub space: SpaceGuard<'a>,
 }
 
 impl Activation<'_> {
@@ -239,6 +243,8 @@ impl Activation<'_> {
                 decided.into_iter().partition(|(_, decision)| matches!(decision, ActivationDecision::KeepWaiting(_)));
             kept.iter().for_each(|(kv, decision)| done.count(kv, *decision));
             waiting = Vec::new();
+            let growth = growth_by(moved.iter().map(|(kv, _)| kv));
+            self.space.admit(growth).await.context(NOT_ACTIVATED)?;
             let mut rest = &moved[..];
             while !rest.is_empty() {
                 let (some, outcome) = self.etcd.txn_batch(&mut rest, |some| activation_txn(self.keys, some)).await;
@@ -312,8 +318,7 @@ fn is_committed(outcome: Result<TxnReply, WriteError>) -> Result<bool> {
             return Ok(false);
         }
         Err(failure) => {
-            return Err(anyhow::Error::new(failure))
-                .context("cannot activate the waiting objects (none are lost; run the command again)");
+            return Err(anyhow::Error::new(failure)).context(NOT_ACTIVATED);
         }
     };
     let role = reply.gets.first().and_then(Option::as_ref).map(|kv| &kv.value[..]);

@@ -24,6 +24,7 @@ use etcd_sync_pair::link::holds::{HoldError, Holds, RENEWAL_INTERVAL};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role_change::{Committed, commit, migrated};
 use etcd_sync_pair::link::snapshot::{applied_scope, read_snapshot};
+use etcd_sync_pair::link::space::SpaceGuard;
 use etcd_sync_planner::procedure::SwitchRefusal;
 use etcd_sync_planner::rewind::standby::record as rewind_record;
 use etcd_sync_state::journal::{Details, LateWrites, Outcome, StepStatus};
@@ -143,7 +144,7 @@ impl<'a> BecomePrimary<'a> {
         let scope = &applied_scope(etcd, keys, &config.scope).await.context("cannot read the link's record")?;
         let holds = Holds { etcd, keys, encryption };
         let guard = [is_primary(keys)];
-        let activation = Activation { etcd, keys, scope, encryption };
+        let activation = Activation { etcd, keys, scope, encryption, space: SpaceGuard::for_promotion(etcd) };
         let mut done = tokio::select! {
             done = Box::pin(activation.run()) => done?,
             never = Box::pin(keep_renewing(holds, scope, &guard)) => match never {},

@@ -83,14 +83,7 @@ async fn watch_with_long_backlog_does_not_time_out() -> Result<()> {
 
 /// Changes that a cluster has sent to watches, or read for them.
 pub async fn watched_events(cluster: &Cluster) -> Result<f64> {
-    etcd_metric(cluster, "etcd_debugging_mvcc_events_total").await
-}
-
-pub async fn etcd_metric(cluster: &Cluster, name: &str) -> Result<f64> {
-    let port = cluster.endpoint(0).rsplit_once(':').context("a port")?.1.parse()?;
-    let answer = http::get(port, "/metrics", &[], WAIT_TIMEOUT).await?;
-    let value = answer.body.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    Ok(value.with_context(|| format!("etcd has no metric {name}"))?.parse()?)
+    cluster.metric("etcd_debugging_mvcc_events_total").await
 }
 
 /// A link that has caught up and is stopped while few keys of its primary are changed very often.

@@ -184,7 +184,7 @@ async fn a_reelected_leader_stops_renewing_its_old_lease() -> Result<()> {
     link.primary.put(key, "second").await?;
     link.await_equal(WAIT_TIMEOUT).await?;
     await_until("the old lease expires", WAIT_TIMEOUT, || async {
-        let expired = crate::backlog::etcd_metric(&link.standby, "etcd_debugging_server_lease_expired_total").await?;
+        let expired = link.standby.metric("etcd_debugging_server_lease_expired_total").await?;
         Ok((expired == 0.0).then(|| daemon.tail()))
     })
     .await?;
@@ -475,7 +475,7 @@ async fn a_leader_does_not_wait_for_its_own_lease_after_a_standby_outage() -> Re
     link.standby.restart_all().await?;
     link.await_equal(WAIT_TIMEOUT).await?;
 
-    let expired = crate::backlog::etcd_metric(&link.standby, "etcd_debugging_server_lease_expired_total").await?;
+    let expired = link.standby.metric("etcd_debugging_server_lease_expired_total").await?;
     ensure!(expired == 0.0, "the old lease expired instead of being revoked: {}", daemon.tail());
     Ok(())
 }

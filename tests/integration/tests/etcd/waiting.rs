@@ -20,7 +20,7 @@ const VOLUMES: usize = 1_000;
 const VOLUME_BYTES: usize = 8 << 10;
 const QUOTA_BYTES: u64 = 24 << 20;
 /// Free space at the start of activation.
-const FREE_BYTES: u64 = 3 << 20;
+const FREE_BYTES: u64 = 6 << 20;
 
 /// A length-delimited field of a protobuf message.
 pub fn field(tag: u8, bytes: &[u8]) -> Vec<u8> {
@@ -378,9 +378,9 @@ async fn an_installation_that_never_worked_can_be_uninstalled() -> Result<()> {
     Ok(())
 }
 
-/// The standby's etcd fills up in the middle: some volumes are in place, and no other is lost.
+/// The operator overrides the refusal, so the space runs out in the middle.
 #[tokio::test]
-async fn activation_resumes_without_loss_after_standby_was_full() -> Result<()> {
+async fn activation_stops_before_the_quota_and_resumes_without_loss() -> Result<()> {
     let standby = ClusterOptions { quota_bytes: Some(QUOTA_BYTES), ..ClusterOptions::default() };
     let link = Link::start(ClusterOptions::default(), standby).await?;
     let handle = "x".repeat(VOLUME_BYTES);
@@ -398,11 +398,16 @@ async fn activation_resumes_without_loss_after_standby_was_full() -> Result<()> 
         junk += 1;
     }
 
-    let output = link.run("before-uninstall", &[]).await?;
-    ensure!(output.code == Some(2), "{output:?}");
-    for part in ["none are lost", "out of space (alarm NOSPACE)", "etcdctl defrag", "etcdctl alarm disarm"] {
-        ensure!(output.stderr.contains(part), "no {part:?} in {output:?}");
+    let failover = ["--yes", "--accept-unchecked", "--accept=quota"];
+    for (command, flags) in [("before-uninstall", &[][..]), ("failover", &failover[..2])] {
+        let output = link.run(command, flags).await?;
+        ensure!(output.code == Some(1) && output.contains_text("etcdctl defrag"), "{output:?}");
+        ensure!(link.standby.get(&link.keys.promotion).await?.is_none(), "{output:?}");
     }
+
+    let output = link.run("failover", &failover).await?;
+    ensure!(output.code == Some(1) && output.contains_text("none are lost"), "{output:?}");
+    ensure!(link.standby.etcdctl(&["alarm", "list"]).await?.trim().is_empty(), "{output:?}");
     let [_, live, waiting] = live_and_deferred_names(&link).await?;
     ensure!(!live.is_empty() && !waiting.is_empty(), "it was not in the middle: {} {}", live.len(), waiting.len());
     ensure!(live.len() + waiting.len() == VOLUMES && live.iter().all(|name| !waiting.contains(name)));
@@ -410,7 +415,6 @@ async fn activation_resumes_without_loss_after_standby_was_full() -> Result<()> 
     link.standby.etcdctl(&["del", "--prefix", "/junk/"]).await?;
     link.standby.compact(link.standby.revision().await?).await?;
     link.standby.etcdctl(&["defrag"]).await?;
-    link.standby.etcdctl(&["alarm", "disarm"]).await?;
     let output = link.run("activate", &[]).await?;
     let placed = format!("{} objects activated", waiting.len());
     ensure!(output.is_complete() && output.stdout.contains(&placed), "{output:?}");

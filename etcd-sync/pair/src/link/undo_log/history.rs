@@ -4,20 +4,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, WatchError, WatchMessage};
-use etcd_sync_core::etcd::kv::{KeyRange, Revision};
+use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_STANDBY, StateKeys};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_undo_log::{Assembler, Ending, GapReason, Recorder};
 
-use super::{KEYS_PAGE, LogError};
+use super::{KEYS_PAGE, LogError, local_keys};
+use crate::link::history_size;
 
 /// The uncompressed size at which the entries from the history are compressed.
 const SEGMENT_BYTES: usize = 4 << 20;
-
-/// Maximum number of revisions that a new recorder reads to find local keys. The ledger is not updated during a pause.
-const LOCAL_HISTORY_MAX: Revision = 20_000;
 
 /// Creates a recorder that continues after a revision of the standby, or returns the reason why none can.
 pub async fn recorder_at(
@@ -65,14 +63,22 @@ pub(super) async fn record_since(
     after: StandbyRevision,
     until: StandbyRevision,
 ) -> Result<Result<(Recorder, Vec<Bytes>), Ending>, LogError> {
-    let mut earliest = after - LOCAL_HISTORY_MAX;
+    let mut earliest = StandbyRevision::ZERO;
     loop {
         let mut recorder = match read_state(standby, keys, scope, after).await? {
             Ok(recorder) => recorder,
             Err(reason) => return Ok(Err(reason)),
         };
         // The history up to `after` only completes the local keys, so any part of it may be skipped.
-        let watch_after = recorder.ledger_revision().max(earliest);
+        let mut watch_after = recorder.ledger_revision().max(earliest);
+        // The ledger is not updated during an outage or a pause, so that history can be long.
+        if !history_size::is_short(standby, after - watch_after, None).await {
+            match Box::pin(local_keys::complete(standby, keys, scope, &mut recorder)).await {
+                Err(Error::Compacted { .. }) => return Ok(Err(GapReason::Compaction.into())),
+                completed => completed?,
+            }
+            watch_after = after;
+        }
         earliest = match watch(standby, scope, &mut recorder, watch_after, until).await {
             Err(WatchError::Compacted { compact_revision, .. }) if watch_after < after => {
                 StandbyRevision(compact_revision.clamp((watch_after + 1).get(), after.get()))

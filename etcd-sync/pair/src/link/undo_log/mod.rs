@@ -2,6 +2,7 @@
 
 mod foreign;
 mod history;
+mod local_keys;
 mod promoted;
 mod read;
 mod spans;
@@ -19,11 +20,9 @@ pub use self::foreign::{ForeignChanges, ForeignWatch};
 pub use self::history::{first_readable, is_compacted, recorder_at};
 pub use self::promoted::{UNSTORED_REVISIONS_MAX, expire_after_window};
 pub use self::read::{LoadedLog, LogPart, load, reach};
-pub use self::spans::{AllSpans, load_all};
+pub use self::spans::{AllSpans, LongHistory, load_all};
 pub use self::write::{NewSegment, clear, commit, delete_keys};
-
-/// etcd's default quota. It is assumed for members before 3.6, which do not report theirs.
-pub const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
+use super::space::NoSpace;
 
 /// Segment keys read at once.
 const KEYS_PAGE: i64 = 2_000;
@@ -42,6 +41,8 @@ pub enum LogError {
     Watch(#[from] WatchError),
     #[error(transparent)]
     Write(#[from] WriteError),
+    #[error(transparent)]
+    NoSpace(#[from] NoSpace),
 }
 
 /// The head as it was read, with the revision of its last write.

@@ -16,6 +16,9 @@ use etcd_sync_undo_log::{Ending, GapReason, LogKeys, Retention};
 use super::history::record_since;
 use super::write::{NewSegment, apply_all, commit};
 use super::{LogError, read_head, segment_keys};
+use crate::link::history_size;
+use crate::link::snapshot::read_snapshot;
+use crate::link::space::{SpaceGuard, growth, growth_by};
 
 /// Segment keys that get the lease at once.
 const PARTS_PAGE: i64 = 16;
@@ -34,6 +37,9 @@ pub async fn expire_after_window(etcd: &Etcd, keys: &StateKeys, scope: &Arc<Scop
     let (segments, _) = stored.head.sort_keys(&log_keys, &segment_keys(etcd, &log_keys, revision).await?);
     let mut log = Retention::new(stored.head.clone(), segments);
     let last = end_span(etcd, keys, scope, &mut log, StandbyRevision(role.mod_revision)).await?;
+    if let Some(last) = &last {
+        SpaceGuard::new(etcd).check(growth([last.info.bytes as usize])).await?;
+    }
     let mut head = log.head;
     head.gap = None;
     for ended in &mut head.ended {
@@ -60,8 +66,17 @@ async fn end_span(
     promoted: StandbyRevision,
 ) -> Result<Option<NewSegment>, LogError> {
     let Some(span) = log.head.span else { return Ok(None) };
-    if promoted - span.cursor > UNSTORED_REVISIONS_MAX {
-        log.end_span(Ending::Promotion, promoted, true, now_ms());
+    let record = read_snapshot(etcd, keys).await?;
+    let has_commits = StandbyRevision(record.checkpoint.mod_revision()) > span.cursor;
+    let is_short = if has_commits {
+        history_size::is_short(etcd, record.revision - span.cursor, log.head.database_bytes_at(span.cursor)).await
+    } else {
+        // The log lacks no change of the primary. Those of other clients are not worth a search for the local keys.
+        let ledger_revision = record.checkpoint.known().map_or(span.cursor, |checkpoint| checkpoint.seen);
+        history_size::is_short(etcd, record.revision - ledger_revision.min(span.cursor), None).await
+    };
+    if !is_short || promoted - span.cursor > UNSTORED_REVISIONS_MAX {
+        log.end_span(Ending::Promotion, promoted, has_commits, now_ms());
         return Ok(None);
     }
     let Ok((mut recorder, segments)) = record_since(etcd, keys, scope, span.cursor, promoted).await? else {
@@ -83,9 +98,11 @@ async fn end_span(
 async fn attach_lease(etcd: &Etcd, keys: &StateKeys, seconds: u64) -> Result<(), LogError> {
     let range = KeyRange::prefix(&LogKeys::new(keys).segments_prefix);
     let mut pages = etcd.pages(ReadRange { range, limit: PARTS_PAGE, keys_only: false, revision: 0 });
+    let space = SpaceGuard::new(etcd);
     let mut lease = 0;
     while let Some(mut page) = pages.next().await? {
         page.kvs.retain(|kv| kv.lease == 0);
+        space.admit(growth_by(&page.kvs)).await?;
         if lease == 0 && !page.kvs.is_empty() {
             lease = etcd.expiring_lease(seconds.cast_signed()).await?;
         }

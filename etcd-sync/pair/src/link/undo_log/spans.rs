@@ -7,15 +7,17 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
+use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_state::snapshot::ClusterSnapshot;
-use etcd_sync_undo_log::{Ending, GapReason, History, LogKeys, Moment, Part, Reach, Retention, Span, UndoLog};
+use etcd_sync_undo_log::{Ending, GapReason, Head, History, LogKeys, Moment, Part, Reach, Retention, Span, UndoLog};
 
 use super::history::{first_readable, is_compacted, record_since, recorder_at};
 use super::read::{LEADER_WAIT, RETRY_PAUSE, check_size, ending_of, is_recording, read_segments};
 use super::{LogError, read_head, segment_keys};
+use crate::link::history_size;
 use crate::link::snapshot::read_snapshot;
 
 /// The undo log of a cluster, which may be a standby or promoted.
@@ -27,12 +29,26 @@ pub struct AllSpans {
     pub reach: Reach,
 }
 
-pub async fn load_all(etcd: &Etcd, keys: &StateKeys, scope: &Arc<Scope>) -> Result<AllSpans, LogError> {
+/// The choice for changes that are only in a long history of a cluster that serves users. Reading it blocks their writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LongHistory {
+    /// The span ends with [`Ending::Unread`].
+    Skip,
+    Read,
+}
+
+pub async fn load_all(
+    etcd: &Etcd,
+    keys: &StateKeys,
+    scope: &Arc<Scope>,
+    long_history: LongHistory,
+) -> Result<AllSpans, LogError> {
     let deadline = Instant::now() + LEADER_WAIT;
     loop {
         let record = read_snapshot(etcd, keys).await?;
         let may_wait = Instant::now() < deadline;
-        let reader = Reader { etcd, keys, log_keys: LogKeys::new(keys), scope, revision: record.revision };
+        let may_stall = record.role() == Role::Standby || long_history == LongHistory::Read;
+        let reader = Reader { etcd, keys, log_keys: LogKeys::new(keys), scope, revision: record.revision, may_stall };
         match reader.read(may_wait && is_recording(&record)?).await {
             Ok(Some((parts, reach))) => return Ok(AllSpans { histories: History::split(parts), record, reach }),
             Ok(None) => {}
@@ -49,6 +65,8 @@ struct Reader<'a> {
     log_keys: LogKeys,
     scope: &'a Arc<Scope>,
     revision: StandbyRevision,
+    /// The cluster serves no users, or the operator accepts that their writes wait.
+    may_stall: bool,
 }
 
 impl Reader<'_> {
@@ -71,7 +89,8 @@ impl Reader<'_> {
         let mut interruption = None;
         if let Some((span, latest)) = log.head.span.zip(log.latest()) {
             let segments = self.read_stored(&log, span, log.head.bytes).await?;
-            let current = self.read_current(part(span.earliest, latest, log.head.primary, segments), span).await?;
+            let current =
+                self.read_current(&log.head, part(span.earliest, latest, log.head.primary, segments), span).await?;
             interruption = current.first().and_then(|first| first.ending).map(Ending::gap_reason);
             parts.extend(current);
         }
@@ -84,7 +103,7 @@ impl Reader<'_> {
             let segments = self.read_stored(log, ended.span, ended.bytes).await?;
             let mut part = part(ended.span.earliest, ended.latest, ended.primary, segments);
             if ended.has_unstored {
-                self.add_unstored(&mut part, ended.span.cursor, ended.end).await?;
+                self.add_unstored(&log.head, &mut part, ended.span.cursor, ended.end).await?;
             }
             let next = log.head.ended.get(index + 1).map(|next| next.span).or(log.head.span);
             part.ending = Some(match ended.ending {
@@ -103,11 +122,11 @@ impl Reader<'_> {
     }
 
     /// Completes the current span, and adds the later ones that no leader has stored yet.
-    async fn read_current(&self, mut current: Part, span: Span) -> Result<Vec<Part>, LogError> {
+    async fn read_current(&self, head: &Head, mut current: Part, span: Span) -> Result<Vec<Part>, LogError> {
         let mut parts = Vec::new();
         let mut cursor = span.cursor;
         loop {
-            let end = self.add_unstored(&mut current, cursor, self.revision).await?;
+            let end = self.add_unstored(head, &mut current, cursor, self.revision).await?;
             if end <= cursor || !matches!(current.ending, Some(Ending::Resync | Ending::Gap(GapReason::Compaction))) {
                 break;
             }
@@ -131,13 +150,25 @@ impl Reader<'_> {
         read_segments(self.etcd, &self.log_keys, &segments, self.revision.get()).await
     }
 
+    /// etcd refuses a watch from a compacted revision without loading anything.
+    async fn may_read_history(&self, head: &Head, after: StandbyRevision) -> Result<bool, Error> {
+        Ok(self.may_stall
+            || history_size::is_short(self.etcd, self.revision - after, head.database_bytes_at(after)).await
+            || is_compacted(self.etcd, self.keys, after).await?)
+    }
+
     /// Adds the changes from the standby's history, and sets the ending. Returns the standby's revision at which they end.
     async fn add_unstored(
         &self,
+        head: &Head,
         part: &mut Part,
         cursor: StandbyRevision,
         until: StandbyRevision,
     ) -> Result<StandbyRevision, LogError> {
+        if !self.may_read_history(head, cursor).await? {
+            part.ending = Some(Ending::Unread);
+            return Ok(cursor);
+        }
         let (recorder, segments) = match record_since(self.etcd, self.keys, self.scope, cursor, until).await? {
             Ok(recorded) => recorded,
             Err(ending) => {

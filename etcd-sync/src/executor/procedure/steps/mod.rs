@@ -34,7 +34,6 @@ pub use demote::{EarlierMark, clear_demoted, demoted_by};
 pub use dns::await_lookup_in_pod;
 pub use promote::is_promoted;
 pub use rewind::{Planned, Released, RewindSteps, release_rewind};
-pub use since::changes_since;
 
 /// The state of one attempt of a switch.
 pub struct SwitchSteps<'a> {

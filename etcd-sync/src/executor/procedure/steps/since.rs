@@ -1,13 +1,13 @@
 //! Finds changes in both clusters after their comparison.
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{Event, printable};
+use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-pub use etcd_sync_inspect::changes::changes_since;
-use etcd_sync_inspect::changes::watch_since;
+use etcd_sync_inspect::changes::{changes_in_ranges, changes_since};
 use etcd_sync_inspect::damage::{DamageScan, Scanner};
 use etcd_sync_planner::procedure::SwitchRefusal;
 use tracing::warn;
@@ -24,9 +24,13 @@ use crate::output::refuse;
 /// The primary cannot be read, or has compacted that history.
 pub async fn written_since(context: &Context<'_>, revision: PrimaryRevision) -> Result<Option<String>> {
     let mut found = None;
-    changes_since(&context.pair.primary, context.scope, revision.get(), |event| {
-        found = Some(format!("{} at revision {}", printable(event.key()), event.revision()));
-        false
+    changes_since(&context.pair.primary, context.scope, revision.get(), |change| {
+        let key = printable(change.key);
+        found = Some(match change.revision {
+            Some(revision) => format!("{key} at revision {revision}"),
+            None => format!("the deletion of {key}"),
+        });
+        ControlFlow::Break(())
     })
     .await?;
     Ok(found)
@@ -41,12 +45,13 @@ pub async fn deleted_since(context: &Context<'_>, revision: StandbyRevision) -> 
     // Watch the state keys too. The newest revision is usually a journal entry, and receiving it avoids the wait for a
     // progress notification.
     let ranges = context.scope.standby_ranges();
-    watch_since(&context.pair.standby, context.scope, &ranges, revision.get(), |event| {
-        match event {
-            Event::Put(kv) => drop(gone.remove(&kv.key)),
-            Event::Delete { key, .. } => drop(gone.insert(key.clone())),
+    changes_in_ranges(&context.pair.standby, context.scope, &ranges, revision.get(), |change| {
+        if change.is_deletion {
+            gone.insert(Bytes::copy_from_slice(change.key));
+        } else {
+            gone.remove(change.key);
         }
-        true
+        ControlFlow::Continue(())
     })
     .await?;
     let on_primary = context.pair.primary.exist(gone.iter().cloned().collect()).await;

@@ -246,3 +246,23 @@ async fn a_failover_needs_no_journal_folder() -> Result<()> {
     ensure!(journal(&link).await?[0].state == State::Completed && role(&link.standby, &link).await? == "primary");
     Ok(())
 }
+
+#[tokio::test]
+async fn run_can_be_abandoned_on_a_full_standby() -> Result<()> {
+    let (link, _daemon) = caught_up_with_standby(small_quota()).await?;
+    let folder = tempfile::tempdir()?;
+    let stopped = run(&link, "switchover", folder.path(), &["--yes", "--stop-writers-command=false"]).await?;
+    ensure!(role(&link.primary, &link).await?.starts_with("demoted"), "{stopped:?}");
+    fill_until_nospace(&link.standby).await?;
+
+    let output = run(&link, "journal", folder.path(), &["--abandon"]).await?;
+    ensure!(output.code == Some(0) && output.contains_text("no longer marked as demoted"), "{output:?}");
+    ensure!(!role(&link.primary, &link).await?.starts_with("demoted"));
+    ensure!(journal(&link).await?.iter().map(|run| run.state).eq([State::Abandoned]));
+
+    make_space(&link.standby).await?;
+    await_recovered(&link).await?;
+    let output = run(&link, "switchover", folder.path(), &["--yes", "--stop-writers-command=true"]).await?;
+    ensure!(output.is_complete(), "{output:?}");
+    Ok(())
+}

@@ -44,6 +44,7 @@ impl Life {
             Step::Write => self.write(serving).await?,
             Step::StrayWrite => self.write(other).await?,
             Step::Idle => self.idle().await?,
+            Step::LargeWrites => self.write_large_values().await?,
             Step::Compact { serving: on_serving, other: on_other } => {
                 for site in [on_serving.then_some(serving), on_other.then_some(other)].into_iter().flatten() {
                     self.compact(site).await?;

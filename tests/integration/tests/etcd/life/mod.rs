@@ -6,10 +6,12 @@
 //! - A healthy pair needs no `--accept…` flag, and the advice always ends in a healthy pair.
 //! - While a site of three members has a quorum, replication resumes, every command works, and nothing calls it down.
 //! - No command creates a second primary while the first can be reached at an address that was recorded for it.
+//! - No recovery fills a quota, or reads a large history of the cluster that serves users.
 
 mod advice;
 mod events;
 mod failure;
+mod harm;
 mod loss;
 mod model;
 mod operator;
@@ -57,7 +59,11 @@ async fn take_steps(setup: Setup, seed: u64, steps: &[Step]) -> Result<()> {
         // The output of a failed test therefore lists the steps so far, each with its commands.
         println!("{index:4} {step:?}");
         let result = async {
-            life.take(*step).await?;
+            if steps[..index].last() == Some(&Step::LargeWrites) {
+                life.take_without_harm(*step).await?;
+            } else {
+                life.take(*step).await?;
+            }
             life.check_clusters().await
         };
         let result = Box::pin(result).await;
@@ -92,6 +98,22 @@ async fn in_pods_on_both_clusters() -> Result<()> {
 #[tokio::test]
 async fn in_a_pod_with_follow_roles() -> Result<()> {
     live(Setup { follows_roles: true, in_pods: true, layout: Layout::OneMember }, 87_821, 2).await
+}
+
+#[tokio::test]
+async fn with_a_client_that_writes_large_values() -> Result<()> {
+    const SWITCHES: usize = 12;
+    let seed = soak::seed()?.wrapping_add(4_000);
+    let short = vec![
+        Step::LargeWrites,
+        Step::Mistake,
+        Step::LargeWrites,
+        Step::Failover { outage: Outage::Crash, loses_writes: true },
+        Step::Return(Fate::Intact),
+        Step::Reunite,
+    ];
+    let steps = if soak::is_enabled() { plan::steps_with_large_writes(seed, SWITCHES) } else { short };
+    take_steps(Setup { follows_roles: true, in_pods: true, layout: Layout::OneMember }, seed, &steps).await
 }
 
 /// Runs a life of two sites with three members each. The short form takes the given steps.

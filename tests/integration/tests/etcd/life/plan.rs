@@ -10,6 +10,8 @@ pub enum Step {
     StrayWrite,
     /// Only keys outside the scope change for a while.
     Idle,
+    /// Both clusters make room, and a client then writes large values outside the scope to them.
+    LargeWrites,
     /// The clusters that run compact their whole history.
     Compact {
         serving: bool,
@@ -111,6 +113,7 @@ impl Step {
             Step::Write => "write",
             Step::StrayWrite => "stray write",
             Step::Idle => "idle",
+            Step::LargeWrites => "large writes",
             Step::Compact { .. } => "compaction",
             Step::Backup => "backup",
             Step::StopSynchronizer { .. } => "stopped synchronizer",
@@ -162,6 +165,15 @@ pub fn steps_with_member_faults(seed: u64, switches: usize) -> Vec<Step> {
         plan.steps.push(Step::RepairMembers);
     }
     plan.steps
+}
+
+/// Like [`steps`], with large writes before each switch and each mistake.
+pub fn steps_with_large_writes(seed: u64, switches: usize) -> Vec<Step> {
+    let with_writes = |step: Step| {
+        let is_recovery = step.is_switch() || matches!(step, Step::Mistake | Step::MassDeletion);
+        is_recovery.then_some(Step::LargeWrites).into_iter().chain([step])
+    };
+    steps(seed, switches).into_iter().flat_map(with_writes).collect()
 }
 
 struct Plan {

@@ -15,6 +15,11 @@ use tempfile::TempDir;
 use super::failure::Failure;
 use super::plan::{Fate, Fault};
 
+/// The quota of a site with one member. It holds about three times the history of [`Step::LargeWrites`].
+///
+/// [`Step::LargeWrites`]: super::plan::Step::LargeWrites
+const QUOTA_BYTES: u64 = 160 << 20;
+
 /// The keys and values in scope.
 pub type Data = BTreeMap<String, String>;
 
@@ -211,7 +216,7 @@ impl Site {
 /// Starts a member for each port. Several members advertise these ports, so that no route avoids a cut.
 async fn start_cluster(address: &VirtualIp, ports: &[u16]) -> Result<Cluster> {
     if ports.len() == 1 {
-        return Cluster::start(ClusterOptions::default()).await;
+        return Cluster::start(ClusterOptions { quota_bytes: Some(QUOTA_BYTES), ..ClusterOptions::default() }).await;
     }
     let options = ClusterOptions {
         peer_tls: true,

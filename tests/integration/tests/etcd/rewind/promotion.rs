@@ -1,5 +1,6 @@
 //! Changes that the undo log had not stored when the standby was promoted.
 
+use super::large_history::{EVENTS, without_history};
 use super::*;
 
 /// Deletes `keys` on the primary, and stops the leader. Returns the flag for the moment before. The deletions are in the
@@ -52,5 +53,19 @@ async fn long_history_can_be_restored_until_a_compaction_and_is_then_a_gap() -> 
     let output = rewind(&link, "restore", &[&to, "--yes", "--accept-unchecked"]).await?;
     ensure!(output.code == Some(1) && output.contains_text("the rest is unknown"), "{output:?}");
     ensure!(link.standby.get(&keys[1]).await?.is_none(), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn large_history_of_a_promoted_cluster_is_read_only_with_the_flag() -> Result<()> {
+    let keys = config_maps("shop", 1);
+    let (link, to) = delete_without_storing(&keys).await?;
+    link.standby.write_large_history(EVENTS).await?;
+    fail_over(&link, None).await?;
+
+    let output = without_history(&link.standby, restore(&link, &to, "000")).await?;
+    ensure!(output.code == Some(1) && output.contains_text("--accept-long-history"), "{output:?}");
+    let output = rewind(&link, "restore", &[&to, "--yes", "--accept-unchecked", "--accept-long-history"]).await?;
+    ensure!(output.code == Some(0) && link.standby.get(&keys[0]).await?.is_some(), "{output:?}");
     Ok(())
 }

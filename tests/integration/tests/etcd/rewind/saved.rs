@@ -170,3 +170,21 @@ async fn rewind_in_a_pod_offers_stdout_before_it_would_use_the_quota_reserve() -
     std::fs::write(&file, output.stdout)?;
     ensure_flood_returns(&link, &file.path().to_string_lossy()).await
 }
+
+#[tokio::test]
+async fn rewind_that_would_fill_the_standby_is_refused_before_it_begins() -> Result<()> {
+    let (link, _daemon, _) = flood(5_000).await?;
+    let to = to_now(&link).await?;
+    let values = config_maps("shop", 1_200).into_iter().map(|key| (key.into_bytes(), b"emptied".to_vec()));
+    load(&link.primary.client(), values.collect(), 1).await?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    while link.standby.database_bytes().await? < 26 << 20 {
+        link.standby.put("/junk", vec![b'x'; 256 << 10]).await?;
+    }
+    link.primary.kill_all()?;
+
+    let output = run_in_pod(&link, &["failover", &to, "--accept-unchecked", "--backup", "-"]).await?;
+    ensure!(output.code == Some(1) && output.contains_text("etcdctl defrag"), "{output:?}");
+    ensure!(link.standby.get(&link.keys.open_run).await?.is_none(), "{output:?}");
+    Ok(())
+}

@@ -15,15 +15,17 @@ use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_pair::link::record::waiting_keys;
+use etcd_sync_pair::link::space::{growth, growth_by};
 use etcd_sync_pair::link::undo_log::{ForeignWatch, LoadedLog};
 use etcd_sync_planner::procedure::{SwitchRefusal, decide};
-use etcd_sync_planner::rewind::standby::{Facts, Plan, Stored};
+use etcd_sync_planner::rewind::standby::{Change, Facts, Plan, Stored};
 use etcd_sync_recovery::object::key_value;
+use etcd_sync_state::findings::Check;
 use etcd_sync_state::journal::account::Cause;
 use etcd_sync_state::journal::{
     AcceptedRisks, Action, Details, Outcome, Place, PlannedStep, REWIND_STEPS, RewindTarget, SkipReason, Step,
 };
-use etcd_sync_state::saved::SavedBy;
+use etcd_sync_state::saved::{Location, SavedBy};
 use etcd_sync_state::snapshot::ClusterSnapshot;
 use etcd_sync_undo_log::{EarlierValue, Recorder, Target, Version};
 use etcd_sync_write_back::{ROUNDS_MAX, SETTLE_TIME};
@@ -32,6 +34,7 @@ use serde_json::json;
 
 use crate::executor::backup::Backup;
 use crate::executor::role::PromotionRequest;
+use crate::executor::space;
 
 pub use self::record::{Released, release_rewind};
 use self::write::StoppedStandby;
@@ -150,12 +153,18 @@ impl<'a> RewindSteps<'a> {
         Ok(Plan::new(Facts { scope, keyring, keys, destroyed_max }))
     }
 
-    /// Refuses while nothing is changed if the newer values could not be saved.
+    /// Shows the space that the rewind needs. Refuses while nothing is changed if it does not fit, or if the newer
+    /// values could not be saved.
     pub async fn check_room(&self, context: &Context<'_>, plan: &Plan, removed: &[&KeyValue]) -> Result<()> {
-        let written = plan.changes.iter().filter_map(|change| change.wanted.as_ref());
-        self.backup(context)
-            .check_room(&context.pair, removed, written.map(|wanted| wanted.value.len() as u64).sum())
-            .await
+        let size = |change: &Change| change.key.len() + change.wanted.as_ref().map_or(0, |wanted| wanted.value.len());
+        let written = growth(plan.changes.iter().map(size));
+        let backup = self.backup(context);
+        backup.check_room(&context.pair, removed, written).await?;
+        let saved = if backup.location() == Location::Etcd { growth_by(removed.iter().copied()) } else { 0 };
+        let estimate = space::estimate_promotion(&context.pair, written + saved).await?;
+        show(&space::text(estimate.as_ref()));
+        let is_accepted = context.procedure.accept.iter().any(|name| name == Check::Quota.name());
+        if is_accepted { Ok(()) } else { space::check(estimate.as_ref()) }
     }
 
     fn backup(&self, context: &Context<'_>) -> Backup {

@@ -9,6 +9,7 @@ use etcd_sync_core::link::commit_log::CommitLog;
 use etcd_sync_core::link::fence::{is_standby, mark};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_pair::link::record::commit_log;
+use etcd_sync_pair::link::space::SpaceGuard;
 use etcd_sync_planner::procedure::SwitchRefusal;
 use etcd_sync_planner::rewind::standby::Change;
 use etcd_sync_recovery::families::Item;
@@ -51,12 +52,13 @@ impl<'a> StoppedStandby<'a> {
         let items: Vec<Item> = changes.iter().map(item).collect();
         let (puts, deletions): (Vec<usize>, Vec<usize>) =
             (0..changes.len()).partition(|&index| changes[index].wanted.is_some());
+        let space = SpaceGuard::for_promotion(&pair.standby);
         let writer = Writer {
             etcd: &pair.standby,
             scope,
             items: &items,
             fence: &Rewind { standby: self, changes },
-            space: None,
+            space: Some(&space),
         };
         let written = async {
             writer.write(&puts).await?;

@@ -1,20 +1,27 @@
-//! Keeps a command from filling the etcd of a cluster that serves. At its quota, etcd refuses every client's writes.
+//! Keeps a command from filling an etcd. At its quota, etcd refuses every client's writes.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use common_etcd::{Etcd, MemberStatus};
+use etcd_sync_core::etcd::kv::KeyValue;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 /// The percentage of the quota that a plan leaves free. A running command may use half of it.
-const RESERVE_PERCENT: u64 = 10;
+pub const RESERVE_PERCENT: u64 = 10;
+
+/// The reserve of a promotion. It is smaller, because users wait for the cluster.
+const PROMOTION_RESERVE_PERCENT: u64 = 2;
+
+/// The growth that needs no check. It is as much as the journal of a run, or as other clients write within seconds.
+pub const NEGLIGIBLE_GROWTH_BYTES: u64 = 256 << 10;
 
 /// The percentage of the quota that the file must leave free, even if it has free pages. They may be too scattered.
 const FILE_RESERVE_PERCENT: u64 = 2;
 
 /// The default of etcd's `--quota-backend-bytes`.
-const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
+pub const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 
 /// The size of etcd's own fields in an entry.
 const ENTRY_OVERHEAD_BYTES: u64 = 64;
@@ -30,6 +37,11 @@ const READING_AGE_MAX: Duration = Duration::from_secs(2);
 /// The most that a database grows by these keys and values, given by their sizes.
 pub fn growth(sizes: impl IntoIterator<Item = usize>) -> u64 {
     sizes.into_iter().map(|bytes| GROWTH_FACTOR * (bytes as u64 + ENTRY_OVERHEAD_BYTES)).sum()
+}
+
+/// The most that a database grows if these keys and values are written.
+pub fn growth_by<'a>(values: impl IntoIterator<Item = &'a KeyValue>) -> u64 {
+    growth(values.into_iter().map(|kv| kv.key.len() + kv.value.len()))
 }
 
 /// The database of the fullest member.
@@ -51,13 +63,15 @@ pub struct SpaceEstimate {
     pub growth_bytes: u64,
     /// `None` if its size or its quota is not known.
     pub database: Option<Database>,
+    #[serde(skip)]
+    reserve_percent: u64,
 }
 
 /// The writes would use the reserve.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error(
-    "the database could grow to {} of its {}quota of {}, but {RESERVE_PERCENT}% must stay free. At the quota, etcd refuses \
-     every client's writes. Select fewer keys, or make room: run `etcdctl compact` with the present revision, and then \
+    "the database could grow to {} of its {}quota of {}, but {reserve_percent}% must stay free. At the quota, etcd refuses \
+     every client's writes. To make room, run `etcdctl compact` with the present revision, and then \
      `etcdctl defrag` on one member at a time. That removes the history, so take a snapshot first. Or raise etcd's \
      --quota-backend-bytes{}",
     mebibytes(.database.size_after(*.growth_bytes)),
@@ -68,65 +82,99 @@ pub struct SpaceEstimate {
 pub struct NoSpace {
     database: Database,
     growth_bytes: u64,
+    reserve_percent: u64,
 }
 
 /// Watches the space of one cluster during one command.
 pub struct SpaceGuard<'a> {
     etcd: &'a Etcd,
-    /// The quota of members that do not report theirs.
-    given_quota: Option<u64>,
-    /// The growth that is admitted without a new reading, and the time of the last one.
-    allowance: Mutex<Option<(u64, Instant)>>,
+    reserve_percent: u64,
+    allowance: Mutex<Allowance>,
+}
+
+/// The growth that is admitted without reading the size again.
+struct Allowance {
+    bytes: u64,
+    /// `None` before the first reading.
+    read_at: Option<Instant>,
 }
 
 impl<'a> SpaceGuard<'a> {
-    pub fn new(etcd: &'a Etcd, given_quota: Option<u64>) -> Self {
-        SpaceGuard { etcd, given_quota, allowance: Mutex::default() }
+    pub fn new(etcd: &'a Etcd) -> Self {
+        SpaceGuard::with_reserve(etcd, RESERVE_PERCENT)
+    }
+
+    /// The guard for the activation of the waiting objects.
+    pub fn for_promotion(etcd: &'a Etcd) -> Self {
+        SpaceGuard::with_reserve(etcd, PROMOTION_RESERVE_PERCENT)
+    }
+
+    pub fn with_reserve(etcd: &'a Etcd, reserve_percent: u64) -> Self {
+        let allowance = Allowance { bytes: NEGLIGIBLE_GROWTH_BYTES, read_at: None };
+        SpaceGuard { etcd, reserve_percent, allowance: Mutex::new(allowance) }
     }
 
     pub async fn estimate(&self, growth_bytes: u64) -> SpaceEstimate {
         let members = self.etcd.answering_members(STATUS_TIMEOUT).await;
-        let databases = members.iter().filter_map(|(_, member)| Database::of(member, self.given_quota));
+        let databases = members.iter().filter_map(|(_, member)| Database::of(member));
         let database =
             databases.min_by_key(|database| database.quota_bytes.saturating_sub(database.size_after(growth_bytes)));
         let room = database.map_or(u64::MAX, |database| {
-            database.room(RESERVE_PERCENT / 2).min(database.quota_bytes.saturating_sub(database.size_bytes))
+            database.room(self.reserve_percent / 2).min(database.quota_bytes.saturating_sub(database.size_bytes))
         });
         // Half of the room is left for other clients until the next reading.
-        *self.allowance.lock().unwrap_or_else(PoisonError::into_inner) = Some((room / 2, Instant::now()));
-        SpaceEstimate { growth_bytes, database }
+        *self.allowance() = Allowance { bytes: room / 2, read_at: Some(Instant::now()) };
+        SpaceEstimate { growth_bytes, database, reserve_percent: self.reserve_percent }
+    }
+
+    /// Like [`SpaceGuard::estimate`], but returns `None` for a negligible growth.
+    pub async fn estimate_unless_negligible(&self, growth_bytes: u64) -> Option<SpaceEstimate> {
+        if growth_bytes <= NEGLIGIBLE_GROWTH_BYTES {
+            return None;
+        }
+        Some(self.estimate(growth_bytes).await)
+    }
+
+    /// Refuses a growth that does not leave the reserve, unless it is negligible.
+    pub async fn check(&self, growth_bytes: u64) -> Result<(), NoSpace> {
+        self.estimate_unless_negligible(growth_bytes).await.iter().try_for_each(SpaceEstimate::check)
     }
 
     /// Counts the growth by a batch that is about to be written, and fails if it does not fit.
-    pub(crate) async fn admit(&self, growth_bytes: u64) -> Result<(), NoSpace> {
+    pub async fn admit(&self, growth_bytes: u64) -> Result<(), NoSpace> {
         if self.take_allowance(growth_bytes) {
             return Ok(());
         }
         sleep(BACKEND_COMMIT_DELAY).await;
-        self.estimate(growth_bytes).await.check_reserve(RESERVE_PERCENT / 2)?;
-        // A batch that exceeds the new allowance uses it up, so that the next one reads the size again.
+        self.estimate(growth_bytes).await.check_reserve(self.reserve_percent / 2)?;
         self.take_allowance(growth_bytes);
         Ok(())
     }
 
+    /// A batch that exceeds the allowance uses it up, so that the next one reads the size again.
     fn take_allowance(&self, bytes: u64) -> bool {
-        let mut allowance = self.allowance.lock().unwrap_or_else(PoisonError::into_inner);
-        let current = allowance.filter(|(_, read_at)| read_at.elapsed() < READING_AGE_MAX);
-        *allowance = current.and_then(|(left, read_at)| Some((left.checked_sub(bytes)?, read_at)));
-        allowance.is_some()
+        let mut allowance = self.allowance();
+        let is_current = allowance.read_at.is_none_or(|read_at| read_at.elapsed() < READING_AGE_MAX);
+        let is_enough = is_current && bytes <= allowance.bytes;
+        allowance.bytes = allowance.bytes.saturating_sub(bytes);
+        is_enough
+    }
+
+    fn allowance(&self) -> MutexGuard<'_, Allowance> {
+        self.allowance.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl SpaceEstimate {
     /// Refuses a plan that does not leave the reserve.
     pub fn check(&self) -> Result<(), NoSpace> {
-        self.check_reserve(RESERVE_PERCENT)
+        self.check_reserve(self.reserve_percent)
     }
 
     fn check_reserve(&self, percent: u64) -> Result<(), NoSpace> {
         match self.database {
             Some(database) if self.growth_bytes > database.room(percent) => {
-                Err(NoSpace { database, growth_bytes: self.growth_bytes })
+                Err(NoSpace { database, growth_bytes: self.growth_bytes, reserve_percent: self.reserve_percent })
             }
             _ => Ok(()),
         }
@@ -134,23 +182,28 @@ impl SpaceEstimate {
 
     /// The sentence for a plan.
     pub fn text(&self) -> String {
+        format!("This {}.", self.summary())
+    }
+
+    /// The predicate of a sentence whose subject is the command.
+    pub fn summary(&self) -> String {
         let outlook = match self.database {
             Some(database) => format!(
-                "It then uses up to {}% of its {}quota.",
+                ", which then uses up to {}% of its {}quota",
                 database.size_after(self.growth_bytes).saturating_mul(100).div_ceil(database.quota_bytes),
                 if database.is_quota_assumed { "assumed " } else { "" }
             ),
-            None => "Its size or its quota is not known, so this may not fit.".to_owned(),
+            None => ". Its size or its quota is not known, so that may not fit".to_owned(),
         };
-        format!("This adds up to {} to the database. {outlook}", mebibytes(self.growth_bytes))
+        format!("adds up to {} to the database{outlook}", mebibytes(self.growth_bytes))
     }
 }
 
 impl Database {
     /// Returns `None` if the quota is not reported or given, and the size shows that it is not the default.
-    fn of(member: &MemberStatus, given_quota: Option<u64>) -> Option<Database> {
+    fn of(member: &MemberStatus) -> Option<Database> {
         let size_bytes = member.db_size_bytes.unsigned_abs();
-        let known = member.db_quota_bytes.map(i64::unsigned_abs).or(given_quota).filter(|quota| *quota > 0);
+        let known = member.db_quota_bytes.map(i64::unsigned_abs).filter(|quota| *quota > 0);
         Some(Database {
             size_bytes,
             in_use_bytes: member.db_size_in_use_bytes.unsigned_abs(),
@@ -165,7 +218,7 @@ impl Database {
     }
 
     fn limit(&self, reserve_percent: u64) -> u64 {
-        self.quota_bytes / 100 * (100 - reserve_percent)
+        self.quota_bytes / 100 * 100_u64.saturating_sub(reserve_percent)
     }
 
     /// The growth that leaves the reserve. Free pages count, unless the file itself has almost reached the quota.
@@ -175,6 +228,7 @@ impl Database {
     }
 }
 
-fn mebibytes(bytes: u64) -> String {
+/// A size for a message, rounded up.
+pub fn mebibytes(bytes: u64) -> String {
     format!("{} MiB", bytes.div_ceil(1 << 20))
 }
