@@ -51,7 +51,7 @@ pub enum Ending {
     Promotion,
     #[error("the primary was replaced or restored")]
     NewHistory,
-    /// A command has left out the changes after the cursor. This is never stored.
+    /// A command has omitted the changes after the cursor. This is never stored.
     #[error("the last changes are only in a long history, which is read only with --accept-long-history")]
     Unread,
     #[error(transparent)]

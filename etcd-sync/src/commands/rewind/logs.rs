@@ -25,7 +25,7 @@ use crate::output::refuse;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 const LONG_HISTORY_NOTE: &str = "The last changes before the promotion are only in the history of the promoted cluster, \
-    and are left out. That history may be long, and etcd blocks all writes while it loads it. To read it anyway, pass \
+    and are omitted. That history may be long, and etcd blocks all writes while it loads it. To read it anyway, pass \
     --accept-long-history.";
 
 pub(super) struct Logs {
