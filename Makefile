@@ -186,7 +186,7 @@ SOAK_SEED := $(or $(ETCD_SYNC_SEED),$(shell echo $$((RANDOM << 15 | RANDOM))))
 $(SOAK_TESTS): export ETCD_SYNC_SOAK = 1
 $(SOAK_TESTS): export ETCD_SYNC_SEED = $(SOAK_SEED)
 
-soak: soak-packages soak-git soak-checkout $(SOAK_TESTS) ## All long tests, with one random seed. CONTRIBUTING.md lists the parts (hours, as root)
+soak: soak-packages soak-hosts soak-git soak-checkout $(SOAK_TESTS) ## All long tests, with one random seed. CONTRIBUTING.md lists the parts (hours, as root)
 	if tests/kubeadm/run --check-host; then $(MAKE) test-kubeadm; fi
 
 soak-suite: $(SOAK_SUITE) ## The Rust tests in their long forms, with more Kubernetes and etcd versions, and earlier releases (as root)
@@ -217,12 +217,16 @@ $(SOAK_SIMULATION): soak-simulation-%: require-rust
 		cargo test --locked --release -p etcd-sync-session --test simulation -- --nocapture
 
 INSTALL_TEST_NEEDS := ip curl git openssl man adduser systemd-analyze
-.PHONY: soak-packages soak-git soak-checkout
+.PHONY: soak-packages soak-hosts soak-git soak-checkout
 
 soak-packages: etcd-3.6 dist ## Install from the archive and the .deb, and synchronize two etcds with each (as root)
 	@scripts/require $(INSTALL_TEST_NEEDS)
 	tests/packages/install-archive target/dist
 	tests/packages/install-deb target/dist
+
+soak-hosts: dist ## Follow the manual on two Debian hosts with systemd, from the .deb to a failover and back (as root)
+	@scripts/require debootstrap ip pgrep
+	tests/packages/hosts target/dist
 
 soak-git: etcd-3.6 require-dist static
 	@scripts/require $(INSTALL_TEST_NEEDS)

@@ -13,6 +13,7 @@ use std::process::ExitCode;
 
 use clap::CommandFactory;
 use common_runtime::config::ConfigError;
+use etcd_sync_config::host::report_invalid_settings;
 
 use crate::cli::dispatch::dispatch;
 use crate::cli::format::reporter_without_config;
@@ -33,7 +34,7 @@ pub fn run() -> ExitCode {
             reporter.fail_to_start("the program could not start. The reason is on stderr");
             code
         }
-        Err(error @ ConfigError::CommandLine(_)) => error.report(),
+        Err(error @ ConfigError::CommandLine(_)) => report_invalid_settings(&error),
         // An installation with an invalid configuration has never worked, so do not block its removal.
         Err(error) if std::env::args().nth(1).as_deref() == Some("before-uninstall") => {
             common_runtime::stdout::exit_code(
@@ -44,7 +45,7 @@ pub fn run() -> ExitCode {
         Err(error) => {
             let reporter = reporter_without_config(std::env::args_os(), &etcd_sync_config::environment::read());
             reporter.fail_to_start(&error.to_string());
-            error.report()
+            report_invalid_settings(&error)
         }
     }
 }

@@ -10,6 +10,7 @@ use common_runtime::flags::{bytes, duration, duration_or_never, listen, non_empt
 use common_runtime::help::{Help, Page};
 use etcd_sync_config::args::GlobalArgs;
 use etcd_sync_config::environment::console;
+use etcd_sync_config::host::{ListenAddressArgs, load_settings};
 use etcd_sync_config::{Config, NeedsEtcd, SOURCES};
 use etcd_sync_inspect::roles::Observation;
 use tokio::sync::watch;
@@ -55,6 +56,9 @@ pub struct MonitorArgs {
     /// It also serves /metrics, /healthz and /readyz. `[::]` accepts IPv4 too.
     #[arg(long, value_name = "ADDR:PORT", default_value = "[::]:8081", value_parser = listen)]
     pub listen: SocketAddr,
+
+    #[command(flatten)]
+    pub listen_address: ListenAddressArgs,
 
     /// How often to compare keys.
     ///
@@ -133,8 +137,8 @@ pub struct MonitorConfig {
 impl MonitorConfig {
     /// Reads and validates the command line, environment and file of this process.
     pub fn load() -> Result<Self, ConfigError> {
-        let environment = etcd_sync_config::environment::read();
-        MonitorConfig::new(HELP.parse(&SOURCES, std::env::args_os(), &environment)?, &environment)
+        let parse = |environment: &Environment| HELP.parse(&SOURCES, std::env::args_os(), environment);
+        load_settings(parse, |cli: &MonitorCli| &cli.global, MonitorConfig::new)
     }
 
     /// How often the values are compared too; `None`: only on request.

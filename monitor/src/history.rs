@@ -1,9 +1,9 @@
 //! Past comparison results, and the time at which each difference was first seen. No I/O.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use common_text::UnixMs;
 use etcd_sync_compare::check::{CappedList, Finding, Replication, Report};
@@ -27,6 +27,7 @@ pub struct History {
     /// The newest deep report.
     latest_deep: Option<(u64, Arc<Report>)>,
     latest_deep_ended_ms: UnixMs,
+    latest_deep_ended: Option<Instant>,
     last_success_ms: Option<UnixMs>,
     /// See [`History::invalidate_before`].
     valid_from: StandbyRevision,
@@ -72,6 +73,9 @@ impl History {
                 result.healed += self.first_seen.update_value_differences(&report, started_ms);
                 self.latest_deep = Some((id, report));
                 self.latest_deep_ended_ms = started_ms + took_ms;
+                self.latest_deep_ended = Some(began + Duration::from_millis(took_ms));
+            } else if newest && self.latest_deep_ended.is_some_and(|ended| ended < began) {
+                self.forget_equal_values(&report);
             }
         }
         *self.counts.entry((result.verdict, deep)).or_default() += 1;
@@ -80,6 +84,21 @@ impl History {
         }
         self.results.push_back(result);
         &self.results[self.results.len() - 1]
+    }
+
+    /// Removes the values that are equal again from the deep report. A later comparison of keys reads those that differed.
+    fn forget_equal_values(&mut self, later: &Report) {
+        let Some((_, deep)) = self.latest_deep.as_mut().filter(|(_, deep)| deep.mismatched.count > 0) else { return };
+        let is_listed_whole = |list: &CappedList| list.first.len() as u64 == list.count;
+        if later.unproved > 0 || !is_listed_whole(&later.mismatched) || !is_listed_whole(&deep.mismatched) {
+            return;
+        }
+        let earlier: HashSet<&str> = deep.mismatched.first.iter().map(|finding| &*finding.key).collect();
+        let remaining = later.mismatched.first.iter().filter(|finding| earlier.contains(&*finding.key));
+        let first: Vec<Finding> = remaining.cloned().collect();
+        if first != deep.mismatched.first {
+            Arc::make_mut(deep).mismatched = CappedList { count: first.len() as u64, first };
+        }
     }
 
     /// Invalidates the results from before this revision of the standby.
@@ -231,7 +250,6 @@ mod tests {
     use etcd_sync_core::etcd::cluster_id::ClusterId;
     use etcd_sync_core::revision::PrimaryRevision;
     use std::sync::LazyLock;
-    use std::time::Duration;
 
     use etcd_sync_compare::check::{Basis, ComparedAt, Comparison, Difference, SurplusReason, Suspect, ValueDetails};
     use etcd_sync_core::link::drift::Drift;

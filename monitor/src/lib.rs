@@ -38,7 +38,7 @@ pub fn run() -> ExitCode {
     match MonitorConfig::load() {
         Ok(_) if etcd_sync_config::environment::is_config_check() => ExitCode::SUCCESS,
         Ok(config) => config.shared.program("etcd-sync-monitor", WORKER_THREADS).run(async || monitor(config).await),
-        Err(error) => error.report(),
+        Err(error) => etcd_sync_config::host::report_invalid_settings(&error),
     }
 }
 

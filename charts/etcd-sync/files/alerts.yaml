@@ -35,8 +35,8 @@ groups:
           description: >-
             A person or a program changed these keys on the standby. The monitor's /check?deep=1 lists them, and its
             dashboard shows the command that restores each value. Before a failover, find out who writes to the standby,
-            or it will happen again. This alert uses the last deep comparison. After a repair, request /check?deep=1 to
-            clear it.
+            or it will happen again. Changes that the standby has not received yet do not count. After a repair, the
+            next comparison clears the alert.
       - alert: EtcdSyncSurplusKeys
         expr: >-
           max by (namespace) (etcd_sync_monitor_surplus_keys) > 0

@@ -130,7 +130,7 @@ struct ConnectionTimes {
 }
 
 #[derive(Default)]
-struct ConnectionDetails {
+pub(crate) struct ConnectionDetails {
     connect_attempted: AtomicBool,
     peer: OnceLock<SocketAddr>,
     /// Hash of the certificate files that the connection was made with.
@@ -204,7 +204,7 @@ impl Connection {
             }
             // Files being replaced right now may be unreadable for a moment; the live connection is still good.
             Err(error) => {
-                tracing::warn!(endpoint = %url, %error, "keeping the old connection");
+                tracing::warn!(endpoint = %url, %error, "cannot reload the certificate files, so a new connection would fail; keeping the old one");
                 false
             }
         }
@@ -383,7 +383,7 @@ impl Service<Uri> for Connector {
             if connected.connect_attempted.swap(true, Ordering::Relaxed) {
                 return Err(ConnectError::Stale);
             }
-            match tokio::time::timeout(dial.timeout, connect(&dial, &connected)).await {
+            match tokio::time::timeout(dial.timeout, connect(&dial, &connected, b"h2")).await {
                 Ok(made) => made.map(|io| {
                     let counted = CountingStream::new(io, Arc::clone(&connected.received));
                     TokioIo::new(Box::new(counted) as Box<dyn Io>)
@@ -417,7 +417,12 @@ async fn connect_tcp(dial: &DialConfig, connected: &ConnectionDetails) -> Result
     Ok(Box::new(tcp))
 }
 
-async fn connect(dial: &DialConfig, connected: &ConnectionDetails) -> Result<Box<dyn Io>, ConnectError> {
+/// `protocol` is offered in the TLS handshake.
+pub(crate) async fn connect(
+    dial: &DialConfig,
+    connected: &ConnectionDetails,
+    protocol: &[u8],
+) -> Result<Box<dyn Io>, ConnectError> {
     let address = &dial.address;
     let tcp = connect_tcp(dial, connected).await?;
     let Some(settings) = &dial.tls else {
@@ -429,6 +434,7 @@ async fn connect(dial: &DialConfig, connected: &ConnectionDetails) -> Result<Box
         .server_name(&address.host)
         .ok_or_else(|| tls_failed(format!("{} is neither a host name nor an IP address", address.host)))?;
     let stream = tokio_rustls::TlsConnector::from(Arc::clone(&material.config))
+        .with_alpn(vec![protocol.to_vec()])
         .connect(name, tcp)
         .await
         .map_err(|error| tls_failed(error.to_string()))?;

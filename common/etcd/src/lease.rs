@@ -13,7 +13,15 @@ use crate::rpc::{self, Renewal};
 
 const GRANT: Method = Method::new("a lease grant");
 const REVOKE: Method = Method::new("a lease revocation");
+const TIME_TO_LIVE: Method = Method::new("a lease lookup");
 const KEEP_ALIVE: Method = Method::new("a lease keep-alive");
+
+/// The times of a lease, in whole seconds. A renewal sets the remaining time back to the granted one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LeaseTimes {
+    pub granted_s: i64,
+    pub remaining_s: i64,
+}
 
 /// A granted lease. Dropping it stops the keep-alive, and lets the lease expire.
 #[derive(Debug)]
@@ -36,6 +44,12 @@ impl Etcd {
         let request = rpc::LeaseGrant { seconds };
         let granted = self.inner.call(GRANT, request, self.inner.request_timeout).await?;
         Ok(granted.id())
+    }
+
+    /// Reads the times of a lease. Returns `None` if it has ended.
+    pub async fn lease_times(&self, id: i64) -> Result<Option<LeaseTimes>, Error> {
+        let found = self.inner.call(TIME_TO_LIVE, rpc::LeaseTimeToLive { id }, self.inner.request_timeout).await?;
+        Ok((found.ttl() >= 0).then(|| LeaseTimes { granted_s: found.granted_ttl(), remaining_s: found.ttl() }))
     }
 }
 

@@ -225,6 +225,10 @@ impl Member {
         &self.dial.address.url
     }
 
+    pub(crate) fn dial(&self) -> &DialConfig {
+        &self.dial
+    }
+
     /// Whether the member was discovered rather than configured.
     pub(crate) fn is_listed(&self) -> bool {
         self.listed

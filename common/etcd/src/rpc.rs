@@ -239,6 +239,20 @@ impl Rpc for LeaseRevoke {
     }
 }
 
+/// Reads the remaining and the granted time of a lease.
+#[derive(Clone)]
+pub(crate) struct LeaseTimeToLive {
+    pub id: i64,
+}
+
+impl Rpc for LeaseTimeToLive {
+    type Response = etcd_client::LeaseTimeToLiveResponse;
+
+    fn send(self, transport: Transport<'_>) -> Reply<'_, Self::Response> {
+        transport.with_client(move |mut client| async move { client.lease_time_to_live(self.id, None).await })
+    }
+}
+
 /// Renews a lease once.
 #[derive(Clone)]
 pub(crate) struct LeaseKeepAlive {
@@ -321,6 +335,7 @@ client_responses!(
     HashKvResponse,
     LeaseGrantResponse,
     LeaseRevokeResponse,
+    LeaseTimeToLiveResponse,
     MemberListResponse,
     RoleGetResponse,
     RoleListResponse,

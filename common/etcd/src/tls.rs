@@ -107,7 +107,7 @@ impl Settings {
             .with_root_certificates(roots);
         let mut flaw = None;
         let missing_cert_requested = Arc::default();
-        let mut config = match &self.pair {
+        let config = match &self.pair {
             None => builder.with_client_cert_resolver(Arc::new(NoCertificate(Arc::clone(&missing_cert_requested)))),
             Some((cert, key)) => {
                 let chain = self.certificates(CERT, self.labels.cert_file, cert, &mut hasher)?;
@@ -119,7 +119,6 @@ impl Settings {
                 )
             }
         };
-        config.alpn_protocols = vec![b"h2".to_vec()];
         Ok(LoadedConfig { config: Arc::new(config), fingerprint: hasher.finish(), flaw, missing_cert_requested })
     }
 

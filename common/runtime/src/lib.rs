@@ -34,6 +34,7 @@ pub mod config;
 pub mod flags;
 pub mod help;
 pub mod input;
+mod journald;
 pub mod logging;
 pub mod metrics;
 pub mod pem;

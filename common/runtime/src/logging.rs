@@ -11,6 +11,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
 
+use crate::journald;
 use crate::traces::SPANS;
 
 /// The tracing target of per-key log lines.
@@ -75,7 +76,8 @@ impl From<LogArgs> for LogConfig {
 pub(crate) fn init(config: LogConfig, tracer: Option<SdkTracer>) {
     let span_filter = Targets::new().with_target(SPANS, LevelFilter::INFO);
     let spans = tracer.map(|tracer| tracing_opentelemetry::layer().with_tracer(tracer).with_filter(span_filter));
-    let subscriber = subscriber(config, crate::color::is_enabled(&std::io::stderr()), std::io::stderr);
+    let has_color = crate::color::is_enabled(&std::io::stderr());
+    let subscriber = subscriber(config, has_color, journald::Stderr(tracing::Level::INFO));
     // This fails only if another test in the process has already initialized logging.
     let _ = subscriber.with(spans).try_init();
 }

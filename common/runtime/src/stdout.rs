@@ -66,7 +66,7 @@ pub fn exit_code(prefix: &str, code: ExitCode) -> ExitCode {
 
 /// Prints an error and returns [`EXIT_FAILURE`], even if stderr is on the same full disk.
 pub(crate) fn report_failure(prefix: &str, message: &str) -> ExitCode {
-    let _ = writeln!(io::stderr(), "{prefix}: {message}");
+    crate::journald::print_error(&format!("{prefix}: {message}"));
     ExitCode::from(EXIT_FAILURE)
 }
 

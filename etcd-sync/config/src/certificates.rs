@@ -1,10 +1,12 @@
 //! Parses TLS certificates and tracks their expiry.
 
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use common_etcd::TlsFiles;
 use common_runtime::metrics::Registry;
+use common_runtime::pem;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::side::{Side, Sides};
 use rustls::pki_types::CertificateDer;
@@ -42,13 +44,21 @@ pub enum CertificateError {
 
 /// The certificate files whose expiry is exported as metrics: those for each side's etcd and its proxy.
 #[derive(Clone, Debug)]
-pub struct CertificateFiles(Sides<Vec<TlsFiles>>);
+pub struct CertificateFiles {
+    files: Arc<Sides<Vec<TlsFiles>>>,
+    /// The last reading. Connections stay open while renewed files cannot be loaded.
+    last: Arc<Mutex<ExpiryTimes>>,
+}
 
-/// The [`expiry`] time of each side's certificates.
+/// The state of each side's certificates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ExpiryTimes {
-    primary: Option<i64>,
-    standby: Option<i64>,
+pub struct ExpiryTimes(Sides<InUse>);
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct InUse {
+    /// The [`expiry`] time of the last files that could be loaded.
+    expiry_s: Option<i64>,
+    has_unusable_files: bool,
 }
 
 impl CertificateFiles {
@@ -60,15 +70,18 @@ impl CertificateFiles {
             });
             connection.options().tls.into_iter().chain(proxy).collect()
         };
-        CertificateFiles(Sides { primary: tls_files(&config.primary), standby: tls_files(&config.standby) })
+        let files = Sides { primary: tls_files(&config.primary), standby: tls_files(&config.standby) };
+        let first = ExpiryTimes::default().read_again(&files);
+        CertificateFiles { files: Arc::new(files), last: Arc::new(Mutex::new(first)) }
     }
 
     /// Reads the files. If the disk hangs, the times are unknown, so that a scrape still gets a response.
     pub async fn expiry_times(&self) -> ExpiryTimes {
-        let files = self.0.clone();
-        let read = tokio::task::spawn_blocking(move || ExpiryTimes {
-            primary: files.primary.iter().filter_map(expiry).min(),
-            standby: files.standby.iter().filter_map(expiry).min(),
+        let CertificateFiles { files, last } = self.clone();
+        let read = tokio::task::spawn_blocking(move || {
+            let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
+            *last = last.read_again(&files);
+            *last
         });
         tokio::time::timeout(READ_TIMEOUT, read).await.ok().and_then(Result::ok).unwrap_or_default()
     }
@@ -77,16 +90,39 @@ impl CertificateFiles {
 impl ExpiryTimes {
     /// The sides whose certificates expire before `time_s` (Unix seconds).
     pub fn expiring_before(self, time_s: i64) -> impl Iterator<Item = Side> {
-        let expiries = [(Side::Primary, self.primary), (Side::Standby, self.standby)];
-        expiries.into_iter().filter_map(move |(side, at)| (at? < time_s).then_some(side))
+        Side::BOTH.into_iter().filter(move |side| self.0.get(*side).expiry_s.is_some_and(|at| at < time_s))
     }
 
-    /// Sets the gauge for both sides. An unknown time is NaN, so that alerts do not mistake it for zero.
-    pub fn set_gauges(self, page: &Registry, name: &'static str) {
-        for (side, at) in [(Side::Primary, self.primary), (Side::Standby, self.standby)] {
-            page.gauge(name, Some(("side", side.name())), at.map_or(f64::NAN, |at| at as f64));
+    /// Sets the gauges of the expiry and of a failed reload. An unknown time is NaN, so that alerts do not mistake it for
+    /// zero.
+    pub fn set_gauges(self, page: &Registry, expiry_name: &'static str, failure_name: &'static str) {
+        for side in Side::BOTH {
+            let InUse { expiry_s, has_unusable_files } = *self.0.get(side);
+            let label = Some(("side", side.name()));
+            page.gauge(expiry_name, label, expiry_s.map_or(f64::NAN, |at| at as f64));
+            page.gauge(failure_name, label, f64::from(has_unusable_files));
         }
     }
+
+    /// Blocks on the disk.
+    fn read_again(mut self, files: &Sides<Vec<TlsFiles>>) -> Self {
+        for side in Side::BOTH {
+            let in_use = self.0.get_mut(side);
+            in_use.has_unusable_files = !files.get(side).iter().all(is_usable);
+            if !in_use.has_unusable_files {
+                in_use.expiry_s = files.get(side).iter().filter_map(expiry).min();
+            }
+        }
+        self
+    }
+}
+
+/// Whether a client can load the files, and the key belongs to the certificate. Blocks on the disk.
+fn is_usable(files: &TlsFiles) -> bool {
+    let chain = |file: &Path| pem::certificates(&pem::read(file).ok()?).ok();
+    let identity = |(cert, key): (&Path, &Path)| pem::identity(chain(cert)?, &pem::read(key).ok()?).ok();
+    files.ca.as_deref().is_none_or(|ca| chain(ca).is_some())
+        && files.cert.as_deref().zip(files.key.as_deref()).is_none_or(|pair| identity(pair).is_some())
 }
 
 /// The time (Unix seconds) at which the client certificate or the CA expires, whichever is first. `None` if there is no
@@ -122,7 +158,7 @@ pub fn parse(der: &[u8]) -> Result<Certificate, CertificateError> {
 
 /// Every certificate of a PEM file. Blocks on the disk.
 pub fn read(file: &Path) -> Vec<Result<Certificate, CertificateError>> {
-    match common_runtime::pem::read(file) {
+    match pem::read(file) {
         Err(error) => vec![Err(CertificateError::Unreadable(error.to_string()))],
         Ok(pem) => parse_pem(pem.as_bytes()),
     }

@@ -120,6 +120,7 @@ pub const FILE_KEYS: &[&str] = &[
     "limit",
     "link",
     "listen",
+    "listen-address",
     "live-volumes",
     "log-format",
     "log-level",

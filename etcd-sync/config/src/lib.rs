@@ -9,6 +9,7 @@ mod connection;
 mod deprecated;
 pub mod environment;
 mod file_keys;
+pub mod host;
 pub mod link_arguments;
 mod member_file;
 mod member_record;

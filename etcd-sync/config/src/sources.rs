@@ -9,7 +9,7 @@ pub const SOURCES: Sources = Sources {
     env_prefix: "ETCD_SYNC_",
     confirmations: CONFIRMATIONS,
     shared_keys: FILE_KEYS,
-    // All but the last are set for --dns-command and --stop-writers-command, which may call this program.
+    // All but the last two are set for --dns-command and --stop-writers-command, which may call this program.
     other_variables: &[
         "RUN",
         "DNS_ACTION",
@@ -18,6 +18,7 @@ pub const SOURCES: Sources = Sources {
         "DNS_OLD_ADDRESSES",
         "DNS_RUN",
         "CHECK_CONFIG",
+        "SERVICE",
     ],
     file_creator: Some("config"),
     standalone: &["completion"],
@@ -29,6 +30,7 @@ const CONFIRMATIONS: &[&str] = &[
     "accept",
     "accept-deletions",
     "accept-destroyed",
+    "accept-long-history",
     "accept-mismatched",
     "accept-missing",
     "accept-other-cluster",

@@ -8,6 +8,7 @@ use common_runtime::config::Environment;
 use common_runtime::flags::{Switch, bytes, duration, duration_or_never, listen, non_empty_text, number};
 use etcd_sync_compat::accept_flags::{AcceptArgs, AcceptFlag};
 use etcd_sync_config::environment::{console, host, namespace, variable};
+use etcd_sync_config::host::ListenAddressArgs;
 use etcd_sync_core::link::format;
 use etcd_sync_session::{BrakeLimits, DeletionGuard};
 
@@ -18,6 +19,9 @@ pub struct RunArgs {
     /// Address of /healthz, /readyz and /metrics
     #[arg(long, value_name = "ADDR:PORT", default_value = "0.0.0.0:8080", value_parser = listen)]
     pub listen: SocketAddr,
+
+    #[command(flatten)]
+    pub listen_address: ListenAddressArgs,
 
     /// This replica's name in the leader election.
     ///
@@ -179,7 +183,7 @@ impl RunConfig {
     /// Completes the flags with defaults from the environment.
     pub fn new(args: RunArgs, environment: &Environment) -> RunConfig {
         RunConfig {
-            listen: args.listen,
+            listen: args.listen_address.apply_to(args.listen),
             holder: args.holder.unwrap_or_else(|| holder(environment)),
             console: console(environment),
             lease: lease(args.lease, environment),

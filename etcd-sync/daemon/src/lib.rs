@@ -21,6 +21,7 @@ mod health;
 mod holds;
 mod http;
 mod idle;
+mod leased_keys;
 mod metrics;
 mod notes;
 mod pause;

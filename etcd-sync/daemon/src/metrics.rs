@@ -55,6 +55,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "etcd_sync_certificate_expiry_timestamp_seconds",
         "Expiry time of a cluster's client certificate or CA certificate, whichever is earlier",
     ),
+    ("etcd_sync_certificate_reload_failed", "1 while a cluster's certificate files cannot be loaded"),
 ];
 
 impl Metrics {
@@ -63,7 +64,11 @@ impl Metrics {
     }
 
     pub fn render(&self, snapshot: &Snapshot, certificates: ExpiryTimes) -> String {
-        certificates.set_gauges(&self.0, "etcd_sync_certificate_expiry_timestamp_seconds");
+        certificates.set_gauges(
+            &self.0,
+            "etcd_sync_certificate_expiry_timestamp_seconds",
+            "etcd_sync_certificate_reload_failed",
+        );
         for role in Role::ALL {
             self.0.gauge("etcd_sync_role", Some(("role", role.name())), f64::from(snapshot.role == role));
         }

@@ -31,6 +31,7 @@ use super::addresses::follow_members;
 use super::condition::ConditionKey;
 use super::drive::{Driver, Outcome};
 use super::holds::Upcoming;
+use super::leased_keys::record_leased_keys;
 use super::probes::treats_kubernetes_as_plain_keys;
 use super::read_back::Reader;
 use super::repair::{InheritedWatch, Repair};
@@ -50,7 +51,11 @@ impl Daemon {
         let session = match self.begin(leadership, fence, force_copy).await {
             Ok(begun) => begun,
             // Counting overwrites can take as long as a copy, so use a copy's retry interval.
-            Err(outcome @ Outcome::Ended(Ended::Refused(SessionRefusal::Overwrites { .. }))) => {
+            Err(
+                outcome @ Outcome::Ended(Ended::Refused(
+                    SessionRefusal::Overwrites { .. } | SessionRefusal::LeasedKeys { .. },
+                )),
+            ) => {
                 return (outcome, Some(Phase::FirstSync));
             }
             Err(outcome) => return (outcome, None),
@@ -81,6 +86,7 @@ impl Daemon {
         let mut tasks = JoinSet::new();
         tasks.spawn(reader.run(session.checkpoint().phase != Phase::Streaming));
         let Pair { primary, standby, .. } = self.pair();
+        tasks.spawn(record_leased_keys(self.pair(), fence.clone(), Arc::clone(&self.scope)));
         tasks.spawn(follow_members(primary, standby, fence.clone(), self.primary_addresses()));
         let (outcome, phase, carried, inherited) = driver.run(session, &mut self.stop).await;
         self.carry_over = carried;

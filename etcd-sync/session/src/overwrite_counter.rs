@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 use bytes::Bytes;
 use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::link::approval::Approval;
+use etcd_sync_core::link::approval::{Approval, Evidence, Topic};
 use etcd_sync_core::link::own_revisions::OwnRevisions;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::link::waiting::value_waits;
@@ -67,6 +67,9 @@ impl<'a> OverwriteCounter<'a> {
 
     /// Counts a key of the standby from a keys-only read. Returns whether its values must be compared.
     pub fn count_standby_key(&mut self, standby: &KeyValue) -> bool {
+        if self.result.is_first_count && self.scope.is_leased_plain_key(standby) && !self.are_leases_approved() {
+            self.result.leased.add(&standby.key);
+        }
         let is_in_scope = self.scope.decide_kv(standby) == Decision::InScope;
         self.result.keys += u64::from(is_in_scope);
         is_in_scope && self.result.is_original(self.scope, self.base, &self.own, standby)
@@ -129,6 +132,11 @@ impl<'a> OverwriteCounter<'a> {
             }
         }
         result
+    }
+
+    fn are_leases_approved(&self) -> bool {
+        let mut approved = self.approval.iter().flat_map(|approval| approval.evidence_on(Topic::Deletions));
+        approved.any(|evidence| matches!(evidence, Evidence::LeasedKeys { .. }))
     }
 
     /// Whether the copy removes the standby's value. A waiting value does not replace a live object with a different

@@ -6,6 +6,7 @@ use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::approval::{ApprovalRequest, Evidence, Losses, Topic};
 use etcd_sync_core::link::history::Contradiction;
 use etcd_sync_core::link::pause_reason::PauseReason;
+use etcd_sync_core::link::same_id::SameId;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_core::revision::PrimaryRevision;
@@ -65,9 +66,7 @@ pub enum SessionRefusal {
         /// The links that have run.
         links: String,
     },
-    #[error(
-        "primary and standby are the same etcd cluster (id {cluster}): check --primary-endpoints and --standby-endpoints"
-    )]
+    #[error("{}", SameId(*cluster))]
     SameCluster { cluster: ClusterId },
     #[error(
         "the primary is a copy of this standby, or the reverse: both have the identity {identity} in the key \
@@ -109,8 +108,8 @@ pub enum SessionRefusal {
         from: String,
     },
     #[error(
-        "the primary has no key under the synchronized prefixes. Check the endpoints and --prefix. If the primary is \
-         really empty, run `etcd-sync accept` to see and approve what this standby would lose"
+        "the primary has no key under the synchronized prefixes. Check the endpoints and --prefix. For an etcd without \
+         Kubernetes, set `all-keys: true`, or `prefix: none` and `plain-prefix`. If the primary is really empty, run `etcd-sync accept` to see and approve what this standby would lose"
     )]
     EmptyPrimary,
     #[error(
@@ -132,6 +131,13 @@ pub enum SessionRefusal {
         /// Number of the standby's keys in scope.
         keys: u64,
     },
+    #[error(
+        "an application is using this standby: it has keys with a live lease below {}. The first sync would replace \
+         that application's other keys, and it may act on them, as Patroni does by promoting a standby cluster. Stop \
+         it, or exclude its prefix. If it may get the primary's keys, run `etcd-sync accept`",
+        prefixes.join(", ")
+    )]
+    LeasedKeys { prefixes: Vec<String> },
     /// A copy exceeds the deletion guard.
     #[error(
         "this copy would {}, out of {} on the standby. That is more than the limit. These changes were not applied. \
@@ -211,7 +217,7 @@ impl SessionRefusal {
             SessionRefusal::StandbyRestored { .. } => PauseReason::StandbyRestored,
             SessionRefusal::EmptyPrimary => PauseReason::EmptyPrimary,
             SessionRefusal::Swapped => PauseReason::Swapped,
-            SessionRefusal::Overwrites { .. } => PauseReason::Overwrites,
+            SessionRefusal::Overwrites { .. } | SessionRefusal::LeasedKeys { .. } => PauseReason::Overwrites,
             SessionRefusal::Deletions { .. } => PauseReason::DeletionGuard,
             SessionRefusal::Unproved { .. } => PauseReason::Unproved,
             SessionRefusal::Brake { .. } => PauseReason::Brake,
@@ -240,6 +246,9 @@ impl SessionRefusal {
             // Reuse the topic `Deletions`, because earlier releases cannot read a new topic. List no losses, because
             // their `accept` would approve the listed groups, and the values would not be saved.
             SessionRefusal::Overwrites { .. } => (Topic::Deletions, Evidence::OverwriteLimit, None),
+            SessionRefusal::LeasedKeys { prefixes } => {
+                (Topic::Deletions, Evidence::LeasedKeys { prefixes: prefixes.clone() }, None)
+            }
             SessionRefusal::Deletions { losses, .. } => {
                 (Topic::Deletions, Evidence::DeletionLimit, Some((**losses).clone()))
             }

@@ -2,6 +2,7 @@
 
 use common_runtime::config::{ConfigError, Environment};
 use common_runtime::logging::LogLevel;
+use etcd_sync_config::host::load_settings;
 use etcd_sync_config::{Config, NeedsEtcd, SOURCES};
 use etcd_sync_daemon::flags::RunConfig;
 use etcd_sync_state::direction::Purpose;
@@ -128,8 +129,8 @@ pub struct Invocation {
 impl Invocation {
     /// Reads and validates the command line, environment and file of this process.
     pub fn load() -> Result<Invocation, ConfigError> {
-        let environment = etcd_sync_config::environment::read();
-        Invocation::new(HELP.parse(&SOURCES, std::env::args_os(), &environment)?, &environment)
+        let parse = |environment: &Environment| HELP.parse(&SOURCES, std::env::args_os(), environment);
+        load_settings(parse, |cli: &Cli| &cli.global, Invocation::new)
     }
 
     /// Validates the combination of flags. `environment` names this replica and its cluster.

@@ -216,6 +216,7 @@ impl Keys {
             undecryptable: false,
             too_large: one.too_large,
             is_expected: false,
+            is_lag: false,
         };
         CappedList { first: self.first.iter().map(finding).collect(), count: self.count }
     }
@@ -311,7 +312,15 @@ mod tests {
     use etcd_sync_core::etcd::kv::Revision;
 
     fn finding(key: &str, difference: Difference) -> Finding {
-        Finding { key: key.into(), difference, object: None, undecryptable: false, too_large: None, is_expected: false }
+        Finding {
+            key: key.into(),
+            difference,
+            object: None,
+            undecryptable: false,
+            too_large: None,
+            is_expected: false,
+            is_lag: false,
+        }
     }
 
     fn verdict(missed: &[&str]) -> CheckRecord {

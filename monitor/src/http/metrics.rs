@@ -26,7 +26,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("remote_target_keys_count", "Keys in scope on the primary, as of the last comparison"),
     ("etcd_sync_monitor_missed_keys", "Keys only on the primary, as of the last comparison"),
     ("etcd_sync_monitor_surplus_keys", "Keys only on the standby, as of the last comparison"),
-    ("etcd_sync_monitor_mismatched_keys", "Keys whose values differ, as of the last deep comparison"),
+    ("etcd_sync_monitor_mismatched_keys", "Keys whose values differ other than by lag, as of the last deep comparison"),
     ("etcd_sync_monitor_own_status_keys", "Keys that differ only in status, as of the last deep comparison"),
     ("etcd_sync_monitor_oldest_difference_seconds", "Age of the oldest known difference, or 0 if there is none"),
     ("etcd_sync_monitor_oldest_missed_seconds", "Age of the oldest known missed key, or 0 if there is none"),
@@ -57,6 +57,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
         "etcd_sync_monitor_certificate_expiry_timestamp_seconds",
         "When the monitor's client certificate for a side or its CA certificate expires, whichever is first",
     ),
+    ("etcd_sync_monitor_certificate_reload_failed", "1 while the monitor cannot load its certificate files for a side"),
 ];
 
 impl Metrics {
@@ -65,7 +66,11 @@ impl Metrics {
     }
 
     fn render(&self, board: &StatusBoard, certificates: ExpiryTimes) -> String {
-        certificates.set_gauges(&self.0, "etcd_sync_monitor_certificate_expiry_timestamp_seconds");
+        certificates.set_gauges(
+            &self.0,
+            "etcd_sync_monitor_certificate_expiry_timestamp_seconds",
+            "etcd_sync_monitor_certificate_reload_failed",
+        );
         for side in [Side::Primary, Side::Standby] {
             let agree = board.members_agree(side).map_or(f64::NAN, f64::from);
             self.0.gauge("etcd_sync_monitor_members_agree", Some(("side", side.name())), agree);
@@ -89,7 +94,7 @@ impl Metrics {
         gauge("remote_target_keys_count", sum(|count| count.primary));
         gauge("etcd_sync_monitor_missed_keys", latest.map(|report| report.missed.count as f64));
         gauge("etcd_sync_monitor_surplus_keys", latest.map(|report| report.surplus.count as f64));
-        gauge("etcd_sync_monitor_mismatched_keys", deep.map(|report| report.mismatched.count as f64));
+        gauge("etcd_sync_monitor_mismatched_keys", deep.map(|report| report.mismatched_without_lag() as f64));
         gauge("etcd_sync_monitor_own_status_keys", deep.map(|report| report.status.count as f64));
         gauge("etcd_sync_monitor_check_duration_seconds", latest.map(|report| report.at.took_ms as f64 / 1_000.0));
         gauge("etcd_sync_monitor_checked_keys", latest.map(|report| report.compared as f64));

@@ -50,7 +50,7 @@ struct Server {
 /// Serves requests until the shutdown.
 pub async fn serve(config: Arc<MonitorConfig>, board: Arc<StatusBoard>, checks: Checks, stop: Shutdown) -> Result<()> {
     common_http::host::warn_about_unusable_hosts(&config.args.allowed_host);
-    let listen = config.args.listen;
+    let listen = config.args.listen_address.apply_to(config.args.listen);
     let listener = common_http::bind(listen)
         .await
         .with_context(|| format!("cannot listen on {listen}: pass a free address with --listen ADDR:PORT"))?;

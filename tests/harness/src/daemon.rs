@@ -312,6 +312,8 @@ pub(crate) fn clean_command(program: &Path, env: &[(&str, &str)]) -> Command {
     }
     // Shorten the failover's 30-second observation of the primary. Tests can override this.
     command.env("ETCD_SYNC_SILENT_FOR", "1s");
+    // A command without endpoints must not use the configuration of an installation on this machine.
+    command.env("ETCD_SYNC_CONFIG", "");
     command.envs(env.iter().copied());
     command
 }

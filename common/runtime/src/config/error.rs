@@ -72,7 +72,7 @@ impl ConfigError {
     /// Prints the error to stderr (help and version to stdout) and gives the exit code of the program.
     pub fn report(&self) -> ExitCode {
         let ConfigError::CommandLine(error) = self else {
-            eprintln!("error: {self}\n\nFor more information, try '--help'.");
+            crate::journald::print_error(&format!("error: {self}\n\nFor more information, try '--help'."));
             return ExitCode::from(2);
         };
         if error.use_stderr() {

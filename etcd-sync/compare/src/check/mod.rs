@@ -81,6 +81,8 @@ pub struct Finding {
     pub too_large: Option<u64>,
     /// The standby has created the object, and its resource's profile expects that.
     pub is_expected: bool,
+    /// The primary has changed the key after the last revision that the standby has applied.
+    pub is_lag: bool,
 }
 
 /// Details read from the values of a suspected difference.
@@ -92,6 +94,8 @@ pub struct ValueDetails {
     pub undecryptable: bool,
     /// See [`Finding::too_large`].
     pub too_large: Option<u64>,
+    /// See [`Finding::is_lag`].
+    pub is_lag: bool,
 }
 
 /// Object metadata shown in a report.
@@ -227,7 +231,7 @@ impl Comparison {
 
     /// Records a confirmed difference. Its kind may have changed since it was first suspected.
     pub fn confirm(&mut self, suspect: &Suspect, scope: &Scope, details: ValueDetails) {
-        let ValueDetails { object, undecryptable, too_large } = details;
+        let ValueDetails { object, undecryptable, too_large, is_lag } = details;
         self.undecryptable += u64::from(undecryptable);
         let count = self.counts.of(scope, &suspect.key);
         let list = match suspect.difference {
@@ -252,7 +256,7 @@ impl Comparison {
             let key = printable(&suspect.key).into();
             let is_expected =
                 suspect.difference == Difference::Surplus(SurplusReason::Local) && scope.expects_surplus(&suspect.key);
-            Finding { key, difference: suspect.difference, object, undecryptable, too_large, is_expected }
+            Finding { key, difference: suspect.difference, object, undecryptable, too_large, is_expected, is_lag }
         });
     }
 

@@ -153,6 +153,11 @@ struct Detail<'a> {
 }
 
 impl Report {
+    /// The number of differing values that replication does not explain. Those that are not listed all count.
+    pub fn mismatched_without_lag(&self) -> u64 {
+        self.mismatched.count - self.mismatched.first.iter().filter(|finding| finding.is_lag).count() as u64
+    }
+
     /// Whether the standby is [complete](Self::complete) and has no surplus keys.
     pub fn consistent(&self) -> bool {
         self.complete() && self.surplus.count == 0

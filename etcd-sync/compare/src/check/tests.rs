@@ -212,6 +212,7 @@ fn suggested_commands_are_shell_safe() {
         undecryptable: false,
         too_large: None,
         is_expected: false,
+        is_lag: false,
     };
     let surplus = Difference::Surplus(SurplusReason::Local);
     let key = "/registry/a/ns/o'clock; rm -rf $HOME";
@@ -297,6 +298,7 @@ fn advice_depends_on_the_replication_state() {
         undecryptable: false,
         too_large: None,
         is_expected: false,
+        is_lag: false,
     };
     let hint = |replication| missed.describe(&scope(), replication).advice.hint;
     assert!(hint(Replication::Running).contains("repairs it within seconds"));

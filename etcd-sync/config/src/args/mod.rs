@@ -23,7 +23,8 @@ pub use values::{InvalidLinkName, link};
 pub struct GlobalArgs {
     /// YAML file with settings.
     ///
-    /// Each key is a flag without the leading dashes, and has a value or a list of values.
+    /// Each key is a flag without the leading dashes, and has a value or a list of values. Default: /etc/etcd-sync/config.yaml,
+    /// if the command needs endpoints and has none.
     #[arg(long, global = true, value_name = "FILE")]
     pub config: Option<PathBuf>,
 

@@ -53,6 +53,8 @@ pub struct StateKeys {
     pub primary_addresses: Bytes,
     /// The [`super::silence::PrimarySilence`].
     pub primary_silence: Bytes,
+    /// The primary's plain keys that had a lease when the leader last listed them.
+    pub leased_keys: Bytes,
     /// The result of the chart's last uninstall hook.
     pub uninstall_hook: Bytes,
     /// Keeps running synchronizers from restoring the [gate](super::gate) that the uninstall hook has removed. It expires.
@@ -116,6 +118,7 @@ impl StateKeys {
             primary_contact: name("primary-contact"),
             primary_addresses: name("primary-addresses"),
             primary_silence: name("primary-silence"),
+            leased_keys: name("leased-keys"),
             uninstall_hook: name("uninstall-hook"),
             gate_removed: name("gate-removed"),
             history: name("history"),

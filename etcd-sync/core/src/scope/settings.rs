@@ -2,6 +2,7 @@
 
 use super::{EXCLUDED_NAMESPACES, STATE_ROOT, Scope};
 use crate::etcd::kv::KeyRange;
+use crate::etcd::kv::{KeyRange, KeyValue};
 use crate::object::object_key::resource_of;
 
 impl Scope {
@@ -13,6 +14,16 @@ impl Scope {
     /// The prefixes of non-Kubernetes data.
     pub fn plain_prefixes(&self) -> impl Iterator<Item = &str> {
         self.prefixes.iter().filter(|prefix| prefix.plain).map(|prefix| &prefix.text[..])
+    }
+
+    /// The ranges that contain all plain keys in scope.
+    pub fn plain_ranges(&self) -> Vec<KeyRange> {
+        self.prefixes.iter().filter(|prefix| prefix.plain).flat_map(|prefix| prefix.ranges()).collect()
+    }
+
+    /// Whether a plain key is filtered only because it has a lease.
+    pub fn is_leased_plain_key(&self, kv: &KeyValue) -> bool {
+        kv.lease != 0 && self.in_scope(&kv.key) && self.split(&kv.key).is_none()
     }
 
     /// Whether a plain prefix is so wide that it would include the keys of any API server.

@@ -5,6 +5,7 @@
 //! the history, as while replication is paused.
 
 mod feed;
+mod idle;
 mod space;
 mod writer;
 

@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{debug, info, warn};
 
 use super::feed::{Feed, SEGMENT_BYTES, Unwritten};
+use super::idle::IdleHead;
 use super::space::Space;
 use crate::flags::RewindConfig;
 use crate::health::Health;
@@ -46,6 +47,7 @@ pub(crate) struct Writer {
 struct OpenLog {
     keys: LogKeys,
     stored: StoredHead,
+    idle: IdleHead,
     retention: Retention,
     space: Space,
     /// Whether the standby had enough space at the last two checks.
@@ -165,6 +167,7 @@ impl Writer {
         let space = Space::assumed(self.config.max_bytes);
         Ok(Some(OpenLog {
             keys: keys.clone(),
+            idle: IdleHead::new(&stored.head),
             stored,
             retention,
             space,
@@ -310,6 +313,14 @@ impl Writer {
         if *head == log.stored.head {
             return Ok(());
         }
+        // Commands read the history from the stored cursor on, so it must not be compacted.
+        if !self.feed.is_flush_due()
+            && log.idle.may_wait(&log.stored.head, head)
+            && let Some(span) = log.stored.head.span
+            && !undo_log::is_compacted(&self.standby, &self.fence.keys, span.cursor).await?
+        {
+            return Ok(());
+        }
         if is_cursor_recent && head.span.map(|span| span.cursor) != log.stored.head.span.map(|span| span.cursor) {
             head.database_bytes = log.database_bytes;
         }
@@ -325,6 +336,7 @@ impl Writer {
         let revision = written.await?.context(changed)?;
         head.on_stored(revision);
         log.stored = StoredHead { head: head.clone(), revision };
+        log.idle = IdleHead::new(head);
         if !log.obsolete.is_empty() {
             // The last manifest can contain values too.
             log.obsolete.extend(log.retention.is_empty().then(|| log.keys.manifest.clone()));

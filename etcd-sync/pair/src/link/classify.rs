@@ -255,7 +255,9 @@ impl<'a> KeyClassifier<'a> {
         }
         let object = header.as_ref().map(Object::new);
         let too_large = refused.map(|value| value.len() as u64);
-        KeyComparison::Differs(found, ValueDetails { object, undecryptable, too_large })
+        let applied = self.revisions.applied;
+        let is_lag = primary.as_ref().zip(applied).is_some_and(|(kv, applied)| kv.mod_revision > applied.get());
+        KeyComparison::Differs(found, ValueDetails { object, undecryptable, too_large, is_lag })
     }
 
     /// Reads the primary's CRDs and workload clusters, so that values are filtered as in the synchronizer.

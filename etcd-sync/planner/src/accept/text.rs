@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use common_text::{age, ago, count, moment};
-use etcd_sync_core::link::approval::{APPROVAL_TTL_MS, ApprovalRequest, GROUPS_MAX, Topic};
+use etcd_sync_core::link::approval::{APPROVAL_TTL_MS, ApprovalRequest, Evidence, GROUPS_MAX, Topic};
 use etcd_sync_recovery::losses::Loss;
 use etcd_sync_state::saved::Location;
 use serde::Serialize;
@@ -76,7 +76,8 @@ fn warning(topic: Topic) -> Option<&'static str> {
              instead.",
         ),
         Topic::EmptyPrimary => Some(
-            "Check --primary-endpoints and --prefix first. An empty primary usually means that one of them is wrong.",
+            "Check --primary-endpoints and --prefix first. An empty primary usually means that one of them is wrong. \
+             An etcd without Kubernetes needs --all-keys or --plain-prefix.",
         ),
         Topic::Brake => Some(
             "If the deletion on the primary was a mistake, do not approve. This standby still has the objects, and \
@@ -91,8 +92,10 @@ impl Plan {
     pub fn text(&self, limit: usize) -> String {
         let request = &self.request;
         let mut text = String::new();
+        let has_leases = matches!(request.evidence, Evidence::LeasedKeys { .. });
+        let cause = if has_leases { "an application is using this standby" } else { meaning(request.topic) };
         let elapsed = ago(self.now_ms, request.asked_ms);
-        text += &paragraph(&format!("Link {} is paused: {}.", self.link, meaning(request.topic)));
+        text += &paragraph(&format!("Link {} is paused: {}.", self.link, cause));
         text += &paragraph(&format!("Evidence: {}.", request.evidence));
         text += &paragraph(&format!(
             "Approval requested by {} at {}, {elapsed}.",
@@ -107,7 +110,13 @@ impl Plan {
         }
         text.push('\n');
         self.losses(&mut text, limit);
-        if self.is_first_sync && self.total.replaced > 0 {
+        if has_leases {
+            text.push('\n');
+            text += &paragraph(
+                "That application will find the primary's keys, and may act on them. Do not approve while a Patroni \
+                 standby cluster with the primary's scope uses this etcd, because it would be promoted.",
+            );
+        } else if self.is_first_sync && self.total.replaced > 0 {
             text.push('\n');
             text += &paragraph(
                 "This is the link's first sync, and the standby already has data. The endpoints may be swapped: do not \

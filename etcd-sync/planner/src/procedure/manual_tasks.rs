@@ -22,6 +22,7 @@ pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
         return Vec::new();
     }
     let mut tasks = Vec::from_iter(volumes::unstopped_task(&run.unstopped_pods));
+    tasks.extend(leased_keys_warning(run).map(ManualTask::urgent));
 
     let is_not_planned = |step| run.plan.iter().any(|planned| planned.step == step && planned.is_skipped());
     let warned = |step| match run.outcome(step) {
@@ -96,6 +97,20 @@ pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
         ));
     }
     tasks
+}
+
+/// Names the locks that the new primary lacks, and the order in which their application can move safely.
+pub fn leased_keys_warning(run: &Run) -> Option<String> {
+    let keys = Some(&run.leased_keys).filter(|keys| !keys.is_empty())?;
+    let found = if run.status(Step::StopWriters) == Some(StepStatus::Done) {
+        "An application still renews the leases of these keys on the old primary"
+    } else {
+        "These keys were last seen with a lease on the old primary"
+    };
+    Some(format!(
+        "{found}: {keys}. They are locks that no longer exist here, so the first node to arrive can take them. Stop or \
+         pause all nodes of that application before you move it. Otherwise, move its leader first."
+    ))
 }
 
 /// Asks the operator to send users to the promoted cluster, and gives its address.

@@ -20,7 +20,7 @@ mod verdict;
 pub use crate::task::{ManualTask, command_text};
 pub use decide::Confirmation;
 pub use liveness::Liveness;
-pub use manual_tasks::{STOP_API_SERVER, has_urgent_tasks, manual_tasks, manual_tasks_text};
+pub use manual_tasks::{STOP_API_SERVER, has_urgent_tasks, leased_keys_warning, manual_tasks, manual_tasks_text};
 pub use missing::MissingKeys;
 pub use orphans::Orphans;
 pub use outage::{Outage, OutageJson};

@@ -6,6 +6,23 @@ umask 077
 # SETTINGS
 
 work="/root/etcd-band-$CLUSTER_ID"
+
+# Prints etcd's data directory. The phase stop records it, because the later phases move the data.
+find_data() {
+  local databases=("$DATA"/*/member/snap/db)
+  if [ -s "$work/data-directory" ]; then
+    cat "$work/data-directory"
+  elif [ -n "${DATA_DIR:-}" ]; then
+    echo "${DATA_DIR%/}"
+  elif [ ! -e "$DATA/member" ] && [ "${#databases[@]}" = 1 ] && [ -e "${databases[0]}" ]; then
+    # Debian's package has a directory for each member's name.
+    echo "${databases[0]%/member/snap/db}"
+  else
+    echo "$DATA"
+  fi
+}
+
+DATA="$(find_data)"
 old_data="$DATA/member-before-$CLUSTER_ID"
 new_data="$DATA/band-$CLUSTER_ID"
 manifests=/etc/kubernetes/manifests
@@ -21,7 +38,7 @@ Usage: bash $0 PHASE     (as root, with etcdctl and etcdutl installed)
   rollback   On each host, instead of finish: starts etcd with the old data, and keeps the new data.
 
 LOCAL_ENDPOINT is the client URL of this host's member (default: port 2379 of 127.0.0.1). Set credentials with
-etcdctl's variables, such as ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY.
+etcdctl's variables, such as ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY. DATA_DIR is etcd's data directory (now: $DATA).
 END
   exit 2
 }
@@ -127,10 +144,11 @@ phase_stop() {
     [ "$(field ModRevision)" = "$ROLE_REVISION" ] || fail "the role has changed. Run etcd-sync revisions --prepare again."
     member="$(field MemberID)"
     [ -n "${NAMES[$member]:-}" ] || fail "the members have changed. Run etcd-sync revisions --prepare again."
-    grep -qaF "\"id\":$member," "$DATA/member/snap/db" || fail "$DATA is not the prepared cluster's data. Check --layout."
+    grep -qaF "\"id\":$member," "$DATA/member/snap/db" || fail "$DATA is not the prepared cluster's data. Set DATA_DIR, or check --layout."
     is_running || fail "etcd does not run in the way that the script expects. Check --layout. Nothing was changed."
     mkdir -p "$work"
     rm -f "$work/stopped.sha256" "$work/db.sha256"
+    echo "$DATA" >"$work/data-directory"
     echo "$member" >"$work/member"
   elif is_running || [ ! -s "$work/member" ]; then
     fail "etcd does not answer on this host. Check LOCAL_ENDPOINT and the credentials. Nothing was changed."

@@ -29,6 +29,7 @@ mod synchronizer;
 #[cfg(test)]
 mod tests;
 mod users;
+mod v2_keys;
 mod volumes;
 
 use anyhow::Result;
@@ -68,6 +69,7 @@ fn checks<'a>(context: &'a SwitchContext<'_>) -> Vec<LocalBoxFuture<'a, Decide>>
         check(outside::gather(context), outside::decide),
         check(conflicts::gather(context), conflicts::decide),
         check_facts(filtered::decide),
+        check(v2_keys::gather(context), v2_keys::decide),
         check(users::gather(context), users::decide),
         check(dns::gather(context), dns::decide),
         check(client_port::gather(context), client_port::decide),

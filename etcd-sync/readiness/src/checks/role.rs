@@ -1,6 +1,7 @@
 //! Checks that the role and ID of each cluster match the link.
 
 use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::same_id::SameId;
 use etcd_sync_state::findings::{Check, Finding, Level, WarningId};
 
 use super::facts::Facts;
@@ -55,8 +56,8 @@ fn primary_role(facts: &Facts, standby: &StandbyFact, primary: &PrimaryFact) -> 
     let mut findings = Vec::new();
     let recorded = facts.checkpoint().map(|checkpoint| checkpoint.primary);
     if primary.cluster == standby.cluster {
-        let evidence = format!("primary and standby are the same etcd cluster ({})", primary.cluster);
-        findings.push(Finding::fail(check, evidence, "check --primary-endpoints and --standby-endpoints"));
+        let same = SameId(primary.cluster);
+        findings.push(Finding::fail(check, same.evidence(), same.remedy()));
     } else if let Some(recorded) = recorded.filter(|recorded| *recorded != primary.cluster) {
         findings.push(Finding::fail(
             check,

@@ -11,6 +11,7 @@ use std::ops::AddAssign;
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::link::leased::LeasedPrefixes;
 use etcd_sync_core::link::own_revisions::OwnRevisions;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
@@ -41,6 +42,8 @@ pub struct Overwrites {
     pub is_only_installation: bool,
     /// Keys whose values are already saved on the standby.
     pub saved_keys: HashSet<Bytes>,
+    /// The prefixes of the standby's plain keys with a lease. Empty if the operator has approved them.
+    pub leased: LeasedPrefixes,
 }
 
 /// The number and size of values to save.
@@ -62,8 +65,12 @@ impl Overwrites {
         }
     }
 
-    /// Refuses if the counted values exceed the limits. `saved` is the number and size of the values saved so far.
+    /// Refuses if an application uses the standby, or if the counted values exceed the limits. `saved` is the number and size of the values saved so far.
     pub fn check(&self, guard: DeletionGuard, saved: (u64, u64)) -> Result<(), SessionRefusal> {
+        let prefixes = self.leased.names();
+        if !prefixes.is_empty() {
+            return Err(SessionRefusal::LeasedKeys { prefixes });
+        }
         if self.replaced.keys == 0 {
             return Ok(());
         }

@@ -8,6 +8,7 @@ use common_runtime::clock::now_ms;
 use common_text::style::Tone;
 use common_text::wrap;
 use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_inspect::damage::{DamageScan, Scanner};
 use etcd_sync_planner::procedure::liveness::{Alive, SERVES_NOTHING};
 use etcd_sync_planner::procedure::{
@@ -80,6 +81,7 @@ impl Guards<'_> {
         let mut evidence = self.gather(preflight, scanner, &mut account, rewound.as_ref()).await;
 
         evidence.record_in(run, account, settled);
+        run.leased_keys = self.last_leased_keys().await?;
         let accepted = self.accepted_checks(&evidence.preflight);
         evidence.show(run, workloads, &accepted);
 
@@ -100,6 +102,15 @@ impl Guards<'_> {
             return Ok(None);
         }
         run_preflight(self.context, Purpose::Failover).await.map(Some)
+    }
+
+    async fn last_leased_keys(&self) -> Result<LeasedKeys> {
+        let Context { pair, scope, .. } = self.context;
+        if scope.plain_prefixes().next().is_none() {
+            return Ok(LeasedKeys::default());
+        }
+        let (stored, _) = pair.standby.get(&pair.keys.leased_keys).await?;
+        Ok(stored.and_then(|kv| LeasedKeys::decode(&kv.value)).unwrap_or_default())
     }
 
     async fn has_final_checkpoint(&self, preflight: &Readiness) -> Result<bool> {

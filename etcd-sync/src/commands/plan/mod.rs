@@ -37,10 +37,7 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
     let encryption = config.encryption()?;
     let (primary, standby) = tokio::try_join!(pair.primary.identity(), pair.standby.identity())?;
     if primary.cluster_id == standby.cluster_id {
-        let cluster = primary.cluster_id;
-        bail!(
-            "primary and standby are the same etcd cluster (id {cluster}): check --primary-endpoints and --standby-endpoints"
-        );
+        bail!("{}", SessionRefusal::SameCluster { cluster: primary.cluster_id });
     }
     if let Some(identity) = identity::shared(&pair.primary, &pair.standby).await? {
         bail!("{}", SessionRefusal::CopyOfStandby { identity });

@@ -54,6 +54,6 @@ pub enum EtcdLayout {
     Kubeadm,
     /// Embedded in k3s.
     K3s,
-    /// The systemd service etcd, with its data in /var/lib/etcd.
+    /// The systemd service etcd, with its data in or below /var/lib/etcd.
     Systemd,
 }

@@ -4,9 +4,9 @@ use std::path::Path;
 
 use anyhow::{Error, Result, bail};
 use common_runtime::traces::SPANS;
-use common_text::{UnixMs, causes};
+use common_text::{UnixMs, causes, wrap};
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_planner::procedure::{SwitchRefusal, has_urgent_tasks, run_report};
+use etcd_sync_planner::procedure::{SwitchRefusal, has_urgent_tasks, leased_keys_warning, run_report};
 use etcd_sync_state::journal::{Command, Details, Outcome, PlannedStep, Run, State, Step};
 use tracing::{Instrument, info_span, warn};
 
@@ -222,6 +222,11 @@ pub async fn confirm_and_execute(
     // Without a prompt, the steps of a failover follow at once, and would repeat the plan.
     if confirm.dry_run || !confirm.yes || prepared.run.command != Command::Failover {
         show(&format!("\n{}", run_report::plan_text(&prepared.run)));
+        if prepared.run.command == Command::Failover
+            && let Some(warning) = leased_keys_warning(&prepared.run)
+        {
+            show(&wrap(&warning, "NOTE: ", "      "));
+        }
         // A rewind has shown its own estimate. The preflight has reported a failed read.
         if prepared.run.rewind_target().is_none()
             && let Ok(estimate) = space::estimate_promotion(&context.pair, 0).await

@@ -10,7 +10,7 @@ use common_kube::ApiServer;
 use common_runtime::clock::now_ms;
 use common_runtime::retry;
 use common_text::{moment, span};
-use etcd_sync_core::etcd::kv::{Event, KeyRange, Revision, printable};
+use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision, printable};
 use etcd_sync_inspect::apiserver;
 use etcd_sync_pair::link::api_servers::{EndpointLease, endpoint_leases};
 use futures_util::future::join_all;
@@ -100,7 +100,7 @@ pub async fn await_idle(
         let first_revision = *first_revision.get_or_insert(from);
         // Any API server that runs has one, whichever node it is on. If they cannot be read, one may exist.
         let may_have_servers = !endpoint_leases(etcd, prefixes).await.is_ok_and(|leases| leases.is_empty());
-        let mut watch = etcd.watch_ranges(ranges, from + 1).await?;
+        let mut watch = etcd.watch_ranges_with_previous(ranges, from + 1).await?;
         let began = Instant::now();
         // The watch has delivered everything up to `seen`. `head` is the revision at the end of the idle time.
         let mut seen = from;
@@ -124,9 +124,12 @@ pub async fn await_idle(
                 return Ok(IdleResult::Idle(head));
             }
             match timeout_at(if head.is_some() { deadline } else { idle_at.min(deadline) }, watch.next()).await {
-                Ok(Ok(WatchMessage::Events { events, complete, .. })) => {
-                    let counts = |event: &&Event| ranges.iter().any(|range| range.contains(event.key()));
-                    if let Some(event) = events.iter().rfind(counts) {
+                Ok(Ok(WatchMessage::Events { events, previous, complete })) => {
+                    let counts = |(index, event): &(usize, &Event)| {
+                        let previous = previous.get(*index).and_then(Option::as_ref);
+                        ranges.iter().any(|range| range.contains(event.key())) && !is_expiry(event, previous, prefixes)
+                    };
+                    if let Some((_, event)) = events.iter().enumerate().rfind(counts) {
                         break Some(event.key().clone());
                     }
                     seen = events.last().map_or(seen, |event| event.revision() - Revision::from(!complete));
@@ -173,6 +176,13 @@ impl IdleTimeout {
             ),
         }
     }
+}
+
+/// Whether a plain key has ended with its lease, which needs no writer. The end of an API server's lease starts the wait
+/// again, because it may then be shorter.
+fn is_expiry(event: &Event, previous: Option<&KeyValue>, prefixes: &[&str]) -> bool {
+    let is_plain = !prefixes.iter().any(|prefix| event.key().starts_with(prefix.as_bytes()));
+    is_plain && matches!(event, Event::Delete { .. }) && previous.is_some_and(|kv| kv.lease != 0)
 }
 
 /// Whether the cluster has an API server's endpoint or identity lease. These are gone an hour after the last server

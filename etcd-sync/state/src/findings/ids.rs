@@ -147,6 +147,7 @@ named_enum! {
         SearchFailed = "search-failed",
         NotCounted = "not-counted",
         LeasedKeys = "leased-keys",
+        V2Keys = "v2-keys",
         DefaultNamespace = "default-namespace",
         OutsidePrefixes = "outside-prefixes",
         ContentRule = "content-rule",

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use common_text::UnixMs;
+use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::link::state::BadRecord;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -54,6 +55,9 @@ pub struct Run {
     /// Such pods that remained after `stop-writers`, unless the operator has confirmed or reviewed them.
     #[serde(default, skip_serializing_if = "VolumePods::is_empty")]
     pub unstopped_pods: VolumePods,
+    /// The old primary's plain keys whose leases an application may still hold.
+    #[serde(default, skip_serializing_if = "LeasedKeys::is_empty")]
+    pub leased_keys: LeasedKeys,
     /// One entry for each call of the command.
     pub attempts: Vec<Attempt>,
     /// The steps in the order in which they started. A repeated step has several entries.
@@ -174,6 +178,7 @@ impl Run {
             excluded: Vec::new(),
             volume_pods: VolumePods::default(),
             unstopped_pods: VolumePods::default(),
+            leased_keys: LeasedKeys::default(),
             attempts: Vec::new(),
             steps: Vec::new(),
             state: State::Open,

@@ -50,6 +50,10 @@ pub enum Evidence {
     EmptyPrimary,
     SmallerPrimary,
     OverwriteLimit,
+    /// Before the first sync, the standby has keys with a lease below these prefixes.
+    LeasedKeys {
+        prefixes: Vec<String>,
+    },
     DeletionLimit,
     /// The primary's history is unverified, and a resync would remove more values than the standby can save.
     SaveLimit,
@@ -70,6 +74,8 @@ impl Evidence {
     pub fn is_same_incident(&self, other: &Evidence) -> bool {
         match (self, other) {
             (Evidence::StandbyRaft { from: one, .. }, Evidence::StandbyRaft { from: other, .. }) => one == other,
+            // Members of an application come and go, so its prefixes can change.
+            (Evidence::LeasedKeys { .. }, Evidence::LeasedKeys { .. }) => true,
             _ => self == other,
         }
     }
@@ -110,6 +116,9 @@ impl fmt::Display for Evidence {
             Self::EmptyPrimary => f.write_str("no key was found under the synchronized prefixes"),
             Self::SmallerPrimary => f.write_str("the primary has far fewer keys in scope than the standby"),
             Self::OverwriteLimit => f.write_str("the first sync would replace more values than the limit allows"),
+            Self::LeasedKeys { prefixes } => {
+                write!(f, "the standby has keys with a live lease below {}", prefixes.join(", "))
+            }
             Self::DeletionLimit => f.write_str("the keys to delete or overwrite exceed the deletion limit"),
             Self::SaveLimit => f.write_str("the primary's history cannot be verified up to this standby's checkpoint"),
             Self::Brake { trigger, applied: None } => trigger.fmt(f),

@@ -5,6 +5,7 @@ mod compare;
 mod demote;
 mod dns;
 mod drain;
+mod leases;
 mod port;
 mod promote;
 mod restart;

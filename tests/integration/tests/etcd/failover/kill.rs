@@ -127,3 +127,16 @@ async fn killed_at_every_step(procedure: Procedure, link: &Link) -> Result<()> {
     assert_fits(&shown)?;
     Ok(())
 }
+
+#[tokio::test]
+async fn key_that_ends_with_its_lease_after_the_comparison_is_no_write() -> Result<()> {
+    let (link, _daemon) = start_caught_up_link().await?;
+    let lease = crate::plain::leases::put_leased(&link.primary, "/registry/configmaps/team-a/leased", 600).await?;
+    let folder = tempfile::tempdir()?;
+    let args = command(&link, "switchover", folder.path(), &["--yes", "--stop-writers-command=true"]);
+    let mut switch = KillableSwitch::new(&link, args).await?;
+    let revoke = async { link.primary.etcdctl(&["lease", "revoke", &lease]).await.map(drop) };
+    let output = switch.run_with_action_at(Step::Promote, revoke).await?;
+    ensure!(output.is_complete() && !output.contains_text("after the comparison"), "{output:?}");
+    Ok(())
+}

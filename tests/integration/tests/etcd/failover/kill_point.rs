@@ -64,6 +64,23 @@ impl<'a> KillableSwitch<'a> {
         is_unfinished(self.link, step).await
     }
 
+    /// Runs the first attempt to its end, and lets `action` happen when a step has just started.
+    pub(super) async fn run_with_action_at(
+        &mut self,
+        step: Step,
+        action: impl Future<Output = Result<()>>,
+    ) -> Result<Output> {
+        let args = self.args.clone();
+        let interrupt = async {
+            let message = self.advance_to(0, step, KillPoint::Started).await?;
+            action.await?;
+            self.relay.stop_withholding();
+            message.release();
+            Ok(())
+        };
+        Ok(tokio::try_join!(run_command(&args), interrupt)?.0)
+    }
+
     /// Runs the last attempt to its end.
     pub(super) async fn finish(self) -> Result<Output> {
         self.relay.stop_withholding();

@@ -75,13 +75,11 @@ async fn undo_finds_the_same_writes_behind_a_large_history() -> Result<()> {
     fail_over(&link, Some(daemon)).await?;
     link.primary.restart_all().await?;
     let mut random = Random::new(soak::seed()?);
-    let granted = link.standby.etcdctl(&["lease", "grant", "600"]).await?;
-    let lease = format!("--lease={}", granted.split_whitespace().nth(1).context("no lease")?);
     for round in 0..60 {
         let key = random.pick(&keys);
         match random.range(0..5) {
             0 | 1 => drop(link.standby.delete(key).await?),
-            2 => drop(link.standby.etcdctl(&["put", &lease, key, &object(key, "leased")]).await?),
+            2 => drop(crate::plain::leases::put_leased(&link.standby, key, 600).await?),
             _ => drop(link.standby.put(key, object(key, &round.to_string())).await?),
         }
     }

@@ -29,6 +29,10 @@ pub async fn head(link: &Link) -> Result<Value> {
 /// Waits until the stored log covers the standby's present revision, which it returns.
 pub async fn await_stored(link: &Link) -> Result<Revision> {
     let revision = link.standby.revision().await?;
+    // The leader of an idle pair stores its position only once a minute.
+    for _ in 0..5 {
+        link.standby.put("/unrelated", "").await?;
+    }
     await_until("the undo log is stored", WAIT_TIMEOUT, || async {
         let head = head(link).await?;
         Ok((head["span"]["cursor"].as_i64() < Some(revision)).then(|| head.to_string()))

@@ -1,5 +1,8 @@
 //! Pairs of etcds without Kubernetes, and their guide.
 
+mod hosts;
+pub mod leases;
+
 use anyhow::{Context, Result, bail, ensure};
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::{Daemon, run_command};

@@ -1,0 +1,107 @@
+//! A key with a live lease is a running application.
+
+use etcd_sync_harness::terminal::Terminal;
+use tokio::time::{Duration, sleep};
+
+use super::*;
+
+const LOCK: &str = "/shop/db/leader";
+
+/// Writes a key with a new lease, and returns the lease's ID.
+pub async fn put_leased(cluster: &Cluster, key: &str, seconds: u64) -> Result<String> {
+    let granted = cluster.etcdctl(&["lease", "grant", &seconds.to_string()]).await?;
+    let id = granted.split_whitespace().nth(1).context("no lease was granted")?;
+    cluster.etcdctl(&["put", "--lease", id, key, "node-1"]).await?;
+    Ok(id.to_owned())
+}
+
+/// Runs `work` while an application renews a lease, and writes nothing.
+async fn while_renewed<T>(cluster: &Cluster, lease: &str, work: impl Future<Output = Result<T>>) -> Result<T> {
+    let mut work = Box::pin(work);
+    loop {
+        cluster.etcdctl(&["lease", "keep-alive", "--once", lease]).await?;
+        tokio::select! {
+            done = &mut work => return done,
+            () = sleep(Duration::from_secs(2)) => {}
+        }
+    }
+}
+
+async fn synchronized_link() -> Result<(Link, Daemon)> {
+    let link = link(ClusterOptions::default()).await?;
+    let daemon = link.daemon(&SHOP)?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    Ok((link, daemon))
+}
+
+#[tokio::test]
+async fn first_sync_into_a_standby_with_a_live_lease_needs_an_approval() -> Result<()> {
+    let link = link(ClusterOptions::default()).await?;
+    link.primary.put("/shop/db/config", "primary").await?;
+    link.standby.put("/shop/db/config", "standby cluster").await?;
+    put_leased(&link.standby, "/shop/db/members/node-1", 600).await?;
+    put_leased(&link.standby, LOCK, 600).await?;
+    let daemon = link.daemon(&SHOP)?;
+    await_ready(&daemon, 503, "live lease below /shop/db/.", WAIT_TIMEOUT).await?;
+    ensure!(link.standby.get("/shop/price").await?.is_none());
+    await_true("the request is stored", WAIT_TIMEOUT, || async {
+        Ok(link.standby.get(&link.keys.approval_request).await?.is_some())
+    })
+    .await?;
+
+    let folder = tempfile::tempdir()?;
+    let backup = format!("--backup={}", folder.path().join("saved.jsonl").display());
+    let output = link.run("accept", &[SHOP[0], SHOP[1], "--yes", &backup]).await?;
+    ensure!(output.code == Some(0) && output.contains_text("an application is using this standby"), "{output:?}");
+    await_value(&link.standby, b"/shop/db/config", Some("primary")).await
+}
+
+#[tokio::test]
+async fn switchover_waits_until_a_lease_is_no_longer_renewed() -> Result<()> {
+    let (link, _daemon) = synchronized_link().await?;
+    let lease = put_leased(&link.primary, LOCK, 16).await?;
+    let flags = link.flags(&[SHOP[0], SHOP[1], "--stop-writers-command=true"]);
+    let mut terminal = Terminal::start(&[vec!["switchover".to_owned()], flags].concat())?;
+    let waits = async {
+        terminal.wait_for("Type switchover", WAIT_TIMEOUT).await?;
+        terminal.type_line("switchover")?;
+        terminal.wait_for("no longer renewed", WAIT_TIMEOUT).await?;
+        // An abandoned lease would have ended the wait by now.
+        sleep(Duration::from_secs(14)).await;
+        Ok(())
+    };
+    while_renewed(&link.primary, &lease, waits).await?;
+    ensure!(link.standby.get(&link.keys.promotion).await?.is_none());
+
+    let (_, shown) = terminal.wait(WAIT_TIMEOUT).await?;
+    ensure!(shown.contains(LOCK) && shown.contains("nothing was lost") && !shown.contains("still renews"), "{shown}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn unattended_switchover_ends_and_names_a_renewed_lease() -> Result<()> {
+    let (link, _daemon) = synchronized_link().await?;
+    let lease = put_leased(&link.primary, LOCK, 60).await?;
+    let flags = [SHOP[0], SHOP[1], "--yes", "--stop-writers-command=true"];
+    let output = while_renewed(&link.primary, &lease, link.run("switchover", &flags)).await?;
+    let (_, tasks) = output.stdout.split_once("NOW").with_context(|| format!("{output:?}"))?;
+    ensure!(output.code == Some(3) && tasks.contains(LOCK) && output.contains_text("still renews"), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn failover_names_the_locks_that_it_ends() -> Result<()> {
+    let (link, _daemon) = synchronized_link().await?;
+    put_leased(&link.primary, LOCK, 600).await?;
+    await_true("the leased keys are recorded", WAIT_TIMEOUT, || async {
+        Ok(link.standby.get(&link.keys.leased_keys).await?.is_some())
+    })
+    .await?;
+    link.primary.kill_all()?;
+    for (flag, code) in [("--dry-run", 0), ("--yes", 3)] {
+        let output = link.run("failover", &[SHOP[0], SHOP[1], "--accept-unchecked", flag]).await?;
+        let is_named = output.contains_text(&format!("{LOCK}. They are locks that no longer exist"));
+        ensure!(output.code == Some(code) && is_named, "{output:?}");
+    }
+    Ok(())
+}
