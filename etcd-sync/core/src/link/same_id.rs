@@ -29,7 +29,7 @@ impl SameId {
 
     pub fn remedy(self) -> &'static str {
         "check --primary-endpoints and --standby-endpoints. If they name two clusters and the standby has no data yet, \
-         start it anew with another --initial-cluster-token. With Debian's package, run on the standby: `systemctl stop \
+         start it again without its data, with another --initial-cluster-token. With Debian's package, run on the standby: `systemctl stop \
          etcd`, `mv /var/lib/etcd/default /var/lib/etcd-old`, `echo ETCD_INITIAL_CLUSTER_TOKEN=standby \
          >>/etc/default/etcd`, `systemctl start etcd`"
     }

@@ -1,7 +1,6 @@
 //! The settings of a scope, for checks that compare them with a cluster.
 
 use super::{EXCLUDED_NAMESPACES, STATE_ROOT, Scope};
-use crate::etcd::kv::KeyRange;
 use crate::etcd::kv::{KeyRange, KeyValue};
 use crate::object::object_key::resource_of;
 

@@ -10,7 +10,6 @@ use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::http;
 use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_pair::Side;
 use etcd_sync_session::RESYNC_BACKLOG_MIN;

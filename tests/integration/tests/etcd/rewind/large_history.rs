@@ -38,8 +38,8 @@ async fn failover_does_not_read_what_local_clients_wrote_during_the_outage() -> 
     await_stored(&link).await?;
 
     without_history(&link.standby, fail_over(&link, None)).await?;
-    let restore = rewind(&link, "restore", &[&to, "--yes", "--accept-unchecked"]);
-    let output = without_history(&link.standby, restore).await?;
+    let flags = [&to, "--yes", "--accept-unchecked"];
+    let output = without_history(&link.standby, rewind(&link, "restore", &flags)).await?;
     ensure!(output.code == Some(0) && link.standby.get(&keys[0]).await?.is_some(), "{output:?}");
     Ok(())
 }

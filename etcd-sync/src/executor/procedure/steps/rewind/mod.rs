@@ -45,7 +45,7 @@ use crate::executor::procedure::liveness::probe_primary;
 use crate::executor::undo_log;
 use crate::flags::output::FileOrStdout;
 use crate::flags::procedure::WriterFlags;
-use crate::output::refuse;
+use crate::output::{refuse, show};
 
 /// The state of one attempt of a rewind.
 pub struct RewindSteps<'a> {
