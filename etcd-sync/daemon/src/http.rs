@@ -23,9 +23,9 @@ struct Server {
 
 /// Starts the server in the background. The expiry times of `certificates` are exported as metrics.
 pub async fn serve(listen: SocketAddr, health: Arc<Health>, certificates: CertificateFiles) -> Result<()> {
-    let listener = common_http::bind(listen)
-        .await
-        .with_context(|| format!("cannot listen on {listen}: set --listen ADDR:PORT to a free address"))?;
+    let listener = common_http::bind(listen).await.with_context(|| {
+        format!("cannot listen on {listen}: set --listen ADDR:PORT to a free address, or correct --listen-address")
+    })?;
     info!(address = %listener.local_addr()?, "serving /healthz, /readyz and /metrics");
     let server = Arc::new(Server { health, metrics: Metrics::new(), certificates });
     let router = Router::new()

@@ -4,47 +4,53 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common_etcd::Error;
+use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_pair::link::listing::leased_plain_keys;
+use etcd_sync_pair::link::listing::leased_keys;
 use etcd_sync_pair::link::pair::Pair;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
 /// The pause between two listings is this long, or this multiple of a listing's time if that is longer.
 const INTERVAL_MIN: Duration = Duration::from_secs(3);
-const INTERVAL_FACTOR: u32 = 100;
+const INTERVAL_FACTOR: u32 = 50;
 const INTERVAL_MAX: Duration = Duration::from_secs(3_600);
 
 /// Runs until it is dropped. Returns at once if the scope has no plain keys.
 pub(super) async fn record_leased_keys(pair: Pair, fence: Fence, scope: Arc<Scope>) {
-    let mut interval = INTERVAL_MIN;
+    let mut listed_revision = 0;
     while scope.plain_prefixes().next().is_some() {
-        sleep(interval).await;
-        interval = match update(&pair, &fence, &scope).await {
-            Ok(listing_time) => (INTERVAL_FACTOR * listing_time).clamp(INTERVAL_MIN, INTERVAL_MAX),
+        let began = Instant::now();
+        match update(&pair, &fence, &scope, listed_revision).await {
+            Ok(revision) if revision != listed_revision => {
+                listed_revision = revision;
+                sleep((INTERVAL_FACTOR * began.elapsed()).clamp(INTERVAL_MIN, INTERVAL_MAX)).await;
+            }
+            Ok(_) => sleep(INTERVAL_MIN).await,
             Err(error) => {
                 debug!(%error, "cannot record the primary's leased keys");
-                interval
+                sleep(INTERVAL_MIN).await;
             }
-        };
+        }
     }
 }
 
-/// Returns the time of the listing, without the round trip that every read takes.
-async fn update(Pair { primary, standby, keys }: &Pair, fence: &Fence, scope: &Scope) -> Result<Duration, Error> {
-    let began = Instant::now();
-    primary.identity().await?;
-    let round_trip = began.elapsed();
-    let found = LeasedKeys::of(leased_plain_keys(primary, scope).await?.iter().map(|kv| &kv.key));
-    let listing_time = began.elapsed().saturating_sub(2 * round_trip);
-    let stored = standby.get(&keys.leased_keys).await?.0.and_then(|kv| LeasedKeys::decode(&kv.value));
-    if stored.unwrap_or_default() != found {
+/// Lists the keys, unless the primary is still at the revision `listed`. Returns the primary's revision.
+async fn update(pair: &Pair, fence: &Fence, scope: &Scope, listed: Revision) -> Result<Revision, Error> {
+    let Pair { primary, standby, keys } = pair;
+    let revision = primary.identity().await?.revision;
+    if revision == listed {
+        return Ok(revision);
+    }
+    let found = LeasedKeys::of(&leased_keys(primary, scope, scope.plain_ranges()).await?);
+    // The last keys stay when their leases expire. An application that has lost its etcd may still act as their holder.
+    if !found.is_empty() && standby.get(&keys.leased_keys).await?.0.is_none_or(|kv| kv.value != found.encode()) {
         let put = Op::Put { key: keys.leased_keys.clone(), value: found.encode(), lease: 0 };
         let txn = Txn { compares: fence.leads_standby(), success: vec![put], failure: vec![] };
         standby.txn(txn).await.map_err(|failure| failure.error().clone())?;
     }
-    Ok(listing_time)
+    Ok(revision)
 }

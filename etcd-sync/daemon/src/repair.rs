@@ -271,7 +271,7 @@ impl RepairState<'_> {
         if damaged.iter().any(is_container) {
             damaged.retain(is_container);
         }
-        let unsaved_keys = repair_keys(&self.history, &mut self.store, damaged.clone()).await?;
+        let unsaved_keys = repair_keys(&self.history, &mut self.store, None, damaged.clone()).await?;
         let unsaved_keys: HashSet<Bytes> = unsaved_keys.into_iter().map(|item| item.before.key).collect();
         damaged.retain(|item| !unsaved_keys.contains(&item.before.key));
         self.on_repaired(&damaged);

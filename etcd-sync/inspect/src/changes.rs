@@ -20,8 +20,8 @@ pub struct KeyChange<'a> {
     /// A slice of a response, so copy it before keeping it long.
     pub key: &'a Bytes,
     pub is_deletion: bool,
-    /// `None` for a deletion that a comparison has found.
-    pub revision: Option<Revision>,
+    /// For a deletion that a comparison has found, this is the later of the two revisions.
+    pub revision: Revision,
 }
 
 /// Passes the changes after a revision to `each`, until that breaks.
@@ -49,24 +49,51 @@ pub async fn changes_in_ranges(
     revision: Revision,
     each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
 ) -> Result<()> {
-    let side = etcd.labels().cluster;
-    let head = etcd.identity().await.with_context(|| format!("the {side} cannot be read"))?.revision;
-    if head <= revision {
-        return Ok(());
+    let head = head(etcd).await?;
+    if history_size::is_short(etcd, head - revision, None).await {
+        watch_in_time(etcd, scope, ranges, revision, head, each).await
+    } else {
+        Ok(Box::pin(compare(etcd, scope, revision, head, each)).await?)
     }
-    if !history_size::is_short(etcd, head - revision, None).await {
-        return Ok(Box::pin(compare(etcd, scope, revision, head, each)).await?);
-    }
-    match tokio::time::timeout(TIMEOUT, watch(etcd, scope, ranges, revision, head, each)).await {
-        Ok(watched) => Ok(watched?),
-        Err(_) => bail!("the {side} did not deliver its last changes within {TIMEOUT:?}"),
-    }
+}
+
+/// Like [`changes_in_ranges`], but always watches. Use it only for a revision that was current seconds ago, or on a
+/// cluster that serves no users.
+pub async fn recent_changes(
+    etcd: &Etcd,
+    scope: &Scope,
+    ranges: &[KeyRange],
+    revision: Revision,
+    each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
+) -> Result<()> {
+    watch_in_time(etcd, scope, ranges, revision, head(etcd).await?, each).await
 }
 
 /// Whether an error of [`changes_since`] means that the cluster has compacted the revision.
 pub fn is_compacted(error: &anyhow::Error) -> bool {
     matches!(error.downcast_ref(), Some(WatchError::Compacted { .. }))
         || matches!(error.downcast_ref(), Some(Error::Compacted { .. }))
+}
+
+async fn head(etcd: &Etcd) -> Result<Revision> {
+    Ok(etcd.identity().await.with_context(|| format!("the {} cannot be read", etcd.labels().cluster))?.revision)
+}
+
+async fn watch_in_time(
+    etcd: &Etcd,
+    scope: &Scope,
+    ranges: &[KeyRange],
+    after: Revision,
+    head: Revision,
+    each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
+) -> Result<()> {
+    if head <= after {
+        return Ok(());
+    }
+    match tokio::time::timeout(TIMEOUT, watch(etcd, scope, ranges, after, head, each)).await {
+        Ok(watched) => Ok(watched?),
+        Err(_) => bail!("the {} did not deliver its last changes within {TIMEOUT:?}", etcd.labels().cluster),
+    }
 }
 
 async fn watch(
@@ -92,7 +119,7 @@ async fn watch(
                 Event::Delete { .. } => previous.is_none_or(|previous| previous.lease == 0),
             };
             let is_deletion = matches!(event, Event::Delete { .. });
-            let change = KeyChange { key: event.key(), is_deletion, revision: Some(event.revision()) };
+            let change = KeyChange { key: event.key(), is_deletion, revision: event.revision() };
             if is_replicated && each(change).is_break() {
                 return Ok(());
             }
@@ -118,10 +145,9 @@ async fn compare(
         let before = old.take_if(|kv| kv.key == key);
         let now = new.take_if(|kv| kv.key == key);
         let is_replicated = before.iter().chain(&now).any(|kv: &KeyValue| kv.lease == 0);
-        let revision = now.as_ref().map(|kv| kv.mod_revision);
-        let is_changed = revision.is_none_or(|revision| revision > after);
+        let revision = now.as_ref().map_or(head, |kv| kv.mod_revision);
         let change = KeyChange { key: &key, is_deletion: now.is_none(), revision };
-        if is_replicated && is_changed && each(change).is_break() {
+        if is_replicated && revision > after && each(change).is_break() {
             break;
         }
         if before.is_some() {

@@ -9,6 +9,7 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::saved_keys;
+use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_session::{OverwriteCounter, Overwrites, Start};
 use futures_util::stream::{StreamExt, iter};
 
@@ -27,6 +28,11 @@ pub async fn count(pair: &Pair, scope: &Scope, encryption: &Encryption, start: &
     };
     if start.history.saved.0 > 0 {
         counter.set_saved_keys(saved_keys(&pair.standby, &pair.keys).await?);
+    }
+    if scope.plain_prefixes().next().is_some()
+        && let Some(request) = read_snapshot(&pair.standby, &pair.keys).await?.approval_request.known()
+    {
+        counter.set_pending_request(request.evidence);
     }
     let bulk = scope.bulk_out_of_scope();
     let ranges: Vec<_> = scope.ranges().iter().flat_map(|range| range.without(&bulk)).collect();

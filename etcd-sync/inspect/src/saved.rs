@@ -13,10 +13,15 @@ use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::saved_values;
 use etcd_sync_pair::link::reverted::{saved_data_keys, saved_entries};
 use etcd_sync_pair::link::saved::saved_by_runs;
-use etcd_sync_pair::link::space::{SpaceGuard, growth};
+use etcd_sync_pair::link::space::{RESERVE_PERCENT, SpaceGuard, growth};
+use etcd_sync_pair::link::undo_log::read_head;
 use etcd_sync_recovery::reverted::SavedValue;
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
+use etcd_sync_undo_log::LogKeys;
 use futures_util::TryStreamExt;
+
+/// The values between two checks of the space: as many as two full transactions have.
+const ADMITTED_AT_ONCE: usize = 256;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SaveOutcome {
@@ -41,7 +46,7 @@ impl SaveOutcome {
 /// Saves the values of one run of a command, which limits their size. The writes are conditional on `role`.
 ///
 /// # Errors
-/// [`NoSpace`](etcd_sync_pair::link::space::NoSpace) before the first write, if the values do not fit.
+/// [`NoSpace`](etcd_sync_pair::link::space::NoSpace) if the values do not fit.
 pub async fn save_for_run(
     pair: &Pair,
     role: &Compare,
@@ -66,8 +71,27 @@ pub async fn save_for_run(
         Op::Put { key, value: kv.value.clone(), lease: 0 }
     };
     let puts: Vec<Op> = newest.into_values().map(put).collect();
-    SpaceGuard::new(&pair.standby).check(growth(puts.iter().map(Op::size_bytes))).await?;
-    write(&pair.standby, role, &puts).await
+    let space = space_for_saving(pair).await?;
+    space.check(growth_of(&puts)).await?;
+    for some in puts.chunks(ADMITTED_AT_ONCE) {
+        space.admit(growth_of(some)).await?;
+        if write(&pair.standby, role, some).await? == SaveOutcome::RoleChanged {
+            return Ok(SaveOutcome::RoleChanged);
+        }
+    }
+    Ok(SaveOutcome::Done)
+}
+
+/// The guard of saved values. It keeps the synchronizer's reserve, if that is recorded.
+pub async fn space_for_saving(pair: &Pair) -> Result<SpaceGuard<'_>> {
+    let head = read_head(&pair.standby, &LogKeys::new(&pair.keys), 0).await;
+    let head = head.context("the quota reserve cannot be read")?;
+    let reserve = head.and_then(|stored| stored.head.reserve_percent).unwrap_or(RESERVE_PERCENT);
+    Ok(SpaceGuard::with_reserve(&pair.standby, reserve))
+}
+
+fn growth_of(puts: &[Op]) -> u64 {
+    growth(puts.iter().map(Op::size_bytes))
 }
 
 /// Saves values for the synchronizer, which keeps one for each key. The writes are conditional on `role`.

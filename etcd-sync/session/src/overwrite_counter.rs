@@ -27,6 +27,8 @@ pub struct OverwriteCounter<'a> {
     own: OwnRevisions,
     approval: Option<Approval>,
     now_ms: UnixMs,
+    /// See [`Self::set_pending_request`].
+    reported_prefixes: Vec<String>,
     /// `None` if the copy has already started and overwritten part of the evidence. The result in the checkpoint
     /// applies instead.
     evidence: Option<InstallationEvidence>,
@@ -54,6 +56,7 @@ impl<'a> OverwriteCounter<'a> {
             own: recorded.as_ref().map(|recorded| start.own_revisions(recorded)).unwrap_or_default(),
             approval: start.history.valid_approval(start.primary_cluster, start.now.unix_ms).cloned(),
             now_ms: start.now.unix_ms,
+            reported_prefixes: Vec::new(),
             evidence: is_first_count.then(InstallationEvidence::default),
             installer_candidates: BTreeMap::new(),
             result: Overwrites { installed_until, is_first_count, is_only_installation, ..Overwrites::default() },
@@ -65,11 +68,17 @@ impl<'a> OverwriteCounter<'a> {
         self.result.saved_keys = keys;
     }
 
+    /// Keeps a pause for leased keys while their prefix has any key, because the application may only be restarting. Call
+    /// it before [`Self::count_standby_key`].
+    pub fn set_pending_request(&mut self, evidence: Evidence) {
+        if let Evidence::LeasedKeys { prefixes } = evidence {
+            self.reported_prefixes = prefixes;
+        }
+    }
+
     /// Counts a key of the standby from a keys-only read. Returns whether its values must be compared.
     pub fn count_standby_key(&mut self, standby: &KeyValue) -> bool {
-        if self.result.is_first_count && self.scope.is_leased_plain_key(standby) && !self.are_leases_approved() {
-            self.result.leased.add(&standby.key);
-        }
+        self.count_lease(standby);
         let is_in_scope = self.scope.decide_kv(standby) == Decision::InScope;
         self.result.keys += u64::from(is_in_scope);
         is_in_scope && self.result.is_original(self.scope, self.base, &self.own, standby)
@@ -132,6 +141,20 @@ impl<'a> OverwriteCounter<'a> {
             }
         }
         result
+    }
+
+    fn count_lease(&mut self, standby: &KeyValue) {
+        if !self.result.is_first_count || self.are_leases_approved() {
+            return;
+        }
+        if self.scope.is_leased_plain_key(standby) {
+            self.result.leased.add(&standby.key);
+        } else if let Some(prefix) =
+            self.reported_prefixes.iter().find(|prefix| standby.key.starts_with(prefix.as_bytes()))
+            && self.scope.in_scope(&standby.key)
+        {
+            self.result.leased.add(prefix.as_bytes());
+        }
     }
 
     fn are_leases_approved(&self) -> bool {

@@ -132,9 +132,10 @@ pub enum SessionRefusal {
         keys: u64,
     },
     #[error(
-        "an application is using this standby: it has keys with a live lease below {}. The first sync would replace \
-         that application's other keys, and it may act on them, as Patroni does by promoting a standby cluster. Stop \
-         it, or exclude its prefix. If it may get the primary's keys, run `etcd-sync accept`",
+        "an application is using this standby: it has or had keys with a live lease below {}. The first sync would replace \
+         that application's other keys, and it may act on them, as Patroni does by promoting a standby cluster. Stopping \
+         it is not enough: exclude its prefix, or move it elsewhere and delete its keys here. Also check that the \
+         endpoints are not swapped. If it may get the primary's keys, run `etcd-sync accept`",
         prefixes.join(", ")
     )]
     LeasedKeys { prefixes: Vec<String> },

@@ -13,7 +13,7 @@ use etcd_sync_inspect::saved::SavedStore;
 use etcd_sync_pair::link::reverted::reverted_edits;
 use etcd_sync_pair::link::role::keys_for_writes;
 use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_pair::link::space::{SpaceEstimate, SpaceGuard, growth_by};
+use etcd_sync_pair::link::space::{SpaceEstimate, SpaceGuard, growth, growth_by};
 use etcd_sync_planner::status::reverted::{self, RevertedEditsJson};
 use etcd_sync_state::damage::{Damaged, DamagedJson, json, text};
 use serde::Serialize;
@@ -84,14 +84,14 @@ impl Change for Repair<'_> {
     async fn execute(&self, Facts { scan, .. }: Facts, report: &mut RepairReport) -> Result<Outcome> {
         let History { standby, keys, scope, .. } = self.history;
         let mut left = scan.damaged;
+        let space = self.space();
         let mut store = SavedStore::default();
         for _ in 0..ROUNDS_MAX {
-            self.space().check(repair_growth(&left)).await.context(UNFINISHED)?;
             let (containers, rest): (Vec<Damaged>, Vec<Damaged>) =
                 left.into_iter().partition(|one| one.is_container(scope));
             let mut unsaved = Vec::new();
             for some in [containers, rest] {
-                let outcome = repair_keys(&self.history, &mut store, some).await;
+                let outcome = repair_keys(&self.history, &mut store, Some(&space), some).await;
                 unsaved.extend(outcome.context(UNFINISHED)?);
             }
             tokio::time::sleep(SETTLE_TIME).await;
@@ -114,7 +114,7 @@ impl Change for Repair<'_> {
 impl Repair<'_> {
     /// A repair precedes a failover, and so has the same reserve.
     fn space(&self) -> SpaceGuard<'_> {
-        SpaceGuard::for_promotion(self.history.standby)
+        SpaceGuard::for_promotion(self.history.standby).keeping_history()
     }
 
     async fn scan(&self) -> Result<DamageScan> {
@@ -124,7 +124,8 @@ impl Repair<'_> {
 }
 
 fn repair_growth(damaged: &[Damaged]) -> u64 {
-    growth_by(damaged.iter().map(|one| &one.before))
+    let saved_edits = damaged.iter().filter_map(|one| Some(one.before.key.len() + one.edit.as_ref()?.len()));
+    growth_by(damaged.iter().map(|one| &one.before)) + growth(saved_edits)
 }
 
 struct RepairReport {

@@ -11,13 +11,11 @@ use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::Compare;
 use etcd_sync_core::link::saved::Reason;
-use etcd_sync_inspect::saved::{exceeds_limits, save_for_run};
+use etcd_sync_inspect::saved::{exceeds_limits, save_for_run, space_for_saving};
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::space::{NoSpace, RESERVE_PERCENT, SpaceGuard, growth_by};
-use etcd_sync_pair::link::undo_log::read_head;
+use etcd_sync_pair::link::space::{NoSpace, growth_by};
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 use etcd_sync_state::saved::{FORMAT, FileHeader, Location, SavedBy, file_name, run_name};
-use etcd_sync_undo_log::LogKeys;
 
 use super::saved_file::{SavedFile, SavedFileWriter};
 use crate::flags::output::FileOrStdout;
@@ -192,11 +190,10 @@ impl Backup {
         if self.medium != Medium::Etcd || values.is_empty() {
             return Ok(());
         }
-        let Pair { standby, keys, .. } = pair;
-        let head = read_head(standby, &LogKeys::new(keys), 0).await.context("the quota reserve cannot be read")?;
-        let reserve = head.and_then(|stored| stored.head.reserve_percent).unwrap_or(RESERVE_PERCENT);
         let growth = growth_by(values.iter().copied()) + other_growth;
-        let estimate = SpaceGuard::with_reserve(standby, reserve).estimate(growth).await;
+        let Some(estimate) = space_for_saving(pair).await?.estimate_unless_negligible(growth).await else {
+            return Ok(());
+        };
         // A user without the root role may not read the size. The limits for all saved values apply then.
         let is_limited = estimate.database.is_some() || !exceeds_limits(values.iter().copied());
         let fits = is_limited && estimate.check().is_ok();

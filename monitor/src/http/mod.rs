@@ -51,9 +51,9 @@ struct Server {
 pub async fn serve(config: Arc<MonitorConfig>, board: Arc<StatusBoard>, checks: Checks, stop: Shutdown) -> Result<()> {
     common_http::host::warn_about_unusable_hosts(&config.args.allowed_host);
     let listen = config.args.listen_address.apply_to(config.args.listen);
-    let listener = common_http::bind(listen)
-        .await
-        .with_context(|| format!("cannot listen on {listen}: pass a free address with --listen ADDR:PORT"))?;
+    let listener = common_http::bind(listen).await.with_context(|| {
+        format!("cannot listen on {listen}: pass a free address with --listen ADDR:PORT, or correct --listen-address")
+    })?;
     info!(address = %listener.local_addr()?, "serving /, /check, /metrics, /healthz and /readyz");
     let auth = Arc::new(TokenAuth::new(access::REALM, config.args.token_file.clone()).context("--token-file")?);
     let tls_files = config.args.tls_cert.clone().zip(config.args.tls_key.clone());

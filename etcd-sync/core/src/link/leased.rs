@@ -26,6 +26,13 @@ impl LeasedKeys {
         LeasedKeys { count: keys.len() as u64, first: keys.iter().take(STORED_MAX).map(|key| printable(key)).collect() }
     }
 
+    /// Adds the keys of another link.
+    pub fn extend(&mut self, other: LeasedKeys) {
+        self.count += other.count;
+        self.first.extend(other.first);
+        self.first.truncate(STORED_MAX);
+    }
+
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }

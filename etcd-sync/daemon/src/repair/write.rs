@@ -10,6 +10,7 @@ use etcd_sync_core::link::fence::ensure_standby;
 use etcd_sync_core::link::foreign::{self, Damage};
 use etcd_sync_inspect::damage::History;
 use etcd_sync_inspect::saved::SavedStore;
+use etcd_sync_pair::link::space::SpaceGuard;
 use etcd_sync_recovery::families::Item;
 use etcd_sync_recovery::reverted::{partition_by_backup_capacity, record_edits_txn};
 use etcd_sync_state::damage::{Damaged, repair_txn};
@@ -17,12 +18,17 @@ use etcd_sync_write_back::{Fence, Outcome, Sent, Write, Writer};
 
 /// Repairs keys, and saves each edit in the transaction that reverts it. Edits that cannot be saved are left in place,
 /// recorded and returned. A key that has changed since it was read is skipped.
-pub async fn repair_keys(history: &History<'_>, store: &mut SavedStore, damaged: Vec<Damaged>) -> Result<Vec<Damaged>> {
+pub async fn repair_keys(
+    history: &History<'_>,
+    store: &mut SavedStore,
+    space: Option<&SpaceGuard<'_>>,
+    damaged: Vec<Damaged>,
+) -> Result<Vec<Damaged>> {
     if damaged.iter().any(|one| one.edit.is_some()) {
         store.refresh(history.standby, history.keys).await?;
     }
     let (admitted, mut left) = partition_by_backup_capacity(store.values(), damaged);
-    left.extend(write(history, &admitted).await?);
+    left.extend(write(history, space, &admitted).await?);
     let entry = |one: &Damaged| (one.before.key.clone(), Some(Damage { unsaved: true, ..damage(history, one) }));
     record(history, &left.iter().map(entry).collect::<Vec<_>>()).await?;
     Ok(left)
@@ -46,11 +52,11 @@ pub(super) async fn record(history: &History<'_>, mut entries: &[(Bytes, Option<
 }
 
 /// Writes the earlier values. Returns the edits that the standby refuses to save because of their size.
-async fn write(history: &History<'_>, damaged: &[Damaged]) -> Result<Vec<Damaged>> {
+async fn write(history: &History<'_>, space: Option<&SpaceGuard<'_>>, damaged: &[Damaged]) -> Result<Vec<Damaged>> {
     let History { standby, scope, encryption, .. } = *history;
     let items: Vec<Item> = damaged.iter().map(|one| Item::new(scope, &encryption.keyring, &one.before)).collect();
     let fence = Repair { history, damaged, skipped: Mutex::default() };
-    let writer = Writer { etcd: standby, scope, items: &items, fence: &fence, space: None };
+    let writer = Writer { etcd: standby, scope, items: &items, fence: &fence, space };
     writer.write(&Vec::from_iter(0..items.len())).await.context("some keys were not repaired")?;
     let skipped = fence.skipped();
     Ok(skipped.iter().filter(|(_, why)| **why == Skip::TooLarge).map(|(&index, _)| damaged[index].clone()).collect())

@@ -34,6 +34,11 @@ const BACKEND_COMMIT_DELAY: Duration = Duration::from_millis(200);
 /// The age at which the size is read again, because other clients write too.
 const READING_AGE_MAX: Duration = Duration::from_secs(2);
 
+const COMPACT: &str = "To make room, run `etcdctl compact` with the present revision, and then `etcdctl defrag` on one \
+    member at a time. That removes the history, so take a snapshot first";
+const DEFRAGMENT: &str = "This command needs the history, so do not compact. To make room, run `etcdctl defrag` on one \
+    member at a time";
+
 /// The most that a database grows by these keys and values, given by their sizes.
 pub fn growth(sizes: impl IntoIterator<Item = usize>) -> u64 {
     sizes.into_iter().map(|bytes| GROWTH_FACTOR * (bytes as u64 + ENTRY_OVERHEAD_BYTES)).sum()
@@ -64,31 +69,40 @@ pub struct SpaceEstimate {
     /// `None` if its size or its quota is not known.
     pub database: Option<Database>,
     #[serde(skip)]
+    rules: Rules,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Rules {
     reserve_percent: u64,
+    /// A quota that is only assumed refuses writes too.
+    trusts_assumed_quota: bool,
+    /// A compaction would remove the values that the command works with.
+    needs_history: bool,
 }
 
 /// The writes would use the reserve.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error(
-    "the database could grow to {} of its {}quota of {}, but {reserve_percent}% must stay free. At the quota, etcd refuses \
-     every client's writes. To make room, run `etcdctl compact` with the present revision, and then \
-     `etcdctl defrag` on one member at a time. That removes the history, so take a snapshot first. Or raise etcd's \
-     --quota-backend-bytes{}",
+    "the database could grow to {} of its {}quota of {}, but {}% must stay free. At the quota, etcd refuses every \
+     client's writes. {}. Or raise etcd's --quota-backend-bytes{}",
     mebibytes(.database.size_after(*.growth_bytes)),
     if .database.is_quota_assumed { "assumed " } else { "" },
     mebibytes(.database.quota_bytes),
+    .rules.reserve_percent,
+    if .rules.needs_history { DEFRAGMENT } else { COMPACT },
     if .database.is_quota_assumed { ". This etcd does not report its quota, so pass that flag to this command too" } else { "" }
 )]
 pub struct NoSpace {
     database: Database,
     growth_bytes: u64,
-    reserve_percent: u64,
+    rules: Rules,
 }
 
 /// Watches the space of one cluster during one command.
 pub struct SpaceGuard<'a> {
     etcd: &'a Etcd,
-    reserve_percent: u64,
+    rules: Rules,
     allowance: Mutex<Allowance>,
 }
 
@@ -104,14 +118,23 @@ impl<'a> SpaceGuard<'a> {
         SpaceGuard::with_reserve(etcd, RESERVE_PERCENT)
     }
 
-    /// The guard for the activation of the waiting objects.
+    /// The guard for the activation of the waiting objects. A guess at the quota must not keep a cluster from serving.
     pub fn for_promotion(etcd: &'a Etcd) -> Self {
-        SpaceGuard::with_reserve(etcd, PROMOTION_RESERVE_PERCENT)
+        let mut guard = SpaceGuard::with_reserve(etcd, PROMOTION_RESERVE_PERCENT);
+        guard.rules.trusts_assumed_quota = false;
+        guard
+    }
+
+    /// The same guard, whose refusal does not advise a compaction.
+    pub fn keeping_history(mut self) -> Self {
+        self.rules.needs_history = true;
+        self
     }
 
     pub fn with_reserve(etcd: &'a Etcd, reserve_percent: u64) -> Self {
         let allowance = Allowance { bytes: NEGLIGIBLE_GROWTH_BYTES, read_at: None };
-        SpaceGuard { etcd, reserve_percent, allowance: Mutex::new(allowance) }
+        let rules = Rules { reserve_percent, trusts_assumed_quota: true, needs_history: false };
+        SpaceGuard { etcd, rules, allowance: Mutex::new(allowance) }
     }
 
     pub async fn estimate(&self, growth_bytes: u64) -> SpaceEstimate {
@@ -119,12 +142,13 @@ impl<'a> SpaceGuard<'a> {
         let databases = members.iter().filter_map(|(_, member)| Database::of(member));
         let database =
             databases.min_by_key(|database| database.quota_bytes.saturating_sub(database.size_after(growth_bytes)));
-        let room = database.map_or(u64::MAX, |database| {
-            database.room(self.reserve_percent / 2).min(database.quota_bytes.saturating_sub(database.size_bytes))
+        let enforced = database.filter(|database| self.rules.apply_to(database));
+        let room = enforced.map_or(u64::MAX, |database| {
+            database.room(self.rules.reserve_percent / 2).min(database.quota_bytes.saturating_sub(database.size_bytes))
         });
         // Half of the room is left for other clients until the next reading.
         *self.allowance() = Allowance { bytes: room / 2, read_at: Some(Instant::now()) };
-        SpaceEstimate { growth_bytes, database, reserve_percent: self.reserve_percent }
+        SpaceEstimate { growth_bytes, database, rules: self.rules }
     }
 
     /// Like [`SpaceGuard::estimate`], but returns `None` for a negligible growth.
@@ -146,7 +170,7 @@ impl<'a> SpaceGuard<'a> {
             return Ok(());
         }
         sleep(BACKEND_COMMIT_DELAY).await;
-        self.estimate(growth_bytes).await.check_reserve(self.reserve_percent / 2)?;
+        self.estimate(growth_bytes).await.check_reserve(self.rules.reserve_percent / 2)?;
         self.take_allowance(growth_bytes);
         Ok(())
     }
@@ -168,13 +192,18 @@ impl<'a> SpaceGuard<'a> {
 impl SpaceEstimate {
     /// Refuses a plan that does not leave the reserve.
     pub fn check(&self) -> Result<(), NoSpace> {
-        self.check_reserve(self.reserve_percent)
+        self.check_reserve(self.rules.reserve_percent)
+    }
+
+    /// Whether the plan leaves the reserve of the reported or assumed quota.
+    pub fn fits(&self) -> bool {
+        self.database.is_none_or(|database| self.growth_bytes <= database.room(self.rules.reserve_percent))
     }
 
     fn check_reserve(&self, percent: u64) -> Result<(), NoSpace> {
-        match self.database {
+        match self.database.filter(|database| self.rules.apply_to(database)) {
             Some(database) if self.growth_bytes > database.room(percent) => {
-                Err(NoSpace { database, growth_bytes: self.growth_bytes, reserve_percent: self.reserve_percent })
+                Err(NoSpace { database, growth_bytes: self.growth_bytes, rules: self.rules })
             }
             _ => Ok(()),
         }
@@ -196,6 +225,12 @@ impl SpaceEstimate {
             None => ". Its size or its quota is not known, so that may not fit".to_owned(),
         };
         format!("adds up to {} to the database{outlook}", mebibytes(self.growth_bytes))
+    }
+}
+
+impl Rules {
+    fn apply_to(self, database: &Database) -> bool {
+        self.trusts_assumed_quota || !database.is_quota_assumed
     }
 }
 

@@ -116,7 +116,8 @@ impl Plan {
                 "That application will find the primary's keys, and may act on them. Do not approve while a Patroni \
                  standby cluster with the primary's scope uses this etcd, because it would be promoted.",
             );
-        } else if self.is_first_sync && self.total.replaced > 0 {
+        }
+        if self.is_first_sync && self.total.replaced > 0 {
             text.push('\n');
             text += &paragraph(
                 "This is the link's first sync, and the standby already has data. The endpoints may be swapped: do not \

@@ -103,7 +103,7 @@ pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
 pub fn leased_keys_warning(run: &Run) -> Option<String> {
     let keys = Some(&run.leased_keys).filter(|keys| !keys.is_empty())?;
     let found = if run.status(Step::StopWriters) == Some(StepStatus::Done) {
-        "An application still renews the leases of these keys on the old primary"
+        "An application may still hold the leases of these keys on the old primary"
     } else {
         "These keys were last seen with a lease on the old primary"
     };

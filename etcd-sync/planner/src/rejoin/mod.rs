@@ -126,7 +126,8 @@ impl std::fmt::Display for ManualSwitch {
 pub enum RejoinRefusal {
     #[error(
         "both sides are the same etcd cluster (id {cluster}). Set --primary-endpoints to the new primary and \
-         --standby-endpoints to the old primary"
+         --standby-endpoints to the old primary. If they are, one was rebuilt with the other's peer URL and token, and \
+         needs another --initial-cluster-token"
     )]
     SameCluster { cluster: ClusterId },
     #[error("the cluster at --primary-endpoints was not promoted: its role is {found}")]

@@ -32,7 +32,7 @@ pub fn decide(facts: &Facts, estimate: Result<Option<SpaceEstimate>, String>) ->
         }
     };
     let usage = format!("the promotion {}", estimate.summary());
-    if estimate.check().is_ok() {
+    if estimate.fits() {
         return vec![Finding::pass(Check::Quota, usage)];
     }
     let evidence = format!("{usage}. At the quota, etcd refuses all writes");

@@ -1,7 +1,7 @@
 //! Checks that the role and ID of each cluster match the link.
 
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::same_id::SameId;
+use etcd_sync_core::link::same_id::{SAME_ID_REMEDY, SameId};
 use etcd_sync_state::findings::{Check, Finding, Level, WarningId};
 
 use super::facts::Facts;
@@ -57,7 +57,7 @@ fn primary_role(facts: &Facts, standby: &StandbyFact, primary: &PrimaryFact) -> 
     let recorded = facts.checkpoint().map(|checkpoint| checkpoint.primary);
     if primary.cluster == standby.cluster {
         let same = SameId(primary.cluster);
-        findings.push(Finding::fail(check, same.evidence(), same.remedy()));
+        findings.push(Finding::fail(check, same.evidence(), SAME_ID_REMEDY));
     } else if let Some(recorded) = recorded.filter(|recorded| *recorded != primary.cluster) {
         findings.push(Finding::fail(
             check,

@@ -18,6 +18,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::space::SpaceEstimate;
 use etcd_sync_planner::discard::{DiscardRefusal, Plan, check_kept, dns_reminder, planned_after_role_change, select};
 use etcd_sync_planner::procedure::{ManualTask, run_report};
 use etcd_sync_planner::rejoin::{Divergence, StartingPoint};
@@ -34,6 +35,7 @@ use super::rejoin::steps::EntryPoint;
 use crate::executor::handover::hand_over;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::{AttemptResult, Executor, PreparedRun};
+use crate::executor::space;
 use crate::executor::volumes;
 use crate::output::{Ending, OnRefusal, Outcome, is_refusal, palette, refuse, show};
 
@@ -88,7 +90,7 @@ impl Discard<'_> {
     async fn begin(&self, divergence: Divergence, report: &mut DiscardReport) -> Result<Outcome> {
         let options = &self.options.shared;
         let pair = &self.shared.pair;
-        let plan = Box::pin(self.plan(divergence)).await?;
+        let (plan, estimate) = Box::pin(self.plan(divergence)).await?;
         report.plan = Some(plan.clone());
         let open = Journal::open(&pair.standby, &pair.keys, options.journal_folder.as_deref()).await?;
         let open = open.filter(|journal| journal.run().command == Command::Discard);
@@ -104,6 +106,8 @@ impl Discard<'_> {
         show(&plan.text(options.limit, palette()));
         show(&self.dns_reminder().map(|text| wrap(&text, "", "")).unwrap_or_default());
         show(&format!("\n{}", run_report::plan_text(&prepared.run)));
+        show(&space::text(estimate.as_ref()));
+        space::check(estimate.as_ref())?;
         if options.confirm.dry_run {
             self.report_dry_run(prepared, report);
             return Ok(Outcome::Success);
@@ -120,7 +124,7 @@ impl Discard<'_> {
     }
 
     /// Compares the clusters and checks the kept one. Writes nothing.
-    async fn plan(&self, divergence: Divergence) -> Result<Plan> {
+    async fn plan(&self, divergence: Divergence) -> Result<(Plan, Option<SpaceEstimate>)> {
         let State { rejoin_state, history, kept, .. } = self.state;
         let mut builder = PlanBuilder::new(self.shared, rejoin_state, divergence).await?;
         let compared = self.shared.compare(rejoin_state, divergence, async |page| {
@@ -136,7 +140,7 @@ impl Discard<'_> {
         plan.original_primary_is_demoted = matches!(kept.role, Role::Demoted { .. });
         plan.abandoned_runs = runs::unfinished(&self.shared.pair).await?;
         plan.other_links = runs::other_links(&self.shared.pair, divergence.revision).await?.unsaved;
-        Ok(plan)
+        Ok((plan, waiting::estimate_space(&self.shared.pair, builder.to_wait).await?))
     }
 
     /// Handles a cluster that is already the standby. Only the end of an interrupted run may be left to record.

@@ -7,22 +7,31 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::space::{SpaceGuard, growth_by};
+use etcd_sync_pair::link::space::{SpaceEstimate, SpaceGuard, growth_by};
 use etcd_sync_planner::discard::return_to_waiting;
+use futures_util::TryStreamExt;
 use futures_util::future::try_join_all;
 
 /// Objects read at once.
 const READS_AT_ONCE: usize = 128;
 
+const UNREADABLE: &str = "the volumes and deferred objects cannot be read";
 const NOT_MOVED: &str = "the objects cannot be moved (none are lost; run this command again)";
+
+/// Estimates the space that [`move_to_waiting`] needs. Returns `None` if that is negligible.
+pub async fn estimate_space(pair: &Pair, keys: Vec<Bytes>) -> Result<Option<SpaceEstimate>> {
+    let add = async |sum, kv: Option<KeyValue>| Ok(sum + growth_by(&kv));
+    let growth = pair.standby.get_many(keys, 0).try_fold(0, add).await.context(UNREADABLE)?;
+    Ok(SpaceGuard::for_promotion(&pair.standby).estimate_unless_negligible(growth).await)
+}
 
 /// Moves the live objects among `keys` to their waiting entries, and returns their number. `role` must be unchanged.
 pub async fn move_to_waiting(pair: &Pair, role: Option<&KeyValue>, keys: &[Bytes]) -> Result<u64> {
-    let space = SpaceGuard::new(&pair.standby);
+    let space = SpaceGuard::for_promotion(&pair.standby);
     let mut moved = 0;
     for page in keys.chunks(READS_AT_ONCE) {
         let found = try_join_all(page.iter().map(|key| pair.standby.get(key))).await;
-        let found = found.context("the volumes and deferred objects cannot be read")?;
+        let found = found.context(UNREADABLE)?;
         let live: Vec<KeyValue> = found.into_iter().filter_map(|(kv, _)| kv).collect();
         space.admit(growth_by(&live)).await.context(NOT_MOVED)?;
         let mut rest = &live[..];

@@ -9,7 +9,9 @@ use common_text::style::Tone;
 use common_text::wrap;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::leased::LeasedKeys;
+use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_inspect::damage::{DamageScan, Scanner};
+use etcd_sync_inspect::links::links;
 use etcd_sync_planner::procedure::liveness::{Alive, SERVES_NOTHING};
 use etcd_sync_planner::procedure::{
     HistoryCheck, MissingKeys, MissingKeysRefusal, SwitchRefusal, UncheckedReason, WorkloadReachability, decide,
@@ -21,6 +23,7 @@ use etcd_sync_state::findings::Check;
 use etcd_sync_state::journal::account::{Account, Cause, LinkState};
 use etcd_sync_state::journal::{AcceptedRisks, Command, Loss, Run};
 use etcd_sync_undo_log::Moment;
+use futures_util::TryStreamExt;
 
 use super::flags::FailoverFlags;
 use crate::executor::procedure::account::{add_preflight, add_repairs, link_state};
@@ -104,13 +107,14 @@ impl Guards<'_> {
         run_preflight(self.context, Purpose::Failover).await.map(Some)
     }
 
+    /// Reads the records of all links, because the promotion applies to all.
     async fn last_leased_keys(&self) -> Result<LeasedKeys> {
-        let Context { pair, scope, .. } = self.context;
-        if scope.plain_prefixes().next().is_none() {
-            return Ok(LeasedKeys::default());
-        }
-        let (stored, _) = pair.standby.get(&pair.keys.leased_keys).await?;
-        Ok(stored.and_then(|kv| LeasedKeys::decode(&kv.value)).unwrap_or_default())
+        let standby = &self.context.pair.standby;
+        let keys = links(standby).await?.into_iter().map(|link| StateKeys::new(&link.name).leased_keys);
+        let stored: Vec<_> = standby.get_many(Vec::from_iter(keys), 0).try_collect().await?;
+        let mut leased = LeasedKeys::default();
+        stored.iter().flatten().filter_map(|kv| LeasedKeys::decode(&kv.value)).for_each(|one| leased.extend(one));
+        Ok(leased)
     }
 
     async fn has_final_checkpoint(&self, preflight: &Readiness) -> Result<bool> {

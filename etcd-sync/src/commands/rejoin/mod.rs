@@ -17,8 +17,10 @@ use anyhow::{Context, Result};
 use common_runtime::Shutdown;
 use common_text::wrap;
 use etcd_sync_config::Config;
+use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_inspect::roles::directed;
+use etcd_sync_pair::link::listing::leased_keys;
 use etcd_sync_planner::procedure::run_report;
 use etcd_sync_planner::rejoin::{Divergence, RejoinRefusal, StartingPoint, remaining_steps};
 use etcd_sync_state::direction::Purpose;
@@ -112,6 +114,7 @@ impl Command<'_> {
         // This cluster is not a standby, so repeat the role change even if an earlier attempt recorded it.
         prepared.run.repeat(Step::TakeRole);
         show(&format!("{}\n{}", plan.text(self.options.limit, palette()), run_report::plan_text(&prepared.run)));
+        self.warn_about_leases().await?;
         if self.options.confirm.dry_run {
             report.run = Some(prepared.run);
             return Ok(Outcome::Success);
@@ -127,6 +130,21 @@ impl Command<'_> {
         let from = EntryPoint::Plan(&plan);
         let steps = RejoinSteps::new(self.rejoin, state, &stop, from, backup);
         self.carry_out(prepared, steps, report).await
+    }
+
+    /// This is no refusal, because a restarted etcd gives every lease its full time again.
+    async fn warn_about_leases(&self) -> Result<()> {
+        let scope = &self.rejoin.config.scope;
+        let leased = leased_keys(&self.rejoin.pair.standby, scope, scope.plain_ranges()).await;
+        let leased = LeasedKeys::of(&leased.context("the old primary cannot be read")?);
+        if !leased.is_empty() {
+            let warning = format!(
+                "The old primary has keys with a lease: {leased}. If their application still uses this etcd, it will find \
+                 the new primary's keys, and may act on them. A Patroni standby cluster would promote itself."
+            );
+            show(&wrap(&warning, "NOTE: ", "      "));
+        }
+        Ok(())
     }
 
     /// Continues after an earlier run has changed the role.

@@ -15,12 +15,13 @@ use etcd_sync_core::link::fence::is_primary;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_inspect::changes::{changes_since, is_compacted};
-use etcd_sync_inspect::saved::{SaveOutcome, exceeds_limits, save_for_run};
+use etcd_sync_inspect::saved::{SaveOutcome, exceeds_limits, save_for_run, space_for_saving};
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::space::NoSpace;
+use etcd_sync_pair::link::space::{SpaceEstimate, growth_by};
 use etcd_sync_planner::undo::{ChangeKind, ChangedKey, UndoRefusal, classify_key};
 use futures_util::TryStreamExt;
 
+use crate::executor::space;
 use crate::output::refuse;
 
 /// This cluster's history since its promotion.
@@ -56,11 +57,19 @@ impl HistorySincePromotion<'_> {
             // Compare an activated object with its waiting value, so that the activation does not count as a client's
             // change.
             let before = live.or(waiting_value.map(|entry| KeyValue { key: key.clone(), ..entry }));
+            // A new key with a lease is never replicated, even if it had none at first.
+            let now = now.filter(|now| now.lease == 0 || before.is_some());
             let values: Vec<KeyValue> = before.iter().chain(&now).cloned().collect();
             self.encryption.unwrap_keys(&values).await;
             written.extend(classify_key(&self.config.scope, &self.encryption.keyring, before.as_ref(), now.as_ref()));
         }
         Ok(written)
+    }
+
+    /// Estimates the space that [`Self::save`] needs. Returns `None` if that is negligible.
+    pub async fn estimate_space(&self, written: &[ChangedKey]) -> Result<Option<SpaceEstimate>> {
+        let saved = written.iter().filter(|one| one.kind != ChangeKind::Deleted).map(|one| &one.kv);
+        Ok(space_for_saving(self.pair).await?.keeping_history().estimate_unless_negligible(growth_by(saved)).await)
     }
 
     /// Saves the values that the resync will replace, for `etcd-sync restore --saved`. Returns their number.
@@ -78,14 +87,13 @@ impl HistorySincePromotion<'_> {
             };
             replaced.extend(is_replaced.then_some((kv, Reason::Discarded)));
         }
+        space::check(self.estimate_space(written).await?.as_ref())?;
         let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
         let run = format!("undo-{}-{}", self.config.link, now.replace([':', '-'], ""));
         let outcome = if exceeds_limits(replaced.iter().map(|(kv, _)| *kv)) {
             SaveOutcome::TooMany
         } else {
-            save_for_run(self.pair, &is_primary(keys), &run, &replaced)
-                .await
-                .or_else(|error| if error.is::<NoSpace>() { refuse(error) } else { Err(error) })?
+            save_for_run(self.pair, &is_primary(keys), &run, &replaced).await?
         };
         match outcome {
             SaveOutcome::Done => Ok(replaced.len()),

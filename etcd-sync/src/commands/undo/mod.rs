@@ -22,6 +22,7 @@ use etcd_sync_inspect::roles::{FIRST_TIMEOUT, observe};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role_change::Committed;
 use etcd_sync_pair::link::snapshot::read_snapshot;
+use etcd_sync_pair::link::space::SpaceEstimate;
 use etcd_sync_planner::procedure::ManualTask;
 use etcd_sync_planner::undo::{ChangedKey, UndoRefusal, text};
 use etcd_sync_state::journal::{Run, State};
@@ -38,6 +39,7 @@ use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::lock::RunLock;
 use crate::executor::procedure::steps::clear_demoted;
 use crate::executor::role::BecomeStandby;
+use crate::executor::space;
 use crate::executor::volumes;
 use crate::output::{Ending, Outcome, Question, refuse, show};
 
@@ -75,6 +77,7 @@ struct Promoted {
     revision: StandbyRevision,
     checkpoint: Checkpoint,
     written: Vec<ChangedKey>,
+    space: Option<SpaceEstimate>,
 }
 
 impl Change for Undo<'_> {
@@ -102,7 +105,8 @@ impl Change for Undo<'_> {
         }
         Box::pin(check_data(config, self.options.confirm)).await?;
         let written = self.history_since(revision).written().await?;
-        Ok(Promoted { record, promotion, revision, checkpoint, written })
+        let space = self.history_since(revision).estimate_space(&written).await?;
+        Ok(Promoted { record, promotion, revision, checkpoint, written, space })
     }
 
     fn decide(&self, promoted: &Promoted) -> Result<UndoReport> {
@@ -116,7 +120,9 @@ impl Change for Undo<'_> {
         format!("{}\n{}\n", wrap(&when, "", ""), text(written, SHOWN))
     }
 
-    async fn question(&self, _: &mut Self::Facts, _: &UndoReport) -> Result<Option<Question>> {
+    async fn question(&self, promoted: &mut Promoted, _: &UndoReport) -> Result<Option<Question>> {
+        show(&space::text(promoted.space.as_ref()));
+        space::check(promoted.space.as_ref())?;
         Ok(Some(Question::for_word("undo")))
     }
 

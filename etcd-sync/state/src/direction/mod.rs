@@ -12,6 +12,7 @@ mod text;
 use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::same_id::SameId;
 use etcd_sync_core::link::side::{Direction, Side, Sides};
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, Phase};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
@@ -111,6 +112,8 @@ pub enum Stage {
     TwoPrimaries,
     /// The target is a standby, but its checkpoint does not name the source.
     OtherSource,
+    /// Both sides report one cluster ID.
+    SameId(SameId),
     /// No command produces this combination of roles.
     Invalid,
     /// The direction cannot be determined from the reachable clusters.
@@ -236,7 +239,7 @@ fn stage(direction: Direction, source: Option<&ClusterRecord>, target: Option<&C
     let Some(target) = target else { return Stage::Unknown };
     let is_configured = direction == Direction::Configured;
     match (&target.role, source) {
-        (_, Some(source)) if source.id == target.id => Stage::Invalid,
+        (_, Some(source)) if source.id == target.id => Stage::SameId(SameId(source.id)),
         (Role::Standby, Some(source)) if source.role == Role::Standby => Stage::Invalid,
         (Role::Standby, _) if target.open_run == Some(OpenRun::Copy) => Stage::Rejoining,
         (Role::Standby, None) => Stage::SourceUnreachable,

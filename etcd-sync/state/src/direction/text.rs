@@ -9,7 +9,9 @@ impl Roles {
     pub fn text(&self, endpoints: &Sides<String>) -> String {
         let (source, target) = match self.stage {
             Stage::Promoted | Stage::TwoPrimaries => ("Old primary:", "Promoted:"),
-            Stage::Invalid | Stage::Unknown | Stage::OtherSource => ("Assumed primary:", "Assumed standby:"),
+            Stage::Invalid | Stage::SameId(_) | Stage::Unknown | Stage::OtherSource => {
+                ("Assumed primary:", "Assumed standby:")
+            }
             Stage::Replicating | Stage::SourceUnreachable | Stage::Rejoining => ("Primary:", "Standby:"),
         };
         let width = source.len();
@@ -40,6 +42,7 @@ impl Roles {
                  restored or replaced, run the synchronizer with swapped settings and --follow-roles=false until you \
                  have approved it"
             ),
+            Stage::SameId(same) => return Some(same.to_string()),
             Stage::Invalid => format!("the roles of {source} and {target} do not form a primary and its standby"),
             Stage::Unknown => "the direction is not known until both clusters answer".to_owned(),
         };
@@ -57,7 +60,7 @@ impl Stage {
             Stage::Promoted => "promoted",
             Stage::TwoPrimaries => "two_primaries",
             Stage::OtherSource => "other_primary",
-            Stage::Invalid => "invalid_roles",
+            Stage::Invalid | Stage::SameId(_) => "invalid_roles",
         }
     }
 }

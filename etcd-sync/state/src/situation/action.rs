@@ -127,6 +127,8 @@ pub enum Task {
     FixCause,
     /// Correct the endpoints or the link's name.
     CorrectEndpoints,
+    /// Correct the endpoints, or give an empty standby a cluster ID of its own.
+    SeparateIds,
     /// Use a configuration that names this cluster as the standby.
     SwapEndpoints,
     /// Point the configuration at the cluster that replaced this one as the primary.

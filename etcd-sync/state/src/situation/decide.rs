@@ -14,7 +14,7 @@ pub fn advise(state: &PairState) -> Advice {
         Side::BOTH.into_iter().find(|side| state.clusters.get(*side).is_some_and(|cluster| cluster.role == role))
     };
     if state.is_one_cluster {
-        return wrong_clusters();
+        return only(Situation::WrongClusters, [Task::SeparateIds.on(Side::Standby)]);
     }
     if let Some(side) = with_role(ClusterRole::Unknown) {
         return only(Situation::InvalidRole(side), [Task::RestoreRole.on(side)]);

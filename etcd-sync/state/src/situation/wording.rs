@@ -2,6 +2,7 @@
 
 use common_text::count;
 use etcd_sync_core::link::approval::Topic;
+use etcd_sync_core::link::same_id::SAME_ID_REMEDY;
 use etcd_sync_core::link::side::{Side, Sides};
 
 use super::Situation;
@@ -223,6 +224,7 @@ fn task_text(task: Task, this: &str, other: &str) -> String {
                                    standby by mistake, stop its synchronizer and remove its record with `etcd-sync \
                                    unlink`."
             .into(),
+        Task::SeparateIds => format!("Both report one cluster ID, so {SAME_ID_REMEDY}."),
         Task::SwapEndpoints => format!(
             "Swap the primary-* and standby-* settings, so that {this} is configured as the standby of {other}. \
              Restart the synchronizer and the monitor with them, then check the status again."
@@ -250,7 +252,8 @@ fn cause(topic: Topic) -> &'static str {
         Topic::OtherHistory => "the primary may have been restored from a backup",
         Topic::StandbyRestored => "the standby was restored from a backup",
         Topic::EmptyPrimary => "the primary has little or no data",
-        Topic::Deletions | Topic::Unproved => "a copy would delete or replace much of the standby's data",
+        Topic::Deletions => "a copy would delete or replace data of the standby that may be needed",
+        Topic::Unproved => "a copy would delete or replace much of the standby's data",
         Topic::Brake => "the brake has stopped a mass deletion",
     }
 }

@@ -17,7 +17,6 @@ use super::history::record_since;
 use super::write::{NewSegment, apply_all, commit};
 use super::{LogError, read_head, segment_keys};
 use crate::link::history_size;
-use crate::link::snapshot::read_snapshot;
 use crate::link::space::{SpaceGuard, growth, growth_by};
 
 /// Segment keys that get the lease at once.
@@ -66,17 +65,11 @@ async fn end_span(
     promoted: StandbyRevision,
 ) -> Result<Option<NewSegment>, LogError> {
     let Some(span) = log.head.span else { return Ok(None) };
-    let record = read_snapshot(etcd, keys).await?;
-    let has_commits = StandbyRevision(record.checkpoint.mod_revision()) > span.cursor;
-    let is_short = if has_commits {
-        history_size::is_short(etcd, record.revision - span.cursor, log.head.database_bytes_at(span.cursor)).await
-    } else {
-        // The log lacks no change of the primary. Those of other clients are not worth a search for the local keys.
-        let ledger_revision = record.checkpoint.known().map_or(span.cursor, |checkpoint| checkpoint.seen);
-        history_size::is_short(etcd, record.revision - ledger_revision.min(span.cursor), None).await
-    };
-    if !is_short || promoted - span.cursor > UNSTORED_REVISIONS_MAX {
-        log.end_span(Ending::Promotion, promoted, has_commits, now_ms());
+    let revisions = etcd.identity().await?.revision - span.cursor.get();
+    if promoted - span.cursor > UNSTORED_REVISIONS_MAX
+        || !history_size::is_short(etcd, revisions, log.head.database_bytes_at(span.cursor)).await
+    {
+        log.end_span(Ending::Promotion, promoted, true, now_ms());
         return Ok(None);
     }
     let Ok((mut recorder, segments)) = record_since(etcd, keys, scope, span.cursor, promoted).await? else {

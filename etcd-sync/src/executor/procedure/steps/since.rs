@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_inspect::changes::{changes_in_ranges, changes_since};
+use etcd_sync_inspect::changes::recent_changes;
 use etcd_sync_inspect::damage::{DamageScan, Scanner};
 use etcd_sync_planner::procedure::SwitchRefusal;
 use tracing::warn;
@@ -24,12 +24,8 @@ use crate::output::refuse;
 /// The primary cannot be read, or has compacted that history.
 pub async fn written_since(context: &Context<'_>, revision: PrimaryRevision) -> Result<Option<String>> {
     let mut found = None;
-    changes_since(&context.pair.primary, context.scope, revision.get(), |change| {
-        let key = printable(change.key);
-        found = Some(match change.revision {
-            Some(revision) => format!("{key} at revision {revision}"),
-            None => format!("the deletion of {key}"),
-        });
+    recent_changes(&context.pair.primary, context.scope, context.scope.ranges(), revision.get(), |change| {
+        found = Some(format!("{} at revision {}", printable(change.key), change.revision));
         ControlFlow::Break(())
     })
     .await?;
@@ -45,7 +41,7 @@ pub async fn deleted_since(context: &Context<'_>, revision: StandbyRevision) -> 
     // Watch the state keys too. The newest revision is usually a journal entry, and receiving it avoids the wait for a
     // progress notification.
     let ranges = context.scope.standby_ranges();
-    changes_in_ranges(&context.pair.standby, context.scope, &ranges, revision.get(), |change| {
+    recent_changes(&context.pair.standby, context.scope, &ranges, revision.get(), |change| {
         if change.is_deletion {
             gone.insert(Bytes::copy_from_slice(change.key));
         } else {

@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use common_text::wrap;
+use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_inspect::links::{Link, others, ranges_of_all_links};
 use etcd_sync_planner::procedure::{STOP_API_SERVER, command_text};
 use etcd_sync_state::journal::redact::redacted_command;
@@ -9,7 +10,7 @@ use etcd_sync_state::journal::{Action, Details, Outcome};
 use tokio::time::Instant;
 use tracing::info;
 
-use super::leases::Leases;
+use super::leases::{HeldLeases, Leases};
 use super::volume_pods::SharedVolumes;
 use crate::executor::procedure::Context;
 use crate::executor::procedure::idle::{IDLE_TIME, IdleResult, Stop, await_idle};
@@ -35,7 +36,9 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
     let other_links_prefixes: Vec<String> = others.iter().filter_map(Link::prefix_list).flatten().collect();
     let prefixes: Vec<&str> =
         context.scope.kubernetes_prefixes().chain(other_links_prefixes.iter().map(String::as_str)).collect();
-    let leases = Leases::find(&context.pair.primary, context.scope).await?;
+    let kubernetes: Vec<KeyRange> = prefixes.iter().map(|prefix| KeyRange::prefix(prefix.as_bytes())).collect();
+    let plain_ranges = ranges.iter().flat_map(|range| range.without(&kubernetes)).collect();
+    let leases = Leases::find(&context.pair.primary, context.scope, plain_ranges).await?;
     let stop = match command {
         Some(_) => Stop::ByCommand,
         None => Stop::by_hand(&context.pair.primary, &ranges, &prefixes).await?,
@@ -70,15 +73,16 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
     let api = context.config.api_servers.primary.as_ref();
     // This wait comes first, so that the next one covers the last writes of an application that stops meanwhile.
     let is_unattended = context.procedure.confirm.yes;
-    let renewed = Box::pin(leases.await_abandoned(Instant::now() + *writers_timeout, is_unattended)).await?;
-    if !renewed.is_empty() && !is_unattended {
+    let HeldLeases { keys, is_renewed } =
+        Box::pin(leases.await_abandoned(Instant::now() + *writers_timeout, is_unattended)).await?;
+    if is_renewed && !is_unattended {
         let message = format!(
-            "an application still renews the leases of these keys: {renewed}. Stop it. To switch while it runs, pass --yes"
+            "an application still renews the leases of these keys: {keys}. Stop it. To switch while it runs, pass --yes"
         );
         return Ok(Outcome::failed(Details::NotIdle, message));
     }
-    if renewed != journal.run().leased_keys {
-        journal.update(|run| run.leased_keys = renewed).await?;
+    if keys != journal.run().leased_keys {
+        journal.update(|run| run.leased_keys = keys).await?;
     }
     info!("waiting until the primary has had no writes for up to {} s", IDLE_TIME.as_secs());
     let quiet = await_idle(&context.pair.primary, &ranges, api, &prefixes, stop, *writers_timeout, |last| {

@@ -45,7 +45,7 @@ pub fn apply(state: &mut PairState, step: Step) {
         Task::SwapEndpoints => {
             (this, peer) = (peer, this);
         }
-        Task::CorrectEndpoints => {
+        Task::CorrectEndpoints | Task::SeparateIds => {
             (this, peer, state.is_one_cluster) = (Some(standby()), Some(ClusterState::default()), false)
         }
     }

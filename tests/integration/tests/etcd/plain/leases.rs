@@ -49,6 +49,14 @@ async fn first_sync_into_a_standby_with_a_live_lease_needs_an_approval() -> Resu
     })
     .await?;
 
+    // The application restarts, and has no lease for a moment.
+    daemon.terminate(WAIT_TIMEOUT).await?;
+    for key in [LOCK, "/shop/db/members/node-1"] {
+        link.standby.delete(key).await?;
+    }
+    let daemon = link.daemon(&SHOP)?;
+    await_ready(&daemon, 503, "live lease below /shop/db/.", WAIT_TIMEOUT).await?;
+
     let folder = tempfile::tempdir()?;
     let backup = format!("--backup={}", folder.path().join("saved.jsonl").display());
     let output = link.run("accept", &[SHOP[0], SHOP[1], "--yes", &backup]).await?;
@@ -74,7 +82,7 @@ async fn switchover_waits_until_a_lease_is_no_longer_renewed() -> Result<()> {
     ensure!(link.standby.get(&link.keys.promotion).await?.is_none());
 
     let (_, shown) = terminal.wait(WAIT_TIMEOUT).await?;
-    ensure!(shown.contains(LOCK) && shown.contains("nothing was lost") && !shown.contains("still renews"), "{shown}");
+    ensure!(shown.contains(LOCK) && shown.contains("is complete") && !shown.contains("still hold"), "{shown}");
     Ok(())
 }
 
@@ -85,7 +93,7 @@ async fn unattended_switchover_ends_and_names_a_renewed_lease() -> Result<()> {
     let flags = [SHOP[0], SHOP[1], "--yes", "--stop-writers-command=true"];
     let output = while_renewed(&link.primary, &lease, link.run("switchover", &flags)).await?;
     let (_, tasks) = output.stdout.split_once("NOW").with_context(|| format!("{output:?}"))?;
-    ensure!(output.code == Some(3) && tasks.contains(LOCK) && output.contains_text("still renews"), "{output:?}");
+    ensure!(output.code == Some(3) && tasks.contains(LOCK) && output.contains_text("may still hold"), "{output:?}");
     Ok(())
 }
 

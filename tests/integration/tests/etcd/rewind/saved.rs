@@ -126,10 +126,14 @@ async fn restore_never_writes_to_a_standby_or_a_former_primary() -> Result<()> {
 
 /// Starts a link, and creates 1,200 keys of this size by mistake. Returns the flag for the moment before.
 async fn flood(value_bytes: usize) -> Result<(Link, Daemon, String)> {
+    flood_with_reserve(value_bytes, 50).await
+}
+
+async fn flood_with_reserve(value_bytes: usize, percent: u8) -> Result<(Link, Daemon, String)> {
     let standby = ClusterOptions { quota_bytes: Some(32 << 20), ..ClusterOptions::default() };
     let link = Link::start(ClusterOptions::default(), standby).await?;
     link.primary.put(&config_maps("other", 1)[0], "first").await?;
-    let daemon = link.daemon(&["--standby-quota-reserve=50"])?;
+    let daemon = link.daemon(&[&format!("--standby-quota-reserve={percent}")])?;
     await_recording(&link).await?;
     let to = to_now(&link).await?;
     let values = config_maps("shop", 1_200).into_iter().map(|key| (key.into_bytes(), vec![b'x'; value_bytes]));
@@ -173,14 +177,11 @@ async fn rewind_in_a_pod_offers_stdout_before_it_would_use_the_quota_reserve() -
 
 #[tokio::test]
 async fn rewind_that_would_fill_the_standby_is_refused_before_it_begins() -> Result<()> {
-    let (link, _daemon, _) = flood(5_000).await?;
+    let (link, _daemon, _) = flood_with_reserve(10_000, 0).await?;
     let to = to_now(&link).await?;
     let values = config_maps("shop", 1_200).into_iter().map(|key| (key.into_bytes(), b"emptied".to_vec()));
     load(&link.primary.client(), values.collect(), 1).await?;
     link.await_caught_up(WAIT_TIMEOUT).await?;
-    while link.standby.database_bytes().await? < 26 << 20 {
-        link.standby.put("/junk", vec![b'x'; 256 << 10]).await?;
-    }
     link.primary.kill_all()?;
 
     let output = run_in_pod(&link, &["failover", &to, "--accept-unchecked", "--backup", "-"]).await?;
