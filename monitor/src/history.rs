@@ -318,12 +318,15 @@ mod tests {
     }
 
     #[test]
-    fn value_differences_persist_between_deep_comparisons() {
+    fn value_differences_persist_until_a_later_comparison_finds_them_equal() {
         let mut history = History::default();
         add(&mut history, 10, true, &[("/v", CHANGED), ("/s", Difference::Mismatched(Drift::Status))]);
-        assert_eq!(add(&mut history, 20, false, &[]).healed, 0);
+        assert_eq!(add(&mut history, 20, false, &[("/v", CHANGED)]).healed, 0);
         assert_eq!(since(&history, "mismatched", "/v"), Some(10));
         assert_eq!(history.oldest_ms(), Some(UnixMs(10)));
+        add(&mut history, 25, false, &[]);
+        assert_eq!((since(&history, "mismatched", "/v"), history.values_differ()), (None, false));
+        assert_eq!(since(&history, "status", "/s"), Some(10), "only a deep comparison reads this value");
         assert_eq!(add(&mut history, 30, true, &[]).healed, 2);
         assert_eq!(history.oldest_ms(), None);
     }

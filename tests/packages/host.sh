@@ -15,7 +15,7 @@ build_image() {
   [ ! -d "$target" ] || return 0
   rm -rf "$partial"
   mkdir -p "$partial"
-  debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,sudo,curl,iproute2,adduser,openssl trixie "$partial"
+  debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,sudo,curl,iproute2,adduser,ca-certificates trixie "$partial"
   # With this policy, the installation starts no service on the machine.
   printf '#!/bin/sh\nexit 101\n' | install -m 0755 /dev/stdin "$partial/usr/sbin/policy-rc.d"
   DEBIAN_FRONTEND=noninteractive chroot "$partial" apt-get install --yes --no-install-recommends etcd-server etcd-client prometheus

@@ -117,6 +117,7 @@ impl From<PairArgs> for GlobalArgs {
             primary: args.primary,
             primary_compression: args.primary_compression,
             range_stream: RangeStreamArg::Off,
+            quota_backend_bytes: None,
             primary_proxy: args.primary_proxy,
             standby: args.standby,
             scope: args.scope,

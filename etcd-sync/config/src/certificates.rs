@@ -200,6 +200,35 @@ mod tests {
     }
 
     #[test]
+    fn renewed_certificate_counts_only_when_its_key_can_be_loaded() {
+        let folder = tempfile::tempdir().unwrap();
+        let (cert, key) = (folder.path().join("cert"), folder.path().join("key"));
+        let issue = |year| {
+            let pair = rcgen::KeyPair::generate().unwrap();
+            let mut params = rcgen::CertificateParams::new(vec!["test".into()]).unwrap();
+            params.not_after = rcgen::date_time_ymd(year, 1, 1);
+            std::fs::write(&cert, params.self_signed(&pair).unwrap().pem()).unwrap();
+            pair.serialize_pem()
+        };
+        let tls = TlsFiles { ca: None, cert: Some(cert.clone()), key: Some(key.clone()) };
+        let files = Sides { primary: vec![tls], standby: Vec::new() };
+        let mut times = ExpiryTimes::default();
+        let mut read_again = || {
+            times = times.read_again(&files);
+            (times.0.primary.expiry_s.map(|at| 1970 + at / 31_556_952), times.0.primary.has_unusable_files)
+        };
+
+        std::fs::write(&key, issue(2045)).unwrap();
+        assert_eq!(read_again(), (Some(2045), false));
+        let renewed_key = issue(2051);
+        assert_eq!(read_again(), (Some(2045), true), "the old key does not match");
+        std::fs::remove_file(&key).unwrap();
+        assert_eq!(read_again(), (Some(2045), true), "the key cannot be read");
+        std::fs::write(&key, renewed_key).unwrap();
+        assert_eq!(read_again(), (Some(2051), false));
+    }
+
+    #[test]
     fn invalid_certificate_error_omits_the_file_content() {
         for der in [&b""[..], b"0\x82\xff\xff", b"secret words", &[0x30; 300]] {
             let error = parse(der).unwrap_err().to_string();
