@@ -59,7 +59,7 @@ has_systemd() {
 # Boots a host. Its files stay from an earlier boot.
 # Usage: boot_host NAME ADDRESS
 boot_host() {
-  local name="$1" directory="${work:?}/$1" deadline=$((SECONDS + 120)) parent
+  local name="$1" directory="${work:?}/$1" deadline=$((SECONDS + 120)) parent octets
   mkdir -p "$directory"/{upper,work,root} "$cgroups/$name"
   (
     echo "$BASHPID" >"$cgroups/$name/cgroup.procs"
@@ -72,7 +72,10 @@ boot_host() {
     [ "$SECONDS" -lt "$deadline" ] || fail "$name did not boot: $(<"$directory.log")"
     sleep 0.2
   done
-  ip link add "host${init_of[$name]}" master hosts up type veth peer name eth0 netns "${init_of[$name]}"
+  # The hardware address is the same at each boot, because the other hosts remember it.
+  IFS=. read -r -a octets <<<"$2"
+  ip link add "host${init_of[$name]}" master hosts up type veth \
+    peer name eth0 address "$(printf '02:00:%02x:%02x:%02x:%02x' "${octets[@]}")" netns "${init_of[$name]}"
   on_host "$name" "ip address add $2/8 dev eth0 && ip link set eth0 up"
   # A unit that needs hardware may fail. The test checks the units that it uses.
   on_host "$name" "systemctl is-system-running --wait >/dev/null || true"

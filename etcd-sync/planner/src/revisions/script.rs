@@ -63,9 +63,9 @@ pub enum ScriptOutput {
 impl ScriptOutput {
     /// Explains how to run the script on a cluster with this number of members.
     pub(super) fn instructions(&self, members: usize) -> String {
-        let file = match self {
-            ScriptOutput::File(path) => path,
-            ScriptOutput::Stdout => "the script",
+        let (file, name) = match self {
+            ScriptOutput::File(path) => (path.as_str(), path.rsplit_once('/').map_or(path.as_str(), |(_, name)| name)),
+            ScriptOutput::Stdout => ("the script", SCRIPT_NAME),
             ScriptOutput::Unwritten => {
                 return format!(
                     "No script could be written here. To get it, run this without a terminal (no -t):\n  \
@@ -81,7 +81,7 @@ impl ScriptOutput {
         ];
         let mut text = wrap(&format!("Copy {file} to each etcd host of the standby, and run as root:"), "", "");
         for (phase, place) in phases.into_iter().filter(|(phase, _)| members > 1 || *phase != "copy") {
-            text += &format!("  bash {SCRIPT_NAME} {phase:7}   # {place}\n");
+            text += &format!("  bash {name} {phase:7}   # {place}\n");
         }
         text + "To return to the old data, run the phase rollback instead of finish.\n"
     }

@@ -331,7 +331,6 @@ fn quota_fails_only_if_the_data_cannot_fit() {
             is_first_sync: first,
             primary_members: vec![member(primary, Some(1))],
             standby_members: vec![standby],
-            ..Default::default()
         };
         worst(quota::decide(&facts), Check::Quota)
     };
