@@ -28,6 +28,8 @@ pub struct History {
     latest_deep: Option<(u64, Arc<Report>)>,
     latest_deep_ended_ms: UnixMs,
     latest_deep_ended: Option<Instant>,
+    /// The newest deep comparison found values that differ. Its result says so even after they are equal again.
+    has_deep_mismatches: bool,
     last_success_ms: Option<UnixMs>,
     /// See [`History::invalidate_before`].
     valid_from: StandbyRevision,
@@ -71,6 +73,7 @@ impl History {
             }
             if deep {
                 result.healed += self.first_seen.update_value_differences(&report, started_ms);
+                self.has_deep_mismatches = report.mismatched.count > 0;
                 self.latest_deep = Some((id, report));
                 self.latest_deep_ended_ms = started_ms + took_ms;
                 self.latest_deep_ended = Some(began + Duration::from_millis(took_ms));
@@ -147,9 +150,9 @@ impl History {
         latest.map(|(id, report)| (*id, ended_ms, Arc::clone(report)))
     }
 
-    /// Whether the newest report, or the newest deep one, has values that differ.
+    /// Whether the newest comparison, or the newest deep one, found values that differ.
     pub fn values_differ(&self) -> bool {
-        self.latest.iter().chain(&self.latest_deep).any(|(_, report)| report.mismatched.count > 0)
+        self.has_deep_mismatches || self.latest.iter().any(|(_, report)| report.mismatched.count > 0)
     }
 
     /// The end time of the last comparison that produced a report.
@@ -325,9 +328,11 @@ mod tests {
         assert_eq!(since(&history, "mismatched", "/v"), Some(10));
         assert_eq!(history.oldest_ms(), Some(UnixMs(10)));
         add(&mut history, 25, false, &[]);
-        assert_eq!((since(&history, "mismatched", "/v"), history.values_differ()), (None, false));
+        assert_eq!(since(&history, "mismatched", "/v"), None);
+        assert!(history.values_differ(), "the dashboard shows the deep result until another one replaces it");
         assert_eq!(since(&history, "status", "/s"), Some(10), "only a deep comparison reads this value");
         assert_eq!(add(&mut history, 30, true, &[]).healed, 2);
+        assert!(!history.values_differ());
         assert_eq!(history.oldest_ms(), None);
     }
 
