@@ -7,19 +7,20 @@ use std::time::SystemTime;
 
 use anyhow::{Context, Result};
 use common_etcd::Etcd;
+use common_text::wrap;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::Compare;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_inspect::saved::{exceeds_limits, save_for_run, space_for_saving};
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::space::{NoSpace, growth_by};
+use etcd_sync_pair::link::space::{NEGLIGIBLE_GROWTH_BYTES, NoSpace, growth_by};
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 use etcd_sync_state::saved::{FORMAT, FileHeader, Location, SavedBy, file_name, run_name};
 
 use super::saved_file::{SavedFile, SavedFileWriter};
 use crate::flags::output::FileOrStdout;
-use crate::output::{announce_values_on_stdout, refuse};
+use crate::output::{announce_values_on_stdout, refuse, show};
 
 /// The maximum number of files from interrupted attempts.
 const FILES_MAX: u32 = 99;
@@ -83,6 +84,17 @@ impl Backup {
     pub fn check_terminal(&self) -> Result<()> {
         let is_shown = self.medium == Medium::Stdout && std::io::stdout().is_terminal();
         if is_shown { refuse(BackupRefusal::Terminal) } else { Ok(()) }
+    }
+
+    /// Adds the space that the values need in etcd to the plan, and refuses if they do not fit. `growth` is their
+    /// [`growth_by`].
+    pub async fn show_and_check_space(&self, pair: &Pair, growth: u64) -> Result<()> {
+        if self.medium != Medium::Etcd || growth <= NEGLIGIBLE_GROWTH_BYTES {
+            return Ok(());
+        }
+        let estimate = space_for_saving(pair).await?.estimate(growth).await;
+        show(&wrap(&format!("Saving the values {}.", estimate.summary()), "", ""));
+        estimate.check().or_else(|_| refuse(BackupRefusal::NoRoom))
     }
 
     /// The final place of the values.

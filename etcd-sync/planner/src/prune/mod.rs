@@ -29,6 +29,8 @@ pub struct Candidate {
     pub reason: SurplusReason,
     /// The key is deleted only if it still has this revision.
     pub mod_revision: Revision,
+    /// The size of the key and its value.
+    pub size_bytes: usize,
     /// `None` if the value is not an object, or cannot be decrypted or decoded.
     pub metadata: Option<ObjectMetadata>,
 }
@@ -55,7 +57,13 @@ impl Candidate {
             has_finalizers: !header.finalizers.is_empty(),
         });
         // Copy the key, because a slice would keep the whole response in memory.
-        Candidate { key: Bytes::copy_from_slice(&kv.key), reason, mod_revision: kv.mod_revision, metadata }
+        Candidate {
+            key: Bytes::copy_from_slice(&kv.key),
+            reason,
+            mod_revision: kv.mod_revision,
+            size_bytes: kv.key.len() + kv.value.len(),
+            metadata,
+        }
     }
 
     fn age_s(&self, now_s: i64) -> Option<u64> {

@@ -19,6 +19,7 @@ use etcd_sync_core::link::state::Phase;
 use etcd_sync_inspect::losses::LossScan;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::snapshot::read_snapshot;
+use etcd_sync_pair::link::space::growth_by;
 use etcd_sync_planner::accept::{
     AcceptRefusal, AcceptResult, AfterApproval, Plan, PlanJson, ResultJson, TxnOutcome, check_role, txn_outcome,
 };
@@ -98,6 +99,8 @@ struct Losses<'a> {
     /// `None` if the approval cannot remove anything.
     scan: Option<LossScan<'a>>,
     plan: Plan,
+    /// The space that the affected values need if they are saved in etcd.
+    saved_growth: u64,
 }
 
 impl<'a> Change for Accept<'a> {
@@ -119,17 +122,19 @@ impl<'a> Change for Accept<'a> {
         let valid = record.approval.known().filter(|approval| approval.approves(request, plan.now_ms));
         plan.approved = valid.map(|approval| (approval.given_ms, approval.by));
         if request.topic == Topic::StandbyRestored {
-            return Ok(Some(Losses { pending, scan: None, plan }));
+            return Ok(Some(Losses { pending, scan: None, plan, saved_growth: 0 }));
         }
         let encryption = self.encryption.get_or_try_init(async || self.config.encryption()).await?;
         let scan = LossScan::begin(self.pair, scope, encryption, record, checkpoint.as_ref(), request).await?;
         plan.compared = true;
+        let mut saved_growth = 0;
         scan.losses(|standby, loss| {
+            saved_growth += growth_by([standby]);
             plan.add(scope, standby, loss, self.options.limit);
             Ok(())
         })
         .await?;
-        Ok(Some(Losses { pending, scan: Some(scan), plan }))
+        Ok(Some(Losses { pending, scan: Some(scan), plan, saved_growth }))
     }
 
     fn decide(&self, losses: &Self::Facts) -> Result<AcceptReport> {
@@ -143,7 +148,10 @@ impl<'a> Change for Accept<'a> {
         }
     }
 
-    async fn question(&self, _: &mut Self::Facts, report: &AcceptReport) -> Result<Option<Question>> {
+    async fn question(&self, losses: &mut Self::Facts, report: &AcceptReport) -> Result<Option<Question>> {
+        if let Some(losses) = losses {
+            self.backup().show_and_check_space(self.pair, losses.saved_growth).await?;
+        }
         Ok(report.plan.as_ref().map(Plan::confirmation).map(|expected| Question {
             prompt: format!("Type {expected} to approve this, anything else to leave replication paused: "),
             expected,
@@ -151,7 +159,7 @@ impl<'a> Change for Accept<'a> {
     }
 
     async fn execute(&self, losses: Self::Facts, report: &mut AcceptReport) -> Result<Outcome> {
-        let Losses { pending, scan, mut plan } = losses.context("no approval is pending")?;
+        let Losses { pending, scan, mut plan, .. } = losses.context("no approval is pending")?;
         if let Some(scan) = scan.as_ref().filter(|_| plan.count() > 0) {
             self.save(scan, &plan, &mut report.result).await?;
         }

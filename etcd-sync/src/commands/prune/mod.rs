@@ -21,6 +21,7 @@ use etcd_sync_inspect::comparison::compare;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::keys_for_writes;
 use etcd_sync_pair::link::snapshot::read_snapshot;
+use etcd_sync_pair::link::space::growth;
 use etcd_sync_planner::prune::{
     Candidate, Outcome as Done, OutcomeJson, Plan, PlanJson, PlannedAt, PruneResult, deletion_txn, may_delete,
     may_prune,
@@ -98,6 +99,8 @@ impl Change for Prune<'_> {
     async fn question(&self, _: &mut Self::Facts, report: &PruneReport) -> Result<Option<Question>> {
         let count = report.plan.count();
         may_delete(count, self.options.deletion_limit, self.options.accept_deletions).or_else(refuse)?;
+        let saved_growth = growth(report.plan.selected.iter().map(|row| row.candidate.size_bytes));
+        self.backup().show_and_check_space(&self.pair, saved_growth).await?;
         if !self.options.confirm.dry_run {
             self.backup().check_terminal()?;
         }

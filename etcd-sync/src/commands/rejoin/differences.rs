@@ -18,6 +18,7 @@ use etcd_sync_core::scope::content::{self, CRDS, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
 use etcd_sync_pair::link::record::{local_keys, waiting_values};
+use etcd_sync_pair::link::space::growth_by;
 use etcd_sync_pair::link::workload_clusters;
 use etcd_sync_planner::rejoin::{self, Divergence, KeyClass, Origin, Plan, ReplicatedKeys, may_be_superseded};
 use etcd_sync_state::saved::{Location, SavedBy};
@@ -58,6 +59,13 @@ pub struct ClassifiedKey {
     pub is_superseded: bool,
 }
 
+impl ClassifiedKey {
+    /// The old primary's value, if it must be saved.
+    pub fn value_to_save(&self) -> Option<&KeyValue> {
+        self.old.as_ref().filter(|_| self.class.is_lost() && !self.is_superseded)
+    }
+}
+
 /// The input for classifying keys.
 struct Classifier {
     /// The scope as the copy will apply it.
@@ -73,19 +81,21 @@ struct Classifier {
 }
 
 impl Rejoin<'_> {
-    /// Computes the plan without writing anything.
-    pub async fn plan(&self, state: &RejoinState, divergence: Divergence) -> Result<Plan> {
+    /// Computes the plan, and the space that the saved values would need in etcd. Writes nothing.
+    pub async fn plan(&self, state: &RejoinState, divergence: Divergence) -> Result<(Plan, u64)> {
         let mut plan = self.empty_plan(state, divergence).await?;
+        let mut saved_growth = 0;
         self.compare(state, divergence, async |classified| {
             let origins = self.origins(&classified, divergence).await?;
             for (ClassifiedKey { class: found, key, revision, .. }, origin) in classified.iter().zip(origins) {
                 plan.add(key, *found, *revision, origin);
             }
             plan.superseded += classified.iter().filter(|one| one.is_superseded).count() as u64;
+            saved_growth += growth_by(classified.iter().filter_map(ClassifiedKey::value_to_save));
             Ok(())
         })
         .await?;
-        Ok(plan)
+        Ok((plan, saved_growth))
     }
 
     pub async fn empty_plan(&self, state: &RejoinState, divergence: Divergence) -> Result<Plan> {
@@ -130,20 +140,15 @@ impl Rejoin<'_> {
         let walked = self.walk(state, &classifier, async |classified| {
             classified.iter().for_each(&mut observe);
             let origins = self.origins(&classified, divergence).await?;
-            for (ClassifiedKey { class: found, key, old, is_superseded, .. }, origin) in
-                classified.into_iter().zip(origins)
-            {
-                match old {
-                    _ if is_superseded => {}
-                    Some(kv) if found.is_lost() => {
-                        let reason = match self.file_kind() {
-                            SavedBy::Rejoin => found.reason_to_save(origin, &divergence),
-                            other => other.reason(),
-                        };
-                        file.add(&kv, reason)?;
-                    }
-                    _ if found == KeyClass::KeptLocal => kept_local_keys.push(Bytes::copy_from_slice(&key)),
-                    _ => {}
+            for (one, origin) in classified.iter().zip(origins) {
+                if let Some(kv) = one.value_to_save() {
+                    let reason = match self.file_kind() {
+                        SavedBy::Rejoin => one.class.reason_to_save(origin, &divergence),
+                        other => other.reason(),
+                    };
+                    file.add(kv, reason)?;
+                } else if one.class == KeyClass::KeptLocal && !one.is_superseded {
+                    kept_local_keys.push(Bytes::copy_from_slice(&one.key));
                 }
             }
             if kept_local_keys.len() > LOCAL_KEYS_MAX {

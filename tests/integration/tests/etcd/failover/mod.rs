@@ -26,6 +26,7 @@ mod rehearsal;
 mod reverted;
 mod rewind;
 mod saved;
+mod saved_space;
 mod stalls;
 mod switch_back;
 mod switchover;
