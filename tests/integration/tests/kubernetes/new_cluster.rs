@@ -14,6 +14,12 @@ const LOGIN: &str = "/api/v1/namespaces/shop/secrets/login";
 const LOGIN_KEY: &str = "/registry/secrets/shop/login";
 const VOLUME: &str = "/api/v1/persistentvolumes/disk";
 
+const NO_ENCRYPTION: &str = "
+apiVersion: apiserver.config.k8s.io/v1
+kind: EncryptionConfiguration
+resources: [{resources: [secrets], providers: [{identity: {}}]}]
+";
+
 /// A StatefulSet with a claim, and a ServiceAccount with a stored token.
 const TEMPLATES: &str = "
 apiVersion: apps/v1
@@ -58,8 +64,12 @@ async fn application_of_a_lost_cluster_returns_in_a_new_one() -> Result<()> {
     check_application(&new, &login).await?;
 
     let plugin = KmsPlugin::start(new.folder.path())?;
-    let providers = [(plugin.config(&["secrets"]), "k8s:enc:kms:v2:"), (encryption("aesgcm", 3), "k8s:enc:aesgcm:")];
-    for (config, prefix) in providers.iter().take(soak::rounds(1, 2)) {
+    let providers = [
+        (plugin.config(&["secrets"]), "k8s:enc:kms:v2:"),
+        (encryption("aesgcm", 3), "k8s:enc:aesgcm:"),
+        (NO_ENCRYPTION.to_owned(), "k8s\0"),
+    ];
+    for (config, prefix) in providers.iter().take(soak::rounds(1, providers.len())) {
         new.plane.kill_controllers()?;
         new.etcd.etcdctl(&["del", "--prefix", "/registry/secrets/"]).await?;
         new.plane.change_encryption(config).await?;
