@@ -18,7 +18,7 @@ use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
-use crate::certs::Certs;
+use crate::certs::{Certs, openssl};
 use crate::client::Client;
 use crate::ports;
 
@@ -153,6 +153,18 @@ impl Cluster {
     /// quorum, use [`Cluster::restart_members`].
     pub async fn restart_member(&self, index: usize) -> Result<()> {
         self.restart_members(&[index]).await
+    }
+
+    /// Restarts a member with a certificate of its own, which expires after this many days.
+    pub async fn shorten_certificate(&mut self, index: usize, days: u32) -> Result<()> {
+        let folder = self.certs().and_then(|certs| certs.ca.parent()).context("the cluster has no TLS")?.to_owned();
+        let name = format!("{}.crt", self.members[index].name);
+        openssl(&folder, "x509 -x509toreq -in server.crt -key server.key -out server.csr").await?;
+        std::fs::write(folder.join("server.ext"), "subjectAltName=DNS:localhost,IP:127.0.0.1")?;
+        let sign = "x509 -req -in server.csr -extfile server.ext -CA ca.crt -CAkey ca.key -set_serial 1";
+        openssl(&folder, &format!("{sign} -days {days} -out {name}")).await?;
+        self.members[index].own_cert = Some(folder.join(name));
+        self.restart_member(index).await
     }
 
     /// Restarts several members, then waits for all of them.

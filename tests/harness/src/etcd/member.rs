@@ -51,6 +51,8 @@ pub(super) struct Member {
     pub cluster_to_join: Option<String>,
     /// The client address that the member advertises, if it is not its own.
     pub advertised: Option<SocketAddr>,
+    /// The certificate for clients, if it is not that of the other members. It has the same key.
+    pub own_cert: Option<PathBuf>,
     process: Mutex<Option<Process>>,
 }
 
@@ -66,6 +68,7 @@ impl Member {
             plain_port,
             cluster_to_join: None,
             advertised: None,
+            own_cert: None,
             process: Mutex::default(),
         }
     }
@@ -155,9 +158,11 @@ impl Member {
         if let Some(bytes) = options.quota_bytes {
             args.push(format!("--quota-backend-bytes={bytes}"));
         }
-        for (prefix, certs) in [("", &setup.certs), ("peer-", &setup.peer_certs)] {
+        for (prefix, certs, own_cert) in
+            [("", &setup.certs, self.own_cert.as_ref()), ("peer-", &setup.peer_certs, None)]
+        {
             if let Some(certs) = certs {
-                args.push(format!("--{prefix}cert-file={}", certs.server_cert.display()));
+                args.push(format!("--{prefix}cert-file={}", own_cert.unwrap_or(&certs.server_cert).display()));
                 args.push(format!("--{prefix}key-file={}", certs.server_key.display()));
                 args.push(format!("--{prefix}trusted-ca-file={}", certs.ca.display()));
                 args.push(format!("--{prefix}client-cert-auth"));

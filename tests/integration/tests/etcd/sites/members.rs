@@ -120,6 +120,18 @@ async fn preflight_names_a_standby_member_that_is_not_configured_and_has_no_powe
     Ok(())
 }
 
+#[tokio::test]
+async fn preflight_names_the_expiring_certificate_of_a_standby_member_that_is_not_configured() -> Result<()> {
+    let mut sites = Sites::start(ClusterOptions::default(), three_with_tls()).await?;
+    sites.reach_at(Side::Standby, &sites.link.standby.endpoint(0));
+    sites.link.standby.shorten_certificate(2, 3).await?;
+    let _daemon = sites.synchronize().await?;
+    let output = sites.run(&["preflight"]).await?;
+    let member = sites.link.standby.endpoint(2).replace("https://", "");
+    ensure!(output.code == Some(1) && output.contains_text(&format!("{member} expires on")), "{output:?}");
+    Ok(())
+}
+
 /// No command has run in the pod before its member and the whole primary fail.
 #[tokio::test]
 async fn failover_in_a_console_whose_member_is_down_uses_the_other_members() -> Result<()> {
