@@ -1,12 +1,13 @@
 //! The longest write of another client during each recovery command, on a cluster with a large history.
 
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
 use etcd_sync_benches::data::{self, Layout};
 use etcd_sync_benches::measure::median;
-use etcd_sync_harness::daemon::run_command;
+use etcd_sync_harness::daemon::{Output, run_command};
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::link::Link;
 use futures_util::stream::{self, StreamExt};
@@ -59,58 +60,138 @@ pub async fn measure(args: &Args) -> Result<Section> {
     Ok(section)
 }
 
-/// Takes a new pair through the commands. Each is measured on the cluster that serves when it ends, except `undo`.
+/// Takes a new pair through the commands. Each is measured on the cluster that serves when it ends, except `repair` and
+/// `undo`, which change only a standby.
 async fn round(args: &Args) -> Result<Vec<Stall>> {
     let pair = Pair::start(production_options(), data::with_namespaces(KEYS, VALUE_BYTES, Layout::DEFAULT)).await?;
-    let link = &pair.link;
-    let Link { primary, standby, .. } = link;
     let folder = tempfile::tempdir()?;
-    let journal = format!("--journal-folder={}", folder.path().display());
-    let backup = format!("--backup={}", folder.path().join("lost.jsonl").display());
-    let mut stalls = Vec::new();
+    let mut round = Round { args, pair: &pair, folder: folder.path(), stalls: Vec::new() };
+    Box::pin(round.restore_deleted_keys()).await?;
+    Box::pin(round.fail_over_and_undo()).await?;
+    Box::pin(round.rewind_and_discard()).await?;
+    Box::pin(round.switch_over_and_rejoin()).await?;
+    Ok(round.stalls)
+}
 
-    // Without a synchronizer, the restore must find the deletions on the primary itself.
-    let daemon = pair.synchronize(args).await?;
-    sleep(SETTLE_TIME).await;
-    let to = format!("--to=revision:{}", primary.revision().await?);
-    daemon.terminate(WAIT).await?;
-    for (key, _) in pair.items.iter().rev().take(DELETED_KEYS) {
-        primary.delete(key).await?;
+struct Round<'a> {
+    args: &'a Args,
+    pair: &'a Pair,
+    /// Holds the journals and the saved values.
+    folder: &'a Path,
+    stalls: Vec<Stall>,
+}
+
+impl Round<'_> {
+    /// Without a synchronizer, the restore must find the deletions on the primary itself.
+    async fn restore_deleted_keys(&mut self) -> Result<()> {
+        let link = &self.pair.link;
+        let daemon = self.pair.synchronize(self.args).await?;
+        let to = self.present_as_target().await?;
+        daemon.terminate(WAIT).await?;
+        self.delete_some_keys().await?;
+        write_history(&link.primary).await?;
+        self.stalls.push(stall("rewind restore", &link.primary, rewind_restore(link, &to)).await?);
+        compact(&link.primary).await
     }
-    write_history(primary).await?;
-    stalls.push(stall("rewind restore", primary, rewind_restore(link, &to)).await?);
-    primary.compact(primary.revision().await?).await?;
 
-    let daemon = pair.synchronize(args).await?;
-    link.record_check_result(&[]).await?;
-    primary.kill_all()?;
-    write_history(standby).await?;
-    let flags = ["--silent-for=1s", &journal];
-    stalls.push(stall("failover", standby, run_to_completion(link, "failover", &flags)).await?);
-    daemon.terminate(WAIT).await?;
+    async fn fail_over_and_undo(&mut self) -> Result<()> {
+        let link = &self.pair.link;
+        let Link { primary, standby, .. } = link;
+        let daemon = self.pair.synchronize(self.args).await?;
+        link.record_check_result(&[]).await?;
+        primary.kill_all()?;
+        write_history(standby).await?;
+        self.measure("repair", standby, &[]).await?;
+        self.measure("failover", standby, &["--silent-for=1s", &self.journal()]).await?;
+        daemon.terminate(WAIT).await?;
 
-    primary.restart_all().await?;
-    write_history(standby).await?;
-    stalls.push(stall("status", standby, async { link.run("status", &[]).await.map(drop) }).await?);
-    stalls.push(stall("undo", standby, run_to_completion(link, "undo", &[])).await?);
-    standby.compact(standby.revision().await?).await?;
+        write_history(standby).await?;
+        self.stalls.push(stall("activate", standby, succeed(link.run("activate", &[]))).await?);
+        primary.restart_all().await?;
+        // The exit code of `status` says that the pair is not protected.
+        self.stalls.push(stall("status", standby, async { link.run("status", &[]).await.map(drop) }).await?);
+        self.measure("undo", standby, &[]).await?;
+        compact(standby).await
+    }
 
-    let daemon = pair.synchronize(args).await?;
-    write_history(standby).await?;
-    let flags = ["--stop-writers-command=true", &journal];
-    stalls.push(stall("switchover", standby, run_to_completion(link, "switchover", &flags)).await?);
-    daemon.terminate(WAIT).await?;
-    let flags = [&backup[..], &journal];
-    stalls.push(stall("rejoin", standby, run_to_completion(link, "rejoin", &flags)).await?);
-    Ok(stalls)
+    async fn rewind_and_discard(&mut self) -> Result<()> {
+        let link = &self.pair.link;
+        let Link { primary, standby, .. } = link;
+        let daemon = self.pair.synchronize(self.args).await?;
+        link.record_check_result(&[]).await?;
+        let to = self.present_as_target().await?;
+        self.delete_some_keys().await?;
+        link.await_caught_up(WAIT).await?;
+        write_history(standby).await?;
+        let flags = [&to, "--despite-live-primary=lose its writes", &self.backup("newer"), &self.journal()];
+        self.stalls.push(stall("failover --to", standby, run_to_completion(link, "failover", &flags)).await?);
+        daemon.terminate(WAIT).await?;
+
+        write_history(primary).await?;
+        let cluster = format!("--cluster={}", standby.endpoint(0));
+        let flags = [&cluster, "--stop-discarded-command=true", &self.backup("discarded"), &self.journal()];
+        self.measure("discard", primary, &flags).await?;
+        tokio::try_join!(compact(primary), compact(standby)).map(drop)
+    }
+
+    async fn switch_over_and_rejoin(&mut self) -> Result<()> {
+        let Link { primary, standby, .. } = &self.pair.link;
+        let daemon = self.pair.synchronize(self.args).await?;
+        write_history(standby).await?;
+        self.measure("switchover", standby, &["--stop-writers-command=true", &self.journal()]).await?;
+        daemon.terminate(WAIT).await?;
+        // These writes arrive too late, so the rejoin saves them.
+        for (key, value) in self.some_keys() {
+            primary.put(key, value.clone()).await?;
+        }
+        self.measure("rejoin", standby, &[&self.backup("lost"), &self.journal()]).await
+    }
+
+    async fn measure(&mut self, command: &'static str, cluster: &Cluster, flags: &[&str]) -> Result<()> {
+        self.stalls.push(stall(command, cluster, run_to_completion(&self.pair.link, command, flags)).await?);
+        Ok(())
+    }
+
+    /// The flag that rewinds to the primary's present revision.
+    async fn present_as_target(&self) -> Result<String> {
+        sleep(SETTLE_TIME).await;
+        Ok(format!("--to=revision:{}", self.pair.link.primary.revision().await?))
+    }
+
+    fn some_keys(&self) -> impl Iterator<Item = &(Bytes, Bytes)> {
+        self.pair.items.iter().rev().take(DELETED_KEYS)
+    }
+
+    async fn delete_some_keys(&self) -> Result<()> {
+        for (key, _) in self.some_keys() {
+            self.pair.link.primary.delete(key).await?;
+        }
+        Ok(())
+    }
+
+    fn journal(&self) -> String {
+        format!("--journal-folder={}", self.folder.display())
+    }
+
+    fn backup(&self, name: &str) -> String {
+        format!("--backup={}", self.folder.join(name).display())
+    }
+}
+
+async fn compact(cluster: &Cluster) -> Result<()> {
+    cluster.compact(cluster.revision().await?).await
+}
+
+async fn succeed(command: impl Future<Output = Result<Output>>) -> Result<()> {
+    let output = command.await?;
+    ensure!(output.code == Some(0), "the command failed:\n{}{}", output.stdout, output.stderr);
+    Ok(())
 }
 
 async fn rewind_restore(link: &Link, to: &str) -> Result<()> {
     let flags = link.flags(&[to, "--yes", "--credentials=restore"]);
     let arguments: Vec<String> = ["rewind", "restore"].map(str::to_owned).into_iter().chain(flags).collect();
-    let output = run_command(&arguments).await?;
-    ensure!(output.code == Some(0), "etcd-sync rewind restore failed:\n{}{}", output.stdout, output.stderr);
-    Ok(())
+    succeed(run_command(&arguments)).await
 }
 
 async fn write_history(cluster: &Cluster) -> Result<()> {
