@@ -20,6 +20,7 @@ use etcd_sync_pair::link::page_boundaries::PageBoundaries;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_preflight::reads::{FactError, ReadFailure, read_fact, within};
 use etcd_sync_state::findings::comparison::{Compared, Comparison, LastComparison};
+use futures_util::future::maybe_done;
 use kube::client::Body;
 use serde_json::Value;
 use tracing::warn;
@@ -56,9 +57,21 @@ pub struct ComparisonOutcome {
 pub async fn read(
     context: &SwitchOptions<'_>,
     pair: &Pair,
-    etcds: &Etcds,
+    etcds: impl Future<Output = &Etcds>,
     served: impl Future<Output = Option<&ServedVersions>>,
 ) -> ComparisonOutcome {
+    let mut on_standby = Box::pin(maybe_done(conflicts::on_standby(context, pair)));
+    // A failover expects no answer from the primary, so it searches the standby while it waits for one.
+    let search_early = async {
+        if context.is_emergency {
+            on_standby.as_mut().await;
+        }
+        std::future::pending().await
+    };
+    let etcds = tokio::select! {
+        etcds = etcds => etcds,
+        never = search_early => never,
+    };
     let reason_text = match (&etcds.primary, &etcds.standby) {
         (Err(why), _) => format!("the primary does not answer: {why}"),
         (_, Err(why)) => format!("the standby does not answer: {why}"),
@@ -78,7 +91,10 @@ pub async fn read(
     };
     let conflicts = async {
         match &etcds.standby {
-            Ok(_) => conflicts::on_standby(context, pair).await,
+            Ok(_) => {
+                on_standby.as_mut().await;
+                on_standby.as_mut().take_output().expect("the search has ended")
+            }
             Err(_) => Err(ReadFailure::Failed("the standby does not answer".to_owned())),
         }
     };
