@@ -19,6 +19,7 @@ pub const HELP: Help = Help {
         "Leader election",
         "Role",
     ],
+    topics: &[],
     pages: &[
         Page {
             command: "etcd-sync-catalog",

@@ -37,7 +37,7 @@ active_cluster_token: ""
 #   etcdEndpoints: optional URLs of its etcd members, which both clusters must reach
 #   dnsAddress: optional list of the domain's addresses while it serves. Default: the vip
 sites: {}
-# The name of this cluster in sites.
+# The name of this cluster in sites. Messages, the dashboard and the alerts show both names.
 site: ""
 
 global:

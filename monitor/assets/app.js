@@ -66,7 +66,7 @@ function present() {
   const old = lost != null || !state?.observed || now - state.observed.atMs > OBSERVED_OLD_MS;
   showVerdict(state, now, lost);
   showCheckNow(state, now, lost);
-  showLink(state?.observed ?? null, now, old);
+  showLink(state?.observed ?? null, now, old, state ?? {});
   showCharts(state, now, old);
   showConnection();
   tick(document, now);

@@ -15,8 +15,9 @@ let cards = {};
  * @param {any} observed as /api/state tells it, or null
  * @param {number} nowMs
  * @param {boolean} old whether what is known may be out of date
+ * @param {{primaryName?: string | null, standbyName?: string | null}} names
  */
-export function showLink(observed, nowMs, old) {
+export function showLink(observed, nowMs, old, { primaryName, standbyName }) {
   if (!cards.primary) {
     cards = { primary: card("Primary"), synchronizer: card("Synchronizer"), standby: card("Standby") };
     byId("link").append(...Object.values(cards).map((one) => one.element));
@@ -40,7 +41,10 @@ export function showLink(observed, nowMs, old) {
     ["Candidates", candidates(standby)],
     ["Checkpoint", checkpoint(standby.checkpoint, nowMs)],
   ]);
-  setText(cards.standby.title, standby.role === "primary" ? "Standby, promoted" : "Standby");
+  const isPromoted = standby.role === "primary";
+  const [oldPrimary, promoted] = observed.followed ? ["Standby", "Primary"] : ["Old primary", "Promoted"];
+  setText(cards.primary.title, [isPromoted ? oldPrimary : "Primary", primaryName].filter(Boolean).join(": "));
+  setText(cards.standby.title, [isPromoted ? promoted : "Standby", standbyName].filter(Boolean).join(": "));
   const copied = standby.copied?.total > 0 ? `, ${percent(standby.copied.done, standby.copied.total)}` : "";
   fill(cards.standby, ...reached(standby), [
     ["Role", standby.role ?? (standby.reachable ? "none: no synchronizer ever ran here" : NOT_KNOWN)],

@@ -12,6 +12,8 @@
  *
  * @typedef {object} Situation
  * @property {string} name
+ * @property {boolean} protected
+ * @property {string} title
  * @property {string} summary
  * @property {string | null} evidence
  * @property {Choice[]} choices

@@ -2,6 +2,7 @@
 
 import { OBSERVED_OLD_MS, catchingUp, isDemoted, isPrimaryDown, otherwise } from "./notices.js";
 import { lossWords } from "./primary_down.js";
+import { withProtection } from "./protection.js";
 import { NOT_KNOWN, ago, count, duration, list, percent, plural, stopped, ticking } from "./text.js";
 
 /**
@@ -154,7 +155,10 @@ export function verdictOf(state, nowMs, lostMs) {
   const [newest, told] = [newestOf(results), newestTold(results)];
   const isCurrent = lostMs == null && nowMs - state.observed?.atMs <= OBSERVED_OLD_MS;
   const next = (isCurrent && state.observed.situation) || undefined;
-  const present = { told, newest, next, ...atPresent(state, newest, told, nowMs) };
+  const compared = atPresent(state, newest, told, nowMs);
+  // An outage of the primary and a copy have their own headlines.
+  const hasOwnHeadline = !state.observed || isPrimaryDown(state.observed, nowMs) || copyUnderWay(state.observed);
+  const present = { told, newest, next, ...(hasOwnHeadline ? compared : withProtection(compared, state.observed, nowMs)) };
   return lostMs == null || present.tone === "none" ? present : { ...present, tone: "stale", ...lastKnown(present) };
 }
 
@@ -215,7 +219,7 @@ function caveat(observed, nowMs) {
   const { standby, lag } = observed;
   if (isDemoted(observed)) return { words: "the source is no longer the primary" };
   if (unusable(observed)) return { words: unusable(observed) };
-  if (standby.role === "primary") return null;
+  if (standby.role === "primary") return observed.followed ? null : { words: "no standby is known to follow this cluster" };
   if (standby.paused) return { words: "replication is paused" };
   if (standby.leader == null) return { words: "no synchronizer is running" };
   const spoken = "behind the primary";

@@ -32,7 +32,7 @@ export function showVerdict(state, nowMs, lostMs) {
   showProgress(verdict.progress ?? null);
   showFacts(verdict, nowMs);
   announce(verdict);
-  document.title = `${verdict.spoken ?? verdict.title} (${state?.link ?? "etcd-sync"})`;
+  document.title = `${verdict.spoken ?? verdict.title} (${state?.standbyName ?? state?.link ?? "etcd-sync"})`;
   showNotices(noticesOf(state, nowMs, lostMs));
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use common_runtime::clock::now_ms;
 use common_text::UnixMs;
@@ -9,12 +10,13 @@ use etcd_sync_compare::check::{Report, ResourceCount, SourceRole, WithSourceRole
 use etcd_sync_compat::output::CheckFields;
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_core::link::site_names::SiteNames;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_state::situation::{self, WithSituation};
 use etcd_sync_state::snapshot::ClusterSnapshot;
 use serde::Serialize;
-use tokio::sync::broadcast;
+use tokio::sync::{broadcast, watch};
 
 use crate::depth::ByDepth;
 use crate::flags::MonitorConfig;
@@ -29,12 +31,15 @@ const EVENTS_MAX: usize = 64;
 
 pub struct StatusBoard {
     link: String,
+    names: SiteNames,
     /// The command that opens the console pod, to put before suggested commands.
     console: Option<String>,
     check_interval_ms: u64,
     started_ms: UnixMs,
     inner: Mutex<BoardState>,
     events: broadcast::Sender<Event>,
+    /// The time at which the last observation began.
+    observed_from: watch::Sender<Option<Instant>>,
 }
 
 #[derive(Default)]
@@ -59,6 +64,8 @@ impl StatusBoard {
     pub fn new(config: &MonitorConfig) -> Self {
         StatusBoard {
             link: config.shared.link.clone(),
+            names: config.shared.names(),
+            observed_from: watch::Sender::default(),
             console: config.console.clone(),
             check_interval_ms: config.args.check_interval.as_millis() as u64,
             started_ms: now_ms(),
@@ -71,8 +78,8 @@ impl StatusBoard {
         self.events.subscribe()
     }
 
-    /// Stores and publishes an observation of both clusters.
-    pub fn record_observation(&self, observed: Observed) {
+    /// Stores and publishes an observation of both clusters, which began at `started`.
+    pub fn record_observation(&self, observed: Observed, started: Instant) {
         #[derive(Serialize)]
         struct Data<'a> {
             observed: &'a Observed,
@@ -91,6 +98,15 @@ impl StatusBoard {
         }
         state.samples.push_back(sample);
         state.observed = Some(observed);
+        self.observed_from.send_replace(Some(started));
+    }
+
+    /// Waits for an observation that begins after this call. Every observation has a time limit.
+    pub async fn next_observed(&self) -> Observed {
+        let now = Some(Instant::now());
+        // The sender belongs to `self`, so the channel stays open.
+        let _ = self.observed_from.subscribe().wait_for(|started| *started >= now).await;
+        self.last_observed().unwrap_or_default()
     }
 
     /// Applies the standby's record: a switch or a copy invalidates earlier results, and the result that a previous
@@ -168,6 +184,8 @@ impl StatusBoard {
         json(&State {
             version: env!("CARGO_PKG_VERSION"),
             link: &self.link,
+            primary_name: self.names.primary.as_deref(),
+            standby_name: self.names.standby.as_deref(),
             console: self.console.as_deref(),
             now_ms: now_ms(),
             started_ms: self.started_ms,

@@ -19,6 +19,7 @@ use tokio::sync::watch;
 pub const HELP: Help = Help {
     groups: &[],
     shared_headings: &[],
+    topics: &[],
     pages: &[Page {
         command: "etcd-sync-monitor",
         own_headings: &[],

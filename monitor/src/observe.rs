@@ -54,6 +54,7 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
+        let started = Instant::now();
         let mut rewind = None;
         let standby = with_timeout(async {
             let record = read_snapshot(&pair.standby, &pair.keys).await?;
@@ -96,8 +97,12 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
         };
         seen.update_source_role(source);
         seen.compacted = search.exchange(seen.streaming_revision);
-        let situation = advice.ok().filter(|advice| !advice.situation.is_replicating());
-        board.record_observation(view::Observed { situation, rewind, holds, ..seen.view(began.elapsed()) });
+        let advice = advice.ok();
+        let state = advice.as_ref().map(|advice| advice.situation.name());
+        let protected = advice.as_ref().map(|advice| advice.protected);
+        let situation = advice.filter(|advice| !advice.situation.is_replicating());
+        let observed = view::Observed { situation, state, protected, rewind, holds, ..seen.view(began.elapsed()) };
+        board.record_observation(observed, started);
     }
 }
 
@@ -279,6 +284,8 @@ impl ObserverState {
             source_role: self.source_role.clone(),
             loss: self.possible_loss(),
             situation: None,
+            state: None,
+            protected: None,
             rewind: None,
             holds: None,
             at_ms: now_ms(),

@@ -17,6 +17,8 @@ use serde::Serialize;
 pub struct State<'a> {
     pub version: &'static str,
     pub link: &'a str,
+    pub primary_name: Option<&'a str>,
+    pub standby_name: Option<&'a str>,
     /// The prefix that runs a command in this installation, such as `kubectl exec … --`.
     pub console: Option<&'a str>,
     pub now_ms: UnixMs,
@@ -51,6 +53,10 @@ pub struct Observed {
     pub loss: Option<PossibleLoss>,
     /// The situation of the pair and the next steps. `None` while it replicates.
     pub situation: Option<situation::Report>,
+    /// The name of the situation, also while the pair replicates. `None` if it could not be read in time.
+    pub state: Option<&'static str>,
+    /// Whether the pair is protected. `None` if its state is not known.
+    pub protected: Option<bool>,
     /// How far back the undo log reaches. `None` unless the standby has answered.
     pub rewind: Option<Reach>,
     /// The number of holds in the standby, also after its promotion. `None` if they could not be read.

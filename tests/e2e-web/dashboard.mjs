@@ -21,6 +21,8 @@ try {
   const watched = await watchedPage(context);
   await dashboard(watched);
   if (flags["login-url"]) await login(watched);
+  await watched.page.goto(flags.url);
+  await disaster(watched.page);
   assert.deepEqual(watched.troubles, [], "the page complained");
   say({ step: "done" });
 } finally {
@@ -40,10 +42,11 @@ async function dashboard(watched) {
   await accessible(page, "the dashboard without differences");
 
   await step("opened", "stopped");
-  await verdict(page, "warn", "Consistent, but no synchronizer is running");
+  await verdict(page, "bad", "Not protected: no synchronizer is running");
+  await shot(page, "dashboard-stopped", "#link");
   await page.locator("#verdict-next").getByText("Start the synchronizer that writes to").waitFor();
   const planted = JSON.parse(await step("stopped-seen", "planted"));
-  await verdict(page, "bad", "Not consistent: 1 key missed");
+  await differences(page, "Not consistent: 1 key missed");
   await row(page, planted.missed).waitFor();
   await row(page, planted.surplus).waitFor();
   await filters(page, planted);
@@ -57,7 +60,7 @@ async function dashboard(watched) {
   await row(page, planted.missed).waitFor({ state: "detached" });
   await row(page, planted.surplus).waitFor({ state: "detached" });
   // A check of the keys must not hide the value that still differs.
-  await verdict(page, "bad", "Not consistent: 1 value mismatched");
+  await differences(page, "Not consistent: 1 value mismatched");
   await row(page, planted.mismatched).waitFor();
 
   await step("keys-healed-seen", "healed");
@@ -80,7 +83,8 @@ async function dashboard(watched) {
   await page.locator("#verdict-next").waitFor({ state: "hidden" });
 
   await step("primary-back-seen", "demoted");
-  await verdict(page, "warn", "Consistent, but the source is no longer the primary");
+  await verdict(page, "bad", "Not protected: site-a is demoted");
+  await shot(page, "dashboard-demoted", "#link");
   await page.locator("#notices").getByText("Set --primary-endpoints to the new primary").waitFor();
   await step("demoted-seen", "mark-cleared");
   await verdict(page, "good", "Consistent");
@@ -101,6 +105,27 @@ async function dashboard(watched) {
 /** Waits for the words of the verdict, and for the tone, which colour and shape follow. */
 async function verdict(page, tone, title) {
   await page.locator(`#verdict[data-tone=${tone}]:has(svg.shape-${tone}) h1`, { hasText: title }).waitFor();
+}
+
+/** Waits for the result of the last check below a headline that names another problem. */
+async function differences(page, text) {
+  await page.locator("#verdict[data-tone=bad]", { hasText: text }).waitFor();
+}
+
+/** Follows a mass deletion, a failover, and the return of the old primary. */
+async function disaster(page) {
+  await step("monitor-back-seen", "braked");
+  await verdict(page, "bad", /^Not protected: the brake has paused replication \(.+ ago\)$/);
+  await shot(page, "dashboard-brake", "#link");
+  await step("braked-seen", "promoted");
+  await verdict(page, "bad", "Not protected: site-b serves without a standby");
+  await page.locator("#verdict-next").getByText("etcd-sync rejoin").waitFor();
+  await page.getByRole("heading", { name: "Promoted: site-b" }).waitFor();
+  await shot(page, "dashboard-promoted", "#link");
+  await step("promoted-seen", "two-primaries");
+  await verdict(page, "bad", "Not protected: two primaries");
+  await accessible(page, "the dashboard with two primaries");
+  await shot(page, "dashboard-two-primaries", "#link");
 }
 
 /** The first screen has the error once, the possible loss and the failover command. */
@@ -209,7 +234,7 @@ async function checkNow(page, planted) {
   });
   await page.keyboard.press("Enter");
   await row(page, planted.mismatched).waitFor();
-  await verdict(page, "bad", "Not consistent: 1 key missed and 1 value mismatched");
+  await differences(page, "Not consistent: 1 key missed and 1 value mismatched");
   const seen = await page.evaluate(() => [...window.seen]);
   assert.ok(seen.some((text) => text.startsWith("Comparing keys and values: ")), `no progress was shown, only ${JSON.stringify(seen)}`);
   await page.locator("#check-button[aria-disabled=false]", { hasText: "Check now" }).waitFor();

@@ -218,6 +218,19 @@ test("the next steps are the monitor's, and are shown only while they are curren
   assert.equal(verdict(outage([result()], {}, { situation, atMs: NOW - 60_000 })).next, undefined);
 });
 
+test("the state of a pair that is not protected leads, whatever the last check found", () => {
+  const situation = (name, title) => ({ situation: { name, title, protected: false, summary: "s", evidence: null, choices: [] } });
+  const checks = [{}, { verdict: "different", surplus: 2 }, { verdict: "different", missed: 1 }, { verdict: "unknown", error: "e" }];
+  for (const results of [[], ...checks.map((more) => [result(more)])]) {
+    const { tone, title } = verdict(state(results, { role: "primary" }, situation("two-primaries", "two primaries")));
+    assert.deepEqual([tone, title], ["bad", "Not protected: two primaries"]);
+  }
+  const paused = { paused: { why: "w", sinceMs: NOW - 250_000, holder: "a" } };
+  const braked = verdict(state([result(checks[2])], paused, situation("approval-pending", "the brake has paused replication")));
+  assert.equal(plain(braked.title), "Not protected: the brake has paused replication (4 min 10 s ago)");
+  assert.equal(braked.lines[0], "Not consistent: 1 key missed.");
+});
+
 test("an outage never hides a known loss", () => {
   const behind = verdict(outage([result()], { afterMs: null, knownRevisions: 2 }));
   assert.equal(behind.lines[0], "Writes after revision 1,234 may be lost. The primary had at least 2 newer revisions.");
@@ -261,7 +274,8 @@ test("during a copy nothing is promised", () => {
 
 test("after a promotion nobody misses the synchronizer", () => {
   const promoted = { role: "primary", leader: null };
-  assert.equal(verdict(state([result({ basis: "promotion" })], promoted)).tone, "good");
+  assert.equal(verdict(state([result({ basis: "promotion" })], promoted, { followed: true })).tone, "good");
+  assert.equal(verdict(state([result({ basis: "promotion" })], promoted)).tone, "warn");
   assert.deepEqual(notices(state([result()], promoted)), ["promoted"]);
   const found = result({ basis: "promotion", verdict: "different", missed: 1, surplus: 2 });
   for (const one of [found, result({ basis: "promotion" })]) {

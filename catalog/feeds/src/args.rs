@@ -5,21 +5,14 @@ use std::path::PathBuf;
 use common_runtime::config::ConfigError;
 use common_runtime::logging::{LogArgs, LogFormat};
 use common_runtime::traces::TraceArgs;
-use common_text::names::NameRule;
 use etcd_sync_config::args::{
     CompressionArg, GlobalArgs, KubernetesArgs, PrimaryArgs, PrimaryProxyArgs, RangeStreamArg, ScopeArgs, StandbyArgs,
-    link,
+    cluster_name, link,
 };
 use etcd_sync_config::{Config, NeedsEtcd, SOURCES, environment};
 use etcd_sync_core::link::side::Side;
 
 use crate::limits::RateLimit;
-
-/// The longest name of a cluster. It must fit into a label selector.
-const NAME_BYTES_MAX: usize = 63;
-
-/// Names that kubectl entries and queries use for other purposes.
-const RESERVED_NAMES: [&str; 3] = ["primary", "standby", "clusterpedia"];
 
 /// The clusters of a pair. A cluster without endpoints has no feed.
 #[derive(Clone, Debug, clap::Args)]
@@ -92,9 +85,6 @@ impl PairArgs {
                 return Err(SOURCES.missing(&format!("{side}-name"), "the cluster's name in the catalog, like site-a"));
             }
         }
-        if self.primary_name.is_some() && self.primary_name == self.standby_name {
-            return Err(invalid("--standby-name", "it must differ from --primary-name"));
-        }
         let needs = NeedsEtcd { primary: self.primary_name.is_some(), standby: self.standby_name.is_some() };
         let config = Config::new(self.clone().into(), needs, &environment::read())?;
         if (needs.primary || needs.standby) && config.scope.kubernetes_prefixes().next().is_none() {
@@ -114,26 +104,17 @@ impl From<PairArgs> for GlobalArgs {
             log: LogArgs { log_format: LogFormat::Text, log_level: None },
             detail: false,
             traces: TraceArgs { otlp_endpoint: None },
+            primary_name: args.primary_name,
             primary: args.primary,
             primary_compression: args.primary_compression,
             range_stream: RangeStreamArg::Off,
             quota_backend_bytes: None,
             primary_proxy: args.primary_proxy,
+            standby_name: args.standby_name,
             standby: args.standby,
             scope: args.scope,
             kubernetes: KubernetesArgs { encryption_config: args.encryption_config, ..KubernetesArgs::default() },
         }
-    }
-}
-
-fn cluster_name(text: &str) -> Result<String, String> {
-    let is_valid = NameRule::lower_case("-.").max_len(NAME_BYTES_MAX).alphanumeric_ends().matches(text);
-    if RESERVED_NAMES.contains(&text) {
-        Err("this name is reserved; use one that stays true after a failover, like site-a".to_owned())
-    } else if is_valid {
-        Ok(text.to_owned())
-    } else {
-        Err(format!("expected 1 to {NAME_BYTES_MAX} lower-case letters and digits, with dashes or dots between them"))
     }
 }
 

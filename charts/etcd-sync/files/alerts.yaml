@@ -5,7 +5,25 @@
 # - After a promotion the standby is the primary: alerts about a running link are then silent.
 # - Of several replicas, those with a known value count: max and min ignore NaN, sum does not.
 # - EtcdSyncNoVerdict needs at least one comparison in ten minutes: with a longer --check-interval, increase it.
+# - Every alert has the annotation `pair`, with the state of the pair and the names of its clusters.
 groups:
+  - name: etcd-sync-state
+    rules:
+      - alert: EtcdSyncNotProtected
+        expr: max by (namespace) (etcd_sync_monitor_protected) == 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          runbook_url: docs/metrics.md#etcdsyncnotprotected
+          pair: &pair >-
+            {{ range printf "etcd_sync_monitor_pair_info{namespace=%q}" $labels.namespace | printf "topk(1, %s)" | query }}{{
+            .Labels.state }}: link from {{ .Labels.source }} to {{ .Labels.target }}{{ end }}
+          summary: The pair is not protected, so a disaster now could lose data or leave no cluster to take over.
+          description: >-
+            The annotation "pair" names the state, such as two-primaries or promoted. Run etcd-sync status, which explains
+            it and prints the next command. The other alerts of this link give the details of some states.
+
   - name: etcd-sync-differences
     rules:
       - alert: EtcdSyncMissedKeys
@@ -14,6 +32,7 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncmissedkeys
+          pair: *pair
           summary: Keys of the primary have been missing on the standby for over 5 minutes.
           description: >-
             Do NOT fail over while this alert fires. If an owner is missing, the standby deletes its dependents,
@@ -31,6 +50,7 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncmismatchedkeys
+          pair: *pair
           summary: Keys have had different values on the standby and on the primary for over 5 minutes.
           description: >-
             A person or a program changed these keys on the standby. The monitor's /check?deep=1 lists them, and its
@@ -47,6 +67,7 @@ groups:
           severity: info
         annotations:
           runbook_url: docs/metrics.md#etcdsyncsurpluskeys
+          pair: *pair
           summary: The standby has keys that the primary does not have.
           description: >-
             Surplus keys do not block a failover. The monitor's /check lists them with the reasons. Keep the keys that
@@ -60,6 +81,7 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncnoverdict
+          pair: *pair
           summary: No comparison of the two clusters has completed for 15 minutes.
           description: >-
             It is unknown whether the standby has all keys, so do not rely on an older result for a failover. The
@@ -77,6 +99,7 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncnoleader
+          pair: *pair
           summary: No synchronizer is the leader, so the standby is falling behind.
           description: >-
             Check that the pods are running (kubectl get pods -n cpaas-system -l app=etcd-sync). If they are not, use
@@ -91,6 +114,7 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncpaused
+          pair: *pair
           summary: Replication is paused and waits for an operator's decision.
           description: >-
             Run etcd-sync status or open the monitor's dashboard to see the reason and the next step. Possible reasons:
@@ -104,6 +128,7 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncpausedkinds
+          pair: *pair
           summary: Some kinds are not synchronized, because the two clusters run different versions.
           description: >-
             All other kinds are still synchronized. etcd-sync status lists each paused kind with its reason. Bring both
@@ -114,6 +139,7 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncundologfull
+          pair: *pair
           summary: The undo log has reached its size limit, so recent changes may soon be impossible to undo.
           description: >-
             Run etcd-sync rewind list to see what has changed. If it shows a mistake, restore the objects before the
@@ -128,6 +154,7 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsynclag
+          pair: *pair
           summary: The standby is {{ $value | humanizeDuration }} behind the primary.
           description: >-
             A failover now would lose the newest writes. Check the other alerts of this link first. If there are none,
@@ -143,6 +170,7 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsynchistoryheadroom
+          pair: *pair
           summary: The primary's compaction will pass the checkpoint in {{ $value | humanizeDuration }}.
           description: >-
             If that happens, the synchronizer compares all keys again and applies the differences. No data is lost, but
@@ -159,6 +187,7 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncreplayloop
+          pair: *pair
           summary: Something on the standby keeps deleting keys that the synchronizer has repaired.
           description: >-
             The synchronizer's log names the keys and the likely cause. Usually a controller, an operator or a GitOps
@@ -176,6 +205,7 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncprimaryunreachable
+          pair: *pair
           summary: The primary's etcd does not answer the monitor.
           description: >-
             If the primary is down for its users too, decide whether to fail over (etcd-sync failover, docs/runbook.md).
@@ -188,6 +218,7 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncstandbyunreachable
+          pair: *pair
           summary: The standby's etcd does not answer the monitor.
           description: >-
             The monitor's dashboard shows the error. Run etcdctl endpoint health --cluster. If the whole etcd is down,
@@ -201,6 +232,7 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncmembersdisagree
+          pair: *pair
           summary: The members of the {{ $labels.side }}'s etcd hold different data.
           description: >-
             Each client, including the synchronizer, sees only the data of the member that it is connected to. The
@@ -217,6 +249,7 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsynccertificateexpires
+          pair: *pair
           summary: A certificate for the primary's or the standby's etcd expires within 14 days.
           description: >-
             The label "side" names the cluster. When the certificate expires, synchronization stops. If it is the
@@ -231,6 +264,7 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncoldprimarywrites
+          pair: *pair
           summary: This cluster was promoted, but the old primary is still written to.
           description: >-
             Two clusters manage the same machines, and writes to the old primary do not reach this cluster. Find out
@@ -246,6 +280,7 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncholdsleft
+          pair: *pair
           summary: This cluster was promoted, but its controllers are still held and do not run.
           description: >-
             The promotion was interrupted before it released the holds. Run the same command again, or etcd-sync
@@ -261,6 +296,7 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncnostandby
+          pair: *pair
           summary: This cluster was promoted more than a day ago, and no standby follows it.
           description: >-
             No standby protects this cluster against the next disaster. Run etcd-sync status, which shows how to make
@@ -272,6 +308,7 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncrunopen
+          pair: *pair
           summary: A switchover, failover or rejoin started more than 30 minutes ago and is not finished.
           description: >-
             etcd-sync journal shows where the run stopped and why. To continue, run the same command again. To abandon
@@ -283,6 +320,7 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncmonitorabsent
+          pair: *pair
           summary: Prometheus gets no metrics from etcd-sync-monitor, so the other alerts of this link do not work.
           description: >-
             Check that the Deployment etcd-sync-monitor is running (kubectl get pods -n cpaas-system) and that its
@@ -297,6 +335,7 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncdaemonabsent
+          pair: *pair
           summary: Prometheus gets no metrics from etcd-sync.
           description: >-
             Check that the pods are running (kubectl get pods -n cpaas-system -l app=etcd-sync). If EtcdSyncNoLeader
@@ -313,6 +352,7 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncdrillfails
+          pair: *pair
           summary: The last drill (a rehearsal of a switch) failed.
           description: >-
             A real failover might fail for the same reason. Read the report (kubectl logs -n cpaas-system -l
@@ -329,6 +369,7 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncjobstopped
+          pair: *pair
           summary: A drill, or the renewal of the copied certificates, has not succeeded for 8 days.
           description: >-
             The label "cronjob" names the CronJob. It is suspended, its pods cannot start, or it fails every time. Run

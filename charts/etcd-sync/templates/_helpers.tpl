@@ -167,6 +167,12 @@ true{{ end }}
       "rules-file" (printf "%s/rules" $files)
       "check-interval" (printf "%dm" (int .Values.monitor_check_interval))
       "primary-endpoints" (splitList "," (include "etcd-sync.primaryEndpoints" .)) -}}
+{{- /* A site may have a name that the programs do not accept. They show its address then. */ -}}
+{{- range $name, $_ := .Values.sites }}
+{{- $flag := ternary "standby-name" "primary-name" (eq $name $.Values.site) }}
+{{- $isValid := and (regexMatch "^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$" $name) (not (has $name (list "primary" "standby" "clusterpedia"))) }}
+{{- if and $isValid (not (hasKey ($.Values.config | default dict) $flag)) }}{{ $_ := set $config $flag $name }}{{ end }}
+{{- end }}
 {{- if .Values.workload_clusters }}{{ $_ := set $config "workload-clusters" true }}{{ end -}}
 {{- if .Values.standby.secret }}
 {{- $_ := set $config "standby-cacert" (printf "%s/standby/ca.crt" $files) }}

@@ -531,3 +531,26 @@ tests:
       - { expr: *firing, eval_time: 9m, exp_samples: [] }
       - { expr: *firing, eval_time: 11m, exp_samples: [{ labels: '{alertname="EtcdSyncUndoLogFull"}', value: 1 }] }
       - { expr: *firing, eval_time: 30m, exp_samples: [] }
+
+  - name: a pair that is not protected fires, with its state and its sites
+    interval: 30s
+    input_series: [
+      { series: 'etcd_sync_monitor_protected{namespace="dr"}', values: '1x19 0x220' },
+      { series: 'etcd_sync_monitor_pair_info{namespace="dr",state="replicating",source="site-a",target="site-b"}', values: '1x240' },
+      *verdicts, *is_standby, *is_primary, *leader, *role_a,
+    ]
+    promql_expr_test:
+      - { expr: *firing, eval_time: 15m, exp_samples: [] }
+      - { expr: *firing, eval_time: 25m, exp_samples: [{ labels: '{alertname="EtcdSyncNotProtected"}', value: 1 }] }
+    alert_rule_test:
+      - alertname: EtcdSyncNotProtected
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: { namespace: dr, severity: warning }
+            exp_annotations:
+              runbook_url: docs/metrics.md#etcdsyncnotprotected
+              pair: "replicating: link from site-a to site-b"
+              summary: The pair is not protected, so a disaster now could lose data or leave no cluster to take over.
+              description: >-
+                The annotation "pair" names the state, such as two-primaries or promoted. Run etcd-sync status, which explains
+                it and prints the next command. The other alerts of this link give the details of some states.

@@ -25,7 +25,7 @@ impl Write for Stderr {
         if *IS_CONNECTED {
             io::stderr().write_all(&with_priority(self.0, lines))?;
         } else {
-            io::stderr().write_all(lines)?;
+            crate::countdown::while_hidden(|| io::stderr().write_all(lines))?;
         }
         Ok(lines.len())
     }

@@ -31,12 +31,15 @@
 pub mod clock;
 pub mod color;
 pub mod config;
+pub mod countdown;
 pub mod flags;
 pub mod help;
 pub mod input;
+pub mod interrupt;
 mod journald;
 pub mod logging;
 pub mod metrics;
+mod notes;
 pub mod pem;
 mod program;
 pub mod progress;

@@ -12,6 +12,7 @@ use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::journald;
+use crate::notes::Notes;
 use crate::traces::SPANS;
 
 /// The tracing target of per-key log lines.
@@ -62,12 +63,14 @@ pub struct LogConfig {
     pub detail: bool,
     /// Targets that are logged only when the level is debug or trace.
     pub debug_only: &'static [&'static str],
+    /// Text lines are notes for the person who runs a command, without a time or a level.
+    pub as_notes: bool,
 }
 
 impl From<LogArgs> for LogConfig {
     fn from(args: LogArgs) -> Self {
         let level = args.log_level.unwrap_or(LogLevel::Info);
-        LogConfig { format: args.log_format, level, detail: false, debug_only: &[] }
+        LogConfig { format: args.log_format, level, detail: false, debug_only: &[], as_notes: false }
     }
 }
 
@@ -96,7 +99,7 @@ fn subscriber<W>(config: LogConfig, color: bool, writer: W) -> impl Subscriber +
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
-    let LogConfig { format, level, detail, debug_only } = config;
+    let LogConfig { format, level, detail, debug_only, as_notes } = config;
     let level = match level {
         LogLevel::Error => LevelFilter::ERROR,
         LogLevel::Warn => LevelFilter::WARN,
@@ -118,6 +121,7 @@ where
         .with_target(DETAIL, keys);
     let lines = tracing_subscriber::fmt::layer().with_writer(writer);
     let lines = match format {
+        LogFormat::Text if as_notes => lines.with_ansi(false).event_format(Notes).boxed(),
         LogFormat::Text => lines.with_ansi(color).with_target(false).boxed(),
         LogFormat::Json => {
             lines.json().flatten_event(true).with_target(false).with_current_span(false).with_span_list(false).boxed()
@@ -149,7 +153,7 @@ mod tests {
     fn lines(format: LogFormat, level: LogLevel, detail: bool, emit: impl FnOnce()) -> String {
         let buffer = Buffer::default();
         let writer = buffer.clone();
-        let config = LogConfig { format, level, detail, debug_only: &["endpoints"] };
+        let config = LogConfig { format, level, detail, debug_only: &["endpoints"], as_notes: false };
         tracing::subscriber::with_default(subscriber(config, false, move || writer.clone()), emit);
         let bytes = buffer.0.lock().unwrap().clone();
         String::from_utf8(bytes).unwrap()

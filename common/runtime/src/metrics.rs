@@ -62,6 +62,15 @@ impl Registry {
     }
 }
 
+/// Renders a gauge with the value 1, whose labels may change between scrapes. A [`Registry`] would keep the old series.
+pub fn info_metric(name: &'static str, help: &'static str, labels: &[(&'static str, &str)]) -> String {
+    let recorder = PrometheusBuilder::new().build_recorder();
+    recorder.describe_gauge(name.into(), None, help.into());
+    let labels: Vec<Label> = labels.iter().map(|(name, value)| Label::new(*name, (*value).to_owned())).collect();
+    recorder.register_gauge(&Key::from_parts(name, labels), &METADATA).set(1.0);
+    recorder.handle().render()
+}
+
 fn key(name: &'static str, labels: &[(&'static str, &'static str)]) -> Key {
     let labels: Vec<Label> = labels.iter().map(|(name, value)| Label::new(*name, *value)).collect();
     Key::from_parts(name, labels)

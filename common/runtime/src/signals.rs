@@ -12,9 +12,16 @@ const SIGNALS: [Signal; 2] = [Signal::SIGTERM, Signal::SIGINT];
 /// Set by the signal handler itself. Tokio reports a signal later, when the process may already have been replaced.
 static RECEIVED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 
+static ARE_RECORDED: AtomicBool = AtomicBool::new(false);
+
 /// Records the signals from now on. They no longer end the process.
 pub(crate) fn record() -> io::Result<()> {
+    ARE_RECORDED.store(true, Ordering::SeqCst);
     SIGNALS.into_iter().try_for_each(|signal| flag::register(signal as i32, Arc::clone(&RECEIVED)).map(drop))
+}
+
+pub(crate) fn are_recorded() -> bool {
+    ARE_RECORDED.load(Ordering::SeqCst)
 }
 
 pub(crate) fn was_received() -> bool {

@@ -46,7 +46,7 @@ impl Write for Stdout {
 /// Writes text to stdout. [`exit_code`] reports a failure.
 pub fn print(text: &str) {
     let _lock = io::stdout().lock();
-    if let Err(error) = Stdout.write_all(text.as_bytes()) {
+    if let Err(error) = crate::countdown::while_hidden(|| Stdout.write_all(text.as_bytes())) {
         record_failure(&error);
     }
 }

@@ -7,7 +7,8 @@ use common_kms::{Encryption, EncryptionError};
 use common_runtime::config::{ConfigError, Environment};
 use common_runtime::logging::LogConfig;
 use common_runtime::{Program, Restart};
-use etcd_sync_core::link::side::{Direction, Side};
+use etcd_sync_core::link::side::{Direction, Side, Sides};
+use etcd_sync_core::link::site_names::SiteNames;
 use etcd_sync_core::scope::{Scope, ScopeConfig, ScopeError};
 
 use crate::api_servers::{self, ApiServers};
@@ -58,6 +59,10 @@ impl NeedsEtcd {
 impl Config {
     /// Validates the flags. `environment` describes the cluster that the program runs in.
     pub fn new(global: GlobalArgs, needs: NeedsEtcd, environment: &Environment) -> Result<Self, ConfigError> {
+        if global.primary_name.is_some() && global.primary_name == global.standby_name {
+            let problem = "it must differ from --primary-name".to_owned();
+            return Err(ConfigError::Value { origin: "--standby-name".to_owned(), problem });
+        }
         let profiles = global.scope.profiles_file.as_deref().map(profiles_file::read).transpose()?.unwrap_or_default();
         let path = global.scope.rules_file.clone();
         let flags = ScopeConfig { profiles, ..global.scope.into() };
@@ -69,11 +74,13 @@ impl Config {
         let scope = rules_file.as_ref().map_or(Ok(scope), RulesFile::scope)?;
         let proxy = global.primary_proxy.proxy()?;
         let primary = Connection::new(Side::Primary, global.primary.into(), needs.primary, environment)?
+            .with_name(global.primary_name)
             .with_compression(global.primary_compression)
             .with_range_stream(global.range_stream)
             .with_quota(global.quota_backend_bytes)
             .with_proxy(proxy.clone());
         let standby = Connection::new(Side::Standby, global.standby.into(), needs.standby, environment)?
+            .with_name(global.standby_name)
             .with_range_stream(global.range_stream)
             .with_quota(global.quota_backend_bytes);
         let state_folder = state_folder(environment);
@@ -122,6 +129,26 @@ impl Config {
         }
         std::mem::swap(&mut self.primary.compression, &mut self.standby.compression);
         self.reversed()
+    }
+
+    pub fn connection(&self, side: Side) -> &Connection {
+        match side {
+            Side::Primary => &self.primary,
+            Side::Standby => &self.standby,
+        }
+    }
+
+    pub fn names(&self) -> SiteNames {
+        Sides { primary: &self.primary, standby: &self.standby }.map(|cluster| cluster.name().map(str::to_owned))
+    }
+
+    pub fn with_names(self, SiteNames { primary, standby }: SiteNames) -> Self {
+        Config { primary: self.primary.with_name(primary), standby: self.standby.with_name(standby), ..self }
+    }
+
+    /// The [label](Connection::label) of each cluster.
+    pub fn labels(&self) -> Sides<String> {
+        Sides { primary: self.primary.label(), standby: self.standby.label() }
     }
 
     /// The primary's configured etcd endpoints, and the URL of its API server.

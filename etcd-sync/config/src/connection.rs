@@ -13,7 +13,7 @@ use crate::args::{CompressionArg, ConnectionArgs, RangeStreamArg};
 use crate::environment::ETCDCTL_ENDPOINTS;
 use crate::member_file::MemberFile;
 use crate::member_record::KnownMembers;
-use crate::options::{options, reversed_labels};
+use crate::options::{labels, options};
 use crate::sources::SOURCES;
 
 #[derive(Clone, Debug)]
@@ -21,6 +21,7 @@ pub struct Connection {
     side: Side,
     /// The side whose flags describe this cluster.
     flag_side: Side,
+    name: Option<String>,
     flags: ConnectionArgs,
     pub(crate) compression: Compression,
     range_stream: bool,
@@ -68,6 +69,7 @@ impl Connection {
         Ok(Connection {
             side,
             flag_side: side,
+            name: None,
             flags,
             compression: Compression::None,
             range_stream: true,
@@ -75,6 +77,10 @@ impl Connection {
             proxy: None,
             member_record: None,
         })
+    }
+
+    pub(crate) fn with_name(self, name: Option<String>) -> Connection {
+        Connection { name, ..self }
     }
 
     pub(crate) fn with_compression(self, wanted: CompressionArg) -> Connection {
@@ -140,12 +146,19 @@ impl Connection {
         &self.flags.endpoints
     }
 
+    pub fn name(&self) -> Option<&str> {
+        self.name.as_deref()
+    }
+
+    /// The cluster as messages call it: by its name, or else by its first endpoint.
+    pub fn label(&self) -> String {
+        self.name.as_ref().or(self.flags.endpoints.first()).cloned().unwrap_or_default()
+    }
+
     pub fn options(&self) -> Options {
         let ConnectionArgs { endpoints, cacert, cert, key, user, password_file, server_name } = self.flags.clone();
         let mut options = options(self.side, endpoints);
-        if self.side != self.flag_side {
-            options.labels = reversed_labels(self.side);
-        }
+        options.labels = labels(self.side, self.flag_side, self.name());
         if cacert.is_some() || cert.is_some() {
             options.tls = Some(TlsFiles { ca: cacert, cert, key });
         }

@@ -254,6 +254,7 @@ pub const FILE_KEYS: &[&str] = &[
     "unproved-versions",
     "until",
     "v",
+    "verbose",
     "without-primary",
     "worker-number",
     "workload-clusters",

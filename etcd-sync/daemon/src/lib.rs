@@ -66,6 +66,7 @@ use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::paused::Served;
+use etcd_sync_core::link::site_names::SiteNames;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_inspect::roles::DirectedConfig;
@@ -101,6 +102,8 @@ struct Daemon {
     /// The primary's client, which each session replaces.
     primary: Etcd,
     primary_connection: Connection,
+    /// The names that this replica stores while it leads.
+    site_names: SiteNames,
     standby: Etcd,
     api_servers: ApiServers,
     /// The Kubernetes Lease that names the leader.
@@ -236,6 +239,7 @@ fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdo
         run,
         primary,
         primary_connection: config.primary.clone(),
+        site_names: config.names(),
         standby,
         api_servers: config.api_servers.for_daemon(),
         lease: None,

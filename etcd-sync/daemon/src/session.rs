@@ -16,6 +16,7 @@ use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_inspect::apiserver::standby_served_versions;
 use etcd_sync_inspect::overwrites;
+use etcd_sync_inspect::site_names;
 use etcd_sync_inspect::start::gather;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::skew::SkewReader;
@@ -209,6 +210,9 @@ impl Daemon {
                 passed = self.preflight(read, first) => passed?,
             }
         }
+        let clusters = Sides { primary: &primary, standby: &self.standby };
+        let names = site_names::for_leader(&self.site_names, clusters, &self.keys, self.primary_connection.endpoints());
+        self.site_names = Box::pin(names).await.map_err(Outcome::Failed)?;
         let addresses = self.primary_addresses();
         tokio::select! {
             () = stop.requested() => return Err(Outcome::Stopped),
@@ -256,6 +260,8 @@ impl Daemon {
             members: Vec::new(),
             is_balanced: false,
             earlier: Vec::new(),
+            primary_name: self.site_names.primary.clone(),
+            standby_name: self.site_names.standby.clone(),
         }
     }
 

@@ -18,6 +18,7 @@ pub mod plan;
 pub mod reconnect;
 pub mod roles;
 pub mod saved;
+pub mod site_names;
 pub mod situation;
 pub mod start;
 pub mod verdict;

@@ -20,6 +20,8 @@ use tracing::info;
 use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
 
+use crate::site_names::with_stored_names;
+
 /// How often the roles are polled.
 const INTERVAL: Duration = Duration::from_secs(2);
 
@@ -36,14 +38,14 @@ pub struct Observation {
     pub roles: Roles,
     /// `None` if the cluster could not be read.
     pub clusters: Sides<Option<ClusterRecord>>,
-    endpoints: Sides<String>,
+    labels: Sides<String>,
     errors: Sides<Option<String>>,
 }
 
 impl Observation {
     /// Two lines that name the clusters and their roles.
     pub fn text(&self) -> String {
-        self.roles.text(&self.endpoints)
+        self.roles.text(&self.labels)
     }
 
     /// The role of a cluster. `None` if it could not be read.
@@ -53,7 +55,7 @@ impl Observation {
 
     /// The reason why a synchronizer waits, with the errors of the clusters that do not answer.
     pub fn pause_text(&self) -> Option<String> {
-        let reason = self.roles.pause_text(&self.endpoints)?;
+        let reason = self.roles.pause_text(&self.labels)?;
         Some(self.errors().map_or_else(|| reason.clone(), |errors| format!("{reason}. {errors}")))
     }
 
@@ -66,7 +68,7 @@ impl Observation {
     /// The errors of the clusters that do not answer. `None`: both answer.
     pub fn errors(&self) -> Option<String> {
         let errors = Side::BOTH.into_iter().filter_map(|side| {
-            Some(format!("Cannot read {}: {}", self.endpoints.get(side), self.errors.get(side).as_ref()?))
+            Some(format!("Cannot read {}: {}", self.labels.get(side), self.errors.get(side).as_ref()?))
         });
         errors.reduce(|first, second| format!("{first}. {second}"))
     }
@@ -133,6 +135,7 @@ pub async fn follow(
     stop: Shutdown,
     select: fn(Roles, Option<Direction>) -> Option<Direction>,
 ) -> Result<DirectedConfig, Error> {
+    let config = Box::pin(with_stored_names(config)).await;
     if !config.follow_roles {
         return Ok(DirectedConfig { stop: reload::on_new_rules(&config, stop), config, roles: None, is_idle: false });
     }
@@ -141,8 +144,8 @@ pub async fn follow(
     let current = select(first, None);
     let config = config.with_direction(first.direction);
     if current.is_some() {
-        let primary = config.primary.endpoints().join(",");
-        let standby = config.standby.endpoints().join(",");
+        let primary = full_label(&config.primary);
+        let standby = full_label(&config.standby);
         info!(primary, standby, "following the roles of the clusters");
     }
     let roles = Some(observed.clone());
@@ -172,6 +175,11 @@ async fn poll(config: &Config, is_idle: impl Fn(Roles) -> bool) -> Result<watch:
     Ok(receiver)
 }
 
+/// The name of a cluster, or else all its endpoints.
+fn full_label(cluster: &Connection) -> String {
+    cluster.name().map_or_else(|| cluster.endpoints().join(","), str::to_owned)
+}
+
 /// Whether the clients log while they read.
 #[derive(Clone, Copy)]
 enum Logging {
@@ -183,6 +191,7 @@ enum Logging {
 
 struct PairReader {
     clusters: Sides<ClusterReader>,
+    labels: Sides<String>,
     keys: StateKeys,
 }
 
@@ -190,17 +199,16 @@ impl PairReader {
     fn new(config: &Config, logging: Logging) -> Result<Self, Error> {
         let primary = ClusterReader::new(&config.primary, logging)?;
         let standby = ClusterReader::new(&config.standby, logging)?;
-        Ok(PairReader { clusters: Sides { primary, standby }, keys: StateKeys::new(&config.link) })
+        let labels = Sides { primary: &config.primary, standby: &config.standby }.map(full_label);
+        Ok(PairReader { clusters: Sides { primary, standby }, labels, keys: StateKeys::new(&config.link) })
     }
 
     async fn read(&mut self, limit: Duration) -> Observation {
         let Sides { primary, standby } = &mut self.clusters;
-        let endpoints =
-            Sides { primary: primary.options.endpoints.join(","), standby: standby.options.endpoints.join(",") };
         let (primary, standby) = tokio::join!(primary.read(&self.keys, limit), standby.read(&self.keys, limit));
         let errors = Sides { primary: primary.as_ref().err().cloned(), standby: standby.as_ref().err().cloned() };
         let clusters = Sides { primary: primary.ok(), standby: standby.ok() };
-        Observation { roles: decide(&clusters), clusters, endpoints, errors }
+        Observation { roles: decide(&clusters), clusters, labels: self.labels.clone(), errors }
     }
 }
 

@@ -15,6 +15,8 @@ pub struct Plan {
     pub reclaimed: String,
     /// The endpoints of the promoted cluster.
     pub lost: String,
+    /// The names of the demoted and of the promoted cluster.
+    pub names: [Option<String>; 2],
     /// The run whose promotion is overridden.
     pub run: String,
     /// The time of an earlier reclaim that is still in effect.
@@ -40,9 +42,16 @@ pub enum ReclaimRefusal {
 }
 
 impl Plan {
+    /// The demoted and the promoted cluster, each by its name or else by its endpoints.
+    pub fn labels(&self) -> [&str; 2] {
+        let [reclaimed, lost] = &self.names;
+        [reclaimed.as_ref().unwrap_or(&self.reclaimed), lost.as_ref().unwrap_or(&self.lost)]
+    }
+
     /// The loss and the effect, shown before the confirmation.
     pub fn text(&self) -> String {
-        let Plan { reclaimed, lost, run, .. } = self;
+        let [reclaimed, lost] = self.labels();
+        let run = &self.run;
         let loss = format!(
             "LOSS: everything that was written to {lost} since the switchover (run {run}). How much that is cannot be \
              known from here."
@@ -54,11 +63,11 @@ impl Plan {
 
     pub fn result_text(&self, palette: Palette) -> String {
         let status = match self.reclaimed_at_ms {
-            None => format!("{} is the primary again, and has no standby.", self.reclaimed),
+            None => format!("{} is the primary again, and has no standby.", self.labels()[0]),
             Some(at_ms) => format!(
                 "{} was already reclaimed at {}, so nothing was checked or changed. Do the steps below only if no \
                  other cluster was promoted since.",
-                self.reclaimed,
+                self.labels()[0],
                 moment(at_ms)
             ),
         };
@@ -78,7 +87,7 @@ impl Plan {
     }
 
     fn tasks(&self) -> Vec<ManualTask> {
-        let Plan { reclaimed, lost, .. } = self;
+        let [reclaimed, lost] = self.labels();
         let mut tasks = vec![
             ManualTask::urgent(format!("Start the API servers of {reclaimed} if they were stopped.")),
             ManualTask::urgent(format!("Point your domain and clients at the cluster of {reclaimed}.")),

@@ -17,6 +17,7 @@ use etcd_sync_core::scope::{Decision, Scope, content};
 use etcd_sync_state::saved::fingerprint;
 use serde::Serialize;
 
+use crate::text::{HOW_TO_LIST, counts_by_resource, is_counted};
 use crate::write_back::plan;
 
 /// The reason why nothing is restored.
@@ -42,6 +43,14 @@ pub enum RestoreRefusal {
         phase.name()
     )]
     Copying { phase: Phase },
+    #[error(
+        "these are writes that users lost in a switch, and a standby would not pass them on to its primary. To put \
+         them on the primary, run:\n  etcd-sync rewind restore --from {from}"
+    )]
+    LostWrites {
+        /// The value of `--from`, quoted for a shell.
+        from: String,
+    },
 }
 
 /// A saved key without its value.
@@ -212,17 +221,26 @@ impl Report {
         self.states.keys().all(|state| state.is_good())
     }
 
-    /// Renders at most `limit` keys of each state.
-    pub fn text(&self, limit: usize) -> String {
+    /// Renders at most `limit` keys of each state. Without a limit, a large report counts them by kind.
+    pub fn text(&self, scope: &Scope, limit: Option<usize>) -> String {
+        const INDENT: &str = "             ";
+        let all_keys = self.states.values().map(Vec::len).sum();
         let mut text = String::new();
+        let mut hint = "";
         for (state, keys) in &self.states {
             text.push_str(&format!("{:>9}  {}\n", keys.len(), state.text()));
-            let shown = limit.min(keys.len());
-            keys[..shown].iter().for_each(|key| text.push_str(&format!("             {key}\n")));
+            if is_counted(limit, all_keys, keys.len()) {
+                text += &counts_by_resource(scope, keys.iter().map(String::as_bytes), INDENT);
+                hint = HOW_TO_LIST;
+                continue;
+            }
+            let shown = limit.unwrap_or(usize::MAX).min(keys.len());
+            keys[..shown].iter().for_each(|key| text.push_str(&format!("{INDENT}{key}\n")));
             if keys.len() > shown {
-                text.push_str(&format!("             … and {} more (--limit 0 shows all)\n", keys.len() - shown));
+                text.push_str(&format!("{INDENT}… and {} more (--limit 0 shows all)\n", keys.len() - shown));
             }
         }
+        text += hint;
         if self.undecryptable > 0 {
             text.push_str(&format!(
                 "Note: {} of these cannot be decrypted, so the owners are unknown. If an object \

@@ -51,7 +51,7 @@ pub fn find(history: &History, scope: &Scope, keyring: &Keyring) -> Result<Vec<D
         created: HashMap::new(),
         edits: HashMap::new(),
     };
-    history.for_each_commit(|commit| commit.changes().for_each(|entry| finder.add(entry, &commit)))?;
+    history.for_each_visible_commit(|commit| commit.changes().for_each(|entry| finder.add(entry, &commit)))?;
     // An upgrade ends with an edit of a pending record, so the last edit of a deployed one has begun an uninstallation.
     let unfinished = finder.edits.into_values().filter(|edit| edit.was_deployed);
     finder.found.extend(unfinished.map(|edit| edit.deletion));

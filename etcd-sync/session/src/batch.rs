@@ -55,14 +55,16 @@ impl Write {
         }
     }
 
-    /// The entry for this write in a manifest. `put_kind` applies if the write has a value.
+    /// The entry for this write in a manifest. `put_kind` applies if the write has a value. A deletion with
+    /// [`ChangeKind::LeftScope`] stands for a put with a lease.
     fn change(&self, revision: PrimaryRevision, put_kind: ChangeKind) -> Change {
         let kind = match self {
             Write::Put { .. } | Write::Wait { .. } => put_kind,
             Write::Delete { .. } | Write::DeleteLive { .. } => ChangeKind::Deleted,
             Write::DeleteWaiting { .. } => ChangeKind::LeftScope,
         };
-        Change { revision: revision.get(), key: self.key().clone(), kind: kind.into(), ..Change::default() }
+        let is_leased = kind == ChangeKind::Deleted && put_kind == ChangeKind::LeftScope;
+        Change { revision: revision.get(), key: self.key().clone(), kind: kind.into(), is_leased, ..Change::default() }
     }
 
     fn into_version(self) -> Option<Version> {

@@ -26,11 +26,11 @@ use crate::commands::restore::flags::RestoreArgs;
 use crate::commands::revisions::flags::RevisionsArgs;
 use crate::commands::rewind::flags::RewindArgs;
 use crate::commands::sign::flags::SignArgs;
+use crate::commands::status::StatusArgs;
 use crate::commands::switchover::flags::SwitchoverArgs;
 use crate::commands::undo::flags::UndoArgs;
 use crate::commands::unlink::flags::UnlinkArgs;
 use crate::flags::confirm::ConfirmArgs;
-use crate::flags::output::OutputArgs;
 
 /// Keep a standby cluster's etcd ready to take over from the primary
 #[derive(Clone, Debug, Parser)]
@@ -56,10 +56,10 @@ pub enum CommandArgs {
     /// Copies the primary's data to the standby and keeps it up to date until the process is stopped. Several replicas
     /// may run; one of them is the leader.
     Run(RunArgs),
-    /// Show the replication state, lag and leader.
+    /// Show the state of the pair, and the next command.
     ///
-    /// Also shows anything that blocks replication.
-    Status(OutputArgs),
+    /// Also shows the direction, the lag, the last check, and anything that blocks replication.
+    Status(StatusArgs),
     /// Preview what a synchronization would change.
     ///
     /// Lists the keys that would be created, overwritten, deleted or left unchanged. Nothing is written.

@@ -50,7 +50,10 @@ pub async fn apply_follow_roles(Invocation { config, mut command }: Invocation) 
         return Ok(Invocation { config, command });
     };
     let observed = observe(&config, &command).await?;
-    eprintln!("{}", observed.text());
+    // `status` starts with the state, and shows the direction below it.
+    if !matches!(command, CommandConfig::Status(_)) {
+        eprint!("{}", observed.text());
+    }
     let direction = direction(&config, &command, &observed.roles, purpose).await?;
     if direction == Direction::Reversed {
         for notice in reverse_settings(&config, &mut command).await? {

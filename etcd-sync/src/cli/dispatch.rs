@@ -3,7 +3,9 @@
 use std::future::ready;
 use std::pin::Pin;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
+use common_runtime::interrupt;
+use etcd_sync_inspect::site_names::with_stored_names;
 use etcd_sync_inspect::situation::Observer;
 use futures_util::TryFutureExt;
 
@@ -13,7 +15,14 @@ use crate::output::{Ending, Outcome, Reporter};
 use crate::{advice, commands};
 
 /// Runs the command, and reports its ending with the advised next step.
-pub async fn dispatch(invocation: Invocation, reporter: Reporter) -> Result<Outcome> {
+pub async fn dispatch(mut invocation: Invocation, reporter: Reporter) -> Result<Outcome> {
+    if let Some(note) = invocation.command.first_interrupt_note() {
+        interrupt::set_note(note);
+        interrupt::print_note_on_signal().context("cannot listen for signals")?;
+    }
+    if invocation.command.names_clusters() {
+        invocation.config = Box::pin(with_stored_names(invocation.config)).await;
+    }
     let invocation = match Box::pin(apply_follow_roles(invocation)).await {
         Ok(invocation) => invocation,
         Err(error) => return reporter.finish(error.into(), ready(None)).await,
@@ -44,7 +53,7 @@ fn without_report(command: impl Future<Output = Result<Outcome>> + 'static) -> R
 fn command(Invocation { config, command }: Invocation) -> Running {
     match command {
         CommandConfig::Run(run) => without_report(commands::run::run(config, run)),
-        CommandConfig::Status(_) => Box::pin(commands::status::run(config)),
+        CommandConfig::Status(status) => Box::pin(commands::status::run(config, status)),
         CommandConfig::Plan(plan) => Box::pin(commands::plan::run(config, plan)),
         CommandConfig::Check(check) => Box::pin(commands::check::run(config, check)),
         CommandConfig::Preflight(preflight) => Box::pin(commands::preflight::run(config, preflight)),

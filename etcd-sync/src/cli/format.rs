@@ -61,7 +61,7 @@ impl CommandConfig {
             C::Restore(restore) => restore.confirm.output,
             C::Revisions(revisions) => revisions.output,
             C::Rewind(rewind) => rewind.output(),
-            C::Status(status) => status.output,
+            C::Status(status) => status.output.output,
             C::Switchover(switchover) => switchover.procedure.confirm.output,
             C::Undo(undo) => undo.confirm.output,
             C::Unlink(unlink) => unlink.confirm.output,

@@ -3,6 +3,8 @@
 
 use common_runtime::help::{Help, Page};
 
+use super::topics::TOPICS;
+
 /// The help of `etcd-sync`.
 pub const HELP: Help = Help {
     groups: &[
@@ -13,6 +15,7 @@ pub const HELP: Help = Help {
         ("Setup commands", &["run", "config", "completion"]),
     ],
     shared_headings: &["Preflight", "DNS", "Restarts"],
+    topics: TOPICS,
     pages: PAGES,
 };
 

@@ -1,5 +1,7 @@
 //! A validated command line.
 
+use std::io::IsTerminal;
+
 use common_runtime::config::{ConfigError, Environment};
 use common_runtime::logging::LogLevel;
 use etcd_sync_config::host::load_settings;
@@ -30,17 +32,18 @@ use crate::commands::restore::flags::RestoreConfig;
 use crate::commands::revisions::flags::RevisionsArgs;
 use crate::commands::rewind::flags::RewindArgs;
 use crate::commands::sign::flags::SignArgs;
+use crate::commands::status::StatusArgs;
 use crate::commands::switchover::flags::SwitchoverConfig;
 use crate::commands::undo::flags::UndoConfig;
 use crate::commands::unlink::flags::UnlinkArgs;
 use crate::flags::confirm::ConfirmArgs;
-use crate::flags::output::OutputArgs;
+use crate::output::PARTLY_DONE;
 
 /// A command with its validated settings.
 #[derive(Clone, Debug)]
 pub enum CommandConfig {
     Run(RunConfig),
-    Status(OutputArgs),
+    Status(StatusArgs),
     Plan(PlanArgs),
     Check(CheckArgs),
     Preflight(PreflightConfig),
@@ -93,6 +96,25 @@ impl CommandConfig {
             C::Rejoin(rejoin) => Purpose::Rejoin { switched_back: rejoin.switched_back },
             C::Journal(_) => Purpose::OpenRun,
         })
+    }
+
+    /// Whether the command reads the clusters' stored names for its messages. `run` does that by itself.
+    pub fn names_clusters(&self) -> bool {
+        let has_direction = self.purpose().is_some() || matches!(self, CommandConfig::Undo(_));
+        has_direction && !matches!(self, CommandConfig::Dns(_) | CommandConfig::RestartServices(_))
+    }
+
+    /// The note that Ctrl-C prints until a plan is confirmed. `None` for a program that no person runs.
+    pub fn first_interrupt_note(&self) -> Option<&'static str> {
+        use CommandConfig as C;
+        match self {
+            C::Run(_) | C::Bootstrap(_) | C::BeforeUninstall(_) | C::Sign(_) | C::Console => None,
+            // These change something without a confirmation.
+            C::Activate(_) | C::Config(_) => Some(PARTLY_DONE),
+            C::Journal(journal) if journal.abandon => Some(PARTLY_DONE),
+            C::Revisions(revisions) if revisions.prepare => Some(PARTLY_DONE),
+            _ => Some("This command has changed nothing."),
+        }
     }
 
     /// The name of a command whose refusals or errors can be caused by the state of the pair.
@@ -191,7 +213,11 @@ impl Invocation {
         // The progress lines of the synchronizer inside `rejoin` and `discard` would clutter their reports.
         let is_quiet = matches!(command, CommandConfig::Rejoin(_) | CommandConfig::Discard(_))
             && cli.global.log.log_level.is_none();
+        // A timestamped log line would break up the plan on an operator's screen.
+        let is_for_person = command.first_interrupt_note().is_some() && std::io::stderr().is_terminal();
+        let as_notes = is_for_person && cli.global.log.log_level.is_none();
         let mut config = Config::new(cli.global, needs, environment)?;
+        config.log.as_notes = as_notes;
         if is_quiet {
             config.log.level = LogLevel::Warn;
         }

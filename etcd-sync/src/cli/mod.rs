@@ -8,3 +8,4 @@ pub mod help;
 pub mod invocation;
 #[cfg(test)]
 mod tests;
+mod topics;

@@ -43,11 +43,13 @@ pub async fn run(config: Config, options: ConfirmArgs) -> Result<Ending> {
     let keys = keys_for_writes(&etcd, &StateKeys::new(&config.link)).await;
     let keys = keys.context("the standby's record cannot be read")?;
     let history = History { standby: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption };
-    change::run(&Repair { history }, options).await
+    change::run(&Repair { history, label: config.standby.label() }, options).await
 }
 
 struct Repair<'a> {
     history: History<'a>,
+    /// The standby, as messages call it.
+    label: String,
 }
 
 struct Facts {
@@ -78,7 +80,9 @@ impl Change for Repair<'_> {
 
     async fn question(&self, _: &mut Self::Facts, report: &RepairReport) -> Result<Option<Question>> {
         space::check(report.space.as_ref())?;
-        Ok((!report.found.is_empty()).then(|| Question::for_keys(report.found.len() as u64, "repair them")))
+        let question = Question::for_keys(report.found.len() as u64, "repair them");
+        let loss = "The changes that other clients made to these keys are reverted.";
+        Ok((!report.found.is_empty()).then(|| question.changing(&self.label, loss)))
     }
 
     async fn execute(&self, Facts { scan, .. }: Facts, report: &mut RepairReport) -> Result<Outcome> {

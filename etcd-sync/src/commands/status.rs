@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use clap::Args;
 use common_runtime::clock::now_ms;
+use common_runtime::flags::Switch;
 use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
@@ -29,13 +31,26 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::executor::volumes::standby_pods;
+use crate::flags::output::OutputArgs;
 use crate::output::{Ending, Outcome, Report, palette, to_json};
 
 /// The timeout for reading the primary, so that an outage does not delay the report.
 const PRIMARY_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// `etcd-sync status`.
+#[derive(Clone, Copy, Debug, Args)]
+#[command(next_help_heading = "Output")]
+pub struct StatusArgs {
+    #[command(flatten)]
+    pub output: OutputArgs,
+
+    /// Also show epochs, cluster IDs and revisions
+    #[arg(long, switch = false)]
+    pub verbose: bool,
+}
+
 /// Reports the link's status. Exits with code 1 unless it is replicating.
-pub async fn run(config: Config) -> Result<Ending> {
+pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
     let pair = Pair::new(&config)?;
     let record = read_snapshot(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let checkpoint = record.checkpoint.get()?;
@@ -91,13 +106,12 @@ pub async fn run(config: Config) -> Result<Ending> {
         last_check: verdict,
         primary,
         demoted_source,
-        stalled: record.primary_contact.as_ref().is_some_and(|contact| contact.stalled),
-        contact_ms: record.primary_contact.as_ref().map(|contact| contact.at_ms),
+        contact: record.primary_contact,
         standby_revision: record.revision,
         now_ms: now_ms(),
     };
     let outcome = Outcome::success_if(status.is_replicating());
-    Ok(Ending::new(StatusReport { status, advice, volume_pods, hook }, Ok(outcome)))
+    Ok(Ending::new(StatusReport { status, advice, volume_pods, hook, is_verbose: options.verbose }, Ok(outcome)))
 }
 
 /// Reads the primary's position and, for a standby, whether that primary was demoted.
@@ -123,17 +137,17 @@ struct StatusReport {
     /// The pods that run on the standby with a waiting volume.
     volume_pods: VolumePods,
     hook: Option<Result<HookRecord, BadRecord>>,
+    is_verbose: bool,
 }
 
 impl Report for StatusReport {
     fn text(&self) -> String {
-        let mut text = format!("{}\n", self.status.table(palette()));
+        let mut text = self.status.text(&self.advice, self.is_verbose, palette());
         match &self.hook {
             Some(Ok(hook)) => text += &wrap(&hook.text(self.status.now_ms), "", ""),
             Some(Err(error)) => text += &wrap(&error.to_string(), "WARNING: ", "         "),
             None => {}
         }
-        text += &self.advice.text();
         if !self.volume_pods.is_empty() {
             text += &wrap(&volumes::standby_summary(&self.volume_pods), "WARNING: ", "         ");
             text += &format!("         -> {}\n", volumes::standby_remedy(&self.volume_pods));

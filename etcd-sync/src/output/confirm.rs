@@ -3,9 +3,15 @@
 use std::io::{IsTerminal, Write};
 
 use anyhow::{Context, Result};
+use common_runtime::interrupt;
+use common_text::wrap;
 
 use super::{Reporter, refuse};
 use crate::flags::confirm::ConfirmArgs;
+
+/// The note that Ctrl-C prints once a command without a journal has begun its changes.
+pub const PARTLY_DONE: &str =
+    "Some of the changes may be made. Run the same command again: it finds out what is left, and continues.";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Confirmation {
@@ -58,6 +64,16 @@ impl Question {
         let prompt = format!("Type the number of keys ({count}) to {action}, or press Enter to cancel: ");
         Question { prompt, expected: count.to_string() }
     }
+
+    /// Repeats which cluster is changed and what is lost, because the plan may have scrolled out of sight.
+    pub fn changing(self, cluster: &str, loss: &str) -> Question {
+        self.after(&format!("This changes {cluster}. {loss}"))
+    }
+
+    /// Puts a paragraph before the prompt.
+    pub fn after(self, paragraph: &str) -> Question {
+        Question { prompt: wrap(paragraph, "", "") + &self.prompt, ..self }
+    }
 }
 
 impl ConfirmArgs {
@@ -66,13 +82,13 @@ impl ConfirmArgs {
         confirm(prompt, expected, self.yes)
     }
 
-    /// Asks the operator to confirm an action on `count` keys, such as `delete them`.
-    pub fn ask_count(self, count: u64, action: &str) -> Result<Confirmation> {
-        self.ask_question(&Question::for_keys(count, action))
-    }
-
+    /// Asks for the confirmation of a plan. The command's changes follow it.
     pub fn ask_question(self, question: &Question) -> Result<Confirmation> {
-        self.ask(&question.prompt, &question.expected)
+        let confirmation = self.ask(&question.prompt, &question.expected)?;
+        if confirmation == Confirmation::Yes {
+            interrupt::set_note(PARTLY_DONE);
+        }
+        Ok(confirmation)
     }
 }
 

@@ -8,7 +8,7 @@ mod ending;
 mod refusal;
 mod reporter;
 
-pub use confirm::{Confirmation, Question, Unconfirmed, confirm};
+pub use confirm::{Confirmation, PARTLY_DONE, Question, Unconfirmed, confirm};
 pub use ending::{Ending, Outcome, Report, SetOnFailure, to_json};
 pub use refusal::{OnRefusal, Refused, is_refusal, refuse};
 pub use reporter::{Reporter, announce_values_on_stdout, instruct, palette, print, remark, show};

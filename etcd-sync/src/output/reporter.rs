@@ -147,5 +147,5 @@ pub fn palette() -> Palette {
 
 fn write_to_stderr(text: &str) {
     // A failure cannot be reported anywhere, and must not interrupt the command.
-    let _ = std::io::stderr().write_all(text.as_bytes());
+    let _ = common_runtime::countdown::while_hidden(|| std::io::stderr().write_all(text.as_bytes()));
 }

@@ -38,6 +38,9 @@ pub struct Entry {
     /// See [`crate::Change::is_damaged`].
     #[prost(bool, tag = "5")]
     pub is_damaged: bool,
+    /// See [`crate::Change::is_leased`].
+    #[prost(bool, tag = "6")]
+    pub is_leased: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]

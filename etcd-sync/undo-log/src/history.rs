@@ -1,13 +1,13 @@
 //! Reads the undo log across the ends of its spans.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::revision::PrimaryRevision;
 
-use crate::entry::Commit;
+use crate::entry::{Commit, EntryKind};
 use crate::log::{Damaged, UndoLog};
 use crate::moment::Moment;
 use crate::replay::{EarlierValue, Replay};
@@ -108,6 +108,27 @@ impl History {
     /// Passes each commit to `each`, oldest first.
     pub fn for_each_commit(&self, mut each: impl FnMut(Commit)) -> Result<(), Damaged> {
         self.parts.iter().try_for_each(|part| part.log.for_each_commit(&mut each))
+    }
+
+    /// Like [`Self::for_each_commit`], without the entries that only look like deletions of synchronized keys: a put
+    /// with a lease, and the deletion of a key that the standby never had, as when its lease ends.
+    pub fn for_each_visible_commit(&self, mut each: impl FnMut(Commit)) -> Result<(), Damaged> {
+        // Another client may have deleted a copy before the primary's deletion arrived.
+        let mut changed_by_others = BTreeSet::new();
+        self.for_each_commit(|mut commit| {
+            commit.entries.retain(|entry| match entry.kind() {
+                EntryKind::Foreign => {
+                    changed_by_others.insert(entry.key.to_vec());
+                    true
+                }
+                EntryKind::Deleted => {
+                    let had_copy = entry.previous.is_some() || entry.is_damaged;
+                    !entry.is_leased && (changed_by_others.remove(&entry.key[..]) || had_copy)
+                }
+                _ => true,
+            });
+            each(commit);
+        })
     }
 
     /// The gaps, oldest first.

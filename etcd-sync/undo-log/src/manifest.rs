@@ -41,6 +41,9 @@ pub struct Change {
     /// The standby's copy was known to differ from the primary's previous value.
     #[prost(bool, tag = "5")]
     pub is_damaged: bool,
+    /// The primary has put the key with a lease. The standby deletes its copy, but the primary has deleted nothing.
+    #[prost(bool, tag = "6")]
+    pub is_leased: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]

@@ -339,6 +339,7 @@ impl Recorder {
                 revision: 0,
                 previous,
                 is_damaged: self.had_paused_kinds,
+                is_leased: false,
             })
         });
         let after_ms = self.before_resync.map_or(0, |before| before.at_ms.get());
@@ -369,7 +370,7 @@ impl Recorder {
             let key = change.key.clone();
             let revision = change.revision;
             let is_damaged = change.is_damaged;
-            Entry { key, kind: kind.into(), revision, previous, is_damaged }
+            Entry { key, kind: kind.into(), revision, previous, is_damaged, is_leased: change.is_leased }
         });
         // A new session has no time for the changes of its backlog, but an earlier leader's last contact precedes them.
         let first = manifest.changes.first().map_or(0, |change| change.revision);

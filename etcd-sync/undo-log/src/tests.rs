@@ -10,7 +10,7 @@ const MINUTE_MS: u64 = 60_000;
 
 fn entry(key: &'static str, kind: EntryKind, revision: i64, previous: Option<&'static str>) -> Entry {
     let previous = previous.map(|value| Version { value: value.into(), is_waiting: false });
-    Entry { key: key.into(), kind: kind.into(), revision, previous, is_damaged: false }
+    Entry { key: key.into(), kind: kind.into(), revision, previous, ..Entry::default() }
 }
 
 /// A log that begins at revision 10 and time 1000. Each commit has the two times between which its change was made.

@@ -16,6 +16,7 @@ const PROGRAM: &str = "etcd-sync-agent";
 const HELP: Help = Help {
     groups: &[],
     shared_headings: &["Status", "Link", "Leader election"],
+    topics: &[],
     pages: &[Page {
         command: PROGRAM,
         own_headings: &[],

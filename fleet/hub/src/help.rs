@@ -6,6 +6,7 @@ use common_runtime::help::{Help, Page};
 pub const HELP: Help = Help {
     groups: &[("Commands", &["run", "check", "approve", "links"])],
     shared_headings: &["API server", "Tunnel", "Leader election"],
+    topics: &[],
     pages: &[
         Page {
             command: "etcd-sync-hub",

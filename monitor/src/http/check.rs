@@ -15,7 +15,7 @@ use common_http::response::{json, text};
 use common_text::style::Palette;
 use common_text::{UnixMs, moment};
 use etcd_sync_compare::check::{Replication, Report, SourceRole};
-use etcd_sync_state::situation;
+use etcd_sync_state::situation::{self, not_protected};
 use etcd_sync_state::verdict::{LastCheckJson, LastCheckSummary};
 use serde::Serialize;
 
@@ -45,7 +45,7 @@ struct CheckRequest {
 }
 
 /// Runs a comparison, or looks up the last one. Responds with 200 and a report, 503 and the reason if there is none, or
-/// 409 if `fail=1` is set and the clusters differ.
+/// 409 if `fail=1` is set and the clusters differ or the pair is not protected.
 pub async fn check(
     State(server): State<Arc<Server>>,
     Extension(authentication): Extension<Authentication>,
@@ -76,12 +76,22 @@ pub async fn check(
             None => return unavailable(&request, "the monitor is shutting down: try again in a moment"),
         }
     };
-    let status = if request.fail && !report.consistent() { StatusCode::CONFLICT } else { StatusCode::OK };
+    let is_running = report.replication() == Replication::Running;
+    let mut observed = server.board.last_observed().unwrap_or_default();
+    // The state may have changed between the last observation and this comparison.
+    if !request.last && is_running == observed.situation.is_some() {
+        observed = server.board.next_observed().await;
+    }
+    let Observed { source_role: source, situation, state, .. } = observed;
+    let warning = match &situation {
+        Some(situation) => situation.warning(Palette::PLAIN),
+        None if is_running || state.is_some() => String::new(),
+        None => not_protected("replication does not run, and the state is not known", Palette::PLAIN),
+    };
+    let is_healthy = report.consistent() && warning.is_empty();
+    let status = if request.fail && !is_healthy { StatusCode::CONFLICT } else { StatusCode::OK };
     let limit = request.limit.unwrap_or(usize::MAX);
     let more = if request.json { String::new() } else { truncation_hint(&request, &report, &url) };
-    let Observed { source_role: source, situation, .. } = server.board.last_observed().unwrap_or_default();
-    // Drop the advice if a new comparison shows running replication, because the advice is then outdated.
-    let situation = situation.filter(|_| request.last || report.replication() != Replication::Running);
     let scope = &server.config.shared.scope;
     let render = || {
         if request.json {
@@ -91,11 +101,11 @@ pub async fn check(
             let console = if report.is_paused() { console(&server) } else { String::new() };
             let text =
                 request.with_end_time(report.text_with_source(limit, &more, source.as_ref(), Palette::PLAIN), ended_ms);
-            Ok((text + &advice + &console).into_bytes())
+            Ok(format!("{warning}{text}{advice}{console}").into_bytes())
         }
     };
     // `last` is part of the cache key, because it adds the comparison's end time to the text.
-    let variant = format!("{more} {} {source:?} {situation:?}", request.last);
+    let variant = format!("{more} {} {warning} {source:?} {situation:?}", request.last);
     match server.report_caches[usize::from(authentication == Authentication::Authenticated)]
         .get((id, request.json, request.limit, variant), render)
         .await
@@ -178,8 +188,9 @@ fn unavailable_with_last_result(server: &Server, request: &CheckRequest, reason:
     }
     let demoted = demoted.map(|role| role.text(Palette::PLAIN)).unwrap_or_default();
     let last = last.map(|last| last.text(&format!("{url}/check?last=1"))).unwrap_or_default();
+    let warning = advice.map(|advice| advice.warning(Palette::PLAIN)).unwrap_or_default();
     let advice = advice.map(situation::Report::comments).unwrap_or_default();
-    text(status, format!("CANNOT TELL: {reason}\n{demoted}{last}{advice}{}", console(server)))
+    text(status, format!("{warning}CANNOT TELL: {reason}\n{demoted}{last}{advice}{}", console(server)))
 }
 
 /// The monitor's base URL, as the client requested it.

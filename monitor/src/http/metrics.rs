@@ -6,12 +6,12 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use common_runtime::clock::now_ms;
-use common_runtime::metrics::Registry;
+use common_runtime::metrics::{Registry, info_metric};
 use common_text::UnixMs;
 use etcd_sync_compare::check::ResourceCount;
 use etcd_sync_compat::output::MONITOR_PAUSED;
 use etcd_sync_config::certificates::ExpiryTimes;
-use etcd_sync_core::link::side::Side;
+use etcd_sync_core::link::side::{Side, Sides};
 
 use super::Server;
 use crate::board::StatusBoard;
@@ -34,6 +34,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("etcd_sync_monitor_checked_keys", "Keys compared by the last comparison"),
     ("etcd_sync_monitor_checks_total", "Comparisons, by outcome"),
     ("etcd_sync_monitor_last_success_timestamp_seconds", "When the last completed comparison ended"),
+    ("etcd_sync_monitor_protected", "1 while the standby follows the primary, and a recent check found no missing key"),
     ("etcd_sync_monitor_reachable", "1 while the cluster answers"),
     ("etcd_sync_monitor_followed", "1 while this cluster serves users and the other one is its standby"),
     ("etcd_sync_monitor_role", "1 for the standby's role: standby, primary, or none"),
@@ -123,6 +124,7 @@ impl Metrics {
             let has_role = standby.role.as_deref().unwrap_or("none") == role;
             self.0.gauge("etcd_sync_monitor_role", Some(("role", role)), known(has_role));
         }
+        self.0.gauge("etcd_sync_monitor_protected", None, f64::from(observed.protected == Some(true)));
         self.0.gauge("etcd_sync_monitor_followed", None, observed.followed.map_or(f64::NAN, f64::from));
         self.0.gauge("etcd_sync_monitor_leader", None, known(standby.leader.is_some()));
         for name in ["etcd_sync_monitor_paused", MONITOR_PAUSED.0] {
@@ -147,6 +149,13 @@ impl Metrics {
 /// `/metrics`, in Prometheus' text format.
 pub async fn metrics(State(server): State<Arc<Server>>) -> Response {
     let certificates = server.certificates.expiry_times().await;
-    let page = server.metrics.render(&server.board, certificates);
+    let Sides { primary, standby } = server.config.shared.labels();
+    let state = server.board.last_observed().and_then(|observed| observed.state).unwrap_or("unknown");
+    let pair = info_metric(
+        "etcd_sync_monitor_pair_info",
+        "1, with the state of the pair, and the name or endpoint of the link's source and target",
+        &[("state", state), ("source", &primary), ("target", &standby)],
+    );
+    let page = server.metrics.render(&server.board, certificates) + &pair;
     (StatusCode::OK, [("content-type", common_runtime::metrics::CONTENT_TYPE)], page).into_response()
 }

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use nix::pty::openpty;
+use nix::sys::signal::Signal;
 
 use crate::compare::await_true;
 use crate::daemon::clean_command;
@@ -78,6 +79,11 @@ impl Terminal {
 
     pub fn type_line(&mut self, line: &str) -> Result<()> {
         self.keyboard.write_all(format!("{line}\n").as_bytes()).context("type a line")
+    }
+
+    /// Sends the signal of Ctrl-C.
+    pub fn interrupt(&mut self) -> Result<()> {
+        self.process.signal(Signal::SIGINT)
     }
 
     pub fn has_ended(&mut self) -> Result<bool> {

@@ -254,10 +254,11 @@ impl Report {
 
     fn headline(&self, palette: Palette) -> String {
         let at = &self.at;
-        let verdict = if self.consistent() {
-            palette.paint(Tone::Good, "CONSISTENT")
-        } else {
-            palette.paint(Tone::Bad, "NOT CONSISTENT")
+        let verdict = match at.basis {
+            _ if !self.consistent() => palette.paint(Tone::Bad, "NOT CONSISTENT"),
+            // Both clusters may have changed since.
+            Basis::Promotion => "EQUAL AT THE PROMOTION".to_owned(),
+            Basis::Checkpoint | Basis::Head => palette.paint(Tone::Good, "CONSISTENT"),
         };
         // A deep check lists changed values as mismatched, so only a key-only check mentions them here.
         let changed = at.changed.filter(|_| self.complete() && !self.deep).map_or(String::new(), |changed| {

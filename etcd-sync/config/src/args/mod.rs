@@ -16,7 +16,7 @@ pub use connection::{CompressionArg, ConnectionArgs, PrimaryArgs, RangeStreamArg
 pub use kubernetes::KubernetesArgs;
 pub use proxy::PrimaryProxyArgs;
 pub use scope::{ScopeArgs, or_none};
-pub use values::{InvalidLinkName, link};
+pub use values::{InvalidLinkName, cluster_name, link};
 
 /// The flags of every command; they are allowed before and after its name.
 #[derive(Clone, Debug, clap::Args)]
@@ -61,6 +61,13 @@ pub struct GlobalArgs {
     #[command(flatten)]
     pub traces: TraceArgs,
 
+    /// Name of the cluster at --primary-endpoints, such as site-a.
+    ///
+    /// Messages, the dashboard and the alerts show it instead of the address. The synchronizer stores both names, and
+    /// each stays with its cluster through a switch.
+    #[arg(long, global = true, value_name = "NAME", value_parser = cluster_name, help_heading = "Primary etcd")]
+    pub primary_name: Option<String>,
+
     #[command(flatten)]
     pub primary: PrimaryArgs,
 
@@ -79,6 +86,10 @@ pub struct GlobalArgs {
 
     #[command(flatten)]
     pub primary_proxy: PrimaryProxyArgs,
+
+    /// Name of the cluster at --standby-endpoints, such as site-b
+    #[arg(long, global = true, value_name = "NAME", value_parser = cluster_name, help_heading = "Standby etcd")]
+    pub standby_name: Option<String>,
 
     #[command(flatten)]
     pub standby: StandbyArgs,

@@ -16,6 +16,24 @@ pub fn link(text: &str) -> Result<String, InvalidLinkName> {
     Err(InvalidLinkName)
 }
 
+/// The longest name of a cluster. It must fit into a label selector of the catalog.
+const NAME_BYTES_MAX: usize = 63;
+
+/// Roles, and names that the catalog's kubectl entries and queries use for other purposes.
+const RESERVED_NAMES: [&str; 3] = ["primary", "standby", "clusterpedia"];
+
+/// Parses the name of a cluster.
+pub fn cluster_name(text: &str) -> Result<String, String> {
+    let is_valid = NameRule::lower_case("-.").max_len(NAME_BYTES_MAX).alphanumeric_ends().matches(text);
+    if RESERVED_NAMES.contains(&text) {
+        Err("this name is reserved; use one that stays true after a failover, like site-a".to_owned())
+    } else if is_valid {
+        Ok(text.to_owned())
+    } else {
+        Err(format!("expected 1 to {NAME_BYTES_MAX} lower-case letters and digits, with dashes or dots between them"))
+    }
+}
+
 /// The address of an API server, completed to `host:port`; an IPv6 address comes out in brackets.
 /// A URL means the same as in `--standby-api-server`, so its default port is that of HTTPS.
 pub fn vip(text: &str) -> Result<String, String> {

@@ -30,6 +30,12 @@ pub struct PrimaryAddresses {
     /// The endpoints and members that were recorded for this cluster before, the most recent first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<String>,
+    /// The name of the cluster at these addresses.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub primary_name: Option<String>,
+    /// The name of the cluster that holds this record. It stays that cluster's name after a promotion.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby_name: Option<String>,
 }
 
 impl PrimaryAddresses {

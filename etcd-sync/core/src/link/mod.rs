@@ -31,6 +31,7 @@ pub mod same_id;
 pub mod saved;
 pub mod side;
 pub mod silence;
+pub mod site_names;
 pub mod state;
 pub mod tally;
 pub mod too_large;

@@ -78,6 +78,10 @@ impl<T> Sides<T> {
         Side::BOTH.map(|side| (side, self.get(side)))
     }
 
+    pub fn map<U>(self, convert: impl Fn(T) -> U) -> Sides<U> {
+        Sides { primary: convert(self.primary), standby: convert(self.standby) }
+    }
+
     pub fn get(&self, side: Side) -> &T {
         match side {
             Side::Primary => &self.primary,

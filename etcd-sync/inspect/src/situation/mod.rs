@@ -63,6 +63,7 @@ impl Observer {
         let first = |endpoints: &[String]| endpoints.first().cloned().unwrap_or_default();
         let installation = Installation {
             endpoints: Sides { primary: first(config.primary.endpoints()), standby: first(config.standby.endpoints()) },
+            names: config.names(),
             link: config.link.clone(),
             arguments,
             console: None,

@@ -17,7 +17,7 @@ impl Plan {
     /// The plan, with at most `limit` keys of each list.
     pub fn text(&self, limit: usize, palette: Palette) -> String {
         let differences = &self.differences;
-        let [discarded, kept] = &differences.endpoints;
+        let [discarded, kept] = differences.labels();
         let promotion = &differences.promotion;
         let how = promotion_command(promotion.how);
         let promoted = format!("{} ({how}, run {})", ago(differences.now_ms, promotion.at_ms), promotion.run);

@@ -36,6 +36,8 @@ pub struct Part {
     /// The reason, if the part was skipped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub skipped: Option<String>,
+    /// A switch of this pair has such a part. Otherwise it is skipped, and does not count.
+    pub applies: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -71,7 +73,11 @@ pub struct Trial {
 
 impl Part {
     pub fn skipped(name: PartName, why: impl Into<String>) -> Part {
-        Part { name, took_ms: 0, trials: Vec::new(), skipped: Some(why.into()) }
+        Part { name, took_ms: 0, trials: Vec::new(), skipped: Some(why.into()), applies: true }
+    }
+
+    pub fn not_applicable(name: PartName, why: impl Into<String>) -> Part {
+        Part { applies: false, ..Part::skipped(name, why) }
     }
 }
 
@@ -121,12 +127,12 @@ impl Drill {
         }
     }
 
-    /// How many parts were skipped.
+    /// How many parts apply, but were skipped.
     pub fn not_rehearsed(&self) -> usize {
-        self.parts.iter().filter(|part| part.skipped.is_some()).count()
+        self.applicable_parts().filter(|part| part.skipped.is_some()).count()
     }
 
-    /// The percentage of passed trials, rounded down. A warning counts as half, and a skipped part as zero.
+    /// The percentage of passed trials, rounded down. A warning counts as half, and a skipped part that applies as zero.
     pub fn score(&self) -> u64 {
         let points = |level| match level {
             Level::Pass => 2,
@@ -135,11 +141,15 @@ impl Drill {
         };
         let (won, most) = self.trials().fold((0, 0), |(won, most), trial| (won + points(trial.level), most + 2));
         let rehearsed = self.parts.iter().filter(|part| part.skipped.is_none()).count() as u64;
-        (won * 100_u64 * rehearsed).checked_div(most * self.parts.len() as u64).unwrap_or(0)
+        (won * 100_u64 * rehearsed).checked_div(most * self.applicable_parts().count() as u64).unwrap_or(0)
     }
 
     pub fn took_ms(&self) -> u64 {
         self.parts.iter().map(|part| part.took_ms).sum()
+    }
+
+    fn applicable_parts(&self) -> impl Iterator<Item = &Part> {
+        self.parts.iter().filter(|part| part.applies)
     }
 
     fn trials(&self) -> impl Iterator<Item = &Trial> {

@@ -16,7 +16,7 @@ fn warnings_and_failures(part: &Part) -> impl Iterator<Item = &Trial> {
 
 fn summary(part: &Part) -> String {
     if let Some(reason) = &part.skipped {
-        return format!("not rehearsed: {reason}");
+        return format!("{}: {reason}", if part.applies { "not rehearsed" } else { "does not apply" });
     }
     let count_at_level = |level| part.trials.iter().filter(|trial| trial.level == level).count() as u64;
     let mut words = vec![format!("{} passed", count_at_level(Level::Pass))];
@@ -35,7 +35,9 @@ impl Drill {
         };
         let not_rehearsed = match self.not_rehearsed() {
             0 => String::new(),
-            not_rehearsed => format!("; {not_rehearsed} of {} not rehearsed", count(self.parts.len() as u64, "part")),
+            not_rehearsed => {
+                format!("; {not_rehearsed} of {} not rehearsed", count(self.applicable_parts().count() as u64, "part"))
+            }
         };
         format!("{label}: score {} of 100{not_rehearsed}", self.score())
     }

@@ -15,7 +15,7 @@ fn trial(name: &str, level: Level) -> Trial {
 
 fn drill(levels: &[Level]) -> Drill {
     let trials = levels.iter().map(|level| trial("check", *level)).collect();
-    let preflight = Part { name: PartName::Preflight, took_ms: 412, trials, skipped: None };
+    let preflight = Part { name: PartName::Preflight, took_ms: 412, trials, skipped: None, applies: true };
     let parts = vec![preflight, Part::skipped(PartName::DnsSwitch, "--drill-name is not set")];
     Drill {
         link: "default".into(),

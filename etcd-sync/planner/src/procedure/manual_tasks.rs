@@ -74,22 +74,24 @@ pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
     if !run.without_platform {
         tasks.push(ManualTask::later("Clear the browser cache, then open the platform's page."));
     }
+    let old = run.primary_name.as_deref().unwrap_or("the old primary");
+    let new = run.standby_name.as_deref().unwrap_or("this cluster");
     if run.command == Command::Failover {
-        tasks.push(ManualTask::later("If users stayed on the old primary, run `etcd-sync status`, not `rejoin`."));
+        tasks.push(ManualTask::later(format!("If users stayed on {old}, run `etcd-sync status`, not `rejoin`.")));
     }
     if run.status(Step::StopWriters) != Some(StepStatus::Done) {
         tasks.extend(volumes::fencing_task(&run.volume_pods));
     }
     tasks.push(if run.without_kubernetes {
-        ManualTask::later("Keep clients from writing to the old primary.")
+        ManualTask::later(format!("Keep clients from writing to {old}."))
     } else {
-        ManualTask::later(
-            "When the old primary is available, stop its API servers before anyone uses it. On each of its \
-             control plane nodes, run:",
-        )
+        ManualTask::later(format!(
+            "When {old} is available, stop its API servers before anyone uses it. On each of its control plane nodes, \
+             run:"
+        ))
         .with_command(STOP_API_SERVER)
     });
-    tasks.push(ManualTask::later("Then run `etcd-sync rejoin` here. Until then, this cluster has no standby."));
+    tasks.push(ManualTask::later(format!("Then run `etcd-sync rejoin` here. Until then, {new} has no standby.")));
     if !run.without_platform {
         tasks.push(ManualTask::later(
             "If the old primary will never return, stop forwarding port 2379 on the virtual IPs. Otherwise keep \
@@ -120,13 +122,13 @@ fn redirection(run: &Run) -> String {
         _ => None,
     });
     let users = if run.without_platform { "your domain or your clients" } else { "the platform's domain" };
+    let old = run.primary_name.as_deref().unwrap_or("the old primary");
+    let new = run.standby_name.as_deref().unwrap_or("this cluster");
     match endpoints {
-        Some(endpoints) if run.without_kubernetes => format!("Point your clients at this cluster: {endpoints}"),
+        Some(endpoints) if run.without_kubernetes => format!("Point your clients at {new}: {endpoints}"),
         // Kubernetes clients use the API server, whose address the run does not know.
-        Some(endpoints) => {
-            format!("Point {users} at this cluster, whose etcd is {endpoints}. Users still reach the old primary.")
-        }
-        None => format!("Point {users} at this cluster. Users still reach the old primary."),
+        Some(endpoints) => format!("Point {users} at {new}, whose etcd is {endpoints}. Users still reach {old}."),
+        None => format!("Point {users} at {new}. Users still reach {old}."),
     }
 }
 

@@ -25,15 +25,14 @@ const MESSAGE_INDENT: usize = 23;
 pub fn plan_text(run: &Run) -> String {
     let mut text = format!("Plan of run {}\n", run.id);
     let mut skipped: BTreeMap<&SkipReason, Vec<&str>> = BTreeMap::new();
-    let active_steps = run.plan.iter().filter(|planned| !planned.is_skipped());
-    let width = active_steps.map(|planned| planned.step.name().len()).max().unwrap_or(0);
-    for (index, planned) in run.plan.iter().enumerate() {
+    let width = numbered_steps(run).map(|step| step.name().len()).max().unwrap_or(0);
+    for planned in &run.plan {
         match &planned.action {
             Action::Skip { reason } => skipped.entry(reason).or_default().push(planned.step.name()),
             Action::Preflight => {}
             action => {
-                let first = format!("  {:2}  {:width$}  ", index + 1, planned.step.name());
-                text += &wrap(&action.to_string(), &first, &" ".repeat(first.len()));
+                let first = format!("  {:>2}  {:width$}  ", number(run, planned.step), planned.step.name());
+                text += &wrap(&action_text(run, action), &first, &" ".repeat(first.len()));
             }
         }
     }
@@ -48,21 +47,64 @@ pub fn plan_text(run: &Run) -> String {
     text
 }
 
-/// Renders a step that has just ended. It is empty for a skipped step, which [`skipped_text`] lists, and for
-/// the preflight of a failover, whose result precedes the steps.
+/// The steps that a plan lists. The preflight precedes the plan.
+fn numbered_steps(run: &Run) -> impl Iterator<Item = Step> {
+    let active = run.plan.iter().filter(|planned| !planned.is_skipped() && planned.step != Step::Preflight);
+    active.map(|planned| planned.step)
+}
+
+/// The number of a step in the plan. Empty if the plan does not list it.
+fn number(run: &Run, step: Step) -> String {
+    numbered_steps(run).position(|listed| listed == step).map(|index| (index + 1).to_string()).unwrap_or_default()
+}
+
+/// Describes an action, with the clusters' names in place of their addresses and IDs.
+fn action_text(run: &Run, action: &Action) -> String {
+    let mut action = action.clone();
+    match (&mut action, run.primary_name.clone(), run.standby_name.clone()) {
+        (Action::Demote { endpoints }, Some(name), _) | (Action::Promote { endpoints }, _, Some(name)) => {
+            *endpoints = vec![name];
+        }
+        (Action::StopDiscardedWriters { endpoints, .. }, _, Some(name))
+        | (Action::ClearDemotion { endpoints: Some(endpoints) }, Some(name), _) => *endpoints = name,
+        (Action::BecomeStandby { .. } | Action::ReversePromotion { .. }, Some(primary), Some(standby)) => {
+            return format!("make {standby} the standby of {primary}");
+        }
+        (Action::BecomeStandby { cluster: Some(_), .. }, ..) => return "make the old primary the standby".into(),
+        _ => {}
+    }
+    action.to_string()
+}
+
+/// Renders a step that has just ended. It is empty for a step that the plan skips, which [`skipped_text`] lists, and for
+/// a preflight that has not failed, whose result precedes the plan.
 pub fn progress_text(run: &Run, record: &StepRecord, palette: Palette) -> String {
-    let is_shown_above = run.command == Command::Failover && record.step == Step::Preflight;
-    match record.status() {
-        Some(StepStatus::Skipped) => String::new(),
-        Some(StepStatus::Done | StepStatus::Warned) if is_shown_above => String::new(),
-        _ => step_text(run, record, progress_width(run), palette),
+    if record.status() == Some(StepStatus::Failed) || numbered_steps(run).any(|step| step == record.step) {
+        step_text(run, record, progress_width(run), palette)
+    } else {
+        String::new()
     }
 }
 
-/// Lists the skipped steps after the first `earlier` records. It gives a reason only if that is an error; the
+/// Says how far a run has come and how to continue it, for an interruption during the step `current`.
+pub fn interruption_text(run: &Run, current: Step) -> String {
+    let done = numbered_steps(run).filter(|step| *step != current && run.is_finished(*step));
+    let done = match Vec::from_iter(done.map(Step::name)).join(", ") {
+        steps if steps.is_empty() => "No earlier step has changed anything".to_owned(),
+        steps => format!("These steps are done: {steps}"),
+    };
+    format!(
+        "Run {} stopped in the step {}, which may be partly done. {done}. To continue, run the same command again. \
+         `etcd-sync status` also shows how to cancel.",
+        run.id,
+        current.name()
+    )
+}
+
+/// Lists the steps that the plan skips, after the first `earlier` records. It gives a reason only if that is an error; the
 /// journal has the others.
 pub fn skipped_text(run: &Run, earlier: usize) -> String {
-    let records = run.steps.iter().skip(earlier);
+    let records = run.steps.iter().skip(earlier).filter(|record| number(run, record.step).is_empty());
     let steps: Vec<Step> =
         records.filter(|record| record.status() == Some(StepStatus::Skipped)).map(|record| record.step).collect();
     let mut text = steps.iter().map(|step| step.name()).collect::<Vec<_>>().join(", ");
@@ -78,7 +120,7 @@ pub fn skipped_text(run: &Run, earlier: usize) -> String {
 
 /// Renders one execution of a step. `width` is that of its name.
 fn step_text(run: &Run, record: &StepRecord, width: usize, palette: Palette) -> String {
-    let number = run.plan.iter().position(|planned| planned.step == record.step).map_or(0, |index| index + 1);
+    let number = number(run, record.step);
     let took = record.ended_ms.map(|ended| ended.since(record.begun_ms));
     let took = took.map_or_else(|| "-".into(), span);
     let label = format!("{:7}", record.outcome.as_ref().map_or("interrupted", Outcome::name));
@@ -89,7 +131,7 @@ fn step_text(run: &Run, record: &StepRecord, width: usize, palette: Palette) -> 
         Some(StepStatus::Skipped) | None => label,
     };
     let message = record.outcome.as_ref().map_or("", Outcome::message);
-    let head = format!("  {number:2}  {:width$} {outcome} {took:>6}  ", record.step.name());
+    let head = format!("  {number:>2}  {:width$} {outcome} {took:>6}  ", record.step.name());
     wrap(message, &head, &" ".repeat(width + MESSAGE_INDENT))
 }
 

@@ -4,6 +4,7 @@ mod classify;
 mod contest;
 mod order;
 mod plan;
+mod plan_text;
 mod steps;
 mod superseded;
 mod terms;

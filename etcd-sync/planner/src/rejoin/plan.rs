@@ -46,6 +46,8 @@ pub struct Plan {
     pub new_cluster: ClusterId,
     /// The endpoints of the old and the new primary, for display.
     pub endpoints: [String; 2],
+    /// Their names.
+    pub names: [Option<String>; 2],
     /// The old primary has handed over: a switchover demoted it, another link made it a standby, or the operator
     /// named it as the loser.
     pub has_handed_over: bool,
@@ -85,6 +87,7 @@ impl Plan {
             old_cluster,
             new_cluster,
             endpoints: Default::default(),
+            names: Default::default(),
             has_handed_over: false,
             divergence,
             promotion,

@@ -267,8 +267,8 @@ fn plan_and_result_match_the_golden_file() {
     let differs = FinalComparison::Differs { revision: PrimaryRevision(78), missed: 2, mismatched: 1 };
     let text = format!(
         "{}---\n{}---\n{}---\n{}",
-        plan().text(100, Palette::PLAIN),
-        Plan { divergence: Divergence { offset: 3, ..DIVERGENCE }, ..plan() }.text(1, Palette::PLAIN),
+        plan().text(Some(100), Palette::PLAIN),
+        Plan { divergence: Divergence { offset: 3, ..DIVERGENCE }, ..plan() }.text(None, Palette::PLAIN),
         outcome().text(Palette::PLAIN) + &outcome().status_text(None, false),
         Outcome { final_comparison: Some(differs), synchronizer: true, ..Outcome::default() }.status_text(None, false)
     );

@@ -1,7 +1,7 @@
-//! Renders the plan and the result of a rejoin as text and JSON.
+//! Renders the result of a rejoin as text, and its plan and result as JSON.
 
 use common_text::style::{Palette, Tone};
-use common_text::{ago, count, wrap};
+use common_text::{count, wrap};
 use etcd_sync_compare::check::CappedList;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
@@ -11,10 +11,7 @@ use etcd_sync_state::journal::{Run, Step};
 use serde::Serialize;
 
 use super::{Change, DisplayNames, ListedKey, Note, Origin, Plan};
-use crate::text::{paragraph, promotion_command};
-
-/// The indentation of the values in the heading of a plan.
-const INDENT: &str = "             ";
+use crate::text::paragraph;
 
 /// The result of the final comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,86 +58,6 @@ pub struct Outcome {
 }
 
 impl Plan {
-    /// Renders the plan with at most `limit` keys of each list.
-    pub fn text(&self, limit: usize, palette: Palette) -> String {
-        let mut text = String::new();
-        let how = promotion_command(self.promotion.how);
-        let [old, new] = &self.endpoints;
-        let ago = ago(self.now_ms, self.promotion.at_ms);
-        text += &format!("REJOIN of link {}: the old primary becomes the standby.\n", self.link);
-        text += &wrap(&format!("{old}: is CHANGED, and its own data is dropped"), "Old primary  ", INDENT);
-        text += &wrap(&format!("{new}: is not changed"), "New primary  ", INDENT);
-        text += &wrap(&format!("{ago} ({how}, run {})", self.promotion.run), "Promoted     ", INDENT);
-        text += &paragraph(&self.divergence_text());
-        text.push('\n');
-        text += &list("Written on the old primary after that, and not synchronized", &self.unreplicated, limit);
-        text += &list("Deleted on the old primary after that, but still on the new primary", &self.deleted_here, limit);
-        text += &list("Older keys that only the old primary has", &self.only_here, limit);
-        text.push_str("\nPlan for the old primary's keys:\n");
-        text += &self.counts_text("new primary", "filtered by content");
-        if self.same_later > 0 {
-            text += &paragraph(&format!(
-                "Of the equal keys, {} had the same value written after the divergence.",
-                self.same_later
-            ));
-        }
-        if self.may_be_live() {
-            text.push('\n');
-            text += &warning(palette, &self.live_warning());
-        }
-        text
-    }
-
-    /// One row for each action on the keys. `source` names the cluster that is copied.
-    pub(crate) fn counts_text(&self, source: &str, keep_reason: &str) -> String {
-        let replace = format!("to replace with the {source}'s value");
-        let keep = format!("to keep ({keep_reason})");
-        let rows = [
-            (self.to_save(), "to save before anything is changed"),
-            (self.deletions(), "to delete"),
-            (self.overwrites(), replace.as_str()),
-            (self.creations(), "to create"),
-            (self.same, "already equal"),
-            (self.kept_local, keep.as_str()),
-        ];
-        let width = rows.iter().map(|(count, _)| count.to_string().len()).max().unwrap_or(1);
-        let mut text = rows.map(|(count, label)| format!("  {count:width$}  {label}\n")).concat();
-        if self.superseded > 0 {
-            let values = count(self.superseded, "value");
-            text += &paragraph(&format!("Not saved: {values} that the {source} had, and has changed or deleted."));
-        }
-        text
-    }
-
-    fn live_warning(&self) -> String {
-        let [old, new] = &self.endpoints;
-        format!(
-            "{old} was never demoted, and has {} that the new primary lacks. That is normal after a real \
-             failover. But if users still work on it, as after a test, this command drops their data. In that case, \
-             cancel and run `etcd-sync discard --cluster {}`, which drops the promoted cluster's writes instead.",
-            count(self.unreplicated.count + self.deleted_here.count, "change"),
-            new.split(',').next().unwrap_or(new)
-        )
-    }
-
-    fn divergence_text(&self) -> String {
-        match (self.divergence.is_known(), self.divergence.offset) {
-            (false, _) => {
-                "The point of divergence is unknown, because the old primary was restored or rebuilt. Every value \
-                 that differs counts as written after it."
-                    .into()
-            }
-            (true, 0) => {
-                format!("The clusters diverged after revision {} of the old primary.", self.divergence.revision)
-            }
-            (true, offset) => format!(
-                "The clusters diverged inside revision {} of the old primary, after {offset} of its changes. Each \
-                 value of that revision that differs counts as written later.",
-                self.divergence.revision
-            ),
-        }
-    }
-
     pub fn json(&self) -> PlanJson<'_> {
         PlanJson {
             link: &self.link,
@@ -196,7 +113,8 @@ impl Outcome {
         if self.is_later_file_ephemeral {
             text += &warning(
                 palette,
-                "this file will be lost with the pod. Review it now with `etcd-sync restore FILE --dry-run`.",
+                "this file will be lost with the pod. Review it now with `etcd-sync rewind restore --from FILE \
+                 --dry-run`.",
             );
         }
         if self.later_deleted > 0 {
@@ -295,47 +213,8 @@ impl Outcome {
     }
 }
 
-fn warning(palette: Palette, message: &str) -> String {
+pub(super) fn warning(palette: Palette, message: &str) -> String {
     paragraph(&format!("{}: {message}", palette.paint(Tone::Warning, "WARNING")))
-}
-
-fn list(heading: &str, listed: &CappedList<ListedKey>, limit: usize) -> String {
-    let mut text = format!("{heading}: {}\n", listed.count);
-    let shown = limit.min(listed.first.len());
-    let mut has_unknown_origin = false;
-    for ListedKey { key, note, .. } in &listed.first[..shown] {
-        let (verb, remark) = verb_and_remark(*note);
-        has_unknown_origin |= matches!(note, Note::Only { origin: Origin::Unknown });
-        let verb = if verb.is_empty() { String::new() } else { format!("{verb:7}  ") };
-        let remark = if remark.is_empty() { String::new() } else { format!("  ({remark})") };
-        text.push_str(&format!("  {verb}{key}{remark}\n"));
-    }
-    let more = listed.count - shown as u64;
-    if more > 0 {
-        text.push_str(&format!("  … and {more} more (increase --limit)\n"));
-    }
-    if has_unknown_origin {
-        text += &paragraph(
-            "?: The new primary deleted this key after its promotion, or never had it. Its history from that time is \
-             compacted.",
-        );
-    }
-    text
-}
-
-fn verb_and_remark(note: Note) -> (&'static str, &'static str) {
-    match note {
-        Note::Written { change: Change::Created, both: false, .. } => ("created", ""),
-        Note::Written { change: Change::Created, both: true, .. } => ("created", "created on both"),
-        Note::Written { change: Change::Changed, both: false, .. } => ("changed", ""),
-        Note::Written { change: Change::Changed, both: true, replaced: true } => ("changed", "changed on both"),
-        Note::Written { change: Change::Changed, both: true, replaced: false } => ("changed", "new primary deleted it"),
-        Note::Deleted => ("", ""),
-        Note::Only { origin: Origin::DeletedThere } => ("", "new primary deleted it"),
-        Note::Only { origin: Origin::Missed } => ("", "missed at the promotion"),
-        Note::Only { origin: Origin::Waited } => ("", "waiting object, never activated"),
-        Note::Only { origin: Origin::Unknown } => ("", "?"),
-    }
 }
 
 pub(crate) fn keys_json(listed: &CappedList<ListedKey>) -> KeysJson<'_> {

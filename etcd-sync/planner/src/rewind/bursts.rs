@@ -16,6 +16,7 @@ use etcd_sync_undo_log::{Damaged, History};
 use serde::Serialize;
 
 use super::time::revision_text;
+use crate::text::resource_name;
 use crate::write_back::Selection;
 
 /// The longest pause between deletions that have only their time in common, as those of one `kubectl delete -f`.
@@ -256,14 +257,6 @@ impl Burst {
             summary += &format!(". A later --to is needed for {} created meanwhile", count(self.newer_keys, "key"));
         }
         wrap(&summary, &format!("  {}  ", moment(self.from_ms)), &" ".repeat(24)) + &format!("    {}\n", self.command)
-    }
-}
-
-/// The resource of an object, or the synchronized prefix of a plain key.
-pub(super) fn resource_name(scope: &Scope, key: &[u8]) -> String {
-    match object::name(scope, key) {
-        Some(name) => printable(name.resource_name().as_bytes()),
-        None => scope.prefix_of(key).unwrap_or_default().to_owned(),
     }
 }
 

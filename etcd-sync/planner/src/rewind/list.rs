@@ -11,7 +11,8 @@ use etcd_sync_recovery::deletions::is_late;
 use etcd_sync_undo_log::{Commit, Damaged, Entry, EntryKind, Target};
 use serde::Serialize;
 
-use super::bursts::{self, Burst, Source, resource_name};
+use super::bursts::{self, Burst, Source};
+use crate::text::resource_name;
 use crate::write_back::Selection;
 
 #[derive(Clone, Debug, Default, Serialize)]
@@ -59,7 +60,7 @@ impl Listing {
             Some(Target::Revision(since)) => revision > since && !source.is_former,
             None => true,
         };
-        source.history.for_each_commit(|commit| {
+        source.history.for_each_visible_commit(|commit| {
             let recent =
                 commit.changes().filter(|entry| is_recent(UnixMs(commit.at_ms), PrimaryRevision(entry.revision)));
             for entry in recent.filter(|entry| selection.matches(scope, &entry.key)) {

@@ -62,7 +62,7 @@ impl<'a> SwitchContext<'a> {
     }
 
     pub async fn comparison(&self) -> &ComparisonOutcome {
-        let etcds = self.etcds().await;
+        let etcds = self.etcds();
         let served = async { self.compatibility().await.served.as_ref() };
         self.comparison.get_or_init(|| Box::pin(comparison::read(self.options, &self.pair, etcds, served))).await
     }

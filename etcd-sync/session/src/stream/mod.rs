@@ -207,7 +207,10 @@ impl Streaming {
                 }
                 Change::Delete(key) => Some(Write::Delete { key }),
                 // The commit skips this deletion if the key is local.
-                Change::LeavesScope(kv) if kv.lease != 0 => Some(Write::Delete { key: kv.key }),
+                Change::LeavesScope(kv) if kv.lease != 0 => {
+                    kind = ChangeKind::LeftScope;
+                    Some(Write::Delete { key: kv.key })
+                }
                 // Keep the live object until the primary deletes its own. It may be a same-name object that the
                 // standby's controllers created independently, which is common.
                 Change::LeavesScope(kv) => shared.standby.delete_waiting(&shared.ctx.scope, kv.key),

@@ -15,6 +15,7 @@ use super::*;
 fn every_advised_command_line_parses() {
     let installation = Installation {
         endpoints: Sides { primary: "https://p:2379".into(), standby: "https://s:2379".into() },
+        names: Default::default(),
         link: "default".into(),
         arguments: ENDPOINTS.map(str::to_owned).to_vec(),
         ..Installation::default()

@@ -7,6 +7,9 @@ use common_runtime::help::{LINES, WIDTH};
 use super::*;
 use crate::cli::help::HELP;
 
+/// The most lines of a `--help`.
+const LONG_LINES: usize = 90;
+
 const INTERNAL: [&str; 4] = ["bootstrap", "sign", "before-uninstall", "console"];
 
 fn help(command: &str, flag: &str) -> String {
@@ -51,12 +54,18 @@ fn every_command_has_two_examples_that_parse() {
 }
 
 #[test]
-fn every_long_help_has_all_flags_and_the_exit_codes() {
+fn every_long_help_has_its_own_flags_and_the_exit_codes_and_names_a_topic_for_each_other_flag() {
     for (name, command) in all_commands() {
         let text = help(&name, "--help");
-        let flags = command.get_arguments().filter(|arg| !arg.is_hide_set()).filter_map(|arg| arg.get_long());
-        for flag in flags.chain(["primary-endpoints", "primary-api-server"]) {
-            assert!(text.contains(&format!("--{flag}")), "{name} lacks --{flag}");
+        assert!(text.lines().count() <= LONG_LINES, "{} lines:\n{text}", text.lines().count());
+        assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
+        let (_, pointer) = text.rsplit_once("\nMore flags").or(text.rsplit_once("\nHelp topics")).expect(&name);
+        let topics = HELP.topics.iter().filter(|topic| pointer.contains(topic.name));
+        let described: String = topics.map(|topic| help("etcd-sync help", topic.name)).chain([text.clone()]).collect();
+        let program = Cli::command();
+        let arguments = command.get_arguments().chain(program.get_arguments()).filter(|arg| !arg.is_hide_set());
+        for flag in arguments.filter_map(|arg| arg.get_long()) {
+            assert!(described.contains(&format!(" --{flag}")), "{name} lacks --{flag}");
         }
         let (_, codes) = text.split_once("\nExit codes:\n").expect(&name);
         let may_need_action = matches!(command.get_name(), "etcd-sync" | "failover" | "switchover" | "undo");
@@ -64,7 +73,8 @@ fn every_long_help_has_all_flags_and_the_exit_codes() {
     }
     let words = help("etcd-sync failover", "--help").split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(words.contains("Skip the confirmation. [command line only]") && !words.contains("ETCD_SYNC_YES"));
-    let program = help("etcd-sync", "--help");
+    assert_eq!(help("etcd-sync help", "failover"), help("etcd-sync failover", "--help"));
+    let program = help("etcd-sync help", "settings");
     assert!(SOURCES.confirmations.iter().all(|flag| program.contains(&format!("--{flag}"))), "{program}");
 }
 

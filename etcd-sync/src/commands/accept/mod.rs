@@ -152,9 +152,12 @@ impl<'a> Change for Accept<'a> {
         if let Some(losses) = losses {
             self.backup().show_and_check_space(self.pair, losses.saved_growth).await?;
         }
-        Ok(report.plan.as_ref().map(Plan::confirmation).map(|expected| Question {
-            prompt: format!("Type {expected} to approve this, anything else to leave replication paused: "),
-            expected,
+        Ok(report.plan.as_ref().map(Plan::confirmation).map(|expected| {
+            Question {
+                prompt: format!("Type {expected} to approve this, anything else to leave replication paused: "),
+                expected,
+            }
+            .changing(&self.config.standby.label(), "It loses the values that the plan counts; they are saved first.")
         }))
     }
 

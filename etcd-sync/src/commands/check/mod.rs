@@ -29,8 +29,9 @@ pub async fn run(config: Config, check: CheckArgs) -> Result<Ending> {
     let encryption = config.encryption()?;
     let error_context = "cannot compare the clusters";
     let report = compare(&pair, &config.scope, &encryption, check.deep, check.timeout, error_context).await?;
-    let advice = if report.replication() == Replication::Running { None } else { advice(&config).await? };
     let source = source_role(&pair).await;
+    let is_following = report.replication() == Replication::Running && source != Some(SourceRole::Demoted);
+    let advice = if is_following { None } else { advice(&config).await? };
     let outcome = Outcome::success_if(report.consistent());
     let report =
         CheckReport { comparison: report, advice, source, scope: Scope::clone(&config.scope), limit: check.limit };
@@ -49,7 +50,10 @@ struct CheckReport {
 impl Report for CheckReport {
     fn text(&self) -> String {
         let text = self.comparison.text_with_source(self.limit, "--limit 0 shows all", self.source.as_ref(), palette());
-        text + &self.advice.as_ref().map(Advice::comments).unwrap_or_default()
+        match &self.advice {
+            Some(advice) => advice.warning(palette()) + &text + &advice.comments(),
+            None => text,
+        }
     }
 
     fn json(&self) -> Value {

@@ -109,7 +109,7 @@ impl DiscardConfig {
             timeout: args.timeout,
             journal_folder: args.journal_folder.or_else(|| state_folder(environment)),
             confirm: args.confirm,
-            limit: args.limit,
+            limit: Some(args.limit),
             in_pod: service_host(environment).is_some(),
             holder: format!("discard-{}", holder(environment)),
             by: operator_name(environment),

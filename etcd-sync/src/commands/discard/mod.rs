@@ -32,13 +32,14 @@ use self::steps::DiscardSteps;
 use self::tally::PlanBuilder;
 use super::rejoin::context::Rejoin;
 use super::rejoin::differences::ClassifiedKey;
+use super::rejoin::flags::KEYS_SHOWN;
 use super::rejoin::steps::EntryPoint;
 use crate::executor::handover::hand_over;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::{AttemptResult, Executor, PreparedRun};
 use crate::executor::space;
 use crate::executor::volumes;
-use crate::output::{Ending, OnRefusal, Outcome, is_refusal, palette, refuse, show};
+use crate::output::{Ending, OnRefusal, Outcome, Question, is_refusal, palette, refuse, show};
 
 /// Confirms the plan, saves the differences, changes the role, copies and compares. Exits with code 1 after a refusal,
 /// or if the result is incomplete.
@@ -113,7 +114,7 @@ impl Discard<'_> {
             self.executor.prepare(open, plan.steps(backup.location().name(), stop_command.as_deref()))?;
         // The cluster is still promoted, so repeat the role change even if an earlier attempt recorded it.
         prepared.run.repeat(Step::TakeRole);
-        show(&plan.text(options.limit, palette()));
+        show(&plan.text(options.limit.unwrap_or(KEYS_SHOWN), palette()));
         show(&self.dns_reminder().map(|text| wrap(&text, "", "")).unwrap_or_default());
         show(&format!("\n{}", run_report::plan_text(&prepared.run)));
         show(&space::text(deferred_space.as_ref()));
@@ -125,8 +126,10 @@ impl Discard<'_> {
         }
         backup.check_terminal()?;
         backup.check_later_values()?;
-        let prompt = "\nType discard to drop that cluster's data, or press Enter to cancel: ";
-        options.confirm.ask(prompt, "discard")?.or_refuse()?;
+        let prompt = "Type discard to drop that cluster's data, or press Enter to cancel: ".to_owned();
+        let question = Question { prompt, expected: "discard".to_owned() };
+        let question = question.changing(&self.shared.config.standby.label(), &plan.differences.loss_text());
+        options.confirm.ask_question(&question)?.or_refuse()?;
         writers::ask_to_stop(self.shared, self.options).await?.or_refuse()?;
         runs::abandon(self.shared, &plan.abandoned_runs).await?;
         let stop = Shutdown::on_signals().context("cannot listen for signals")?;

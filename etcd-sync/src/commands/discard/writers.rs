@@ -19,7 +19,7 @@ pub async fn ask_to_stop(shared: &Rejoin<'_>, options: &DiscardConfig) -> Result
     if options.stop_command.is_some() {
         return Ok(Confirmation::Yes);
     }
-    let cluster = shared.config.standby.endpoints().join(", ");
+    let cluster = shared.config.standby.label();
     let mut text = "\n".to_owned();
     if is_plain_pair(&shared.pair.standby, &shared.config.scope).await? {
         text += &wrap(&format!("Now stop every application that writes synchronized keys to {cluster}."), "", "");

@@ -133,6 +133,7 @@ async fn switch(report: &mut SwitchReport, dry_run: bool, yes: bool) -> Result<O
         if !dns.is_manual() {
             let prompt = format!("Type the name ({}) to change it, anything else to cancel: ", target.name);
             confirm(&prompt, &target.name, yes)?.or_refuse().on_refusal("nothing was changed")?;
+            common_runtime::interrupt::set_note(crate::output::PARTLY_DONE);
         }
         dns.replace(report.before.clone()).await?
     };

@@ -38,11 +38,17 @@ pub async fn run(config: Config, options: DrillConfig) -> Result<Ending> {
         took_ms: began.elapsed().as_millis() as u64,
         trials: preflight.findings.iter().map(Into::into).collect(),
         skipped: None,
+        applies: true,
     }];
     parts.push(kinds(&context, preflight.report.as_ref()).await);
     parts.extend(dns(&context, options.name.as_deref()).await?);
     parts.push(restart(&context).await);
     parts.push(failover(&context, &preflight).await);
+    for part in parts.iter_mut().filter(|part| part.skipped.is_some()) {
+        if let Some(reason) = why_not_applicable(&context, preflight.facts.is_plain, part.name) {
+            *part = Part::not_applicable(part.name, reason);
+        }
+    }
     let steps = |command: Command| {
         let planned = steps::plan(&context, command, None).into_iter();
         planned.map(|planned| format!("{}: {}", planned.step.name(), planned.action)).collect()
@@ -52,6 +58,22 @@ pub async fn run(config: Config, options: DrillConfig) -> Result<Ending> {
     let drill = Drill { link: config.link.clone(), by: procedure.by.clone(), at_ms, parts, plan, failover_plan };
     let result = write_files(&drill, &options).map(|()| Outcome::success_if(drill.ready()));
     Ok(Ending::new(drill, result))
+}
+
+/// The reason why a switch of this pair has no such part. A missing flag is no reason if the pair needs the part.
+fn why_not_applicable(context: &SwitchContext<'_>, is_plain: bool, part: PartName) -> Option<&'static str> {
+    let switches_domain = context.dns.is_ok() || context.has_platform;
+    match part {
+        PartName::Kinds | PartName::DnsInside | PartName::Restart if is_plain => {
+            Some("the pair has no Kubernetes data")
+        }
+        PartName::DnsSwitch | PartName::DnsVerify | PartName::DnsInside | PartName::DnsRemove if !switches_domain => {
+            Some("--domain is not set")
+        }
+        PartName::DnsInside if context.lookup_pod().is_none() => Some("--lookup-pod is not set"),
+        PartName::Restart if context.restart_labels().is_empty() => Some("--restart-labels is not set"),
+        _ => None,
+    }
 }
 
 impl Report for Drill {

@@ -6,7 +6,7 @@ use etcd_sync_planner::drill::{Part, PartName, Trial};
 use etcd_sync_state::findings::Level;
 
 pub(super) fn part(name: PartName, began: Instant, trials: Vec<Trial>) -> Part {
-    Part { name, took_ms: began.elapsed().as_millis() as u64, trials, skipped: None }
+    Part { name, took_ms: began.elapsed().as_millis() as u64, trials, skipped: None, applies: true }
 }
 
 pub(super) fn trial(name: impl Into<String>, level: Level, details: impl Into<String>) -> Trial {

@@ -6,7 +6,9 @@ mod report;
 mod rewind;
 
 use anyhow::Result;
+use common_text::wrap;
 use etcd_sync_config::Config;
+use etcd_sync_core::link::side::Sides;
 use etcd_sync_inspect::damage::{History, Scanner};
 use etcd_sync_state::journal::Command;
 
@@ -29,7 +31,8 @@ pub async fn run(config: Config, FailoverConfig { procedure, flags, rewind }: Fa
     if rewind.to.is_some() || resumed.is_some() {
         return rewind::run(Guards { context: &context, flags: &flags, executor: &executor }, &rewind, resumed).await;
     }
-    show(&format!("FAILOVER of link {}: the standby replaces a primary that is down.\n", config.link));
+    let Sides { primary, standby } = config.labels();
+    show(&wrap(&format!("FAILOVER of link {}: {standby} replaces {primary}.", config.link), "", ""));
     let planned = steps::plan(&context, Command::Failover, None);
     let mut prepared = prepare_switch(&context, &executor, planned).await?;
     let is_promoted = steps::is_promoted(&context, &prepared.run).await?;

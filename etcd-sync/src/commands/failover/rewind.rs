@@ -20,7 +20,9 @@ use crate::output::{Ending, refuse, show};
 /// Starts a rewind, or continues the one with the target `resumed`.
 pub(super) async fn run(guards: Guards<'_>, flags: &RewindFlags, resumed: Option<RewindTarget>) -> Result<Ending> {
     let Guards { context, executor, .. } = guards;
-    show(&format!("FAILOVER of link {} to an earlier moment.\n", executor.link));
+    let title =
+        format!("FAILOVER of link {} to an earlier moment of {}.", executor.link, context.config.standby.label());
+    show(&common_text::wrap(&title, "", ""));
     let (mut prepared, steps, log) = prepare(&guards, flags, resumed).await?;
     let findings = match check(&guards, &steps, log, &mut prepared.run).await {
         Ok(findings) => findings,

@@ -104,7 +104,8 @@ impl Change for Prune<'_> {
         if !self.options.confirm.dry_run {
             self.backup().check_terminal()?;
         }
-        Ok((count > 0).then(|| Question::for_keys(count, "delete them")))
+        let loss = "It loses the selected surplus keys; they are saved first.";
+        Ok((count > 0).then(|| Question::for_keys(count, "delete them").changing(&self.config.standby.label(), loss)))
     }
 
     async fn execute(&self, _: Self::Facts, report: &mut PruneReport) -> Result<Outcome> {

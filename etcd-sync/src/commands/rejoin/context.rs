@@ -49,6 +49,7 @@ impl<'a> Rejoin<'a> {
             command: self.command,
             link: &self.config.link,
             pair: &self.pair,
+            names: self.config.names(),
             by: &self.options.by,
             started_ms: self.started_ms,
             journal_folder: self.options.journal_folder.as_deref(),

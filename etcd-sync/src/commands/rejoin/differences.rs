@@ -104,6 +104,7 @@ impl Rejoin<'_> {
         plan.compared_revision = StandbyRevision(self.pair.standby.identity().await?.revision);
         plan.now_ms = now_ms();
         plan.endpoints = [&self.config.standby, &self.config.primary].map(|cluster| cluster.endpoints().join(", "));
+        plan.names = [self.config.names().standby, self.config.names().primary];
         plan.has_handed_over =
             matches!(state.old.role(), Role::Demoted { .. } | Role::Standby) || self.options.loser.is_some();
         Ok(plan)

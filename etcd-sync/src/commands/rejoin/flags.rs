@@ -12,6 +12,9 @@ use etcd_sync_daemon::flags::holder;
 use crate::flags::confirm::ConfirmArgs;
 use crate::flags::output::{FileOrStdout, file_or_stdout, limit};
 
+/// The number of keys per list without `--limit`, if the operator must choose between the writes of two clusters.
+pub const KEYS_SHOWN: usize = 100;
+
 /// `etcd-sync rejoin`.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Guards")]
@@ -82,9 +85,11 @@ pub struct RejoinArgs {
     #[command(flatten)]
     pub confirm: ConfirmArgs,
 
-    /// Number of keys to show per list (0: all)
-    #[arg(long, value_name = "KEYS", default_value = "100", value_parser = limit, help_heading = "Output")]
-    pub limit: usize,
+    /// Number of keys to show per list (0: all).
+    ///
+    /// Default: as many as fit one screen.
+    #[arg(long, value_name = "KEYS", value_parser = limit, help_heading = "Output")]
+    pub limit: Option<usize>,
 
     /// The command runs in a pod, where files outside volumes are lost.
     #[arg(skip)]

@@ -14,7 +14,7 @@ mod superseded;
 mod switched;
 
 use anyhow::{Context, Result};
-use common_runtime::Shutdown;
+use common_runtime::{Shutdown, interrupt};
 use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::leased::LeasedKeys;
@@ -27,7 +27,7 @@ use etcd_sync_state::direction::Purpose;
 use etcd_sync_state::journal::{Command as RunCommand, Run, Step};
 
 use self::context::Rejoin;
-use self::flags::RejoinArgs;
+use self::flags::{KEYS_SHOWN, RejoinArgs};
 use self::report::{Attempt, RejoinReport, Skipped};
 use self::state::RejoinState;
 use self::steps::{EntryPoint, RejoinSteps};
@@ -35,7 +35,10 @@ use crate::executor::handover::hand_over;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::{AttemptResult, Executor, PreparedRun};
 use crate::executor::volumes;
-use crate::output::{self, Confirmation, Ending, OnRefusal, Outcome, Unconfirmed, is_refusal, palette, refuse, show};
+use crate::output::{
+    self, Confirmation, Ending, OnRefusal, Outcome, PARTLY_DONE, Question, Unconfirmed, is_refusal, palette, refuse,
+    show,
+};
 
 /// Saves the old primary's differing values, makes it a standby, copies the new primary's data, and compares both.
 /// Exits with code 1 after a refusal, or if the result is incomplete.
@@ -57,6 +60,12 @@ struct Command<'a> {
 
 impl Command<'_> {
     async fn run(&self, report: &mut RejoinReport) -> Result<Outcome> {
+        if !self.options.already_switched
+            && let Some(reason) = Box::pin(self.rejoin.never_switched()).await?
+        {
+            report.skipped = Some(Skipped { reason, is_idle: false });
+            return Ok(Outcome::Success);
+        }
         Box::pin(self.complete_manual_switch()).await.on_refusal("nothing was changed")?;
         let state = Box::pin(self.rejoin.load_state()).await?;
         let result = match &state.start {
@@ -90,6 +99,7 @@ impl Command<'_> {
                 return refuse(RejoinRefusal::NotSwitched { switched, why });
             }
         }
+        interrupt::set_note(PARTLY_DONE);
         let done = self.rejoin.promote_switched().await?;
         show(&wrap(&done, "", ""));
         Ok(())
@@ -99,7 +109,7 @@ impl Command<'_> {
         let order = self.rejoin.read_order().await?;
         if self.options.loser.is_none() && order.is_reclaimed() {
             let writes = self.rejoin.writes_of_both(state, divergence).await?;
-            show(&writes.text(self.options.limit));
+            show(&writes.text(self.options.limit.unwrap_or(KEYS_SHOWN)));
             return refuse(RejoinRefusal::LoserNotNamed { endpoints: report.writes.insert(writes).endpoints.clone() });
         }
         order.check(self.options.loser.is_some()).or_else(refuse)?;
@@ -113,7 +123,7 @@ impl Command<'_> {
         let mut prepared = self.executor.prepare(open, plan.steps(backup.location().name()))?;
         // This cluster is not a standby, so repeat the role change even if an earlier attempt recorded it.
         prepared.run.repeat(Step::TakeRole);
-        show(&format!("{}\n{}", plan.text(self.options.limit, palette()), run_report::plan_text(&prepared.run)));
+        show(&(plan.text(self.options.limit, palette()) + &run_report::plan_text(&prepared.run)));
         self.warn_about_leases().await?;
         backup.show_and_check_space(&self.rejoin.pair, saved_growth).await?;
         if self.options.confirm.dry_run {
@@ -122,11 +132,8 @@ impl Command<'_> {
         }
         backup.check_terminal()?;
         backup.check_later_values()?;
-        let action = match plan.to_save() {
-            0 => "make the old primary the standby",
-            _ => "save them, then delete or replace them and rejoin",
-        };
-        self.options.confirm.ask_count(plan.to_save(), action)?.or_refuse()?;
+        let question = Question::for_keys(plan.to_save(), "rejoin").changing(plan.labels()[0], &plan.loss_text());
+        self.options.confirm.ask_question(&question)?.or_refuse()?;
         let stop = Shutdown::on_signals().context("cannot listen for signals")?;
         let from = EntryPoint::Plan(&plan);
         let steps = RejoinSteps::new(self.rejoin, state, &stop, from, backup);

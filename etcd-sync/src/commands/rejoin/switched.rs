@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result};
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
+use etcd_sync_core::link::side::{Direction, Sides};
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::snapshot::read_snapshot;
@@ -12,7 +13,29 @@ use super::context::Rejoin;
 use crate::executor::role::{BecomePrimary, PromotionRequest};
 use crate::output::refuse;
 
+const NEEDS_BOTH: &str = "a rejoin needs both clusters, and one cannot be read";
+
 impl Rejoin<'_> {
+    /// Says why there is nothing to rejoin, if the cluster that would be the new primary is a working standby.
+    pub async fn never_switched(&self) -> Result<Option<String>> {
+        // After a switch by hand, the operator's own configuration names the standby as the primary.
+        if self.config.direction == Direction::Configured && !self.config.follow_roles {
+            return Ok(None);
+        }
+        let Pair { primary: standby, standby: primary, keys } = &self.pair;
+        let (standby, primary) =
+            tokio::try_join!(read_snapshot(standby, keys), read_snapshot(primary, keys)).context(NEEDS_BOTH)?;
+        let Sides { primary: standby_label, standby: primary_label } = self.config.labels();
+        Ok(match (standby.role(), primary.role()) {
+            (Role::None, Role::None) => Some("there is nothing to rejoin, because replication has not started".into()),
+            (Role::Standby, Role::None | Role::Primary) if !standby.candidates.is_empty() => Some(format!(
+                "there is nothing to rejoin, because {standby_label} is the standby of {primary_label} and was not \
+                 promoted. If users were switched to it by hand, stop its synchronizer and run this command again"
+            )),
+            _ => None,
+        })
+    }
+
     /// Detects a new primary that is still this cluster's standby. Refuses if a synchronizer is running there.
     pub async fn detect_manual_switch(&self) -> Result<Option<ManualSwitch>> {
         let Pair { primary: new, standby: old, keys } = &self.pair;
@@ -35,7 +58,7 @@ impl Rejoin<'_> {
         }
         let revision = checkpoint.revision.reversed();
         let at_ms = checkpoint.at_ms;
-        Ok(Some(ManualSwitch { endpoints: self.config.primary.endpoints().join(", "), revision, at_ms }))
+        Ok(Some(ManualSwitch { endpoints: self.config.primary.label(), revision, at_ms }))
     }
 
     /// Promotes the new primary, and activates its waiting objects. Refuses if a synchronizer has started there.
@@ -49,6 +72,6 @@ impl Rejoin<'_> {
         let request = PromotionRequest::new(PromotionKind::Failover, Promotion::BY_HAND);
         let promoted = operation.promote_or_fail(request, precondition).await?;
         let activation_result = operation.activate_and_finish().await?;
-        Ok(format!("{}: {promoted}; {activation_result}", self.config.primary.endpoints().join(", ")))
+        Ok(format!("{}: {promoted}; {activation_result}", self.config.primary.label()))
     }
 }

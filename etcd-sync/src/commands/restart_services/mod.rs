@@ -3,6 +3,7 @@
 pub mod flags;
 
 use anyhow::{Context, Result, bail};
+use common_runtime::countdown::Countdown;
 use etcd_sync_config::Config;
 use etcd_sync_kube_api::restart::{self, Search};
 use etcd_sync_planner::restart::{RestartPlan, RestartReport};
@@ -60,6 +61,7 @@ impl Change for RestartServices<'_> {
     }
 
     async fn execute(&self, (search, plan): Self::Facts, report: &mut ServicesReport) -> Result<Outcome> {
+        let _countdown = Countdown::start("waiting for the pods, at most", self.restart.timeout);
         let result =
             restart::execute(&search.clusters(), &plan, self.restart.timeout, &|step| tracing::info!("{step}")).await?;
         outcome(&plan, Some(report.result.insert(result)))

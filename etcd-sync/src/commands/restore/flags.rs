@@ -49,9 +49,11 @@ pub struct RestoreArgs {
     #[command(flatten)]
     pub confirm: ConfirmArgs,
 
-    /// Number of keys to show per outcome (0: all)
-    #[arg(long, value_name = "KEYS", default_value = "100", value_parser = limit, help_heading = "Output")]
-    pub limit: usize,
+    /// Number of keys to show per outcome (0: all).
+    ///
+    /// Default: a large plan counts its keys by kind.
+    #[arg(long, value_name = "KEYS", value_parser = limit, help_heading = "Output")]
+    pub limit: Option<usize>,
 }
 
 #[derive(Clone, Debug)]
@@ -62,7 +64,7 @@ pub struct RestoreConfig {
     pub without_primary: bool,
     pub allow_unproved_encryption: bool,
     /// The number of keys to show per outcome.
-    pub limit: usize,
+    pub limit: Option<usize>,
 }
 
 impl RestoreConfig {

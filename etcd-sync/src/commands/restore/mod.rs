@@ -8,6 +8,8 @@ mod reverted;
 mod saved_values;
 mod source;
 
+use std::sync::Arc;
+
 use anyhow::{Context, Error, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
@@ -31,6 +33,9 @@ use super::change::{self, Change};
 use crate::executor::primary::PrimaryLookup;
 use crate::output::{Ending, OnRefusal, Outcome, Question, refuse, show};
 
+/// The number of saved values that `--discard` lists without `--limit`.
+const KEYS_SHOWN: usize = 100;
+
 const NOT_RESTORED: &str = "nothing was restored";
 const UNFINISHED: &str = "the restore did not finish; run the command again to restore the remaining keys";
 
@@ -45,7 +50,18 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Ending> {
     let scope = scope.context("this cluster's record cannot be read")?;
     let source = Source::read(&pair, &role, &scope, &encryption, &options.source).await?;
     if options.source == (RestoreSource::Saved { discard: true }) {
-        return change::run(&DiscardSaved { source: &source, limit: options.limit }, options.confirm).await;
+        return change::run(
+            &DiscardSaved { source: &source, limit: options.limit.unwrap_or(KEYS_SHOWN) },
+            options.confirm,
+        )
+        .await;
+    }
+    if let Some(from) = source.misplaced_lost_writes.clone() {
+        let refusal = RestoreRefusal::LostWrites { from };
+        if source.head.is_some() || source.items.is_empty() {
+            return refuse(refusal).on_refusal(NOT_RESTORED);
+        }
+        show(&format!("NOTE: Some saved values are omitted: {refusal}\n"));
     }
     let restorer = Restorer {
         pair: &pair,
@@ -62,7 +78,7 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Ending> {
         states: Default::default(),
         has_conflict: Default::default(),
     };
-    let restore = Restore { restorer, source: &source, options: &options, logs_keys: config.log.detail };
+    let restore = Restore { restorer, source: &source, options: &options, config: &config };
     change::run(&restore, options.confirm).await
 }
 
@@ -87,7 +103,7 @@ struct Restore<'a> {
     restorer: Restorer<'a>,
     source: &'a Source,
     options: &'a RestoreConfig,
-    logs_keys: bool,
+    config: &'a Config,
 }
 
 struct Facts {
@@ -117,6 +133,7 @@ impl Change for Restore<'_> {
             result: None,
             cleared: 0,
             limit: self.options.limit,
+            scope: Arc::clone(&self.config.scope),
         })
     }
 
@@ -126,7 +143,7 @@ impl Change for Restore<'_> {
         if source.is_for_primary && source.items.iter().any(|item| restorer.scope.split(&item.key).is_some()) {
             text += &common_text::wrap(NO_ADMISSION, "NOTE: ", "      ");
         }
-        text += &(source.title() + &report.plan.text(report.limit));
+        text += &(source.title() + &report.plan.text(&report.scope, report.limit));
         text.extend(report.space.map(|space| common_text::wrap(&space.text(), "", "")));
         text
     }
@@ -142,7 +159,11 @@ impl Change for Restore<'_> {
         if count == 0 && postponed.is_empty() && source.head.is_none() && !source.items.is_empty() {
             show("Nothing to restore. To delete the saved values, run `etcd-sync restore --saved --discard`.\n");
         }
-        Ok((count > 0).then(|| Question::for_keys(count, "restore them")))
+        let loss = match restorer.with_state(|state| state == State::Reverted).len() {
+            0 => "Nothing is deleted or overwritten.".to_owned(),
+            keys => format!("The saved edits replace {}.", common_text::count(keys as u64, "value")),
+        };
+        Ok((count > 0).then(|| Question::for_keys(count, "restore them").changing(&self.config.standby.label(), &loss)))
     }
 
     async fn execute(&self, _: Facts, report: &mut RestoreReport) -> Result<Outcome> {
@@ -152,7 +173,7 @@ impl Change for Restore<'_> {
         restorer.estimate_space().await?.iter().try_for_each(SpaceEstimate::check).or_else(refuse)?;
         let written = Box::pin(restorer.restore(&source.order)).await;
         let is_good = report.result.insert(restorer.report()).is_good();
-        if self.logs_keys {
+        if self.config.log.detail {
             for (item, state) in source.items.iter().zip(restorer.states.borrow().iter()) {
                 tracing::info!(key = %printable(&item.key), ?state, "restored");
             }

@@ -1,6 +1,9 @@
 //! The reports of `restore`.
 
+use std::sync::Arc;
+
 use common_text::count;
+use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::space::SpaceEstimate;
 use etcd_sync_planner::restore::origins::{OriginJson, Origins};
 use etcd_sync_planner::restore::{Report as Tally, StateJson};
@@ -21,13 +24,14 @@ pub(super) struct RestoreReport {
     /// The number of restored values that are no longer saved.
     pub cleared: u64,
     /// The number of keys per outcome in the text.
-    pub limit: usize,
+    pub limit: Option<usize>,
+    pub scope: Arc<Scope>,
 }
 
 impl Report for RestoreReport {
     fn text(&self) -> String {
         let Some(result) = &self.result else { return String::new() };
-        let mut text = format!("Done:\n{}", result.text(self.limit));
+        let mut text = format!("Done:\n{}", result.text(&self.scope, self.limit));
         if self.cleared > 0 {
             text += &format!("{:>9}  removed from the saved values\n", self.cleared);
         }

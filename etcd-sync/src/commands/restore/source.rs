@@ -1,14 +1,16 @@
 //! Finds the saved values that `restore` applies to, and reads their metadata.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::slice::from_ref;
 
 use anyhow::Result;
 use bytes::Bytes;
 use common_kms::Encryption;
+use common_text::quoted;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::reverted::Marker;
 use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::waiting::waits;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Decoded};
@@ -38,6 +40,9 @@ pub(super) struct Source {
     pub markers: HashMap<Bytes, Marker>,
     /// This cluster is the primary, and gets the values whichever cluster stores them.
     pub is_for_primary: bool,
+    /// If the source has lost writes, which this command would not put on the primary: the value of `--from` with
+    /// which `rewind restore` does.
+    pub misplaced_lost_writes: Option<String>,
 }
 
 impl Source {
@@ -61,29 +66,39 @@ impl Source {
         match source {
             RestoreSource::File(path) => {
                 let mut places = Vec::new();
+                let mut reasons = BTreeSet::new();
                 let (file, head) = SavedFile::open(path, async |kv, reason, place| {
                     add(&kv, Precedence::in_file(places.len(), reason)).await;
                     places.push(place);
+                    reasons.insert(reason);
                 })
                 .await?;
+                // The values that a rewind has removed belong to the cluster that it promoted.
+                let is_for_primary = is_primary && head.what == SavedBy::Rewind;
+                // Earlier releases record no reason.
+                let is_lost_write = |reason: Option<Reason>| reason.unwrap_or(head.what.reason()).is_lost_write();
+                let is_misplaced = !is_for_primary && reasons.into_iter().any(is_lost_write);
                 Ok(Source {
+                    misplaced_lost_writes: is_misplaced.then(|| quoted(&path.display().to_string())),
                     values: SavedValues::File { file, places },
                     items,
                     order,
                     superseded: superseded(&precedences),
-                    // The values that a rewind has removed belong to the cluster that it promoted.
-                    is_for_primary: is_primary && head.what == SavedBy::Rewind,
+                    is_for_primary,
                     head: Some(head),
                     place: pair.clone(),
                     markers: HashMap::new(),
                 })
             }
-            RestoreSource::Saved { .. } => {
+            RestoreSource::Saved { discard } => {
                 let markers = reverted::markers(pair).await?;
                 // Restore this cluster's reverted edits first. Running the command again restores the other cluster's values.
                 let reads_other_cluster = is_primary && markers.is_empty() && are_in_other_cluster(pair).await?;
                 let place = if reads_other_cluster { pair.reversed() } else { pair.clone() };
-                let values = SavedValues::in_etcd(&place).await?;
+                let mut values = SavedValues::in_etcd(&place).await?;
+                let all = values.len();
+                values.retain(|value| is_primary || *discard || !precedence(0, value).is_lost_write());
+                let misplaced_lost_writes = (values.len() < all).then(|| "saved".to_owned());
                 for value in &values {
                     add(&value.kv, precedence(0, value)).await;
                 }
@@ -97,6 +112,7 @@ impl Source {
                     place,
                     markers,
                     is_for_primary: is_primary,
+                    misplaced_lost_writes,
                 })
             }
         }

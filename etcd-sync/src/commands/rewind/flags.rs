@@ -244,9 +244,11 @@ pub struct RestoreArgs {
     #[command(flatten)]
     pub confirm: ConfirmArgs,
 
-    /// Number of keys to show per outcome (0: all)
-    #[arg(long, value_name = "KEYS", default_value = "100", value_parser = limit, help_heading = "Output")]
-    pub limit: usize,
+    /// Number of keys to show per outcome (0: all).
+    ///
+    /// Default: a large plan counts its keys by kind.
+    #[arg(long, value_name = "KEYS", value_parser = limit, help_heading = "Output")]
+    pub limit: Option<usize>,
 
     /// The command runs in a pod, where files outside volumes are lost.
     #[arg(skip)]

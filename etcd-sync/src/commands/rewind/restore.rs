@@ -15,7 +15,7 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::space::{SpaceEstimate, SpaceGuard, growth_by};
 use etcd_sync_planner::write_back::Selection;
 use etcd_sync_planner::write_back::plan::{
-    ItemJson, NO_ADMISSION, Options, Plan, PrimaryFacts, Section, WriteBackRefusal,
+    ItemJson, NO_ADMISSION, Options, Plan, PrimaryFacts, Section, State, WriteBackRefusal,
 };
 use etcd_sync_recovery::object::key_value;
 use etcd_sync_state::saved::{Location, SavedBy};
@@ -33,7 +33,8 @@ use super::{from_saved, from_snapshot};
 use crate::executor::backup::Backup;
 use crate::executor::restore_target::Primary;
 use crate::output::{
-    Confirmation, Ending, OnRefusal, Outcome, Report, SetOnFailure, Unconfirmed, confirm, refuse, show, to_json,
+    Confirmation, Ending, OnRefusal, Outcome, Question, Report, SetOnFailure, Unconfirmed, confirm, refuse, show,
+    to_json,
 };
 
 const UNREADABLE: &str = "the primary cannot be read";
@@ -81,7 +82,7 @@ struct RestoreReport {
     /// The plan, with the result for each object.
     result: Option<(Plan, Arc<Scope>)>,
     /// The number of keys per outcome in the text.
-    limit: usize,
+    limit: Option<usize>,
 }
 
 impl Report for RestoreReport {
@@ -164,7 +165,12 @@ async fn restore(config: &Config, options: &RestoreArgs, report: &mut RestoreRep
     }
     confirm_target(&target, options)?;
     confirm_other_cluster(&offer, options)?;
-    options.confirm.ask_count(planned, "write them to the primary")?.or_refuse()?;
+    let loss = match plan.planned().filter(|item| item.state == State::ToRevert).count() {
+        0 => "Nothing is deleted or overwritten.".to_owned(),
+        values => format!("It loses {} that the plan reverts, saved first.", count(values as u64, "value")),
+    };
+    let question = Question::for_keys(planned, "write them to the primary").changing(&target.label, &loss);
+    options.confirm.ask_question(&question)?.or_refuse()?;
     // The clusters may have changed while the prompts waited.
     if !options.confirm.yes {
         target.verify(config).await?;
@@ -205,7 +211,7 @@ fn show_title(target: &Target, offer: &mut Offer, report: &mut RestoreReport) {
     if matches!(target.other, Peer::Read(Role::None | Role::Primary)) && target.role.is_some() {
         offer.notes.push("The old primary is up and has not rejoined. If users still work there, cancel now.".into());
     }
-    show(&wrap(&format!("RESTORE on the primary {}, {}.", target.endpoints, offer.description), "", ""));
+    show(&wrap(&format!("RESTORE on the primary {}, {}.", target.label, offer.description), "", ""));
     offer.notes.iter().for_each(|note| show(&wrap(note, "NOTE: ", "      ")));
     report.moment = offer.moment;
     report.snapshot = offer.snapshot.clone();
@@ -292,11 +298,11 @@ fn confirm_target(target: &Target, options: &RestoreArgs) -> Result<()> {
     if !target.is_unchecked() || options.accept_unchecked {
         return Ok(());
     }
-    let prompt = format!("Type primary if users work on {}, or press Enter to cancel: ", target.endpoints);
+    let prompt = format!("Type primary if users work on {}, or press Enter to cancel: ", target.label);
     if !options.confirm.yes && confirm(&prompt, "primary", false)? == Confirmation::Yes {
         Ok(())
     } else {
-        refuse(RewindRestoreRefusal::Unchecked(target.endpoints.clone()))
+        refuse(RewindRestoreRefusal::Unchecked(target.label.clone()))
     }
 }
 

@@ -30,6 +30,8 @@ pub(super) struct Target {
     /// The pair, with the target as its primary. A cluster without a standby is on both sides.
     pub pair: Pair,
     pub endpoints: String,
+    /// The cluster, as messages call it.
+    pub label: String,
     /// The target's role key when the plan was made.
     pub role: Option<KeyValue>,
     pub other: Peer,
@@ -73,7 +75,7 @@ impl Target {
         if !matches!(Role::of_key(role.as_ref()), Role::None | Role::Primary) {
             return refuse(TargetRefusal::Changed);
         }
-        Ok(Target { pair, endpoints, role, other })
+        Ok(Target { pair, endpoints, label: connection.label(), role, other })
     }
 
     async fn without_standby(config: &Config) -> Result<Target> {
@@ -84,7 +86,7 @@ impl Target {
         let record = read_snapshot(&pair.primary, &pair.keys).await.context("the primary cannot be read")?;
         let role = record.role_entry.clone().filter(|role| role.key == pair.keys.role);
         match may_serve(&record.role()) {
-            Ok(()) => Ok(Target { pair, endpoints, role, other: Peer::NotConfigured }),
+            Ok(()) => Ok(Target { pair, endpoints, label: config.primary.label(), role, other: Peer::NotConfigured }),
             Err(reason) => refuse(TargetRefusal::NotServing { endpoints, reason }),
         }
     }

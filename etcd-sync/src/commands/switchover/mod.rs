@@ -7,7 +7,9 @@ mod virtual_ip;
 use std::collections::BTreeSet;
 
 use anyhow::Result;
+use common_text::wrap;
 use etcd_sync_config::Config;
+use etcd_sync_core::link::side::Sides;
 use etcd_sync_planner::procedure::{decide, loss_report, readiness_text};
 use etcd_sync_readiness::{Purpose, Readiness, ReadinessJson};
 use etcd_sync_state::findings::Check;
@@ -31,9 +33,10 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending
     let SwitchoverConfig { procedure, flags, .. } = &options;
     let context = Context::new(&config, procedure).await?;
     let executor = context.executor(Command::Switchover);
-    show(&format!("SWITCHOVER of link {}: the standby becomes the primary.\n", config.link));
+    let Sides { primary, standby } = config.labels();
+    show(&wrap(&format!("SWITCHOVER of link {}: from {primary} to {standby}.", config.link), "", ""));
     if let Some(notice) = notice {
-        show(&format!("{}\n", common_text::wrap(&notice, "", "")));
+        show(&format!("{}\n", wrap(&notice, "", "")));
     }
     let planned = steps::plan(&context, Command::Switchover, Some(flags));
     let mut prepared = prepare_switch(&context, &executor, planned).await?;
@@ -57,10 +60,7 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending
         let mut account = Account::default();
         let state = link_state(&context.pair, &config.link, &mut account).await;
         add_preflight(&mut account, &state, &preflight);
-        let brief = loss_report::brief(&account);
-        if !brief.is_empty() {
-            show(&format!("\n{brief}"));
-        }
+        show(&loss_report::brief(&account));
         prepared.run.set_account(account);
         findings = Some(preflight.findings);
         streaming.extend(preflight.facts.filtered.iter().flat_map(FilteredFact::streaming_links));

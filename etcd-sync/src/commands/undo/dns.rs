@@ -5,7 +5,7 @@ use etcd_sync_planner::dns::list;
 use etcd_sync_state::journal::Run;
 
 use crate::executor::dns::Dns;
-use crate::flags::dns::DnsConfig;
+use crate::flags::dns::{DnsChange, DnsConfig};
 
 /// The result of pointing the domain back at the old primary.
 pub enum DnsRestore {
@@ -13,6 +13,12 @@ pub enum DnsRestore {
     Restored(String),
     /// The operator must do this task.
     Manual(String),
+}
+
+/// The change that [`restore_dns`] will make, as a line of the plan. `None` if it leaves DNS to the operator.
+pub fn planned_change(config: &DnsConfig, run: Option<&Run>) -> Option<String> {
+    let target = config.target.as_ref().filter(|_| !matches!(config.change, DnsChange::Manual))?;
+    Some(format!("point {} at {} again", target.name, list(&run?.previous_addresses()?)))
 }
 
 /// Restores the addresses that the domain had before the promoting `run`.

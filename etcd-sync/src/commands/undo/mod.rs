@@ -6,10 +6,11 @@ mod history;
 mod old_primary;
 mod reclaim;
 mod report;
+mod steps;
 
 use anyhow::{Context, Error, Result};
 use common_kms::Encryption;
-use common_text::{moment, wrap};
+use common_text::{count, moment, wrap};
 use etcd_sync_compat::{plans, records};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::request::Op;
@@ -78,6 +79,10 @@ struct Promoted {
     checkpoint: Checkpoint,
     written: Vec<ChangedKey>,
     space: Option<SpaceEstimate>,
+    /// The role of the old primary.
+    old_role: Role,
+    /// The journal's entry of the promotion.
+    run: Option<Run>,
 }
 
 impl Change for Undo<'_> {
@@ -95,7 +100,8 @@ impl Change for Undo<'_> {
                 other_role(record.role_value()).unwrap_or_else(|| "standby".into()),
             ));
         };
-        if old_primary(pair, promotion.primary).await? == Role::Primary && is_superseded(pair, &record).await? {
+        let old_role = old_primary(pair, promotion.primary).await?;
+        if old_role == Role::Primary && is_superseded(pair, &record).await? {
             return refuse(UndoRefusal::Superseded);
         }
         let others = others(&pair.standby, &pair.keys).await.context("the links of this cluster cannot be read")?;
@@ -106,24 +112,32 @@ impl Change for Undo<'_> {
         Box::pin(check_data(config, self.options.confirm)).await?;
         let written = self.history_since(revision).written().await?;
         let space = self.history_since(revision).estimate_space(&written).await?;
-        Ok(Promoted { record, promotion, revision, checkpoint, written, space })
+        let run = self.read_run(&promotion).await?;
+        Ok(Promoted { record, promotion, revision, checkpoint, written, space, old_role, run })
     }
 
     fn decide(&self, promoted: &Promoted) -> Result<UndoReport> {
-        Ok(UndoReport { plan: Some((promoted.promotion.clone(), promoted.written.clone())), undone: None })
+        let plan = Some((promoted.promotion.clone(), promoted.written.clone()));
+        Ok(UndoReport { plan, steps: steps::describe(self, promoted), undone: None })
     }
 
     fn plan_text(&self, report: &UndoReport) -> String {
         let Some((Promotion { run, at_ms, .. }, written)) = &report.plan else { return String::new() };
+        let cluster = self.config.standby.label();
         let when =
-            format!("UNDO the promotion of {} (run {run}): this cluster becomes the standby again.", moment(*at_ms));
-        format!("{}\n{}\n", wrap(&when, "", ""), text(written, SHOWN))
+            format!("UNDO the promotion of {} (run {run}): {cluster} becomes the standby again.", moment(*at_ms));
+        let steps = (1..).zip(&report.steps).map(|(number, step)| wrap(step, &format!("  {number:2}  "), "      "));
+        format!("{}{}Plan\n{}", wrap(&when, "", ""), text(written, SHOWN), String::from_iter(steps))
     }
 
     async fn question(&self, promoted: &mut Promoted, _: &UndoReport) -> Result<Option<Question>> {
         show(&space::text(promoted.space.as_ref()));
         space::check(promoted.space.as_ref())?;
-        Ok(Some(Question::for_word("undo")))
+        let loss = match steps::replaced_values(promoted) {
+            0 => "No value that users wrote there is replaced.".to_owned(),
+            values => format!("It loses {} written since the promotion, saved first.", count(values, "value")),
+        };
+        Ok(Some(Question::for_word("undo").changing(&self.config.standby.label(), &loss)))
     }
 
     async fn execute(&self, promoted: Promoted, report: &mut UndoReport) -> Result<Outcome> {
@@ -155,6 +169,13 @@ impl Undo<'_> {
         HistorySincePromotion { config: self.config, pair: &self.pair, encryption: &self.encryption, promoted }
     }
 
+    /// Reads the run of a promotion. An entry that this release cannot decode stays as it is, and gives `None`.
+    async fn read_run(&self, promotion: &Promotion) -> Result<Option<Run>> {
+        let key = self.pair.keys.journal_entry(&promotion.run);
+        let (entry, _) = self.pair.standby.get(&key).await.context("the journal cannot be read")?;
+        Ok(entry.and_then(|kv| records::run(&kv.value).ok()))
+    }
+
     /// Saves the writes, and changes both roles. Returns the old primary's earlier role, the number of saved values,
     /// and the promoting run.
     async fn revert(&self, operation: BecomeStandby<'_>, promoted: &Promoted) -> Result<(Role, usize, Option<Run>)> {
@@ -180,9 +201,7 @@ impl Undo<'_> {
             clear_demoted(&self.pair, token).await?;
         }
         let key = keys.journal_entry(&promoted.promotion.run);
-        let entry = standby.get(&key).await.context("the journal cannot be read")?.0;
-        // An entry that this release cannot decode stays as it is.
-        let run = entry.and_then(|kv| records::run(&kv.value).ok()).map(|run| Run { state: State::Undone, ..run });
+        let run = self.read_run(&promoted.promotion).await?.map(|run| Run { state: State::Undone, ..run });
         let mark_undone = run.as_ref().map(|run| Op::Put { key, value: plans::encode(run), lease: 0 });
         let change = RoleChange::revert_promotion(keys, &promoted.checkpoint).with_writes(mark_undone);
         match operation.commit(&prepared, &change).await? {

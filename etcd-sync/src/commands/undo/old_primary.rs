@@ -81,7 +81,7 @@ fn comparison_options(confirm: ConfirmArgs) -> RejoinArgs {
         timeout: Duration::ZERO,
         journal_folder: None,
         confirm,
-        limit: 0,
+        limit: None,
         in_pod: false,
         holder: String::new(),
         by: String::new(),

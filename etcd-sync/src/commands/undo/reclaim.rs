@@ -76,6 +76,7 @@ impl<'a> Change for ReclaimCommand<'a> {
             cordons: cordons.clone(),
             reclaimed: self.config.standby.endpoints().join(", "),
             lost: self.config.primary.endpoints().join(", "),
+            names: [self.config.names().standby, self.config.names().primary],
             run,
             reclaimed_at_ms: None,
         };
@@ -104,7 +105,9 @@ impl<'a> Change for ReclaimCommand<'a> {
         }
         let guard = facts.guard.as_ref().map_err(|error| anyhow!("{error:#}"))?;
         facts.accepted = guard.confirm_down().await?;
-        Ok(Some(Question::for_word("reclaim")))
+        let [reclaimed, lost] = report.plan.labels();
+        let loss = format!("Everything that was written to {lost} since the switchover is lost.");
+        Ok(Some(Question::for_word("reclaim").changing(reclaimed, &loss)))
     }
 
     async fn execute(&self, facts: Facts<'a>, report: &mut ReclaimReport) -> Result<Outcome> {

@@ -13,6 +13,8 @@ use crate::output::{Report, palette, to_json};
 pub(super) struct UndoReport {
     /// The promotion, and the writes since then.
     pub plan: Option<(Promotion, Vec<ChangedKey>)>,
+    /// Everything that the command changes, in order.
+    pub steps: Vec<String>,
     pub undone: Option<Undone>,
 }
 
@@ -38,6 +40,7 @@ impl Report for UndoReport {
         let undone = self.undone.as_ref();
         to_json(UndoJson {
             plan: self.plan.as_ref().map(|(promotion, written)| plan_json(&promotion.run, written)),
+            steps: &self.steps,
             undone: undone.map(|undone| &undone.run),
             saved: undone.map_or(0, |undone| undone.saved),
             left_to_you: undone.map_or(&[][..], |undone| &undone.tasks),
@@ -65,6 +68,7 @@ impl Report for ReclaimReport {
 #[serde(rename_all = "camelCase")]
 struct UndoJson<'a> {
     plan: Option<PlanJson<'a>>,
+    steps: &'a [String],
     undone: Option<&'a String>,
     saved: usize,
     left_to_you: &'a [ManualTask],

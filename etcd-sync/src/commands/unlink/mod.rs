@@ -38,6 +38,7 @@ const FAILURES_MAX: usize = 5;
 /// Shows the record, and removes it after a confirmation. Exits with code 1 if refused or not confirmed.
 pub async fn run(config: Config, options: UnlinkArgs) -> Result<Ending> {
     let command = Unlink {
+        label: config.standby.label(),
         standby: config.standby.etcd()?,
         keys: StateKeys::new(&options.name),
         encryption: config.encryption_or_none(),
@@ -47,6 +48,8 @@ pub async fn run(config: Config, options: UnlinkArgs) -> Result<Ending> {
 }
 
 struct Unlink {
+    /// The standby, as messages call it.
+    label: String,
     standby: Etcd,
     keys: StateKeys,
     encryption: Encryption,
@@ -89,7 +92,8 @@ impl Change for Unlink {
 
     async fn question(&self, _: &mut Self::Facts, _: &UnlinkReport) -> Result<Option<Question>> {
         let prompt = format!("Type {} to remove this record, anything else to cancel: ", self.link);
-        Ok(Some(Question { prompt, expected: self.link.clone() }))
+        let question = Question { prompt, expected: self.link.clone() };
+        Ok(Some(question.changing(&self.label, "It loses the record of the link, and keeps the synchronized keys.")))
     }
 
     async fn execute(&self, facts: Facts, report: &mut UnlinkReport) -> Result<Outcome> {

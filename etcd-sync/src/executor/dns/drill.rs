@@ -45,6 +45,7 @@ impl Dns {
         let now = match &self.updater {
             Updater::Update(primary) => {
                 self.target.check_zone(&primary.zone).map_err(DnsError::from)?;
+                primary.check_closest_zone(name).await?;
                 primary.current_records(name).await?
             }
             Updater::Command { .. } | Updater::Manual => {

@@ -62,6 +62,10 @@ pub enum DnsError {
          --dns-command-timeout if needed"
     )]
     Command(#[from] ShellError),
+    #[error("nothing was changed: {name} belongs to the zone {zone}. Set --dns-zone {zone}")]
+    CloserZone { name: String, zone: String },
+    #[error("the zone {zone} on {server} still has a record of {name}, although queries do not return it")]
+    NotRemoved { server: String, name: String, zone: String },
     #[error("remove {name} by hand: neither --dns-server nor --dns-command is set")]
     RemoveByHand { name: String },
 }

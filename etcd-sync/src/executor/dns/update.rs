@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use etcd_sync_planner::dns::{Family, NameServer, Records, Rejected, ServerKind, Target, TsigKey, Update, list};
+use etcd_sync_planner::dns::{
+    Family, NameServer, Records, Rejected, ServerKind, Target, TsigKey, Update, is_in_zone, list, parents,
+};
 use hickory_proto::op::Message;
 
 use super::error::DnsError;
@@ -41,6 +43,7 @@ impl Primary {
     pub async fn set(&self, target: &Target, now: Records) -> Result<Switched, DnsError> {
         target.check_zone(&self.zone)?;
         let Some(update) = Update::to_target(&self.zone, target, &now)? else { return Ok(Switched::AlreadyAtTarget) };
+        self.check_closest_zone(&target.name).await?;
         // A server may enforce its own TTL. That is no failure if the addresses were to change.
         let changes_addresses = now.addresses != target.addresses;
         let is_applied =
@@ -73,6 +76,29 @@ impl Primary {
         let now = self.read_first(&server, &target.name).await?;
         if let Some(update) = Update::removal(&self.zone, target, &now)? {
             self.apply(&server, &update, &now, |records| records.without_wildcard().is_empty()).await?;
+        }
+        // A query can be answered from another zone or view than the one that is updated. A prerequisite cannot.
+        match self.send(&server, &Update::expecting(&self.zone, &target.name, &BTreeSet::new())).await? {
+            Outcome::Done => Ok(()),
+            Outcome::Rejected(Rejected::Changed { .. }) => Err(DnsError::NotRemoved {
+                server: self.server.to_string(),
+                name: target.name.clone(),
+                zone: self.zone.clone(),
+            }),
+            Outcome::Rejected(rejected) => Err(DnsError::Rejected(rejected)),
+            Outcome::Unknown(why) => Err(DnsError::Server { server: self.server.to_string(), why }),
+        }
+    }
+
+    /// Fails if the server has `name` in a zone below `--dns-zone`. It would accept an update of the parent zone, and
+    /// never return that record.
+    pub async fn check_closest_zone(&self, name: &str) -> Result<(), DnsError> {
+        let server = self.resolve().await;
+        for child in parents(name).take_while(|parent| *parent != self.zone && is_in_zone(parent, &self.zone)) {
+            // The update itself reports a server that does not answer.
+            if server.has_zone(child).await == Ok(true) {
+                return Err(DnsError::CloserZone { name: name.to_owned(), zone: child.to_owned() });
+            }
         }
         Ok(())
     }

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use common_runtime::countdown::Countdown;
 use etcd_sync_planner::dns::{Answer, Family, Propagation, Records, families_in_zone, seconds};
 
 use super::{Dns, POLL_INTERVAL};
@@ -25,6 +26,7 @@ impl Dns {
     pub async fn verify(&self, progress: &(dyn Fn(&[Answer]) + Sync)) -> Result<Vec<Answer>, PropagationTimeout> {
         let deadline = Instant::now() + self.verify_timeout();
         let mut silent = 0;
+        let _countdown = Countdown::start("waiting for the name servers, at most", self.verify_timeout());
         loop {
             let servers = self.find_servers().await;
             let mut answers = self.query_zone(&servers).await;

@@ -3,10 +3,12 @@
 use std::path::Path;
 
 use anyhow::{Error, Result, bail};
+use common_runtime::interrupt;
 use common_runtime::traces::SPANS;
 use common_text::{UnixMs, causes, wrap};
+use etcd_sync_core::link::site_names::SiteNames;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_planner::procedure::{SwitchRefusal, has_urgent_tasks, leased_keys_warning, run_report};
+use etcd_sync_planner::procedure::{SwitchRefusal, has_urgent_tasks, leased_keys_warning, loss_report, run_report};
 use etcd_sync_state::journal::{Command, Details, Outcome, PlannedStep, Run, State, Step};
 use tracing::{Instrument, info_span, warn};
 
@@ -16,7 +18,7 @@ use super::lock::RunLock;
 use super::report::{JournalCopy, SwitchReport};
 use crate::executor::space;
 use crate::executor::undo_log::expire_if_promoted;
-use crate::output::{self, Ending, OnRefusal, is_refusal, palette, refuse, show};
+use crate::output::{self, Ending, OnRefusal, Question, is_refusal, palette, refuse, show};
 
 /// The steps of one command.
 pub trait Steps {
@@ -41,6 +43,7 @@ pub struct Executor<'a> {
     pub link: &'a str,
     /// Both clusters. The journal is in the standby.
     pub pair: &'a Pair,
+    pub names: SiteNames,
     /// The user and host that run the command.
     pub by: &'a str,
     /// The start of the command.
@@ -90,7 +93,9 @@ impl Executor<'_> {
     /// A refusal, if the plan changes a step that precedes the role change.
     pub fn prepare(&self, open: Option<Journal>, plan: Vec<PlannedStep>) -> Result<PreparedRun> {
         let Some(journal) = open else {
-            return Ok(PreparedRun { journal: None, run: Run::new(new_id(), self.command, self.link, plan) });
+            let SiteNames { primary: primary_name, standby: standby_name } = self.names.clone();
+            let run = Run { primary_name, standby_name, ..Run::new(new_id(), self.command, self.link, plan) };
+            return Ok(PreparedRun { journal: None, run });
         };
         let mut run = journal.run().clone();
         if let Err(step) = run.replan(&plan) {
@@ -147,6 +152,7 @@ impl Executor<'_> {
         }
         let mut error = None;
         while let Some(step) = journal.run().next() {
+            interrupt::set_note(run_report::interruption_text(journal.run(), step));
             journal.start_step(step).await?;
             let span = info_span!(target: SPANS, "step", otel.name = step.name());
             let outcome = steps.execute(step, &mut journal).instrument(span).await.unwrap_or_else(|failure| {
@@ -221,7 +227,7 @@ pub async fn confirm_and_execute(
     let confirm = context.procedure.confirm;
     // Without a prompt, the steps of a failover follow at once, and would repeat the plan.
     if confirm.dry_run || !confirm.yes || prepared.run.command != Command::Failover {
-        show(&format!("\n{}", run_report::plan_text(&prepared.run)));
+        show(&run_report::plan_text(&prepared.run));
         if prepared.run.command == Command::Failover
             && let Some(warning) = leased_keys_warning(&prepared.run)
         {
@@ -237,10 +243,8 @@ pub async fn confirm_and_execute(
     if confirm.dry_run {
         return Ok(Ending::new(SwitchReport::DryRun(prepared.run), Ok(output::Outcome::Success)));
     }
-    let word = prepared.run.command.name();
     let effect = prepared.refusal_effect();
-    let prompt = format!("\nType {word} to continue, or press Enter to cancel: ");
-    if let Err(refusal) = confirm.ask(&prompt, word)?.or_refuse().on_refusal(effect) {
+    if let Err(refusal) = confirm.ask_question(&question(context, &prepared.run))?.or_refuse().on_refusal(effect) {
         return Ok(Ending::new(SwitchReport::Unconfirmed(prepared.run), Err(refusal)));
     }
     let AttemptResult { run, .. } = executor.execute(prepared, steps).await.on_refusal(effect)?;
@@ -254,4 +258,12 @@ pub async fn confirm_and_execute(
     };
     let copy = executor.journal_copy(&run);
     Ok(Ending::new(SwitchReport::Attempted { run, copy }, Ok(outcome)))
+}
+
+fn question(context: &Context<'_>, run: &Run) -> Question {
+    let labels = context.config.labels();
+    let is_demoted = run.plan.iter().any(|planned| planned.step == Step::StopWriters && !planned.is_skipped());
+    let stop = if is_demoted { format!(", and stops the writes to {}", labels.primary) } else { String::new() };
+    let change = format!("This promotes {}{stop}.", labels.standby);
+    Question::for_word(run.command.name()).after(&format!("{change} {}", loss_report::reminder(&run.account())))
 }

@@ -8,6 +8,7 @@ use axum::http::Uri;
 use common_etcd::{Etcd, WatchMessage};
 use common_kube::ApiServer;
 use common_runtime::clock::now_ms;
+use common_runtime::countdown::Countdown;
 use common_runtime::retry;
 use common_text::{moment, span};
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision, printable};
@@ -22,6 +23,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 /// and the master leases).
 const IDLE_TIME_IF_STOPPED: Duration = Duration::from_secs(3);
 pub const IDLE_TIME: Duration = Duration::from_secs(15);
+
+const WAITING: &str = "no write may arrive for another";
 
 /// The pause between two checks of a cluster that receives writes.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -87,6 +90,7 @@ pub async fn await_idle(
     let mut first_revision = None;
     let required_idle_time = if stop == Stop::ByCommand { IDLE_TIME_IF_STOPPED } else { IDLE_TIME };
     let mut timed_out = IdleTimeout { last: None, required_idle_time };
+    let countdown = Countdown::start(WAITING, required_idle_time);
     while Instant::now() < deadline {
         let from = match etcd.identity().await {
             Ok(identity) => identity.revision,
@@ -117,6 +121,7 @@ pub async fn await_idle(
                 };
             timed_out.required_idle_time = if stopped { IDLE_TIME_IF_STOPPED } else { IDLE_TIME };
             let idle_at = began + timed_out.required_idle_time;
+            countdown.set(WAITING, idle_at.saturating_duration_since(Instant::now()));
             if head.is_none() && Instant::now() >= idle_at {
                 head = Some(etcd.identity().await?.revision);
             }

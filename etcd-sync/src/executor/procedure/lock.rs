@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use common_etcd::election::{Leadership, campaign};
 use common_etcd::{Error, Etcd};
+use common_runtime::countdown::Countdown;
 use common_runtime::retry::{self, Retryable};
 use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::etcd::request::ReadRange;
@@ -51,6 +52,7 @@ impl RunLock {
             };
             let give_up = async {
                 is_held.notified().await;
+                let _countdown = Countdown::start("waiting for the other command, at most", wait);
                 sleep(wait).await;
             };
             let led = campaign(etcd, &keys.runner_prefix, "", who.as_bytes(), ttl, waiting, give_up).await?;

@@ -53,7 +53,7 @@ pub struct Context<'a> {
     /// The moment at which a failover's checks have found the primary silent.
     pub primary_silent_at: Cell<Option<Instant>>,
     /// Alauda Container Platform is installed on the standby, or a flag for it is set.
-    has_platform: bool,
+    pub has_platform: bool,
     /// The transient error that left `has_platform` unknown. No run may be planned then.
     platform_error: Option<String>,
     /// The start of the command.
@@ -123,6 +123,7 @@ impl<'a> Context<'a> {
             command,
             link: &self.config.link,
             pair: &self.pair,
+            names: self.config.names(),
             by: &self.procedure.by,
             started_ms: self.started_ms,
             journal_folder: self.procedure.journal_folder.as_deref(),

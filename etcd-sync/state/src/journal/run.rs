@@ -25,6 +25,12 @@ pub struct Run {
     pub id: String,
     pub command: Command,
     pub link: String,
+    /// The name of the cluster that the link copies from. A switch makes it the old primary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub primary_name: Option<String>,
+    /// The name of the cluster that holds the journal. A switch promotes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby_name: Option<String>,
     pub plan: Vec<PlannedStep>,
     /// The steps whose plan a later attempt changed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -167,6 +173,8 @@ impl Run {
             id,
             command,
             link: link.to_owned(),
+            primary_name: None,
+            standby_name: None,
             plan,
             replanned: Vec::new(),
             loss: None,

@@ -10,6 +10,14 @@ use super::{Advice, Situation};
 
 /// Classifies the state of a pair, and lists the operator's options.
 pub fn advise(state: &PairState) -> Advice {
+    let advice = classify(state);
+    let standby = state.standby().or((advice.situation == Situation::NotStarted).then_some(Side::Standby));
+    let last_check = standby.and_then(|side| *state.clusters.get(side)).map(|cluster| cluster.last_check);
+    let is_following = matches!(advice.situation, Situation::Replicating | Situation::Reversed);
+    Advice { standby, is_protected: is_following && last_check == Some(LastCheck::Complete), ..advice }
+}
+
+fn classify(state: &PairState) -> Advice {
     let with_role = |role: ClusterRole| {
         Side::BOTH.into_iter().find(|side| state.clusters.get(*side).is_some_and(|cluster| cluster.role == role))
     };
@@ -380,7 +388,7 @@ impl View<'_> {
         let mut evidence = Sides::default();
         *evidence.get_mut(self.side) = self.cluster.direct_writes;
         *evidence.get_mut(self.side.other()) = self.peer.and_then(|peer| peer.direct_writes);
-        Advice { situation, choices, evidence }
+        Advice { evidence, ..several(situation, choices) }
     }
 }
 
@@ -413,5 +421,5 @@ fn only(situation: Situation, steps: impl IntoIterator<Item = Step>) -> Advice {
 }
 
 fn several(situation: Situation, choices: Vec<Choice>) -> Advice {
-    Advice { situation, choices, evidence: Sides::default() }
+    Advice { situation, choices, evidence: Sides::default(), standby: None, is_protected: false }
 }

@@ -1,7 +1,8 @@
 //! Builds the command line of an action, for a host or a pod.
 
 use common_text::quoted;
-use etcd_sync_core::link::side::Sides;
+use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_core::link::site_names::SiteNames;
 
 use super::action::{Action, Step, Switched};
 
@@ -13,6 +14,7 @@ pub const LOSE_ITS_WRITES: &str = "lose its writes";
 pub struct Installation {
     /// One endpoint of each cluster, by its side in the configuration.
     pub endpoints: Sides<String>,
+    pub names: SiteNames,
     pub link: String,
     /// The arguments that select the link, such as `--config FILE`.
     pub arguments: Vec<String>,
@@ -25,6 +27,11 @@ pub struct Installation {
 }
 
 impl Installation {
+    /// The name of a cluster, or else its endpoint.
+    pub fn label(&self, side: Side) -> &str {
+        self.names.get(side).as_ref().unwrap_or(self.endpoints.get(side))
+    }
+
     /// The program and the arguments of a step. `None` for a task without a command.
     pub fn arguments(&self, step: Step) -> Option<Vec<String>> {
         let is_service = matches!(step.action, Action::StartSynchronizer | Action::StartMonitor);

@@ -1,7 +1,7 @@
 //! The model of a pair: from its observed state to a named situation and the next actions.
 //!
 //! Every command, `/readyz` and the monitor take their advice from [`advise`]. A cluster is identified by the side that
-//! the configuration gives it, whatever its role is now, and is shown by its endpoint.
+//! the configuration gives it, whatever its role is now, and is shown by its name or its endpoint.
 
 mod action;
 mod decide;
@@ -18,7 +18,7 @@ use etcd_sync_core::link::side::{Side, Sides};
 pub use self::action::{Action, Choice, Premise, Step, Switched, Task};
 pub use self::decide::advise;
 pub use self::installation::{Installation, LOSE_ITS_WRITES};
-pub use self::report::{Report, WithSituation};
+pub use self::report::{Report, WithSituation, not_protected};
 pub use self::state::{
     ClusterRole, ClusterState, DirectWrites, LastCheck, Obstacle, OpenRun, PairState, Pause, Promoted, RunCommand,
     Source, is_receiving, is_stalled,
@@ -32,6 +32,10 @@ pub struct Advice {
     pub choices: Vec<Choice>,
     /// Each cluster's recent writes, shown if either could be serving users.
     pub evidence: Sides<Option<DirectWrites>>,
+    /// The cluster that the link copies into, if the roles show one.
+    pub standby: Option<Side>,
+    /// The standby follows the primary, and a recent check has found no missing key. Nothing else may look healthy.
+    pub is_protected: bool,
 }
 
 /// The named states of a pair. The runbook's table "What state am I in?" lists them.

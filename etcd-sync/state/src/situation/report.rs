@@ -1,6 +1,8 @@
 //! Advice for display: as JSON, for a terminal, and as comments in a check's report.
 
+use common_text::style::{Palette, Tone};
 use common_text::{WIDTH, wrap};
+use etcd_sync_core::link::side::Sides;
 use serde::Serialize;
 
 use super::action::Step;
@@ -14,7 +16,13 @@ pub struct Report {
     #[serde(skip)]
     pub situation: Situation,
     name: &'static str,
+    /// See [`Advice::is_protected`].
+    pub protected: bool,
+    title: String,
     summary: String,
+    /// The labels of the primary and of the standby, if the roles show them.
+    #[serde(skip)]
+    pub direction: Option<Sides<String>>,
     evidence: Option<String>,
     choices: Vec<ChoiceReport>,
 }
@@ -58,7 +66,12 @@ impl Report {
         Report {
             situation: advice.situation,
             name: advice.situation.name(),
-            summary: installation.summary(advice.situation),
+            protected: advice.is_protected,
+            title: installation.title(advice),
+            summary: installation.summary(advice),
+            direction: advice.standby.map(|standby| {
+                Sides { primary: standby.other(), standby }.map(|side| installation.label(side).to_owned())
+            }),
             evidence: installation.evidence(&advice.evidence),
             choices: choices.collect(),
         }
@@ -69,10 +82,26 @@ impl Report {
         &self.summary
     }
 
-    /// The block for a terminal. Long commands are broken so that they can still be pasted.
+    /// The first line of a report about a pair that is not protected. Empty if it is.
+    pub fn warning(&self, palette: Palette) -> String {
+        if self.protected { String::new() } else { not_protected(&self.title, palette) }
+    }
+
+    /// The block for a terminal.
     pub fn text(&self) -> String {
+        self.state_text() + &self.next_text()
+    }
+
+    /// The name of the state, and what it means.
+    pub fn state_text(&self) -> String {
         let mut text = format!("STATE: {}\n{}", self.name, wrap(&self.summary, "  ", "  "));
         text.extend(self.evidence.iter().map(|evidence| wrap(evidence, "  ", "  ")));
+        text
+    }
+
+    /// The choices. Long commands are broken so that they can still be pasted.
+    pub fn next_text(&self) -> String {
+        let mut text = String::new();
         if !self.choices.is_empty() {
             text += "NEXT:\n";
         }
@@ -127,6 +156,11 @@ impl StepReport {
             shell_words,
         }
     }
+}
+
+/// The line that leads every report about a pair that is not protected.
+pub fn not_protected(reason: &str, palette: Palette) -> String {
+    format!("{}: {reason}\n", palette.paint(Tone::Bad, "NOT PROTECTED"))
 }
 
 /// Lays out a command, with a backslash at the end of each line that continues.

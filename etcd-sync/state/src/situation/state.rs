@@ -2,7 +2,7 @@
 
 use common_text::UnixMs;
 use etcd_sync_core::link::approval::Topic;
-use etcd_sync_core::link::side::Sides;
+use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Phase, PrimaryContact, STALLED_MS};
 use etcd_sync_core::revision::PrimaryRevision;
 
@@ -165,6 +165,12 @@ impl PairState {
             Some(ClusterRole::Standby) | None => false,
             Some(_) => self.clusters.primary.is_some_and(follows_peer),
         }
+    }
+
+    /// The only cluster that is known to have the role of a standby.
+    pub fn standby(&self) -> Option<Side> {
+        let is_standby = |side: &Side| self.clusters.get(*side).is_some_and(|one| one.role == ClusterRole::Standby);
+        Side::BOTH.into_iter().find(is_standby).filter(|side| !is_standby(&side.other()))
     }
 
     /// Updates the state with the fact that a refusal has revealed.

@@ -5,10 +5,10 @@ use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::same_id::SAME_ID_REMEDY;
 use etcd_sync_core::link::side::{Side, Sides};
 
-use super::Situation;
 use super::action::{Action, Premise, Step, Switched, Task};
 use super::installation::Installation;
 use super::state::{DirectWrites, LastCheck, RunCommand};
+use super::{Advice, Situation};
 
 impl Situation {
     /// A short remedy for a failed check that this situation causes. `None` if it causes none.
@@ -39,11 +39,48 @@ impl Situation {
 }
 
 impl Installation {
-    pub(super) fn summary(&self, situation: Situation) -> String {
-        let Sides { primary, standby } = &self.endpoints;
-        let name = |side: Side| self.endpoints.get(side);
-        match situation {
-            Situation::Replicating => format!("{standby} follows {primary}."),
+    /// The situation in a few words, to follow "Not protected:" unless the pair is.
+    pub(super) fn title(&self, advice: &Advice) -> String {
+        let name = |side: Side| self.label(side);
+        let title = match advice.situation {
+            Situation::Replicating if advice.is_protected => "replicating",
+            Situation::Replicating => "keys are missing on the standby",
+            Situation::Unmonitored => "no recent check is recorded",
+            Situation::Reversed if advice.is_protected => "replicating in the other direction",
+            Situation::Reversed => "no recent check shows a complete standby",
+            Situation::Copying => "the standby is being copied",
+            Situation::Stalled => "replication makes no progress",
+            Situation::NotStarted => "replication has not started",
+            Situation::SynchronizerStopped(_) => "no synchronizer is running",
+            Situation::Paused => "replication is paused",
+            Situation::ApprovalPending(Topic::Brake) => "the brake has paused replication",
+            Situation::ApprovalPending(_) => "replication is paused for an approval",
+            Situation::StandbyDown => "the standby does not answer",
+            Situation::PrimaryDown(_) => "the primary does not answer",
+            Situation::NewPrimaryDown(_) => "the new primary does not answer",
+            Situation::UnfinishedRun(_) => "a run is not finished",
+            Situation::Promoted(side) | Situation::OldPrimaryReplaced(side) => {
+                return format!("{} serves without a standby", name(side));
+            }
+            Situation::TwoPrimaries(_) => "two primaries",
+            Situation::OtherSource(_) => "the standby belongs to another primary",
+            Situation::TwoStandbys => "two standbys",
+            Situation::LinkNotRejoined(_) => "this link has not rejoined",
+            Situation::SourceDemoted(side) => return format!("{} is demoted", name(side)),
+            Situation::WrongClusters => "these clusters are not a pair",
+            Situation::InvalidRole(_) => "a role was changed by hand",
+        };
+        title.to_owned()
+    }
+
+    pub(super) fn summary(&self, advice: &Advice) -> String {
+        let [primary, standby] = Side::BOTH.map(|side| self.label(side));
+        let name = |side: Side| self.label(side);
+        match advice.situation {
+            Situation::Replicating if advice.is_protected => format!("{standby} follows {primary}."),
+            Situation::Replicating => format!(
+                "{standby} follows {primary}, but the last check found missing keys. `etcd-sync check` lists them."
+            ),
             Situation::Unmonitored => format!(
                 "{standby} follows {primary}, but no monitor has recorded a recent check. A failover could not tell \
                  whether keys are missing."
@@ -69,7 +106,8 @@ impl Installation {
             ),
             Situation::UnfinishedRun(command) => format!("{} is not finished.", run_name(command)),
             Situation::Promoted(side) => format!(
-                "{} was promoted and has no standby. The old primary, {}, does not answer.",
+                "{0} was promoted and has no standby. The old primary, {1}, does not answer. If users work on {0}, run \
+                 `etcd-sync rejoin` when the old primary is back.",
                 name(side),
                 name(side.other())
             ),
@@ -107,7 +145,7 @@ impl Installation {
     }
 
     pub(super) fn premise(&self, premise: Premise) -> String {
-        let name = |side: Side| self.endpoints.get(side);
+        let name = |side: Side| self.label(side);
         match premise {
             Premise::UsersOn(side) => format!("If users work on {}", name(side)),
             Premise::Down(side) => format!("If {} is down for its users too", name(side)),
@@ -129,8 +167,8 @@ impl Installation {
     }
 
     pub(super) fn instruction(&self, step: Step) -> String {
-        let this = self.endpoints.get(step.cluster);
-        let other = self.endpoints.get(step.cluster.other());
+        let this = self.label(step.cluster);
+        let other = self.label(step.cluster.other());
         let text = match step.action {
             Action::Failover { despite_live_primary, during_resync, last_check } => {
                 let caveat = match last_check {
@@ -199,7 +237,7 @@ impl Installation {
                 DirectWrites { changes, is_complete: true } => count(changes, "change"),
                 DirectWrites { changes, is_complete: false } => format!("at least {}", count(changes, "change")),
             };
-            Some(format!("{changes} on {}", self.endpoints.get(side)))
+            Some(format!("{changes} on {}", self.label(side)))
         };
         let parts: Vec<String> = Side::BOTH.into_iter().filter_map(describe).collect();
         (!parts.is_empty()).then(|| {

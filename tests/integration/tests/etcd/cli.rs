@@ -128,7 +128,7 @@ async fn error_names_listen_address_in_use() -> Result<()> {
 
 #[tokio::test]
 async fn help_and_version_go_to_stdout() -> Result<()> {
-    for (args, text) in [(["run", "--help"], "--primary-endpoints"), (["--version", ""], "etcd-sync ")] {
+    for (args, text) in [(["help", "connection"], "--primary-endpoints"), (["--version", ""], "etcd-sync ")] {
         let args: Vec<&str> = args.into_iter().filter(|arg| !arg.is_empty()).collect();
         let output = run(&args, &[]).await?;
         ensure!(output.code == Some(0) && output.stderr.is_empty() && output.stdout.contains(text), "{output:?}");

@@ -24,7 +24,7 @@ async fn dashboard_shows_new_differences_and_clears_resolved_ones() -> Result<()
     for key in &keys {
         link.primary.put(key, config_map(&printable(key))).await?;
     }
-    let daemon = link.daemon(&[])?;
+    let daemon = link.daemon(&["--primary-name=site-a", "--standby-name=site-b"])?;
     link.await_equal(WAIT_TIMEOUT).await?;
 
     // Compare slowly, so that the page shows progress. Values are compared only on request.
@@ -104,8 +104,26 @@ async fn dashboard_shows_new_differences_and_clears_resolved_ones() -> Result<()
     monitor.resume()?;
     browser.resume("monitor-back").await?;
 
+    Box::pin(disaster(&link, &mut browser)).await?;
     browser.await_step("done").await?;
     browser.await_success().await
+}
+
+/// A mass deletion, a failover, and the return of the old primary.
+async fn disaster(link: &Link, browser: &mut Browser) -> Result<()> {
+    browser.await_step("monitor-back-seen").await?;
+    link.primary.etcdctl(&["del", "--prefix", "/registry/"]).await?;
+    browser.resume("braked").await?;
+    browser.await_step("braked-seen").await?;
+    link.primary.kill_all()?;
+    let folder = tempfile::tempdir()?;
+    let journal = format!("--journal-folder={}", folder.path().display());
+    let failover = link.run("failover", &["--yes", "--accept-unchecked", "--accept=synchronizer", &journal]).await?;
+    ensure!(failover.is_complete(), "{failover:?}");
+    browser.resume("promoted").await?;
+    browser.await_step("promoted-seen").await?;
+    link.primary.restart_all().await?;
+    browser.resume("two-primaries").await
 }
 
 fn config_map(name: &str) -> String {

@@ -62,6 +62,7 @@ mod rotated_key;
 mod round_trips;
 mod rules;
 mod runbook;
+mod screen;
 mod security;
 mod sites;
 mod slow;

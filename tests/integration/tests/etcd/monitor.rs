@@ -312,7 +312,7 @@ async fn monitor_explains_why_check_is_unavailable_and_recovers() -> Result<()> 
     kill_primary(&link, &monitor).await?;
     let (status, text) = monitor.http_with("/check", &[], WAIT_TIMEOUT).await?;
     assert_eq!(status, 503);
-    assert!(text.starts_with("CANNOT TELL: ") && text.contains("primary"), "{text}");
+    assert!(text.contains("CANNOT TELL: ") && text.contains("primary"), "{text}");
     await_until("the primary is seen as away", WAIT_TIMEOUT, || async {
         let up = monitor.metric("etcd_sync_monitor_reachable{side=\"primary\"}").await;
         Ok((up != Some(0.0)).then(|| format!("{up:?}")))

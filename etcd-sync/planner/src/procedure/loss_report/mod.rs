@@ -38,6 +38,18 @@ pub fn summaries(account: &Account) -> impl Iterator<Item = String> {
     account.entries.iter().map(summary)
 }
 
+/// The loss in one or two sentences, for the confirmation.
+pub fn reminder(account: &Account) -> String {
+    let risks = account.entries.iter().filter(|entry| entry.cause.effect() != Effect::Excluded);
+    let risks = Vec::from_iter(risks.map(summary)).join("; ");
+    match (statement(account), risks.is_empty()) {
+        (Some(statement), true) => statement,
+        (Some(statement), false) => format!("{statement} Also: {risks}."),
+        (None, true) => "No synchronized key is lost.".to_owned(),
+        (None, false) => format!("At risk: {risks}."),
+    }
+}
+
 /// The account for a plan, before the confirmation. It omits what the preflight has just shown: the data that is
 /// excluded on purpose, and the lack of a comparison.
 pub fn brief(account: &Account) -> String {

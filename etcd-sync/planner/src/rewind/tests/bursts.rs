@@ -12,7 +12,7 @@ fn printed(changes: impl IntoIterator<Item = (u64, EntryKind, KeyValue)>) -> Vec
     let mut segment = Segment::default();
     for (revision, (seconds, kind, kv)) in (11..).zip(changes) {
         let previous = Some(Version { value: kv.value, is_waiting: false });
-        let entry = Entry { key: kv.key, kind: kind.into(), revision, previous, is_damaged: false };
+        let entry = Entry { key: kv.key, kind: kind.into(), revision, previous, ..Entry::default() };
         segment.push(&Commit { at_ms: seconds * 1_000, entries: vec![entry], ..Commit::default() });
     }
     let earliest = Moment { revision: PrimaryRevision(10), at_ms: UnixMs::ZERO };

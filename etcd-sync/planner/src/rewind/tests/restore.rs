@@ -83,7 +83,7 @@ fn claim_whose_volume_is_gone_is_named() {
     let fields = json!({"kind": "PersistentVolumeClaim", "spec": {"volumeName": "data"}});
     let claim = deleted(object("persistentvolumeclaims/shop/data", fields));
     let text = |primary: &[KeyValue]| {
-        plan(&Selection::default(), vec![claim.clone()], &primary_with(primary)).text(&scope(), 10)
+        plan(&Selection::default(), vec![claim.clone()], &primary_with(primary)).text(&scope(), Some(10))
     };
     assert!(text(&[]).contains("claims whose volumes are gone"));
     let bound = json!({"kind": "PersistentVolume", "spec": {"claimRef": {"namespace": "shop", "name": "data"}}});
@@ -132,7 +132,7 @@ fn plan_with(revert_edits: bool, paused: &Paused, candidates: Vec<Candidate>) ->
 fn plan_is_incomplete_while_a_kind_is_paused() {
     let paused = Paused([("secrets".to_owned(), Pause::Unserved { stored: "v2".into() })].into());
     let plan = plan_with(false, &paused, family());
-    assert!(!plan.is_complete() && plan.planned().count() == 4 && plan.text(&scope(), 10).contains("secrets"));
+    assert!(!plan.is_complete() && plan.planned().count() == 4 && plan.text(&scope(), Some(10)).contains("secrets"));
 }
 
 #[test]

@@ -4,7 +4,22 @@ use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_state::fixture::checkpoint;
 use serde_json::json;
 
+use common_text::style::{Palette, Tone};
+use etcd_sync_core::link::foreign::DamageKind;
+
 use super::*;
+
+impl Status {
+    /// All rows, one line each, with a single space after the label.
+    fn table(&self, palette: Palette) -> String {
+        let rows = [self.overview(None, palette), self.problems(palette), self.details(), self.positions()].concat();
+        rows.iter().map(|(label, text)| format!("{label} {text}\n")).collect()
+    }
+}
+
+fn contact(revision: i64, stalled: bool) -> Option<PrimaryContact> {
+    Some(PrimaryContact { revision: PrimaryRevision(revision), at_ms: UnixMs(2_000), stalled })
+}
 
 fn streaming() -> Status {
     Status {
@@ -23,7 +38,6 @@ fn streaming() -> Status {
         approval: None,
         read_back: None,
         paused_kinds: Paused::default(),
-        stalled: false,
         demoted_source: None,
         last_check: None,
         saved: 0,
@@ -35,7 +49,7 @@ fn streaming() -> Status {
         rewind: Reach::default(),
         copied: Some(json!({ "done": 3, "total": 8 })),
         primary: Ok(Head { cluster: ClusterId(0xc1), revision: PrimaryRevision(160) }),
-        contact_ms: Some(UnixMs(2_000)),
+        contact: contact(153, false),
         standby_revision: StandbyRevision(40),
         now_ms: UnixMs(2_500),
     }
@@ -46,21 +60,27 @@ fn streaming_link_shows_leader_checkpoint_and_lag() {
     let status = streaming();
     assert!(status.is_replicating());
     let expected = "\
-Link             main
-Role             standby
-Leader           pod-a (epoch 7)
-Standing by      pod-b
-Phase            streaming
-Checkpoint       primary revision 153
-Last written     1.5 s ago
-Primary cluster  c1
-Rewind           off: this link has no undo log. Set --rewind-window to start one
-Primary now      revision 160, 7 ahead of the checkpoint
-Revisions        clients with watches must be restarted after a switch. A resumed watch would get neither changes nor an error (standby revision 40, primary 160)
+Link          main
+Role          standby
+Phase         streaming
+Leader        pod-a
+Standing by   pod-b
+Rewind        off: this link has no undo log. Set --rewind-window to start one
 ";
-    assert_eq!(status.table(Palette::PLAIN), expected);
+    assert_eq!(text::table(&status.details()), expected);
+    let expected = "\
+Epoch         7
+Checkpoint    primary revision 153
+Last written  1.5 s ago
+Primary ID    c1
+Primary now   revision 160, 7 ahead of the checkpoint
+Revisions     clients with watches must be restarted after a switch. A resumed
+              watch would get neither changes nor an error (standby revision 40,
+              primary 160)
+";
+    assert_eq!(text::table(&status.positions()), expected);
     let two_links_table = Status { others: vec!["prod (/other/)".into()], ..status.clone() }.table(Palette::PLAIN);
-    assert!(two_links_table.contains("\nOther links      prod (/other/)\n"), "{two_links_table}");
+    assert!(two_links_table.contains("\nOther links prod (/other/)\n"), "{two_links_table}");
     let json = json!(status.json());
     assert_eq!((&json["lagRevisions"], &json["candidates"]), (&json!(7), &json!(["pod-b"])));
 }
@@ -72,7 +92,7 @@ fn link_with_a_silent_primary_is_not_replicating() {
     let silent = Status { now_ms: UnixMs(62_000), ..unreachable_status };
     assert!(!silent.is_replicating());
     assert!(
-        silent.table(Palette::PLAIN).contains("SILENT           no contact with the primary for 1m"),
+        silent.table(Palette::PLAIN).contains("SILENT no contact with the primary for 1m"),
         "{}",
         silent.table(Palette::PLAIN)
     );
@@ -80,7 +100,7 @@ fn link_with_a_silent_primary_is_not_replicating() {
 
 #[test]
 fn last_primary_contact_time_falls_back_to_the_checkpoint_time() {
-    let started = Status { contact_ms: None, ..streaming() };
+    let started = Status { contact: None, ..streaming() };
     let unreachable = Status { primary: Err(HeadError::Failed("refused".into())), ..started.clone() };
     for (status, row) in [(started, "STALLED"), (unreachable, "SILENT")] {
         assert!(status.is_replicating(), "{}", status.table(Palette::PLAIN));
@@ -96,7 +116,7 @@ fn last_primary_contact_time_falls_back_to_the_checkpoint_time() {
 #[test]
 fn status_shows_full_copy_as_stalled_while_the_leader_reports_a_stall() {
     let resync = Checkpoint { phase: Phase::Resync, revision: PrimaryRevision(160), ..checkpoint() };
-    let stalled = Status { checkpoint: Some(resync), stalled: true, ..streaming() };
+    let stalled = Status { checkpoint: Some(resync), contact: contact(160, true), ..streaming() };
     assert!(!stalled.is_replicating());
     assert!(stalled.table(Palette::PLAIN).contains("STALLED"), "{}", stalled.table(Palette::PLAIN));
     let later = Status { now_ms: UnixMs(62_000), ..stalled };
@@ -121,14 +141,14 @@ fn paused_copy_shows_its_cause_and_progress() {
     assert!(!status.is_replicating());
     let table = status.table(Palette::PLAIN);
     for row in [
-        "PAUSED           no space (for 2.0 s, reported by pod-a)\n",
-        "Phase            first-sync (3 of 8 keys)\n",
-        "Checkpoint       primary revision 0, 2 changes into it\n",
-        "Primary now      not known: no answer\n",
+        "PAUSED no space (for 2.0 s, reported by pod-a)\n",
+        "Phase first-sync (3 of 8 keys)\n",
+        "Checkpoint primary revision 0, 2 changes into it\n",
+        "Primary now not known: no answer\n",
     ] {
         assert!(table.contains(row), "{table}");
     }
-    assert!(status.table(Palette::COLORED).contains(&Palette::COLORED.paint(Tone::Bad, "PAUSED           ")));
+    assert!(status.table(Palette::COLORED).contains(&Palette::COLORED.paint(Tone::Bad, "PAUSED")));
     assert_eq!(json!(status.json())["lagRevisions"], Value::Null);
 }
 
@@ -158,8 +178,8 @@ fn status_shows_approvals_and_saved_values() {
     };
     let pending = Status { approval_request: Some(request.clone()), saved: 1, ..streaming() };
     for row in [
-        "APPROVAL         other-history, for 2.0 s: run `etcd-sync accept` to see the possible loss and approve it\n",
-        "Saved values     1, saved before they were deleted or replaced: see `etcd-sync restore --saved`\n",
+        "APPROVAL other-history, for 2.0 s: run `etcd-sync accept` to see the possible loss and approve it\n",
+        "Saved values 1, saved before they were deleted or replaced: see `etcd-sync restore --saved`\n",
     ] {
         assert!(pending.table(Palette::PLAIN).contains(row), "{}", pending.table(Palette::PLAIN));
     }
@@ -215,11 +235,27 @@ fn new_link_shows_that_nothing_has_run() {
     };
     assert!(!nothing.is_replicating());
     let expected = "\
-Link         main
-Role         none yet: nothing has run
-Leader       none: no synchronizer is running
-Phase        nothing was ever synchronized
-Primary now  revision 160
+Direction none
+Link main
+Role none yet: nothing has run
+Phase nothing was ever synchronized
+Leader none: no synchronizer is running
+Primary now revision 160
 ";
     assert_eq!(nothing.table(Palette::PLAIN), expected);
+}
+
+#[test]
+fn lag_is_a_time_and_never_claims_more_than_the_record_shows() {
+    let head = |revision| Ok(Head { cluster: ClusterId(0xc1), revision: PrimaryRevision(revision) });
+    for (status, lag) in [
+        (Status { primary: head(153), ..streaming() }, "0 s"),
+        (streaming(), "at most 0.5 s"),
+        (Status { contact: contact(158, false), ..streaming() }, "at least 0.5 s"),
+        (Status { primary: head(100), ..streaming() }, "not known; the standby was last written 1.5 s ago"),
+        (Status { contact: None, ..streaming() }, "not known; the standby was last written 1.5 s ago"),
+    ] {
+        let table = status.table(Palette::PLAIN);
+        assert!(table.contains(&format!("\nLag {lag}\n")), "{table}");
+    }
 }

@@ -10,12 +10,15 @@ use etcd_sync_recovery::object;
 use serde::Serialize;
 
 use super::{Item, Plan, Section, State};
-use crate::text::section;
+use crate::text::{HOW_TO_LIST, counts_by_resource, is_counted, section, section_heading};
 use crate::write_back::hazard::Hazard;
 
 /// The note of every plan that writes objects to a serving primary.
 pub const NO_ADMISSION: &str =
     "The values are written directly to etcd, so admission webhooks, policies and quotas do not run.";
+
+/// The number of keys or commands under a remark, without `--limit`.
+const EXAMPLES_SHOWN: usize = 5;
 
 impl State {
     pub fn text(self) -> &'static str {
@@ -154,21 +157,27 @@ impl Section {
 }
 
 impl Plan {
-    /// Lists at most `limit` keys under each heading.
-    pub fn text(&self, scope: &Scope, limit: usize) -> String {
-        let mut groups: BTreeMap<(State, Option<Section>), Vec<String>> = BTreeMap::new();
+    /// Lists at most `limit` keys under each heading. Without a limit, a large plan counts them by kind.
+    pub fn text(&self, scope: &Scope, limit: Option<usize>) -> String {
+        let mut groups: BTreeMap<(State, Option<Section>), Vec<&Item>> = BTreeMap::new();
         for item in &self.items {
-            let reason = item.because_of.as_ref().map(|key| format!(" ({})", printable(key))).unwrap_or_default();
             let group = (item.state, item.sections.last().copied().filter(|_| item.is_planned()));
-            groups.entry(group).or_default().push(format!("{}{reason}", printable(&item.earlier.key)));
+            groups.entry(group).or_default().push(item);
         }
         let mut text = self.protecting_text();
-        for ((state, group), keys) in groups {
-            text += &match group {
-                Some(group) => section(&format!("{}: {}", state.text(), group.text()), &keys, limit),
-                None => section(state.text(), &keys, limit),
-            };
+        let mut hint = "";
+        for ((state, group), items) in groups {
+            let heading = group.map_or(state.text().to_owned(), |group| format!("{}: {}", state.text(), group.text()));
+            if is_counted(limit, self.items.len(), items.len()) {
+                text += &section_heading(&heading, items.len());
+                text += &counts_by_resource(scope, items.iter().map(|item| &item.earlier.key[..]), "           ");
+                hint = HOW_TO_LIST;
+            } else {
+                text +=
+                    &section(&heading, &Vec::from_iter(items.into_iter().map(key_line)), limit.unwrap_or(usize::MAX));
+            }
         }
+        let limit = limit.unwrap_or(EXAMPLES_SHOWN);
         let written = |is_listed: fn(&Item) -> bool| -> Vec<String> {
             let items = self.items.iter().filter(|item| item.state <= State::Reverted && is_listed(item));
             items.map(|item| printable(&item.earlier.key)).collect()
@@ -194,6 +203,7 @@ impl Plan {
             + &section(uncertain, &written(|item| item.is_uncertain), limit)
             + &section(paused, &self.paused_kinds, usize::MAX)
             + &unselected
+            + hint
     }
 
     /// The warning about endangered disks. Empty if there are none.
@@ -232,6 +242,11 @@ impl Plan {
         };
         self.items.iter().map(item).collect()
     }
+}
+
+fn key_line(item: &Item) -> String {
+    let reason = item.because_of.as_ref().map(|key| format!(" ({})", printable(key))).unwrap_or_default();
+    format!("{}{reason}", printable(&item.earlier.key))
 }
 
 fn save_and_delete(scope: &Scope, item: &Item) -> Option<String> {

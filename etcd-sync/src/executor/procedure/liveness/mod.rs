@@ -7,6 +7,7 @@ mod servers;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use common_runtime::countdown::Countdown;
 use common_text::age;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
@@ -17,7 +18,6 @@ use etcd_sync_pair::link::role::role;
 use etcd_sync_planner::procedure::liveness::{Alive, Liveness};
 use etcd_sync_readiness::responding_server;
 use futures_util::FutureExt;
-use tracing::info;
 use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
 
@@ -28,6 +28,8 @@ pub use self::servers::probe_etcd;
 use super::PRIMARY_TIMEOUT;
 use super::facts::{FinalPosition, await_final_position};
 use crate::output::show;
+
+const WAITING: &str = "waiting for an answer for another";
 
 /// The pause between two probes.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -117,7 +119,11 @@ impl<'a> PrimaryProbe<'a> {
         let until = Instant::now() + time;
         let mut next_probe = Instant::now() + PAUSE;
         let mut liveness = first;
+        let countdown = Countdown::start(WAITING, time);
         while !is_settled(&liveness) && next_probe < until {
+            if liveness == Liveness::Unreachable && !credit.total().is_zero() {
+                countdown.set(WAITING, time.saturating_sub(credit.total()));
+            }
             if Instant::now() < next_probe {
                 tokio::time::sleep(POLL_INTERVAL).await;
             } else {
@@ -126,7 +132,7 @@ impl<'a> PrimaryProbe<'a> {
             }
         }
         if liveness == Liveness::Unreachable && !credit.total().is_zero() {
-            info!("the synchronizer has had no answer from the primary for {}. That time counts", age(credit.total()));
+            show(&format!("The synchronizer has had no answer for {}. That time counts.\n", age(credit.total())));
         }
         liveness
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use common_runtime::countdown::Countdown;
 use common_text::span;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::PrimaryRevision;
@@ -29,6 +30,7 @@ pub async fn drain(context: &Context<'_>, streaming: &BTreeSet<String>, drain_ti
     let deadline = Instant::now() + drain_timeout;
     let head = pair.primary.identity().await.context("the primary cannot be read")?.revision;
     let mut leader_seen_at = Instant::now();
+    let _countdown = Countdown::start("waiting for the standby to catch up, at most", drain_timeout);
     loop {
         let record = context.record().await?;
         let checkpoint = record.checkpoint.get()?.context("this standby was never synchronized")?;

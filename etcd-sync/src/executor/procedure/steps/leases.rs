@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use common_etcd::{Etcd, LeaseTimes};
+use common_runtime::countdown::Countdown;
 use common_text::wrap;
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::link::leased::LeasedKeys;
@@ -73,6 +74,8 @@ impl<'a> Leases<'a> {
             instruct(&wrap(&text, "     ", "     "));
         }
         let mut renewed = BTreeSet::new();
+        let _countdown =
+            Countdown::start("waiting for the leases, at most", deadline.saturating_duration_since(Instant::now()));
         while Instant::now() < deadline
             && live.iter().any(|(id, lease)| !(lease.is_long || is_unattended && renewed.contains(id)))
         {

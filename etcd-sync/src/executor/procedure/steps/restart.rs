@@ -1,6 +1,7 @@
 //! The steps that restart services which cache old state.
 
 use anyhow::{Context as _, Result};
+use common_runtime::countdown::Countdown;
 use common_text::count;
 use etcd_sync_kube_api::restart::{self, Search};
 use etcd_sync_planner::procedure::RestartNote;
@@ -67,6 +68,7 @@ pub async fn restart_services(context: &Context<'_>, step: Step, journal: &mut J
     }
     let hook_error = before_elasticsearch(context, &mut restart_note, journal).await?;
     let plan = restart_note.plan;
+    let _countdown = Countdown::start("waiting for the pods, at most", config.timeout);
     let report = restart::execute(&search.clusters(), &plan, config.timeout, &|line| info!("{line}")).await?;
     let mut problems: Vec<String> = Vec::new();
     for part in &plan.clusters {

@@ -14,7 +14,7 @@ const PAGE: &str = "docs/metrics.md";
 const UPDATE: &str = "UPDATE_DOCS";
 
 /// Labels whose values are too many to name, or not the same in every run.
-const UNENUMERATED_LABELS: [&str; 2] = ["reason", "version"];
+const UNENUMERATED_LABELS: [&str; 5] = ["reason", "version", "state", "source", "target"];
 
 /// The NaN column of a metric that is never NaN.
 const NEVER: &str = "never";

@@ -32,7 +32,7 @@ async fn scrape() -> Result<ExportedMetrics> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     link.primary.put(&config_keys(1)[0], b"1").await?;
     let mut exported = ExportedMetrics::default();
-    let monitor = link.monitor(&["--check-interval=1s"])?;
+    let monitor = link.monitor(&["--check-interval=1s", "--primary-name=site-a", "--standby-name=site-b"])?;
     exported.monitor.add(&fetch_metrics_text(&monitor).await?)?;
     let leader = link.daemon(&[])?;
     leader.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
@@ -42,6 +42,7 @@ async fn scrape() -> Result<ExportedMetrics> {
     link.primary.put(b"/registry/pods/apps/cluster-local", b"1").await?;
     await_above(&leader, "etcd_sync_skipped_total").await?;
     await_above(&monitor, "etcd_sync_monitor_checked_keys").await?;
+    await_above(&monitor, "etcd_sync_monitor_protected").await?;
     for daemon in [&leader, &candidate] {
         let page = fetch_metrics_text(daemon).await?;
         exported.daemon.add(&page)?;

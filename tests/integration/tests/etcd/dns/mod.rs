@@ -1,6 +1,7 @@
 //! `dns switch` and `dns verify` against BIND, as authoritative server and as caching resolver.
 
 mod authoritative;
+mod parent_zone;
 mod prediction;
 mod program;
 mod reports;

@@ -97,8 +97,8 @@ async fn runbook_matches_dns_switch_and_rejoin_output() -> Result<()> {
     let asked = fixture.run("failover", &["--dry-run", "--accept-unchecked"]).await?;
 
     transcript::assert_one_screen(&asked.stdout)?;
-    let warning = asked.stdout.lines().skip_while(|line| !line.starts_with("warn  machines "));
-    ensure!(warning.take(2).filter(|line| !line.starts_with(' ')).count() == 2, "not one line: {}", asked.stdout);
+    let remedy = "the address of its API server is not set -> set --primary-api-server";
+    ensure!(asked.contains_text(remedy), "a warning lacks its remedy: {}", asked.stdout);
     let failover = fixture.run("failover", &["--yes", "--accept-unchecked"]).await?;
     ensure!(failover.is_complete(), "{failover:?}");
     fixture.link.primary.restart_all().await?;
@@ -127,6 +127,12 @@ async fn runbook_matches_switchover_output() -> Result<()> {
     fixture.assert_transcript("switchover", &switchover.stdout)?;
     let journal = run(&fixture.link, "journal", fixture.folder.path(), &[]).await?;
     fixture.assert_transcript("journal", &journal.stdout)?;
+    let undo = ["undo".to_owned(), "--dry-run".to_owned()];
+    let undo =
+        run_command_with(&[&undo[..], &fixture.link.flags(&[]), &fixture.domain()].concat(), &[], WAIT_TIMEOUT).await?;
+    for change in ["clear the demotion mark of", "the standby of", "point global.example.com at 10.0.0.10 again"] {
+        ensure!(undo.contains_text(change), "the plan of undo lacks {change:?}: {undo:?}");
+    }
     drop(fixture.daemon);
     Ok(())
 }

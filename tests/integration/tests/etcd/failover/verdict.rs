@@ -36,7 +36,7 @@ async fn stored_check_result_survives_monitor_exit() -> Result<()> {
     })
     .await?;
     let (status, text) = monitor.http_with("/check", &[], WAIT_TIMEOUT).await?;
-    ensure!(status == 503 && text.starts_with("CANNOT TELL: "), "{status}: {text}");
+    ensure!(status == 503 && text.contains("CANNOT TELL: "), "{status}: {text}");
     let failover = format!(" etcd-sync failover --primary-endpoints={}", link.primary.endpoint(0));
     for part in ["the last contact with the primary): nothing was missed, 40 keys", &failover, "/check?last=1"] {
         ensure!(text.contains(part), "no {part:?} in {text}");
@@ -46,7 +46,10 @@ async fn stored_check_result_survives_monitor_exit() -> Result<()> {
     ensure!(status == 503 && document["error"].is_string(), "{document:#}");
     ensure!(document["last"]["missed"] == 0 && document["last"]["consistent"] == true, "{document:#}");
     let (status, last) = monitor.http("/check?last=1").await?;
-    ensure!(status == 200 && last.starts_with("CONSISTENT: "), "{last}");
+    ensure!(
+        status == 200 && last.contains("CONSISTENT: primary revision") && !last.contains("NOT CONSISTENT"),
+        "{last}"
+    );
     ensure!(monitor.metric("etcd_sync_monitor_missed_keys").await == Some(0.0));
 
     let folder = tempfile::tempdir()?;

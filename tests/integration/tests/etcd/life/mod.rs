@@ -6,12 +6,14 @@
 //! - A healthy pair needs no `--accept…` flag, and the advice always ends in a healthy pair.
 //! - While a site of three members has a quorum, replication resumes, every command works, and nothing calls it down.
 //! - No command creates a second primary while the first can be reached at an address that was recorded for it.
+//! - `status`, `/check`, the dashboard's data and the alert's metric look healthy only if the pair is protected.
 //! - No recovery fills a quota, or reads a large history of the cluster that serves users.
 
 mod advice;
 mod events;
 mod failure;
 mod harm;
+mod looks;
 mod loss;
 mod model;
 mod operator;
@@ -64,6 +66,7 @@ async fn take_steps(setup: Setup, seed: u64, steps: &[Step]) -> Result<()> {
             } else {
                 life.take(*step).await?;
             }
+            life.check_looks().await?;
             life.check_clusters().await
         };
         let result = Box::pin(result).await;

@@ -187,6 +187,13 @@ impl Operator {
         }
     }
 
+    pub fn monitors(&self) -> impl Iterator<Item = &Daemon> {
+        self.services
+            .iter()
+            .filter(|((_, program), _)| *program == Program::Monitor)
+            .map(|(_, service)| &service.daemon)
+    }
+
     /// The number of calls of each command.
     pub fn counts(&self) -> &BTreeMap<String, usize> {
         &self.counts

@@ -1,13 +1,15 @@
-//! Help screens. `-h` fits one screen: a summary, the command's own flags and two examples. `--help` has everything.
+//! Help screens. `-h` fits one screen: a summary, the command's own flags and two examples. `--help` has the details.
+
+mod topics;
 
 use std::ffi::OsString;
-use std::fmt::Write;
 
 use clap::builder::styling::Style;
 use clap::error::ErrorKind;
 use clap::{Arg, Command, Parser};
 use common_text::wrap;
 
+pub use self::topics::Topic;
 use crate::config::{ConfigError, Environment, Sources};
 
 /// Maximum width of the short help.
@@ -26,6 +28,8 @@ pub struct Help {
     pub groups: &'static [(&'static str, &'static [&'static str])],
     /// Headings of the flags that several commands share. The short help omits these flags and all global ones.
     pub shared_headings: &'static [&'static str],
+    /// The help topics. With any, `--help` names them instead of describing the global and the shared flags.
+    pub topics: &'static [Topic],
     /// One page for the program and one for each command.
     pub pages: &'static [Page],
 }
@@ -44,7 +48,7 @@ pub struct Page {
 }
 
 impl Help {
-    /// Parses like [`Sources::parse`], and answers `-h` and `--help` with these screens.
+    /// Parses like [`Sources::parse`], and answers `-h`, `--help` and `help` with these screens.
     ///
     /// # Errors
     /// Invalid input, or a request for help or the version.
@@ -54,17 +58,30 @@ impl Help {
         args: impl IntoIterator<Item = impl Into<OsString>>,
         environment: &Environment,
     ) -> Result<C, ConfigError> {
-        let args: Vec<OsString> = args.into_iter().map(Into::into).collect();
+        let mut args: Vec<OsString> = args.into_iter().map(Into::into).collect();
+        if !self.topics.is_empty() && args.get(1).is_some_and(|word| word == "help") {
+            args.remove(1);
+            if let Some(topic) = self.topics.iter().find(|topic| args.get(1).is_some_and(|word| word == topic.name)) {
+                let text = self.topic_text(topic, &C::command(), sources);
+                return Err(C::command()
+                    .override_help(text)
+                    .try_get_matches_from(["", "--help"])
+                    .map_or_else(ConfigError::from, |_| clap::Error::new(ErrorKind::DisplayHelp).into()));
+            }
+            args.push("--help".into());
+        }
         let error = match sources.parse(&args, environment) {
             Err(ConfigError::CommandLine(error)) if is_help(&error) => error,
             other => return other,
         };
-        let command = if args.iter().any(|arg| arg == "--help") {
-            self.with_grouped_commands(self.describe(sources, sources.document(C::command())))
-        } else {
-            let program = C::command();
+        let program = C::command();
+        let command = if !args.iter().any(|arg| arg == "--help") {
             let globals = global_flags(&program);
             self.with_short_help(program, "", globals)
+        } else if self.topics.is_empty() {
+            self.with_grouped_commands(self.describe(sources, sources.document(program)))
+        } else {
+            self.with_own_flags(program, "", sources)
         };
         Err(command.try_get_matches_from(&args).err().filter(is_help).unwrap_or(error).into())
     }
@@ -82,16 +99,26 @@ impl Help {
     fn with_long_help(&self, command: Command, parent: &str, sources: &Sources) -> Command {
         let name = full_name(parent, &command);
         let style = *command.get_styles().get_header();
-        let mut text = String::new();
-        if let Some(page) = self.page(&name) {
-            let codes = page.exit_codes.iter().map(|(code, meaning)| (code.to_string(), (*meaning).to_owned()));
-            text += &section(style, "Examples", &examples(page));
-            text += &section(style, "Exit codes", &columns(&codes.collect::<Vec<_>>(), 1));
-        }
+        let mut text = self.examples_and_exit_codes(&command, &name);
         text +=
             &section(style, "Variables and the configuration file", &wrap(&sources.explanation(&command), "  ", "  "));
         let command = command.after_long_help(text.trim().to_owned());
         command.mut_subcommands(|inner| self.with_long_help(inner, &name, sources))
+    }
+
+    fn examples_and_exit_codes(&self, command: &Command, name: &str) -> String {
+        let Some(page) = self.page(name) else { return String::new() };
+        let style = *command.get_styles().get_header();
+        let codes = page.exit_codes.iter().map(|(code, meaning)| (code.to_string(), (*meaning).to_owned()));
+        section(style, "Examples", &examples(page)) + &section(style, "Exit codes", &columns(&Vec::from_iter(codes), 1))
+    }
+
+    /// Divides a command's visible arguments into the shared ones and its own. Global flags are in neither list.
+    fn shared_and_own<'a>(&self, command: &'a Command, name: &str) -> (Vec<&'a Arg>, Vec<&'a Arg>) {
+        let own_headings = self.page(name).map_or(&[][..], |page| page.own_headings);
+        let is_shared = |heading: &str| self.shared_headings.contains(&heading) && !own_headings.contains(&heading);
+        let visible = command.get_arguments().filter(|arg| !arg.is_hide_set() && !arg.is_global_set());
+        visible.partition(|arg| arg.get_help_heading().is_some_and(is_shared))
     }
 
     /// Replaces clap's single list of commands with the groups.
@@ -116,19 +143,10 @@ impl Help {
     fn short_help(&self, command: &Command, name: &str, is_root: bool, globals: &str) -> String {
         let page = self.page(name);
         let style = *command.get_styles().get_header();
-        let is_shared = |heading: &str| {
-            self.shared_headings.contains(&heading) && !page.is_some_and(|page| page.own_headings.contains(&heading))
-        };
-        let (shared, own): (Vec<&Arg>, Vec<&Arg>) = command
-            .get_arguments()
-            .filter(|arg| !arg.is_hide_set() && !arg.is_global_set())
-            .partition(|arg| arg.get_help_heading().is_some_and(is_shared));
+        let (shared, own) = self.shared_and_own(command, name);
         let (positionals, flags): (Vec<&Arg>, Vec<&Arg>) = own.into_iter().partition(|arg| arg.is_positional());
 
-        let mut text = wrap(&summary(command), "", "");
-        let _ = write!(text, "\n{style}Usage:{style:#} {name} [OPTIONS]");
-        text.extend(positionals.iter().map(|arg| format!(" {}", synopsis(arg))));
-        text += if command.has_subcommands() { " <COMMAND>\n" } else { "\n" };
+        let mut text = wrap(&summary(command), "", "") + &usage(command, name, &positionals);
         text += &self.commands(command, is_root);
         text += &section(style, "Arguments", &arguments(&positionals));
         text += &section(style, "Options", &arguments(&flags));
@@ -166,6 +184,13 @@ impl Help {
 fn global_flags(program: &Command) -> &'static str {
     let mut flags = program.get_arguments().filter(|arg| arg.is_global_set()).filter_map(Arg::get_long);
     if flags.any(|flag| flag.ends_with("endpoints")) { "--config, endpoints" } else { "--config, logging" }
+}
+
+fn usage(command: &Command, name: &str, positionals: &[&Arg]) -> String {
+    let style = *command.get_styles().get_header();
+    let mut text = format!("\n{style}Usage:{style:#} {name} [OPTIONS]");
+    text.extend(positionals.iter().map(|arg| format!(" {}", synopsis(arg))));
+    text + if command.has_subcommands() { " <COMMAND>\n" } else { "\n" }
 }
 
 fn is_help(error: &clap::Error) -> bool {

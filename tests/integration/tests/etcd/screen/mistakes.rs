@@ -1,0 +1,68 @@
+//! Commands that an operator tries at the wrong moment, or with the wrong input.
+
+use anyhow::{Context, Result, ensure};
+use etcd_sync_harness::exact::WAIT_TIMEOUT;
+
+use super::{Sites, key};
+use crate::advice::shell_words;
+use crate::rewind::await_stored;
+
+#[tokio::test]
+async fn pair_that_was_never_switched_has_nothing_to_rejoin() -> Result<()> {
+    let sites = Sites::start(3).await?;
+    let with_fixed_roles = sites.link.run("rejoin", &["--all-keys", "--yes"]).await?;
+    for rejoin in [sites.run(&["rejoin", "--yes"]).await?, with_fixed_roles] {
+        ensure!(rejoin.contains_text("nothing to rejoin, because site-b is the standby of site-a"), "{rejoin:?}");
+        ensure!(rejoin.code == Some(0) && !rejoin.contains_text("reversed"), "{rejoin:?}");
+    }
+    ensure!(sites.run(&["status"]).await?.stdout.starts_with("STATE: replicating\n"));
+    Ok(())
+}
+
+#[tokio::test]
+async fn restore_refuses_lost_writes_and_its_advice_puts_them_on_the_primary() -> Result<()> {
+    let sites = Sites::start(3).await?;
+    sites.fail_over(2).await?;
+    let (old, new) = (&sites.link.primary, &sites.link.standby);
+    old.restart_all().await?;
+    let file = sites.folder.path().join("lost writes.jsonl").display().to_string();
+    let rejoin = sites.run(&["rejoin", "--yes", &format!("--backup={file}")]).await?;
+    ensure!(rejoin.is_complete(), "{rejoin:?}");
+
+    let refused = sites.run(&["restore", &file, "--yes"]).await?;
+    ensure!(refused.code == Some(1) && old.get("/app/lost/0").await?.is_none(), "{refused:?}");
+    let advice = refused.stderr.lines().find(|line| line.starts_with("  etcd-sync "));
+    let words = shell_words(advice.with_context(|| format!("{refused:?}"))?)?;
+    let words: Vec<&str> = words[1..].iter().map(String::as_str).chain(["--yes"]).collect();
+    let restored = sites.run(&words).await?;
+    ensure!(restored.code == Some(0) && new.get("/app/lost/1").await?.is_some(), "{restored:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn keys_with_a_lease_are_not_listed_as_deletions() -> Result<()> {
+    let sites = Sites::start(3).await?;
+    let primary = &sites.link.primary;
+    let granted = primary.etcdctl(&["lease", "grant", "600"]).await?;
+    let lease = granted.split_whitespace().nth(1).context("no lease")?;
+    for key in ["/app/lock", "/app/lock", &key(0)] {
+        primary.etcdctl(&["put", key, "held", "--lease", lease]).await?;
+    }
+    primary.etcdctl(&["lease", "revoke", lease]).await?;
+    primary.delete(key(1)).await?;
+    sites.link.await_caught_up(WAIT_TIMEOUT).await?;
+    await_stored(&sites.link).await?;
+    let list = sites.run(&["rewind", "list", "-o", "json"]).await?;
+    let changes = &serde_json::from_str::<serde_json::Value>(&list.stdout)?["changes"];
+    let row = &changes[0];
+    ensure!(row["firstKey"] == key(1) && row["count"] == 1 && changes[1].is_null(), "{changes:#}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn drill_of_a_healthy_plain_pair_counts_only_the_parts_that_apply() -> Result<()> {
+    let sites = Sites::start(3).await?;
+    let drill = sites.run(&["drill"]).await?;
+    ensure!(drill.stdout.contains("\nREADY: score 100 of 100\n") && drill.contains_text("does not apply"), "{drill:?}");
+    Ok(())
+}
