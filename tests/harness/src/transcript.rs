@@ -1,11 +1,11 @@
-//! Checks the command output quoted in docs/reference/example-output.md after `<!-- transcript: NAME -->`.
+//! Checks the command output that the manual quotes after `<!-- transcript: NAME -->`.
 //! `UPDATE_DOCS=1` rewrites it.
 //!
 //! Numbers and line breaks vary between runs, so the comparison ignores them.
 
 use std::fs::OpenOptions;
 use std::io::{Read, Seek, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
@@ -25,10 +25,17 @@ fn examples_page() -> PathBuf {
 /// The quotation is missing or different, or a line is too wide for a terminal.
 pub fn assert_matches_manual(name: &str, text: &str, substitute: impl FnOnce(&str) -> String) -> Result<()> {
     assert_fits(text)?;
-    let actual = substitute(text);
+    assert_matches_page(&examples_page(), name, &substitute(text))
+}
+
+/// Compares a transcript with its quotation on any page, or updates it.
+///
+/// # Errors
+/// The quotation is missing or different.
+pub fn assert_matches_page(page: &Path, name: &str, actual: &str) -> Result<()> {
     let update = std::env::var_os("UPDATE_DOCS").is_some();
     // Lock the file, because several tests may update it at once.
-    let mut file = OpenOptions::new().read(true).write(update).open(examples_page()).context("open the manual")?;
+    let mut file = OpenOptions::new().read(true).write(update).open(page).context("open the manual")?;
     file.lock().context("lock the manual")?;
     let mut page = String::new();
     file.read_to_string(&mut page).context("read the manual")?;
@@ -42,7 +49,7 @@ pub fn assert_matches_manual(name: &str, text: &str, substitute: impl FnOnce(&st
         return Ok(());
     }
     ensure!(
-        words(old) == words(&actual),
+        words(old) == words(actual),
         "the manual quotes another {name} (UPDATE_DOCS=1 renews it):\n{old}\n--- now:\n{actual}"
     );
     Ok(())

@@ -43,7 +43,10 @@ pub async fn install_chart(sites: &Sites) -> Result<()> {
     let encryption = format!("--set encryption.hostFile={ENCRYPTION_FILE}");
     ensure!(fs::read_to_string(readme())?.contains(&encryption), "the README lacks {encryption}");
     shell.run(&format!("{install} {encryption}")).await?;
-    shell.run_until(&check, "LOCAL ETCD missed keys: 0").await
+    shell.run_until(&check, "LOCAL ETCD missed keys: 0").await?;
+    // Nothing routes to a Service's address here, so the tests with plain etcd run the `curl` that follows.
+    let [find_service, _] = commands(&readme(), "check-standby")?;
+    shell.run(&format!("{find_service} && test -n \"$svc\"")).await.map(drop)
 }
 
 /// Installs on both clusters, and then uninstalls from the primary.

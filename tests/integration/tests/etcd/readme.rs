@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::compare::await_true;
-use etcd_sync_harness::docs::{Shell, commands, readme};
+use etcd_sync_harness::docs::{Shell, commands, readme, runbook};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
@@ -52,7 +52,10 @@ async fn readme_commands_synchronize_fail_over_and_switch_back() -> Result<()> {
     let [preflight, failover, status, rejoin, switchover, last_rejoin] = commands(&readme(), "fail-over-and-back")?;
     shell.run_until(&preflight, "Everything passed").await?;
     link.primary.kill_all()?;
-    shell.run_expecting(&failover, SWITCHED).await?;
+    shell.run(&failover.replace("failover", "failover --dry-run")).await?;
+    // The runbook's command must work in a new shell, with the file that the README has created.
+    let [failover] = commands(&runbook(), "host-failover")?;
+    shell.run_expecting(&format!("env -u ETCD_SYNC_CONFIG {failover}"), SWITCHED).await?;
     ensure_role(&link, &link.standby, "primary").await?;
     link.primary.restart_all().await?;
     shell.run_until(&status, "etcd-sync rejoin").await?;

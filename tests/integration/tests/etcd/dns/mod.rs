@@ -4,6 +4,7 @@ mod authoritative;
 mod parent_zone;
 mod prediction;
 mod program;
+mod readme;
 mod reports;
 mod resolver;
 mod setup;
