@@ -54,13 +54,19 @@ pub(super) async fn read_both(
     known: Option<ClusterSnapshot>,
 ) -> (PairState, DivergenceRevisions) {
     let Pair { primary, standby, keys } = pair;
-    let (primary, standby) =
-        tokio::join!(ClusterReading::of_role(primary), ClusterReading::of_record(standby, keys, known));
+    let (answer, standby) = tokio::join!(identity_and_role(primary), ClusterReading::of_record(standby, keys, known));
     let is_ordinary_standby = standby.as_ref().is_some_and(|at| at.role == Role::Standby && at.has_checkpoint());
     let needs_record = |role: &Role| *role == Role::Standby || !is_ordinary_standby && *role != Role::None;
-    let primary = match primary {
-        Some(reading) if needs_record(&reading.role) => ClusterReading::of_record(reading.etcd, keys, None).await,
-        reading => reading,
+    let without_record =
+        |identity, role| ClusterReading { etcd: primary, identity, role, record: None, checkpoint: None };
+    let primary = match answer {
+        Some((_, Ok(role))) if needs_record(&role) => ClusterReading::of_record(primary, keys, None).await,
+        Some((identity, Ok(role))) => Some(without_record(identity, role)),
+        // This primary answers, so a failover would be the wrong advice. Checks warn that its role is unknown.
+        Some((identity, Err(Error::PermissionDenied { .. }))) if is_ordinary_standby => {
+            Some(without_record(identity, Role::None))
+        }
+        Some((_, Err(_))) | None => None,
     };
     let readings = Sides { primary, standby };
     let ids = Side::BOTH.map(|side| readings.get(side).as_ref().map(|reading| reading.identity.cluster_id));
@@ -75,13 +81,12 @@ pub(super) async fn read_both(
     (state, diverged)
 }
 
-impl<'a> ClusterReading<'a> {
-    async fn of_role(etcd: &'a Etcd) -> Option<ClusterReading<'a>> {
-        let identity = within(ANSWER_TIMEOUT, etcd.identity()).await?;
-        let role = within(RECORD_TIMEOUT, role(etcd)).await?;
-        Some(ClusterReading { etcd, identity, role, record: None, checkpoint: None })
-    }
+async fn identity_and_role(etcd: &Etcd) -> Option<(Identity, Result<Role, Error>)> {
+    let identity = within(ANSWER_TIMEOUT, etcd.identity()).await?;
+    Some((identity, timeout(RECORD_TIMEOUT, role(etcd)).await.ok()?))
+}
 
+impl<'a> ClusterReading<'a> {
     async fn of_record(etcd: &'a Etcd, keys: &StateKeys, known: Option<ClusterSnapshot>) -> Option<ClusterReading<'a>> {
         // With several members, allow more time, because the client may first try an unresponsive one.
         let limit = if etcd.addresses().len() > 1 { ANSWER_TIMEOUT + RECORD_TIMEOUT } else { ANSWER_TIMEOUT };

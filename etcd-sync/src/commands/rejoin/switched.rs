@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
-use etcd_sync_core::link::side::{Direction, Sides};
+use etcd_sync_core::link::side::{Direction, Side, Sides};
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::snapshot::read_snapshot;
@@ -16,24 +16,37 @@ use crate::output::refuse;
 const NEEDS_BOTH: &str = "a rejoin needs both clusters, and one cannot be read";
 
 impl Rejoin<'_> {
-    /// Says why there is nothing to rejoin, if the cluster that would be the new primary is a working standby.
+    /// Says why there is nothing to rejoin, if a working standby follows a cluster that it has never replaced.
     pub async fn never_switched(&self) -> Result<Option<String>> {
         // After a switch by hand, the operator's own configuration names the standby as the primary.
         if self.config.direction == Direction::Configured && !self.config.follow_roles {
             return Ok(None);
         }
-        let Pair { primary: standby, standby: primary, keys } = &self.pair;
-        let (standby, primary) =
-            tokio::try_join!(read_snapshot(standby, keys), read_snapshot(primary, keys)).context(NEEDS_BOTH)?;
-        let Sides { primary: standby_label, standby: primary_label } = self.config.labels();
-        Ok(match (standby.role(), primary.role()) {
-            (Role::None, Role::None) => Some("there is nothing to rejoin, because replication has not started".into()),
-            (Role::Standby, Role::None | Role::Primary) if !standby.candidates.is_empty() => Some(format!(
-                "there is nothing to rejoin, because {standby_label} is the standby of {primary_label} and was not \
-                 promoted. If users were switched to it by hand, stop its synchronizer and run this command again"
-            )),
-            _ => None,
-        })
+        let Pair { primary, standby, keys } = &self.pair;
+        let (primary, standby) =
+            tokio::try_join!(read_snapshot(primary, keys), read_snapshot(standby, keys)).context(NEEDS_BOTH)?;
+        let (records, labels) = (Sides { primary, standby }, self.config.labels());
+        if Side::BOTH.into_iter().all(|side| records.get(side).role() == Role::None) {
+            return Ok(Some("there is nothing to rejoin, because replication has not started".into()));
+        }
+        let is_working_standby = |side: &Side| {
+            let record = records.get(*side);
+            let has_other_role = match records.get(side.other()).role() {
+                Role::None => true,
+                // A standby whose source was promoted has rejoined, or is still doing so.
+                Role::Primary => *side == Side::Primary,
+                _ => false,
+            };
+            record.role() == Role::Standby && !record.candidates.is_empty() && has_other_role
+        };
+        Ok(Side::BOTH.into_iter().find(is_working_standby).map(|side| {
+            format!(
+                "there is nothing to rejoin, because {} is the standby of {} and was not promoted. If users were \
+                 switched to it by hand, stop its synchronizer and run this command again",
+                labels.get(side),
+                labels.get(side.other())
+            )
+        }))
     }
 
     /// Detects a new primary that is still this cluster's standby. Refuses if a synchronizer is running there.

@@ -484,7 +484,7 @@ async fn values_saved_on_the_standby_can_be_restored() -> Result<()> {
     link.standby.put(link.keys.saved_entry(&lost), "lost").await?;
     let status = link.run("status", &[]).await?;
     ensure!(
-        status.stdout.contains("3, saved before they were deleted or replaced: see `etcd-sync restore --saved`"),
+        status.contains_text("3, saved before they were deleted or replaced: see `etcd-sync restore --saved`"),
         "{status:?}"
     );
 

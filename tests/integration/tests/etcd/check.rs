@@ -207,11 +207,12 @@ async fn plan_reports_what_sync_would_do_to_each_key_and_writes_nothing() -> Res
     Ok(())
 }
 
-/// Asserts that `check` and `/check`, as text and as JSON, succeed and report this state of the source.
-async fn assert_source(flags: &[String], monitor: &Daemon, state: Option<&str>) -> Result<()> {
+/// Asserts that `check` and `/check`, as text and as JSON, find no difference and report this state of the source.
+async fn assert_source(flags: &[String], monitor: &Daemon, state: Option<&str>, is_protected: bool) -> Result<()> {
     await_until("the monitor has read the source's role", WAIT_TIMEOUT, || async {
         let (status, body) = monitor.http_with("/check?format=json&fail=1", &[], WAIT_TIMEOUT).await?;
-        let agrees = status == 200 && serde_json::from_str::<Value>(&body)?["sourceRole"]["state"] == json!(state);
+        let expected = if is_protected { 200 } else { 409 };
+        let agrees = status == expected && serde_json::from_str::<Value>(&body)?["sourceRole"]["state"] == json!(state);
         Ok((!agrees).then_some(body))
     })
     .await?;
@@ -220,7 +221,7 @@ async fn assert_source(flags: &[String], monitor: &Daemon, state: Option<&str>) 
     assert_eq!((text.code, document.code), (Some(0), Some(0)), "{text:?} {document:?}");
     assert_eq!(report(&document)?["sourceRole"]["state"], json!(state), "{document:?}");
     for text in [text.stdout, monitor.http_with("/check", &[], WAIT_TIMEOUT).await?.1] {
-        assert!(text.starts_with("CONSISTENT: "), "{text}");
+        assert!(text.starts_with(if is_protected { "CONSISTENT: " } else { "NOT PROTECTED: " }), "{text}");
         let demoted = text.contains("no longer the primary") && text.contains("Set --primary-endpoints");
         let unknown = text.contains("\nWARN: it is unknown whether the source is still the primary");
         assert_eq!((demoted, unknown), (state == Some("demoted"), state == Some("unknown")), "{text}");
@@ -239,7 +240,7 @@ async fn check_reports_demoted_primary_only_on_standby_not_involved_in_switchove
     for monitor in [&own_monitor, &other_monitor] {
         monitor.wait_line("check: consistent", WAIT_TIMEOUT).await?;
     }
-    assert_source(&other, &other_monitor, Some("not-demoted")).await?;
+    assert_source(&other, &other_monitor, Some("not-demoted"), true).await?;
 
     // The switchover waits between the demotion and the promotion until the file exists.
     let file = folder.path().join("continue");
@@ -248,7 +249,7 @@ async fn check_reports_demoted_primary_only_on_standby_not_involved_in_switchove
     let journal = format!("--journal-folder={}", folder.path().display());
     let flags = ["--yes", &wait, &journal];
     let (output, ()) = tokio::try_join!(link.run("switchover", &flags), async {
-        assert_source(&other, &other_monitor, Some("demoted")).await?;
+        assert_source(&other, &other_monitor, Some("demoted"), false).await?;
         // Wait until the monitor of the switched link has also read the role after the demotion.
         let observed_at = async || -> Result<Value> {
             Ok(serde_json::from_str::<Value>(&own_monitor.http("/api/state").await?.1)?["observed"]["atMs"].clone())
@@ -260,12 +261,12 @@ async fn check_reports_demoted_primary_only_on_standby_not_involved_in_switchove
             })
             .await?;
         }
-        assert_source(&own, &own_monitor, Some("not-demoted")).await?;
+        assert_source(&own, &own_monitor, Some("not-demoted"), false).await?;
         Ok(std::fs::write(&file, "")?)
     })?;
     assert!(output.is_complete(), "{output:?}");
-    assert_source(&own, &own_monitor, None).await?;
-    assert_source(&other, &other_monitor, Some("demoted")).await?;
+    assert_source(&own, &own_monitor, None, false).await?;
+    assert_source(&other, &other_monitor, Some("demoted"), false).await?;
 
     // The shutdown of a demoted cluster must not be reported as a reason for a failover.
     link.primary.kill_all()?;
@@ -304,5 +305,5 @@ async fn unreadable_role_is_reported_as_unknown_without_failing_check() -> Resul
     flags.extend(["--primary-user=reader".to_owned(), format!("--primary-password-file={}", file.display())]);
     let monitor = Daemon::start_monitor("127.0.0.1", &flags, &[])?;
     monitor.wait_line("check: consistent", WAIT_TIMEOUT).await?;
-    assert_source(&flags, &monitor, Some("unknown")).await
+    assert_source(&flags, &monitor, Some("unknown"), true).await
 }

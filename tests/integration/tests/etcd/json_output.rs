@@ -45,7 +45,7 @@ impl Commands {
             let inner = subcommands(&help);
             if inner.is_empty() && !EXEMPT.contains(&name.as_str()) {
                 args.extend(required_args(&name, &closed, &folder.path().display().to_string()));
-                all.push(Command { name: name.clone(), args, has_dry_run: help.contains("--dry-run[") });
+                all.push(Command { name: name.clone(), args, has_dry_run: help.contains("\n  --dry-run ") });
             }
             names.extend(inner.iter().map(|inner| format!("{name} {inner}").trim_start().to_owned()));
         }

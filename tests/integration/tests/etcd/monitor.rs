@@ -94,7 +94,8 @@ async fn monitor_reports_exactly_the_injected_differences() -> Result<()> {
 
     let (status, text) = monitor.http_with("/check?deep=1", &[("Accept", "*/*")], WAIT_TIMEOUT).await?;
     assert_eq!(status, 200);
-    let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with("  #")).collect();
+    assert!(text.starts_with("NOT PROTECTED: no synchronizer is running\n"), "{text}");
+    let lines: Vec<&str> = text.lines().skip(1).filter(|line| !line.starts_with("  #")).collect();
     assert!(lines[0].starts_with("NOT CONSISTENT: primary revision "), "{text}");
     assert!(lines[1].starts_with("No synchronizer is running: compared with "), "{text}");
     assert_eq!(
@@ -107,6 +108,7 @@ async fn monitor_reports_exactly_the_injected_differences() -> Result<()> {
             "LOCAL ETCD mismatched keys: 1",
             "  /registry/configmaps/apps/c0008  (changed on the standby, or not applied)",
             "LOCAL ETCD keys that differ only in status: 0",
+            "STATE: synchronizer-stopped",
         ],
         "{text}"
     );
@@ -539,7 +541,8 @@ async fn last_comparison_is_served_after_primary_loss() -> Result<()> {
     assert_eq!(check(&monitor, "&last=1&fail=1").await?.0, 409);
     assert_eq!(check(&monitor, "&last=1&deep=1").await?.0, 503, "no values were compared");
     let (_, text) = monitor.http("/check?last=1").await?;
-    let lines: Vec<&str> = text.lines().collect();
+    assert!(text.starts_with("NOT PROTECTED: "), "{text}");
+    let lines: Vec<&str> = text.lines().skip(1).collect();
     assert!(lines[0].starts_with("NOT CONSISTENT: "), "{text}");
     assert!(lines[1].starts_with("This is the last comparison; it ended at 20"), "{text}");
     assert!(text.contains("LOCAL ETCD missed keys: 1\n  /registry/configmaps/apps/c0003\n"), "{text}");

@@ -40,7 +40,10 @@ pub fn summaries(account: &Account) -> impl Iterator<Item = String> {
 
 /// The loss in one or two sentences, for the confirmation.
 pub fn reminder(account: &Account) -> String {
+    // A switchover has no position yet. It compares the clusters later, and stops if they differ.
+    let is_compared_later = |cause: &Cause| account.position.is_none() && *cause == Cause::NotCompared;
     let risks = account.entries.iter().filter(|entry| entry.cause.effect() != Effect::Excluded);
+    let risks = risks.filter(|entry| !is_compared_later(&entry.cause));
     let risks = Vec::from_iter(risks.map(summary)).join("; ");
     match (statement(account), risks.is_empty()) {
         (Some(statement), true) => statement,

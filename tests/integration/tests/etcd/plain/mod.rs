@@ -34,10 +34,12 @@ pub async fn await_value(cluster: &Cluster, key: &[u8], value: Option<&str>) -> 
 fn ensure_short_failover(printed: &str, standby: &str) -> Result<()> {
     // The roles, which go to stderr, follow the report.
     let lines: Vec<&str> = printed.lines().take_while(|line| !line.starts_with("Primary: ")).collect();
-    // Warnings depend on the time that has passed since the primary failed.
-    let length = lines.iter().filter(|line| !line.starts_with("warn ")).count();
-    ensure!(length <= 27, "{length} lines: {printed}");
-    ensure!(lines.get(2).is_some_and(|line| line.contains("may be lost")), "{printed}");
+    // These lines depend on the time that has passed since the primary failed.
+    let depends_on_time = |line: &str| line.starts_with("warn ") || line.ends_with("That time counts.");
+    let lines: Vec<&str> = lines.into_iter().filter(|line| !depends_on_time(line)).collect();
+    ensure!(lines.len() <= 27, "{} lines: {printed}", lines.len());
+    // Without names, the heading has two addresses and takes two lines.
+    ensure!(lines.get(3).is_some_and(|line| line.contains("may be lost")), "{printed}");
     ensure!(lines.iter().filter(|line| line.contains("skipped")).count() == 1, "{printed}");
     ensure!(printed.contains(&format!("Point your clients at this cluster: {standby}")), "{printed}");
     ensure!(!printed.contains("API server"), "{printed}");

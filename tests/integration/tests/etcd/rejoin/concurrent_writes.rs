@@ -16,7 +16,7 @@ async fn confirmed_deletions_apply_while_new_primary_is_in_use() -> Result<()> {
     assert_eq!(planned["plan"]["onlyHere"]["count"], 400);
     assert_eq!(planned["plan"]["onlyHere"]["keys"][0]["origin"], "unknown");
     let text = rejoin(&link, &["--dry-run", "--limit=3"]).await?.stdout;
-    ensure!(text.contains("  … and 397 more") && text.contains("and not synchronized: 50"), "{text}");
+    ensure!(text.contains("has: 400 (--limit 0 lists all)") && text.contains("and not synchronized: 50"), "{text}");
 
     let stop = Arc::new(AtomicBool::new(false));
     let (ended, client) = (Arc::clone(&stop), link.primary.client());

@@ -78,15 +78,16 @@ async fn failover_and_rejoin_fit_one_screen_and_repeat_the_site_and_the_loss() -
     sites.link.primary.restart_all().await?;
     let backup = format!("--backup={}", sites.folder.path().join("saved").display());
     let screen = screen_at_prompt(&sites.terminal(&["rejoin", &backup])?).await?;
-    ensure!(screen.contains("This changes site-a. It loses 30 values, saved first."), "{screen}");
+    ensure!(screen.contains("This changes site-a. It loses 31 values, saved first."), "{screen}");
     Ok(())
 }
 
 #[tokio::test]
 async fn restore_of_many_keys_counts_them() -> Result<()> {
-    let sites = Sites::start(40).await?;
+    let sites = Sites::start(50).await?;
     let to = format!("--to=revision:{}", sites.link.primary.revision().await?);
-    sites.link.primary.etcdctl(&["del", "--prefix", "/app/settings/"]).await?;
+    // Other keys stay, so that the brake does not engage.
+    sites.link.primary.etcdctl(&["del", &super::key(0), &super::key(40)]).await?;
     sites.link.await_caught_up(WAIT_TIMEOUT).await?;
     await_stored(&sites.link).await?;
     let screen = screen_at_prompt(&sites.terminal(&["rewind", "restore", &to])?).await?;
