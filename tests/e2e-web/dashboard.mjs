@@ -135,7 +135,7 @@ async function primaryDown(page) {
   await page.locator("#facts").getByText("Last attempt").waitFor();
   await page.locator("#verdict").getByText(/^Writes after \d\d:\d\d:\d\d may be lost\. None are known\.$/).waitFor();
   assert.equal(await page.locator("#notices .notice").count(), 0, "a notice repeats the verdict");
-  assert.equal(await page.locator("#verdict-lines p", { hasText: /primary etcd|no answer/i }).count(), 1);
+  assert.equal(await page.locator("#verdict-lines p", { hasText: /primary (\(site-a\) )?etcd|no answer/i }).count(), 1);
   const button = page.getByRole("button", { name: "Copy the command for the failover" });
   await page.evaluate(() => window.scrollTo(0, 0));
   const { y, height } = await button.boundingBox();

@@ -25,18 +25,24 @@ pub fn readiness_text(command: Command, findings: &[Finding], accepted: &[String
 pub(super) fn findings_text(command: Command, findings: &[Finding], accepted: &[String], palette: Palette) -> String {
     let mut failures = String::new();
     let mut warnings = String::new();
+    let mut last_warning_fix = None;
     for finding in findings.iter().filter(|finding| !finding.is_expected_in_failover) {
         let level = effective_level(finding, accepted);
         let name = finding.check.name();
         let label = if level == Level::Fail { "FAIL" } else { level.name() };
         let head = format!("{}  {name}: ", palette.paint(level.tone(), label));
-        let fix = finding.fix.as_ref().map(|fix| format!(" -> {fix}")).unwrap_or_default();
+        let fix = match &finding.fix {
+            Some(fix) if level == Level::Warn && last_warning_fix == Some(fix) => " -> as above".to_owned(),
+            Some(fix) => format!(" -> {fix}"),
+            None => String::new(),
+        };
         let text = wrap(&format!("{}{fix}", finding.evidence), &head, INDENT);
         let is_implied = command == Command::Failover && level == Level::Pass;
         if level == Level::Fail || (finding.check == Check::Comparison && !is_implied) {
             failures += &text;
         } else if level == Level::Warn {
             warnings += &text;
+            last_warning_fix = finding.fix.as_ref();
         }
     }
     failures + &warnings
@@ -64,7 +70,7 @@ mod tests {
             "READY. Full report: `etcd-sync preflight --for failover`",
             "warn  revisions: the standby's revision is lower -> fix it",
             "warn  machines: the Machines of the standby cannot be checked, because the",
-            "      address of its API server is not set -> fix it",
+            "      address of its API server is not set -> as above",
         ];
         let text = readiness_text(Command::Failover, &findings, &[], Palette::PLAIN);
         assert_eq!(text.lines().collect::<Vec<_>>(), expected);

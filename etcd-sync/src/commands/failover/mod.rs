@@ -31,7 +31,9 @@ pub async fn run(config: Config, FailoverConfig { procedure, flags, rewind }: Fa
     if rewind.to.is_some() || resumed.is_some() {
         return rewind::run(Guards { context: &context, flags: &flags, executor: &executor }, &rewind, resumed).await;
     }
-    let Sides { primary, standby } = config.labels();
+    // Two addresses would not fit the line. The plan and the confirmation show the standby's.
+    let Sides { primary, standby } = config.names();
+    let (primary, standby) = (primary.as_deref().unwrap_or("the primary"), standby.as_deref().unwrap_or("the standby"));
     show(&wrap(&format!("FAILOVER of link {}: {standby} replaces {primary}.", config.link), "", ""));
     let planned = steps::plan(&context, Command::Failover, None);
     let mut prepared = prepare_switch(&context, &executor, planned).await?;

@@ -19,14 +19,12 @@ impl Rejoin<'_> {
     /// Says why there is nothing to rejoin, if a working standby follows a cluster that it has never replaced.
     pub async fn never_switched(&self) -> Result<Option<String>> {
         // After a switch by hand, the operator's own configuration names the standby as the primary.
-        if self.config.direction == Direction::Configured && !self.config.follow_roles {
-            return Ok(None);
-        }
+        let is_as_configured = self.config.direction == Direction::Configured && !self.config.follow_roles;
         let Pair { primary, standby, keys } = &self.pair;
         let (primary, standby) =
             tokio::try_join!(read_snapshot(primary, keys), read_snapshot(standby, keys)).context(NEEDS_BOTH)?;
         let (records, labels) = (Sides { primary, standby }, self.config.labels());
-        if Side::BOTH.into_iter().all(|side| records.get(side).role() == Role::None) {
+        if !is_as_configured && Side::BOTH.into_iter().all(|side| records.get(side).role() == Role::None) {
             return Ok(Some("there is nothing to rejoin, because replication has not started".into()));
         }
         let is_working_standby = |side: &Side| {
@@ -37,7 +35,8 @@ impl Rejoin<'_> {
                 Role::Primary => *side == Side::Primary,
                 _ => false,
             };
-            record.role() == Role::Standby && !record.candidates.is_empty() && has_other_role
+            let may_be_switched = is_as_configured && *side == Side::Primary;
+            record.role() == Role::Standby && !record.candidates.is_empty() && has_other_role && !may_be_switched
         };
         Ok(Side::BOTH.into_iter().find(is_working_standby).map(|side| {
             format!(

@@ -220,8 +220,10 @@ async fn assert_source(flags: &[String], monitor: &Daemon, state: Option<&str>, 
     let (text, document) = (run("--output=text").await?, run("--output=json").await?);
     assert_eq!((text.code, document.code), (Some(0), Some(0)), "{text:?} {document:?}");
     assert_eq!(report(&document)?["sourceRole"]["state"], json!(state), "{document:?}");
-    for text in [text.stdout, monitor.http_with("/check", &[], WAIT_TIMEOUT).await?.1] {
-        assert!(text.starts_with(if is_protected { "CONSISTENT: " } else { "NOT PROTECTED: " }), "{text}");
+    let page = monitor.http_with("/check", &[], WAIT_TIMEOUT).await?.1;
+    assert!(page.starts_with(if is_protected { "CONSISTENT: " } else { "NOT PROTECTED: " }), "{page}");
+    for text in [text.stdout, page] {
+        assert!(state.is_none() || text.lines().any(|line| line.starts_with("CONSISTENT: ")), "{text}");
         let demoted = text.contains("no longer the primary") && text.contains("Set --primary-endpoints");
         let unknown = text.contains("\nWARN: it is unknown whether the source is still the primary");
         assert_eq!((demoted, unknown), (state == Some("demoted"), state == Some("unknown")), "{text}");

@@ -23,6 +23,7 @@ async fn drill_with_the_parent_zone_leaves_no_record_and_names_the_right_zone() 
     let zones = key.text() + &zone(ZONE, "parent") + &zone(DOMAIN, "child");
     let program = program.start_bind("recursion no; dnssec-validation no;", &zones, DOMAIN).await?;
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    link.primary.put("/registry/configmaps/shop/settings", "1").await?;
     let _daemon = link.daemon(&[])?;
     link.await_caught_up(WAIT_TIMEOUT).await?;
 

@@ -40,6 +40,7 @@ async fn readme_quotes_the_check_and_the_drill() -> Result<()> {
 
     let [_, check] = commands(&readme(), "check-standby")?;
     shell.run("svc=127.0.0.1:8081").await?;
+    shell.run_until(&check, "then only changes").await?;
     assert_matches_page(&readme(), "check", &output_of(&check).await?)?;
 
     let [settings, key_file, drill] = commands(&readme(), "dns-drill")?;

@@ -38,9 +38,8 @@ fn ensure_short_failover(printed: &str, standby: &str) -> Result<()> {
     let depends_on_time = |line: &str| line.starts_with("warn ") || line.ends_with("That time counts.");
     let lines: Vec<&str> = lines.into_iter().filter(|line| !depends_on_time(line)).collect();
     ensure!(lines.len() <= 27, "{} lines: {printed}", lines.len());
-    // Without names, the heading has two addresses and takes two lines.
-    ensure!(lines.get(3).is_some_and(|line| line.contains("may be lost")), "{printed}");
-    ensure!(lines.iter().filter(|line| line.contains("skipped")).count() == 1, "{printed}");
+    ensure!(lines.get(2).is_some_and(|line| line.contains("may be lost")), "{printed}");
+    ensure!(lines.iter().filter(|line| line.starts_with("  skipped ")).count() == 1, "{printed}");
     ensure!(printed.contains(&format!("Point your clients at this cluster: {standby}")), "{printed}");
     ensure!(!printed.contains("API server"), "{printed}");
     Ok(())

@@ -32,7 +32,7 @@ impl Sites {
         for number in 0..keys {
             link.primary.put(key(number), "first").await?;
         }
-        let daemon = link.daemon(&[&SETTINGS[..], &NAMES].concat())?;
+        let daemon = link.daemon(&[&SETTINGS[..], &NAMES, &["--holder=etcd-sync-7d9c5-x2x4k"]].concat())?;
         await_recording(&link).await?;
         let monitor = link.monitor(&[&SETTINGS[..], &NAMES, &["--check-interval=1s"]].concat())?;
         let sites = Sites { link, daemon, monitor, folder: tempfile::tempdir()? };

@@ -28,7 +28,8 @@ fn visible_lines(shown: &str) -> Vec<String> {
 }
 
 fn ensure_numbered_without_gaps(lines: &[String]) -> Result<()> {
-    let numbers: Vec<usize> = lines.iter().filter_map(|line| line.get(..6)?.trim().parse().ok()).collect();
+    let numbers: Vec<usize> =
+        lines.iter().filter_map(|line| line.get(..5)?.strip_suffix(' ')?.trim().parse().ok()).collect();
     ensure!(numbers.iter().copied().eq(1..=numbers.len()), "{}", lines.join("\n"));
     Ok(())
 }

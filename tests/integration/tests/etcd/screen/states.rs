@@ -19,7 +19,9 @@ async fn status_starts_with_the_state_and_keeps_revisions_for_verbose() -> Resul
     for label in ["\nEpoch ", "\nCheckpoint ", "\nPrimary ID "] {
         ensure!(!status.stdout.contains(label) && verbose.stdout.contains(label), "{label}: {verbose:?}");
     }
-    transcript::assert_matches_manual("status", &status.stdout, str::to_owned)
+    // The unit of the age varies.
+    let age = lines[4].trim_start_matches("Last check").trim().split(" ago").next().unwrap_or_default();
+    transcript::assert_matches_manual("status", &status.stdout, |text| text.replace(&format!("{age} ago"), "2.4 s ago"))
 }
 
 #[tokio::test]
