@@ -23,7 +23,10 @@ pub async fn with_stored_names(config: Config) -> Config {
     let Ok(Some((holder, record))) = timeout(TIMEOUT, Box::pin(find_record(&config))).await else { return config };
     let names = resolve(&configured, holder, &record, config.connection(holder.other()).endpoints());
     if Side::BOTH.into_iter().any(|side| configured.get(side).is_some() && configured.get(side) != names.get(side)) {
-        warn!("--primary-name and --standby-name are exchanged, so the names that the clusters have stored are used");
+        warn!(
+            "--primary-name and --standby-name are exchanged, so the names that the clusters have stored are used. \
+            If the stored names are wrong, run the synchronizer once with two other names"
+        );
     }
     config.with_names(names)
 }
@@ -58,15 +61,11 @@ async fn find_record(config: &Config) -> Option<(Side, PrimaryAddresses)> {
     let read_in = async |side| Some((side, read(&config.connection(side).etcd().ok()?, &keys).await.ok()??));
     let in_primary_later = async {
         sleep(HEAD_START).await;
-        let found = read_in(Side::Primary).await;
-        if found.is_none() {
-            sleep(HEAD_START).await;
-        }
-        found
+        read_in(Side::Primary).await
     };
     let found = tokio::select! {
         found = read_in(Side::Standby) => found,
-        found = in_primary_later => return found,
+        Some(found) = in_primary_later => return Some(found),
     };
     // An old primary has no record before its rejoin. Only the other cluster can show that the names are exchanged.
     if found.is_none() && config.names() != SiteNames::default() { read_in(Side::Primary).await } else { found }

@@ -124,8 +124,9 @@ async fn renamed_flags_work_in_every_config_source() -> Result<()> {
 
 #[tokio::test]
 async fn the_help_lists_no_deprecated_flag() -> Result<()> {
-    for command in ["run", "switchover"] {
+    for (command, topic) in [("run", "scope"), ("switchover", "checks")] {
         let help = run_command(&[command.into(), "--help".into()]).await?.stdout;
+        let help = help + &run_command(&["help".into(), topic.into()]).await?.stdout;
         ensure!(help.contains("--allow-unproved-encryption"), "{help}");
         for old in etcd_sync_config::SOURCES.deprecated {
             ensure!(!help.contains(&format!("--{}", old.flag)), "{command} --help lists {}", old.flag);

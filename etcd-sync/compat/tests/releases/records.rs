@@ -3,6 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_harness::compare::{await_true, dump};
+use etcd_sync_harness::daemon::run_command;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use serde_json::Value;
 
@@ -99,18 +100,20 @@ async fn switchback_works_after_a_switch_by_an_earlier_release() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn backup_files_of_every_release_can_be_restored() -> Result<()> {
     for release in RELEASES {
-        for (stage, file, key, data) in [
-            ("pruned", "pruned.jsonl", SURPLUS, "saved by prune"),
-            ("rejoined", "rejoined.jsonl", UNREPLICATED, "after the switchover"),
-        ] {
-            let link = replay(release, stage).await?;
-            ensure!(link.standby.get(key).await?.is_none());
-            let restore = link.run("restore", &["--yes", &testdata(release, file).display().to_string()]).await?;
-            ensure!(
-                text(&link.standby, key).await? == Some(object("ConfigMap", key, data)),
-                "{release} {file}: {restore:?}"
-            );
-        }
+        let link = replay(release, "pruned").await?;
+        ensure!(link.standby.get(SURPLUS).await?.is_none());
+        let restore = link.run("restore", &["--yes", &testdata(release, "pruned.jsonl").display().to_string()]).await?;
+        let expected = object("ConfigMap", SURPLUS, "saved by prune");
+        ensure!(text(&link.standby, SURPLUS).await? == Some(expected), "{release}: {restore:?}");
+
+        // Lost writes belong on the primary.
+        let link = replay(release, "rejoined").await?;
+        ensure!(link.primary.get(UNREPLICATED).await?.is_none());
+        let from = format!("--from={}", testdata(release, "rejoined.jsonl").display());
+        let command = vec!["rewind".to_owned(), "restore".to_owned()];
+        let restore = run_command(&[command, link.flags(&["--yes", &from])].concat()).await?;
+        let expected = object("ConfigMap", UNREPLICATED, "after the switchover");
+        ensure!(text(&link.primary, UNREPLICATED).await? == Some(expected), "{release}: {restore:?}");
     }
     Ok(())
 }

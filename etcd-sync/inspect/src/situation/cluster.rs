@@ -134,6 +134,7 @@ impl<'a> ClusterReading<'a> {
             pause: pause(record),
             has_synchronizer: !record.candidates.is_empty(),
             is_stalled: self.is_stalled(record, peer),
+            withholds_resource: record.paused_kinds.has_unreadable_resource(),
             has_just_rejoined: self.has_just_rejoined(record),
             is_overridden: self.is_overridden(record, peer, keys).await?,
             last_check: self.last_check(record),

@@ -74,7 +74,7 @@ impl Report for CheckReport {
 /// The advice for the pair, unless it is replicating.
 async fn advice(config: &Config) -> Result<Option<Advice>> {
     let report = Observer::for_command(config)?.report().await;
-    Ok((!report.situation.is_replicating()).then_some(report))
+    Ok(report.is_beyond_comparison().then_some(report))
 }
 
 /// Reads whether the source was demoted. Returns `None` if this cluster is not a standby.

@@ -61,6 +61,7 @@ struct Command<'a> {
 impl Command<'_> {
     async fn run(&self, report: &mut RejoinReport) -> Result<Outcome> {
         if !self.options.already_switched
+            && !self.options.switched_back
             && let Some(reason) = Box::pin(self.rejoin.never_switched()).await?
         {
             report.skipped = Some(Skipped { reason, is_idle: false });

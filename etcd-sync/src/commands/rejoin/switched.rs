@@ -38,7 +38,11 @@ impl Rejoin<'_> {
             let may_be_switched = is_as_configured && *side == Side::Primary;
             record.role() == Role::Standby && !record.candidates.is_empty() && has_other_role && !may_be_switched
         };
-        Ok(Side::BOTH.into_iter().find(is_working_standby).map(|side| {
+        let Some(side) = Side::BOTH.into_iter().find(is_working_standby) else { return Ok(None) };
+        // With a mistyped endpoint, the standby follows a third cluster.
+        let other = self.pair.etcd(side.other()).identity().await.context(NEEDS_BOTH)?.cluster_id;
+        let follows_other = records.get(side).checkpoint.known().is_some_and(|checkpoint| checkpoint.primary == other);
+        Ok(follows_other.then(|| {
             format!(
                 "there is nothing to rejoin, because {} is the standby of {} and was not promoted. If users were \
                  switched to it by hand, stop its synchronizer and run this command again",

@@ -107,7 +107,10 @@ impl<'a> Change for ReclaimCommand<'a> {
         facts.accepted = guard.confirm_down().await?;
         let [reclaimed, lost] = report.plan.labels();
         let loss = format!("Everything that was written to {lost} since the switchover is lost.");
-        Ok(Some(Question::for_word("reclaim").changing(reclaimed, &loss)))
+        // Only the lost cluster may have stored the names, so nothing has confirmed them.
+        let endpoints = &report.plan.reclaimed;
+        let reclaimed = if reclaimed == endpoints { endpoints.clone() } else { format!("{reclaimed} at {endpoints}") };
+        Ok(Some(Question::for_word("reclaim").changing(&reclaimed, &loss)))
     }
 
     async fn execute(&self, facts: Facts<'a>, report: &mut ReclaimReport) -> Result<Outcome> {

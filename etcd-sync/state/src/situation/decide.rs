@@ -12,9 +12,12 @@ use super::{Advice, Situation};
 pub fn advise(state: &PairState) -> Advice {
     let advice = classify(state);
     let standby = state.standby().or((advice.situation == Situation::NotStarted).then_some(Side::Standby));
-    let last_check = standby.and_then(|side| *state.clusters.get(side)).map(|cluster| cluster.last_check);
-    let is_following = matches!(advice.situation, Situation::Replicating | Situation::Reversed);
-    Advice { standby, is_protected: is_following && last_check == Some(LastCheck::Complete), ..advice }
+    let is_following =
+        matches!(advice.situation, Situation::Replicating | Situation::Unmonitored | Situation::Reversed);
+    let follower = standby.and_then(|side| *state.clusters.get(side)).filter(|_| is_following);
+    let withholds_resource = follower.is_some_and(|cluster| cluster.withholds_resource);
+    let is_complete = follower.is_some_and(|cluster| cluster.last_check == LastCheck::Complete);
+    Advice { standby, is_protected: is_complete && !withholds_resource, withholds_resource, ..advice }
 }
 
 fn classify(state: &PairState) -> Advice {
@@ -421,5 +424,12 @@ fn only(situation: Situation, steps: impl IntoIterator<Item = Step>) -> Advice {
 }
 
 fn several(situation: Situation, choices: Vec<Choice>) -> Advice {
-    Advice { situation, choices, evidence: Sides::default(), standby: None, is_protected: false }
+    Advice {
+        situation,
+        choices,
+        evidence: Sides::default(),
+        standby: None,
+        is_protected: false,
+        withholds_resource: false,
+    }
 }

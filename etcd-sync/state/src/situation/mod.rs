@@ -36,6 +36,8 @@ pub struct Advice {
     pub standby: Option<Side>,
     /// The standby follows the primary, and a recent check has found no missing key. Nothing else may look healthy.
     pub is_protected: bool,
+    /// The standby follows the primary, except for a resource that it cannot decrypt.
+    pub withholds_resource: bool,
 }
 
 /// The named states of a pair. The runbook's table "What state am I in?" lists them.

@@ -18,6 +18,8 @@ pub struct Report {
     name: &'static str,
     /// See [`Advice::is_protected`].
     pub protected: bool,
+    #[serde(skip)]
+    withholds_resource: bool,
     title: String,
     summary: String,
     /// The labels of the primary and of the standby, if the roles show them.
@@ -67,6 +69,7 @@ impl Report {
             situation: advice.situation,
             name: advice.situation.name(),
             protected: advice.is_protected,
+            withholds_resource: advice.withholds_resource,
             title: installation.title(advice),
             summary: installation.summary(advice),
             direction: advice.standby.map(|standby| {
@@ -75,6 +78,11 @@ impl Report {
             evidence: installation.evidence(&advice.evidence),
             choices: choices.collect(),
         }
+    }
+
+    /// Whether this says something that a comparison of the keys cannot show.
+    pub fn is_beyond_comparison(&self) -> bool {
+        !self.situation.is_replicating() || self.withholds_resource
     }
 
     /// The situation in one or two sentences.

@@ -43,6 +43,7 @@ impl Installation {
     pub(super) fn title(&self, advice: &Advice) -> String {
         let name = |side: Side| self.label(side);
         let title = match advice.situation {
+            _ if advice.withholds_resource => "the standby cannot decrypt a resource",
             Situation::Replicating if advice.is_protected => "replicating",
             Situation::Replicating => "keys are missing on the standby",
             Situation::Unmonitored => "no recent check is recorded",
@@ -77,6 +78,10 @@ impl Installation {
         let [primary, standby] = Side::BOTH.map(|side| self.label(side));
         let name = |side: Side| self.label(side);
         match advice.situation {
+            Situation::Replicating if advice.withholds_resource => format!(
+                "{standby} follows {primary}, except for a resource that it cannot decrypt. Give it the primary's \
+                 encryption keys."
+            ),
             Situation::Replicating if advice.is_protected => format!("{standby} follows {primary}."),
             Situation::Replicating => format!(
                 "{standby} follows {primary}, but the last check found missing keys. `etcd-sync check` lists them."

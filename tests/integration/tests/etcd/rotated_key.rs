@@ -249,6 +249,14 @@ async fn unknown_encryption_key_pauses_only_its_resource_until_configured() -> R
         let output = link.run(command, &[&fixture.flag()]).await?;
         ensure!(output.code == Some(1) && output.contains_text(WITHHELD), "{output:?}");
     }
+    let warning = "NOT PROTECTED: the standby cannot decrypt a resource\n";
+    let status = link.run("status", &[]).await?;
+    ensure!(status.stdout.starts_with(warning), "{status:?}");
+    let monitor = link.monitor(&[&fixture.flag()])?;
+    await_true("/check leads with the warning", WAIT_TIMEOUT, || async {
+        Ok(monitor.http("/check?fail=1").await.is_ok_and(|(status, text)| status == 409 && text.starts_with(warning)))
+    })
+    .await?;
     fixture.write_config(&[2, 1])?;
     let is_equal = || async { Ok(link.difference().await?.is_empty() && link.standby.get(DEPENDENT).await?.is_some()) };
     await_true("the gap is closed", WAIT_TIMEOUT, is_equal).await.with_context(|| daemon.tail())?;

@@ -15,6 +15,8 @@ async fn pair_that_was_never_switched_has_nothing_to_rejoin() -> Result<()> {
         ensure!(rejoin.contains_text("nothing to rejoin, because site-b is the standby of site-a"), "{rejoin:?}");
         ensure!(rejoin.code == Some(0) && !rejoin.contains_text("reversed"), "{rejoin:?}");
     }
+    let switched_back = sites.run(&["rejoin", "--yes", "--switched-back"]).await?;
+    ensure!(switched_back.code != Some(0), "{switched_back:?}");
     ensure!(sites.run(&["status"]).await?.stdout.starts_with("STATE: replicating\n"));
     Ok(())
 }
