@@ -25,7 +25,7 @@ pub struct LogArgs {
     #[arg(long, global = true, value_name = "FORMAT", default_value = "text", help_heading = "Logging")]
     pub log_format: LogFormat,
 
-    /// Minimum log level
+    /// Minimum log level.
     ///
     /// The default is info, unless a command says otherwise.
     #[arg(long, global = true, value_name = "LEVEL", help_heading = "Logging")]

@@ -13,6 +13,7 @@ mod records;
 mod roles;
 mod runs;
 mod scenario;
+mod short_help;
 mod surface;
 mod undo_log;
 

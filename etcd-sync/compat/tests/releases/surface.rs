@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::build::Build;
 use crate::recording::testdata;
-use crate::{RELEASES, scenario};
+use crate::{RELEASES, scenario, short_help};
 
 /// The routes of both programs, except the event stream.
 const ROUTES: [&str; 10] = [
@@ -100,6 +100,10 @@ impl Surface {
             self.0.insert(format!("command {name}"));
         }
         let root = name.split(' ').next().unwrap_or(name);
+        let is_short = short_help::has_topics(&help);
+        if is_short {
+            self.add_flags_of_short_help(program, name, &help).await?;
+        }
         let (mut in_commands, mut flag) = (false, None);
         for line in help.lines().take_while(|line| *line != "Examples:") {
             let (text, indent) = (line.trim_start(), line.len() - line.trim_start().len());
@@ -108,7 +112,7 @@ impl Surface {
                 in_commands = line.ends_with(':') && line.to_lowercase().contains("commands");
             } else if in_commands && indent == 2 && !text.starts_with("help ") {
                 Box::pin(self.add_command(program, &format!("{name} {}", words.next().unwrap_or_default()))).await?;
-            } else if indent <= 6 && text.starts_with('-') {
+            } else if !is_short && indent <= 6 && text.starts_with('-') {
                 for word in words.filter(|word| word.starts_with('-')).take(if indent == 2 { 2 } else { 1 }) {
                     flag = Some(word);
                     self.0.insert(format!("flag {name} {word}"));
@@ -127,6 +131,19 @@ impl Surface {
         if name == root {
             let own: BTreeSet<String> = self.0.iter().filter_map(|line| global_name(line, root, true)).collect();
             self.0.retain(|line| global_name(line, root, false).is_none_or(|flag| !own.contains(&flag)));
+        }
+        Ok(())
+    }
+
+    async fn add_flags_of_short_help(&mut self, program: &Path, name: &str, help: &str) -> Result<()> {
+        // Without a command, the program takes the flags of `run`.
+        let help = match name {
+            "etcd-sync" => run_program(program, &["run".into(), "--help".into()], &[], WAIT_TIMEOUT).await?.stdout,
+            _ => help.to_owned(),
+        };
+        for (flag, values) in short_help::flags(program, &help).await? {
+            self.0.insert(format!("flag {name} {flag}"));
+            self.0.extend(values.iter().map(|value| format!("value {name} {flag} {value}")));
         }
         Ok(())
     }
