@@ -19,7 +19,8 @@ pub fn readiness_text(command: Command, findings: &[Finding], accepted: &[String
 }
 
 /// Renders the comparison and the failures, and then the warnings, each with its remedy. A failover omits a comparison
-/// that passed, because READY already means that no key is missing.
+/// that passed, because READY already means that no key is missing. It also omits the warning about revisions, which
+/// becomes a task at the end of the run.
 ///
 /// A failure of a check in `accepted` counts as a warning. Findings that only say that the primary is down are omitted.
 pub(super) fn findings_text(command: Command, findings: &[Finding], accepted: &[String], palette: Palette) -> String {
@@ -40,7 +41,7 @@ pub(super) fn findings_text(command: Command, findings: &[Finding], accepted: &[
         let is_implied = command == Command::Failover && level == Level::Pass;
         if level == Level::Fail || (finding.check == Check::Comparison && !is_implied) {
             failures += &text;
-        } else if level == Level::Warn {
+        } else if level == Level::Warn && !(command == Command::Failover && finding.check == Check::Revisions) {
             warnings += &text;
             last_warning_fix = finding.fix.as_ref();
         }
@@ -64,11 +65,12 @@ mod tests {
             Finding { is_expected_in_failover: true, ..finding(Check::Lag, Level::Warn, "the primary is down") },
             finding(Check::Role, Level::Pass, "standby"),
             finding(Check::Revisions, Level::Warn, "the standby's revision is lower"),
+            finding(Check::Clocks, Level::Warn, "a clock is off"),
             finding(Check::Machines, Level::Warn, long),
         ];
         let expected = [
             "READY. Full report: `etcd-sync preflight --for failover`",
-            "warn  revisions: the standby's revision is lower -> fix it",
+            "warn  clocks: a clock is off -> fix it",
             "warn  machines: the Machines of the standby cannot be checked, because the",
             "      address of its API server is not set -> as above",
         ];

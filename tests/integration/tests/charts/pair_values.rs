@@ -16,9 +16,11 @@ const SECRET: &str = "etcd-sync-active-cluster-token";
 fn sites_render_like_the_separate_values_of_each_cluster() -> Result<()> {
     let helm = Helm::new()?;
     let on_a = "--set=active_cluster_vip=b.example.com,active_cluster_etcd_endpoints=https://192.0.2.21:2379,\
-                console.flags.dns-address={192.0.2.1},console.flags.dns-from={192.0.2.2}";
+                console.flags.dns-address={192.0.2.1},console.flags.dns-from={192.0.2.2},\
+                config.standby-name=a,config.primary-name=b";
     let on_b = "--set=active_cluster_vip=192.0.2.1,standby_cluster_etcd_endpoints=https://192.0.2.21:2379,\
-                console.flags.dns-address={192.0.2.2},console.flags.dns-from={192.0.2.1}";
+                console.flags.dns-address={192.0.2.2},console.flags.dns-from={192.0.2.1},\
+                config.standby-name=b,config.primary-name=a";
     for (site, separate) in [("--set=site=a", on_a), ("--set=site=b", on_b)] {
         assert_eq!(helm.render(NAMESPACE, &[DOMAIN, SITES, site])?, helm.render(NAMESPACE, &[DOMAIN, separate])?);
     }

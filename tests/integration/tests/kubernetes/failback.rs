@@ -190,11 +190,8 @@ impl Sites<'_> {
         ensure!(output.contains_text("keys in the namespace cpaas-system"), "{output:?}");
         if from.name == self.a.name {
             // Check the final output when the standby's API server is configured.
-            let (_, taken) = output.stdout.rsplit_once("\n   1  preflight ").context("the steps are printed")?;
-            let (_, end) = taken.split_once("\n  10  ").context("dns-switch is printed")?;
-            // The skipped steps precede dns-switch, so they are not quoted.
-            let end: String = end.split_inclusive('\n').filter(|line| !line.starts_with("  skipped  ")).collect();
-            transcript::assert_matches_manual("switchover-end", &format!("  10  {end}"), |text| {
+            let (_, end) = output.stdout.rsplit_once("\n   9  dns-switch").context("dns-switch is printed")?;
+            transcript::assert_matches_manual("switchover-end", &format!("   9  dns-switch{end}"), |text| {
                 self.with_example_names(text).replace(&sentry, "sentry-7c644d9f64-x2x4k")
             })?;
         }
