@@ -19,6 +19,7 @@ use super::invocation::{CommandConfig, Invocation};
 use crate::commands::restore::flags::RestoreSource;
 use crate::commands::switchover::direction::addresses_before;
 use crate::flags::dns::DnsConfig;
+use crate::flags::output::TableOutput;
 use crate::output::refuse;
 
 /// Time limit for the optional read of the domain's earlier addresses.
@@ -50,8 +51,8 @@ pub async fn apply_follow_roles(Invocation { config, mut command }: Invocation) 
         return Ok(Invocation { config, command });
     };
     let observed = observe(&config, &command).await?;
-    // `status` starts with the state, and shows the direction below it.
-    if !matches!(command, CommandConfig::Status(_)) {
+    // The text of `status` starts with the state, and shows the direction below it.
+    if !matches!(command, CommandConfig::Status(status) if status.output.output == TableOutput::Table) {
         eprint!("{}", observed.text());
     }
     let direction = direction(&config, &command, &observed.roles, purpose).await?;
