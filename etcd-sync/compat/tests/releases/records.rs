@@ -106,14 +106,23 @@ async fn backup_files_of_every_release_can_be_restored() -> Result<()> {
         let expected = object("ConfigMap", SURPLUS, "saved by prune");
         ensure!(text(&link.standby, SURPLUS).await? == Some(expected), "{release}: {restore:?}");
 
-        // Lost writes belong on the primary.
         let link = replay(release, "rejoined").await?;
-        ensure!(link.primary.get(UNREPLICATED).await?.is_none());
-        let from = format!("--from={}", testdata(release, "rejoined.jsonl").display());
-        let command = vec!["rewind".to_owned(), "restore".to_owned()];
-        let restore = run_command(&[command, link.flags(&["--yes", &from])].concat()).await?;
+        ensure!(link.standby.get(UNREPLICATED).await?.is_none() && link.primary.get(UNREPLICATED).await?.is_none());
+        let file = testdata(release, "rejoined.jsonl").display().to_string();
+        let mut restore = link.run("restore", &["--yes", &file]).await?;
+        // Values that the file marks as lost writes belong on the primary.
+        let is_marked = std::fs::read_to_string(&file)?.contains("not-replicated");
+        if is_marked {
+            ensure!(
+                restore.code == Some(1) && restore.contains_text("rewind restore --from"),
+                "{release}: {restore:?}"
+            );
+            let command = vec!["rewind".to_owned(), "restore".to_owned()];
+            restore = run_command(&[command, link.flags(&["--yes", "--from", &file])].concat()).await?;
+        }
+        let target = if is_marked { &link.primary } else { &link.standby };
         let expected = object("ConfigMap", UNREPLICATED, "after the switchover");
-        ensure!(text(&link.primary, UNREPLICATED).await? == Some(expected), "{release}: {restore:?}");
+        ensure!(text(target, UNREPLICATED).await? == Some(expected), "{release}: {restore:?}");
     }
     Ok(())
 }

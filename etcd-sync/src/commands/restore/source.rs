@@ -75,8 +75,8 @@ impl Source {
                 .await?;
                 // The values that a rewind has removed belong to the cluster that it promoted.
                 let is_for_primary = is_primary && head.what == SavedBy::Rewind;
-                // Earlier releases record no reason.
-                let is_lost_write = |reason: Option<Reason>| reason.unwrap_or(head.what.reason()).is_lost_write();
+                // Earlier releases record no reason, and `rewind restore` would omit their values.
+                let is_lost_write = |reason: Option<Reason>| reason.is_some_and(Reason::is_lost_write);
                 let is_misplaced = !is_for_primary && reasons.into_iter().any(is_lost_write);
                 Ok(Source {
                     misplaced_lost_writes: is_misplaced.then(|| quoted(&path.display().to_string())),
