@@ -48,7 +48,7 @@ async fn keys_with_a_lease_are_not_listed_as_deletions() -> Result<()> {
     let granted = primary.etcdctl(&["lease", "grant", "600"]).await?;
     let lease = granted.split_whitespace().nth(1).context("no lease")?;
     for key in ["/app/lock", "/app/lock", &key(0)] {
-        primary.etcdctl(&["put", key, "held", "--lease", lease]).await?;
+        primary.etcdctl(&["put", key, "owner", "--lease", lease]).await?;
     }
     primary.etcdctl(&["lease", "revoke", lease]).await?;
     primary.delete(key(1)).await?;
