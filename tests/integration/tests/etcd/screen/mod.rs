@@ -1,4 +1,4 @@
-//! What an operator sees in a terminal of 80 by 24, on a pair whose sites have names.
+//! Tests of the commands in a terminal of 80 by 24, on a pair whose sites have names.
 
 mod mistakes;
 mod plans;
