@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 pub const RESERVE_PERCENT: u64 = 10;
 
 /// The reserve of a promotion. It is smaller, because users wait for the cluster.
-const PROMOTION_RESERVE_PERCENT: u64 = 2;
+pub const PROMOTION_RESERVE_PERCENT: u64 = 2;
 
 /// The growth that needs no check. It is as much as the journal of a run, or as other clients write within seconds.
 pub const NEGLIGIBLE_GROWTH_BYTES: u64 = 256 << 10;
@@ -47,6 +47,11 @@ pub fn growth(sizes: impl IntoIterator<Item = usize>) -> u64 {
 /// The most that a database grows if these keys and values are written.
 pub fn growth_by<'a>(values: impl IntoIterator<Item = &'a KeyValue>) -> u64 {
     growth(values.into_iter().map(|kv| kv.key.len() + kv.value.len()))
+}
+
+/// The least that a database grows by the writes whose [`growth`] this is.
+pub fn least_growth(growth_bytes: u64) -> u64 {
+    growth_bytes / GROWTH_FACTOR
 }
 
 /// The database of the fullest member.

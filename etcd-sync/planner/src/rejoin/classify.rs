@@ -87,6 +87,14 @@ impl KeyClass {
         )
     }
 
+    /// Whether the copy writes the new primary's value.
+    pub fn is_copied(self) -> bool {
+        matches!(
+            self,
+            KeyClass::Unreplicated { replaced: true, .. } | KeyClass::Replaced | KeyClass::DeletedHere | KeyClass::New
+        )
+    }
+
     /// The reason for saving a value that [is lost](KeyClass::is_lost).
     pub fn reason_to_save(self, origin: Origin, divergence: &Divergence) -> Reason {
         match self {

@@ -18,7 +18,6 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::space::{SpaceEstimate, growth_by};
 use etcd_sync_planner::discard::{DiscardRefusal, Plan, check_kept, dns_reminder, planned_after_role_change, select};
 use etcd_sync_planner::procedure::{ManualTask, run_report};
 use etcd_sync_planner::rejoin::{Divergence, StartingPoint};
@@ -31,13 +30,12 @@ use self::state::{Observed, State};
 use self::steps::DiscardSteps;
 use self::tally::PlanBuilder;
 use super::rejoin::context::Rejoin;
-use super::rejoin::differences::ClassifiedKey;
 use super::rejoin::flags::KEYS_SHOWN;
+use super::rejoin::space::Growth;
 use super::rejoin::steps::EntryPoint;
 use crate::executor::handover::hand_over;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::{AttemptResult, Executor, PreparedRun};
-use crate::executor::space;
 use crate::executor::volumes;
 use crate::output::{Ending, OnRefusal, Outcome, Question, is_refusal, palette, refuse, show};
 
@@ -88,20 +86,11 @@ struct Discard<'a> {
     state: &'a State,
 }
 
-/// A plan and the space that it needs.
-struct SizedPlan {
-    plan: Plan,
-    /// The space of the objects that are deferred again.
-    deferred_space: Option<SpaceEstimate>,
-    /// The space that the dropped values need if they are saved in etcd.
-    saved_growth: u64,
-}
-
 impl Discard<'_> {
     async fn begin(&self, divergence: Divergence, report: &mut DiscardReport) -> Result<Outcome> {
         let options = &self.options.shared;
         let pair = &self.shared.pair;
-        let SizedPlan { plan, deferred_space, saved_growth } = Box::pin(self.plan(divergence)).await?;
+        let (plan, growth) = Box::pin(self.plan(divergence)).await?;
         report.plan = Some(plan.clone());
         let open = Journal::open(&pair.standby, &pair.keys, options.journal_folder.as_deref()).await?;
         let open = open.filter(|journal| journal.run().command == Command::Discard);
@@ -117,9 +106,7 @@ impl Discard<'_> {
         show(&plan.text(options.limit.unwrap_or(KEYS_SHOWN), palette()));
         show(&self.dns_reminder().map(|text| wrap(&text, "", "")).unwrap_or_default());
         show(&format!("\n{}", run_report::plan_text(&prepared.run)));
-        show(&space::text(deferred_space.as_ref()));
-        space::check(deferred_space.as_ref())?;
-        backup.show_and_check_space(pair, saved_growth).await?;
+        growth.show_and_check(pair, &backup).await?;
         if options.confirm.dry_run {
             self.report_dry_run(prepared, report);
             return Ok(Outcome::Success);
@@ -138,13 +125,15 @@ impl Discard<'_> {
     }
 
     /// Compares the clusters and checks the kept one. Writes nothing.
-    async fn plan(&self, divergence: Divergence) -> Result<SizedPlan> {
+    async fn plan(&self, divergence: Divergence) -> Result<(Plan, Growth)> {
         let State { rejoin_state, history, kept, .. } = self.state;
         let mut builder = PlanBuilder::new(self.shared, rejoin_state, divergence).await?;
-        let mut saved_growth = 0;
+        let mut growth = Growth::default();
         let compared = self.shared.compare(rejoin_state, divergence, async |page| {
-            page.iter().for_each(|key| builder.add(key));
-            saved_growth += growth_by(page.iter().filter_map(ClassifiedKey::value_to_save));
+            for key in &page {
+                builder.add(key);
+                growth.add(key.growth());
+            }
             Ok(())
         });
         compared.await?;
@@ -156,8 +145,8 @@ impl Discard<'_> {
         plan.original_primary_is_demoted = matches!(kept.role, Role::Demoted { .. });
         plan.abandoned_runs = runs::unfinished(&self.shared.pair).await?;
         plan.other_links = runs::other_links(&self.shared.pair, divergence.revision).await?.unsaved;
-        let deferred_space = waiting::estimate_space(&self.shared.pair, builder.to_wait).await?;
-        Ok(SizedPlan { plan, deferred_space, saved_growth })
+        growth.written += waiting::growth(&self.shared.pair, builder.to_wait).await?;
+        Ok((plan, growth))
     }
 
     /// Handles a cluster that is already the standby. Only the end of an interrupted run may be left to record.

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::space::{SpaceEstimate, SpaceGuard, growth_by};
+use etcd_sync_pair::link::space::{SpaceGuard, growth_by};
 use etcd_sync_planner::discard::return_to_waiting;
 use futures_util::TryStreamExt;
 use futures_util::future::try_join_all;
@@ -18,11 +18,10 @@ const READS_AT_ONCE: usize = 128;
 const UNREADABLE: &str = "the volumes and deferred objects cannot be read";
 const NOT_MOVED: &str = "the objects cannot be moved (none are lost; run this command again)";
 
-/// Estimates the space that [`move_to_waiting`] needs. Returns `None` if that is negligible.
-pub async fn estimate_space(pair: &Pair, keys: Vec<Bytes>) -> Result<Option<SpaceEstimate>> {
+/// The most that the database grows by [`move_to_waiting`].
+pub async fn growth(pair: &Pair, keys: Vec<Bytes>) -> Result<u64> {
     let add = async |sum, kv: Option<KeyValue>| Ok(sum + growth_by(&kv));
-    let growth = pair.standby.get_many(keys, 0).try_fold(0, add).await.context(UNREADABLE)?;
-    Ok(SpaceGuard::for_promotion(&pair.standby).estimate_unless_negligible(growth).await)
+    pair.standby.get_many(keys, 0).try_fold(0, add).await.context(UNREADABLE)
 }
 
 /// Moves the live objects among `keys` to their waiting entries, and returns their number. `role` must be unchanged.

@@ -13,6 +13,7 @@ use etcd_sync_daemon::Health;
 use etcd_sync_daemon::flags::{RewindConfig, RunConfig};
 use etcd_sync_inspect::comparison::compare;
 use etcd_sync_pair::link::snapshot::read_snapshot;
+use etcd_sync_pair::link::space::PROMOTION_RESERVE_PERCENT;
 use etcd_sync_planner::rejoin::FinalComparison;
 use etcd_sync_session::{BrakeLimits, DeletionGuard};
 use tokio::task::JoinHandle;
@@ -55,8 +56,7 @@ impl Synchronizer {
             ready_lag: Duration::from_secs(30),
             deletions: DeletionGuard { percent: 10, count: 100 },
             brake: BrakeLimits::DEFAULT,
-            // Keep no part of etcd's quota free, because an operator supervises this command.
-            standby_quota_reserve: 0,
+            standby_quota_reserve: PROMOTION_RESERVE_PERCENT,
             allow_unproved_encryption: rejoin.options.allow_unproved_encryption,
             accept_flags: Vec::new(),
         };

@@ -26,6 +26,7 @@ use futures_util::TryStreamExt;
 
 use super::context::Rejoin;
 use super::late_writes::WriteRecorder;
+use super::space::Growth;
 use super::state::RejoinState;
 use crate::executor::backup::Backup;
 
@@ -57,12 +58,18 @@ pub struct ClassifiedKey {
     pub new_revision: Option<PrimaryRevision>,
     /// The old primary's value is superseded, and is not saved. Only set if the values are saved in etcd.
     pub is_superseded: bool,
+    /// The most that the database grows by the copy of this key.
+    copy_growth: u64,
 }
 
 impl ClassifiedKey {
     /// The old primary's value, if it must be saved.
     pub fn value_to_save(&self) -> Option<&KeyValue> {
         self.old.as_ref().filter(|_| self.class.is_lost() && !self.is_superseded)
+    }
+
+    pub fn growth(&self) -> Growth {
+        Growth { saved: growth_by(self.value_to_save()), written: self.copy_growth }
     }
 }
 
@@ -81,21 +88,21 @@ struct Classifier {
 }
 
 impl Rejoin<'_> {
-    /// Computes the plan, and the space that the saved values would need in etcd. Writes nothing.
-    pub async fn plan(&self, state: &RejoinState, divergence: Divergence) -> Result<(Plan, u64)> {
+    /// Computes the plan, and the space that it needs. Writes nothing.
+    pub async fn plan(&self, state: &RejoinState, divergence: Divergence) -> Result<(Plan, Growth)> {
         let mut plan = self.empty_plan(state, divergence).await?;
-        let mut saved_growth = 0;
+        let mut growth = Growth::default();
         self.compare(state, divergence, async |classified| {
             let origins = self.origins(&classified, divergence).await?;
             for (ClassifiedKey { class: found, key, revision, .. }, origin) in classified.iter().zip(origins) {
                 plan.add(key, *found, *revision, origin);
             }
             plan.superseded += classified.iter().filter(|one| one.is_superseded).count() as u64;
-            saved_growth += growth_by(classified.iter().filter_map(ClassifiedKey::value_to_save));
+            classified.iter().for_each(|key| growth.add(key.growth()));
             Ok(())
         })
         .await?;
-        Ok((plan, saved_growth))
+        Ok((plan, growth))
     }
 
     pub async fn empty_plan(&self, state: &RejoinState, divergence: Divergence) -> Result<Plan> {
@@ -232,6 +239,7 @@ impl Rejoin<'_> {
                     old: Some(kv),
                     new_revision: None,
                     is_superseded: false,
+                    copy_growth: 0,
                 });
             }
         }
@@ -279,6 +287,7 @@ impl Rejoin<'_> {
             old,
             new_revision: new_revision.map(PrimaryRevision),
             is_superseded,
+            copy_growth: growth_by(new.as_ref().filter(|_| found.is_copied())),
         }
     }
 

@@ -8,6 +8,7 @@ pub(super) mod late_writes;
 mod order;
 mod report;
 mod role;
+pub(super) mod space;
 pub(super) mod state;
 pub(super) mod steps;
 mod superseded;
@@ -115,7 +116,7 @@ impl Command<'_> {
         }
         order.check(self.options.loser.is_some()).or_else(refuse)?;
         let open = self.executor.open().await?;
-        let (plan, saved_growth) = self.rejoin.plan(state, divergence).await?;
+        let (plan, growth) = self.rejoin.plan(state, divergence).await?;
         report.plan = Some(plan.clone());
         let backup = self.rejoin.backup(open.as_ref().map(Journal::run));
         if let Some(journal) = &open {
@@ -126,7 +127,7 @@ impl Command<'_> {
         prepared.run.repeat(Step::TakeRole);
         show(&(plan.text(self.options.limit, palette()) + &run_report::plan_text(&prepared.run)));
         self.warn_about_leases().await?;
-        backup.show_and_check_space(&self.rejoin.pair, saved_growth).await?;
+        growth.show_and_check(&self.rejoin.pair, &backup).await?;
         if self.options.confirm.dry_run {
             report.run = Some(prepared.run);
             return Ok(Outcome::Success);

@@ -5,6 +5,7 @@ mod backup;
 mod balancer;
 mod busy;
 mod conditions;
+mod copy_space;
 mod copying;
 mod damage;
 mod discard;

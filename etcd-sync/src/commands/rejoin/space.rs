@@ -1,0 +1,49 @@
+//! The space that a rejoin or a discard needs in the cluster that becomes the standby.
+
+use anyhow::Result;
+use common_text::wrap;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::space::{NEGLIGIBLE_GROWTH_BYTES, SpaceGuard, least_growth};
+use etcd_sync_state::saved::Location;
+
+use crate::executor::backup::Backup;
+use crate::executor::space;
+use crate::output::show;
+
+const MAY_NOT_FIT: &str = "The copy may not fit. It then pauses before etcd reaches its quota. To avoid that, first raise \
+                           etcd's --quota-backend-bytes, or compact and defragment it.";
+
+/// The most that the database grows, in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Growth {
+    /// By the values that are saved, if they are saved in etcd.
+    pub saved: u64,
+    /// By the values that are copied, and by the objects that wait again.
+    pub written: u64,
+}
+
+impl Growth {
+    pub fn add(&mut self, other: Growth) {
+        self.saved += other.saved;
+        self.written += other.written;
+    }
+
+    /// Adds the space to the plan, and refuses if it must use the reserve. A copy in key order usually needs much less
+    /// than the estimate, and it pauses before it fills the database. So a copy that may fit is tried.
+    pub async fn show_and_check(self, pair: &Pair, backup: &Backup) -> Result<()> {
+        backup.show_and_check_space(pair, self.saved).await?;
+        let saved_in_etcd = if backup.location() == Location::Etcd { self.saved } else { 0 };
+        let most = SpaceGuard::for_promotion(&pair.standby).estimate(self.written + saved_in_etcd).await;
+        if self.written > NEGLIGIBLE_GROWTH_BYTES {
+            show(&space::text(Some(&most)));
+        }
+        // Even the smallest copy pauses if the database's file has reached the reserve.
+        let mut least = most;
+        least.growth_bytes = least_growth(most.growth_bytes).max(1);
+        space::check(Some(&least))?;
+        if most.check().is_err() {
+            show(&wrap(MAY_NOT_FIT, "NOTE: ", "      "));
+        }
+        Ok(())
+    }
+}
