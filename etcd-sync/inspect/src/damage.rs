@@ -269,12 +269,14 @@ impl<'a> History<'a> {
             match watch.next().await? {
                 WatchMessage::Progress { revision } if StandbyRevision(revision) >= head => break,
                 WatchMessage::Progress { .. } => {}
-                WatchMessage::Events { events, .. } => {
+                WatchMessage::Events { events, complete, .. } => {
                     events
                         .iter()
                         .filter(|event| StandbyRevision(event.revision()) <= head)
                         .for_each(|event| tracker.on_event(event));
-                    if events.last().is_some_and(|event| StandbyRevision(event.revision()) > head) {
+                    // Do not wait for a progress notification, which can take a second.
+                    let received = events.last().map(|event| event.revision() - Revision::from(!complete));
+                    if received.is_some_and(|revision| StandbyRevision(revision) >= head) {
                         break;
                     }
                 }

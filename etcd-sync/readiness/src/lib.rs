@@ -9,7 +9,7 @@ mod options;
 mod sources;
 pub mod volume_reader;
 
-pub use self::checks::{Readiness, ReadinessJson, before_switch};
+pub use self::checks::{Readiness, ReadinessJson, before_switch, without_primary};
 pub use self::options::{Limits, Monitor, NameServers, Purpose, ReadinessConfig, SwitchOptions};
 pub use self::sources::comparison::{ComparisonError, compare_values, fetch_last_comparison};
 pub use self::sources::connections::responding_server;

@@ -43,6 +43,7 @@ use futures_util::future::{LocalBoxFuture, join_all};
 use self::context::SwitchContext;
 use self::facts::Facts;
 use crate::options::{Purpose, SwitchOptions};
+use crate::sources::etcds::Etcds;
 
 pub use self::readiness::{Readiness, ReadinessJson};
 
@@ -101,6 +102,18 @@ pub async fn before_switch(options: &SwitchOptions<'_>, purpose: Purpose) -> Res
     let mut readiness = Readiness::new(context, findings, facts);
     readiness.outage = outage?.map(|fact| outage::decide(&readiness, fact));
     Ok(readiness)
+}
+
+/// Runs the checks of a failover without waiting for the primary. The result holds only if the primary is down.
+///
+/// # Errors
+/// The flags, or the files that they name, cannot be used.
+pub async fn without_primary(options: &SwitchOptions<'_>) -> Result<Readiness> {
+    let context = SwitchContext::new(options, Purpose::Failover).await?;
+    let etcds = Box::pin(Etcds::read_without_primary(&context.pair)).await;
+    let context = context.with_etcds(etcds);
+    let (findings, facts) = Box::pin(run_checks(&context)).await;
+    Ok(Readiness::new(context, findings, facts))
 }
 
 async fn run_checks(context: &SwitchContext<'_>) -> (Vec<Finding>, Facts) {

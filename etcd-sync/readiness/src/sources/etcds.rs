@@ -99,6 +99,12 @@ impl Etcds {
         Etcds { standby, primary }
     }
 
+    /// Reads only the standby, because the caller has other evidence that the primary is down.
+    pub async fn read_without_primary(pair: &Pair) -> Etcds {
+        let standby = read_fact(STANDBY_TIMEOUT, retry_broken(|| standby(pair))).await;
+        Etcds { standby, primary: Err(FactError::Failed("none of its addresses responds".to_owned())) }
+    }
+
     /// The checkpoint, if the link is streaming.
     pub fn streaming(&self) -> Option<&Checkpoint> {
         let checkpoint = self.standby.as_ref().ok()?.checkpoint.as_ref().ok()?.as_ref()?;

@@ -30,7 +30,7 @@ use crate::executor::procedure::account::{add_preflight, add_repairs, link_state
 use crate::executor::procedure::facts::{self, FinalPosition};
 use crate::executor::procedure::liveness::PrimaryProbe;
 use crate::executor::procedure::partition::probe_workloads;
-use crate::executor::procedure::preflight::run_preflight;
+use crate::executor::procedure::preflight::{run_preflight, run_preflight_without_primary};
 use crate::executor::procedure::{Context, Executor};
 use crate::output::{Confirmation, confirm, palette, refuse, show};
 
@@ -76,7 +76,7 @@ impl Guards<'_> {
         let began = Instant::now();
         let ((mut account, workloads), early) =
             tokio::try_join!(self.find_position(run, rewound.as_ref()), Box::pin(self.early_preflight()))?;
-        let is_primary_silent = !run.accepted.live_primary && !run.accepted.serves_nothing;
+        let is_primary_silent = self.context.primary_silent_at.get().is_some();
         let preflight = match early.filter(|_| is_primary_silent && began.elapsed() < EARLY_PREFLIGHT_AGE_MAX) {
             Some(preflight) if self.has_final_checkpoint(&preflight).await? => preflight,
             _ => run_preflight(self.context, Purpose::Failover).await?,
@@ -95,8 +95,8 @@ impl Guards<'_> {
         Ok(preflight)
     }
 
-    /// Runs the preflight while the primary is probed, if the leader has already seen it down for long enough. Both wait
-    /// for their time limits if packets to the primary are dropped.
+    /// Runs the preflight while the primary is probed, if the leader has already seen it down for long enough. The probe
+    /// waits for its time limit if packets to the primary are dropped, and the standby is read meanwhile.
     async fn early_preflight(&self) -> Result<Option<Readiness>> {
         let probe = PrimaryProbe::new(self.context.config, &self.context.pair).await;
         // The search for the final position reports a record that cannot be read.
@@ -104,7 +104,7 @@ impl Guards<'_> {
         if !probe.expects_full_credit(self.flags.outage.silent_for).await {
             return Ok(None);
         }
-        run_preflight(self.context, Purpose::Failover).await.map(Some)
+        run_preflight_without_primary(self.context).await.map(Some)
     }
 
     /// Reads the records of all links, because the promotion applies to all.
