@@ -9,7 +9,7 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::compare::CompareOptions;
 use etcd_sync_pair::link::pair::Pair;
 
-/// Compares both clusters within `timeout`, without a rate limit. `error_context` is added to a failure.
+/// Compares both clusters within `timeout`. `error_context` is added to a failure.
 pub async fn compare(
     pair: &Pair,
     scope: &Scope,

@@ -1,7 +1,7 @@
 //! Rate limits for bulk reads, so that they do not slow down a cluster that serves users.
 
 use std::ops::Add;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
 use etcd_sync_core::etcd::kv::KeyValue;
@@ -13,6 +13,9 @@ const BURST: Duration = Duration::from_millis(100);
 /// Like [`BURST`], for the bytes of reads that a client waits for. It is large enough for an occasional on-demand
 /// comparison to run at full speed.
 const AWAITED_BURST: Duration = Duration::from_secs(30 * 60);
+
+/// The limit of [`ReadThrottle::shared`]. It is twice the monitor's default, because an operator waits for these reads.
+const SHARED_KEYS_PER_SECOND: u64 = 400_000;
 
 /// Upper bound of the protobuf overhead per key: revisions, version and field tags.
 const KEY_OVERHEAD_BYTES: usize = 20;
@@ -70,6 +73,12 @@ pub struct ReadThrottle<'a> {
 }
 
 impl ReadThrottle<'_> {
+    /// The limit that all bulk reads of this process share, unless they have one of their own.
+    pub fn shared() -> ReadThrottle<'static> {
+        static LIMITER: LazyLock<ReadLimiter> = LazyLock::new(|| ReadLimiter::new(SHARED_KEYS_PER_SECOND, 0));
+        ReadThrottle { limiter: &LIMITER, urgent: false, awaited: &|| true }
+    }
+
     /// Sleeps long enough to keep the completed `work` within the limit.
     pub async fn charge(&self, work: ReadCost) {
         let awaited = (self.awaited)();

@@ -41,7 +41,7 @@ pub struct CompareOptions<'a> {
     pub limit: Duration,
     /// How long to wait for a comparable pair of revisions.
     pub checkpoint_wait: Duration,
-    /// The read rate limit, if any.
+    /// The read rate limit, if it is not [`ReadThrottle::shared`].
     pub pace: Option<ReadThrottle<'a>>,
     /// Receives the number of scanned keys of the primary, and the estimated total.
     pub progress: &'a (dyn Fn(u64, u64) + Sync),
@@ -54,6 +54,13 @@ pub struct Baseline {
     pub(super) metadata: KeyMetadata,
     /// Whether all values were compared.
     pub(super) deep: bool,
+}
+
+impl Baseline {
+    /// The revision after which a follower must read the primary's history.
+    pub fn primary_revision(&self) -> PrimaryRevision {
+        self.revisions.primary
+    }
 }
 
 /// One comparison under way.

@@ -28,7 +28,11 @@ pub async fn is_short(etcd: &Etcd, revisions: Revision, bytes_before: Option<u64
     if revisions > REVISIONS_MAX {
         return false;
     }
+    bytes_in_use(etcd).await.is_some_and(|bytes| bytes.saturating_sub(bytes_before.unwrap_or(0)) <= BYTES_MAX)
+}
+
+/// The space that the fullest member's database uses. `None` if no member reports it.
+pub async fn bytes_in_use(etcd: &Etcd) -> Option<u64> {
     let members = etcd.answering_members(STATUS_TIMEOUT).await;
-    let in_use = members.iter().map(|(_, member)| member.db_size_in_use_bytes.unsigned_abs()).max();
-    in_use.is_some_and(|bytes| bytes.saturating_sub(bytes_before.unwrap_or(0)) <= BYTES_MAX)
+    members.iter().map(|(_, member)| member.db_size_in_use_bytes.unsigned_abs()).max()
 }

@@ -8,6 +8,8 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::Scope;
 
+use super::pace::{ReadCost, ReadThrottle};
+
 const KEYS_PAGE: i64 = 5_000;
 
 /// The most keys that [`leased_keys`] returns.
@@ -45,6 +47,7 @@ impl<'a> Listing<'a> {
             if let Some(pages) = &mut self.pages
                 && let Some(page) = pages.next().await?
             {
+                ReadThrottle::shared().charge(ReadCost::local(&page.kvs)).await;
                 let is_listed = |kv: &KeyValue| self.scope.is_none_or(|scope| scope.in_scope(&kv.key));
                 self.unread.extend(page.kvs.into_iter().filter(is_listed));
                 continue;

@@ -19,11 +19,16 @@ pub struct Chunks<'a> {
     walk: &'a mut Walk,
     reads: JoinSet<(ReadTicket, Result<Page, Error>)>,
     streams: RangeStreams,
+    pace: ReadThrottle<'a>,
+    /// The cost of the last chunk.
+    uncharged: ReadCost,
 }
 
 impl Chunks<'_> {
     /// The next chunk, or `None` at the end.
     pub async fn next(&mut self) -> Result<Option<Chunk>, Error> {
+        // Throttle only between chunks, because a compaction could invalidate a half-read chunk.
+        self.pace.charge(std::mem::take(&mut self.uncharged)).await;
         loop {
             self.start_reads();
             let Some(read) = self.reads.join_next().await else { return Ok(None) };
@@ -35,6 +40,7 @@ impl Chunks<'_> {
                         if self.walk.prefetches() {
                             self.start_reads();
                         }
+                        self.uncharged = ReadCost::remote(&chunk.lead) + ReadCost::local(&chunk.follow);
                         return Ok(Some(chunk));
                     }
                 }
@@ -81,7 +87,7 @@ impl Pair {
     }
 
     /// Passes each chunk to `each`, with the number of scanned keys and the estimated total. Returns `Ok(false)` if the
-    /// revision is compacted; continue after [`Walk::rebase`].
+    /// revision is compacted; continue after [`Walk::rebase`]. `pace` replaces [`ReadThrottle::shared`].
     pub async fn walk(
         &self,
         walk: &mut Walk,
@@ -89,16 +95,12 @@ impl Pair {
         mut each: impl FnMut(Chunk, (u64, u64)),
     ) -> Result<bool, Error> {
         let mut chunks = self.chunks(walk);
+        if let Some(pace) = pace {
+            chunks.pace = pace;
+        }
         loop {
             match chunks.next().await {
-                Ok(Some(chunk)) => {
-                    // Throttle only between chunks, because a compaction could invalidate a half-read chunk.
-                    let work = ReadCost::remote(&chunk.lead) + ReadCost::local(&chunk.follow);
-                    each(chunk, chunks.walk.progress());
-                    if let Some(pace) = pace {
-                        pace.charge(work).await;
-                    }
-                }
+                Ok(Some(chunk)) => each(chunk, chunks.walk.progress()),
                 Ok(None) => return Ok(true),
                 Err(Error::Compacted { .. }) => return Ok(false),
                 Err(error) => return Err(error),
@@ -117,7 +119,14 @@ impl Pair {
         if walk.pinned_lead().is_some_and(|lead| self.etcd(lead).has_range_stream()) {
             walk.use_streams();
         }
-        Chunks { pair: self, walk, reads: JoinSet::new(), streams: RangeStreams::default() }
+        Chunks {
+            pair: self,
+            walk,
+            reads: JoinSet::new(),
+            streams: RangeStreams::default(),
+            pace: ReadThrottle::shared(),
+            uncharged: ReadCost::default(),
+        }
     }
 
     pub fn etcd(&self, side: Side) -> &Etcd {

@@ -10,6 +10,7 @@ use anyhow::Result;
 use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Sides;
+use etcd_sync_pair::link::history_size;
 use etcd_sync_planner::procedure::{decide, loss_report, readiness_text};
 use etcd_sync_readiness::{Purpose, Readiness, ReadinessJson};
 use etcd_sync_state::findings::Check;
@@ -50,7 +51,11 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending
     if !is_promoted {
         facts::check_api_server(&context).await?;
         facts::check_role(&context).await?;
-        let preflight = run_preflight(&context, Purpose::Switchover).await?;
+        let (primary_bytes, preflight) = tokio::join!(
+            Box::pin(history_size::bytes_in_use(&context.pair.primary)),
+            Box::pin(run_preflight(&context, Purpose::Switchover))
+        );
+        let preflight = preflight?;
         show(&readiness_text(Command::Switchover, &preflight.findings, &procedure.accept, palette()));
         let effect = prepared.refusal_effect();
         if let Err(refusal) = accept(&context, flags, &preflight, &mut prepared.run).on_refusal(effect) {
@@ -65,7 +70,7 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending
         findings = Some(preflight.findings);
         streaming.extend(preflight.facts.filtered.iter().flat_map(FilteredFact::streaming_links));
         if !procedure.confirm.dry_run {
-            incremental = IncrementalComparison::start(&context, preflight.base);
+            incremental = IncrementalComparison::start(&context, preflight.base, primary_bytes);
         }
     }
     let kind = SwitchKind::Switchover { flags, streaming, incremental: Box::new(incremental) };

@@ -7,6 +7,7 @@ use common_runtime::clock::now_ms;
 use etcd_sync_compare::check::Report;
 use etcd_sync_pair::link::compare::Baseline;
 use etcd_sync_pair::link::follow::{FollowError, Follower};
+use etcd_sync_pair::link::history_size;
 use etcd_sync_readiness::compare_values;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -28,9 +29,10 @@ struct Task {
 }
 
 impl IncrementalComparison {
-    /// Starts to follow the changes after a comparison of all values.
-    pub fn start(context: &Context<'_>, base: Result<Baseline, FollowError>) -> Self {
-        Self(base.inspect_err(log_fallback).map(|base| Task::spawn(context, base)))
+    /// Starts to follow the changes after a comparison of all values. `bytes_before` is the space that the primary's
+    /// database used before that comparison.
+    pub fn start(context: &Context<'_>, base: Result<Baseline, FollowError>, bytes_before: Option<u64>) -> Self {
+        Self(base.inspect_err(log_fallback).map(|base| Task::spawn(context, base, bytes_before)))
     }
 
     /// Compares all values again if the follower has failed or the comparison was interrupted, and returns the new report.
@@ -43,11 +45,12 @@ impl IncrementalComparison {
         }
         info!("comparing all keys again before the writers are stopped");
         let Context { pair, scope, encryption, procedure, .. } = context;
+        let bytes_before = history_size::bytes_in_use(&pair.primary).await;
         let (report, base) = Box::pin(compare_values(pair, scope, encryption, procedure.readiness.timeout))
             .await
             .inspect_err(|error| warn!(%error, "the comparison failed; the step compare repeats it"))
             .ok()?;
-        *self = Self::start(context, base);
+        *self = Self::start(context, base, bytes_before);
         Some(report)
     }
 
@@ -67,13 +70,20 @@ impl Default for IncrementalComparison {
 }
 
 impl Task {
-    fn spawn(context: &Context<'_>, base: Baseline) -> Task {
+    fn spawn(context: &Context<'_>, base: Baseline, bytes_before: Option<u64>) -> Task {
         let pair = context.pair.clone();
         let scope = Arc::clone(&context.config.scope);
         let encryption = context.encryption.clone();
         let limit = ADVANCE_TIMEOUT.min(context.procedure.timeout);
         let (finish, mut requested) = oneshot::channel();
         let follow = async move {
+            // The primary still serves users, and the follower's watch starts where the comparison began.
+            let revisions = pair.primary.identity().await?.revision - base.primary_revision().get();
+            if !history_size::is_short(&pair.primary, revisions, bytes_before).await {
+                return Err(FollowError::Inconclusive(
+                    "the primary's history since the comparison may be too long to read",
+                ));
+            }
             let mut follower = Follower::begin(pair, scope, base, now_ms()).await?;
             loop {
                 match follower.receive_until(&mut requested).await? {

@@ -1,10 +1,12 @@
 //! Events after which a switchover compares all keys again.
 
 use anyhow::Result;
+use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::history::Witness;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_harness::link::{Link, config_keys};
+use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::fixture::{INCREMENTAL, Switchover, edit_checkpoint, freeze, put_many, skip_changes};
 use crate::failover::start_caught_up_link;
@@ -69,6 +71,21 @@ async fn too_many_differences_force_full_comparison() -> Result<()> {
     switchover.await_fallback().await?;
     put_many(&link.standby, prefix, 5_001).await?;
     switchover.finish("primary", &["5041 keys are equal", "full comparison, because too many keys differ"]).await
+}
+
+#[tokio::test]
+async fn long_history_of_the_primary_is_not_read() -> Result<()> {
+    const REVISIONS: usize = 20_001;
+    const WRITES_AT_ONCE: usize = 64;
+    let (link, daemon) = start_caught_up_link().await?;
+    freeze(&link, &daemon).await?;
+    let client = link.primary.client();
+    let put = || Op::Put { key: "/other-client".into(), value: "value".into(), lease: 0 };
+    let writes = (0..REVISIONS).map(|_| client.txn(Txn { success: vec![put()], ..Txn::default() }));
+    stream::iter(writes).buffer_unordered(WRITES_AT_ONCE).try_for_each(async |_| Ok(())).await?;
+    let switchover = Switchover::start(&link, &["--accept=lag,headroom"]).await?;
+    skip_changes(&link).await?;
+    switchover.finish("primary", &["40 keys are equal", "full comparison, because the primary's history since"]).await
 }
 
 #[tokio::test]
