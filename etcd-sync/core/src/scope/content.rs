@@ -128,12 +128,12 @@ pub fn is_installer(header: &Header) -> bool {
 
 /// The reason to filter a plugin or a Cluster API object of Alauda Container Platform.
 fn platform_reason(scope: &Scope, objects: &PlatformObjects, key: &[u8], header: &Header) -> Option<Reason<'static>> {
-    if is_global_plugin(header) && !scope.includes_by_name(key) {
+    if is_global_plugin(header) && !scope.includes_global && !scope.includes_by_name(key) {
         return Some(Reason::GlobalCluster);
     }
     match scope.depends_on_membership(key).then(|| objects.membership(key, header))? {
         Membership::Workload => None,
-        Membership::Global | Membership::Shared => Some(Reason::GlobalCluster),
+        Membership::Global | Membership::Shared => (!scope.includes_global).then_some(Reason::GlobalCluster),
         Membership::Unknown => Some(Reason::NoWorkloadCluster),
     }
 }

@@ -58,6 +58,8 @@ pub struct Scope {
     profiles: Profiles,
     live_volumes: bool,
     workload_clusters: bool,
+    /// The objects of the platform's cluster `global` are in scope, because they return to the cluster that had them.
+    includes_global: bool,
     /// Directories relative to a Kubernetes prefix.
     deferred: Vec<String>,
     passive_setting: Option<bool>,
@@ -146,6 +148,7 @@ impl Scope {
             wider_fingerprints,
             live_volumes: config.live_volumes,
             workload_clusters: config.workload_clusters,
+            includes_global: false,
             deferred,
             passive_setting: config.passive_standby,
             is_passive: false,

@@ -20,6 +20,7 @@ impl Scope {
         let mut scope = self.clone();
         scope.rules.retain(Rule::includes);
         scope.policy.keep_reasons(&TRANSIENT);
+        scope.includes_global = true;
         scope.for_snapshot(prefixes, namespaces)
     }
 

@@ -122,8 +122,17 @@ impl OpenSnapshot {
 
     /// Like [`Self::is_transient_key`], but it also looks at the value.
     pub(super) fn is_transient(&self, kv: &KeyValue) -> bool {
+        let is_transient_object = |header: Header| {
+            let decision = content::decide(&self.own_scope, &Kinds::default(), &kv.key, &header);
+            // A wider selection would bring these objects back, so skipping them is no success.
+            !matches!(
+                decision,
+                Decision::InScope
+                    | Decision::Out(Reason::ClaimOutOfScope | Reason::ReferenceOutOfScope | Reason::NoWorkloadCluster)
+            )
+        };
         self.is_transient_key(&kv.key)
-            || content::is_filtered(&self.own_scope, &Kinds::default(), &self.encryption.keyring, kv)
+            || (object::name(&self.own_scope, &kv.key).is_some() && self.header(kv).is_some_and(is_transient_object))
     }
 
     /// The decrypted object. `None` for a plain key, and for a value that cannot be decrypted.

@@ -62,6 +62,7 @@ async fn application_of_a_lost_cluster_returns_in_a_new_one() -> Result<()> {
     let printed = new.succeed(&format!("kubectl create secret generic proof; {with_keys}")).await?;
     ensure!(printed.contains("policy Retain") && printed.contains("token Secrets"), "{printed}");
     check_application(&new, &login).await?;
+    exported_volume_binds_to_a_new_claim(&new).await.context("--export")?;
 
     let plugin = KmsPlugin::start(new.folder.path())?;
     let providers = [
@@ -149,4 +150,21 @@ async fn check_application(cluster: &Fixture, login: &Value) -> Result<()> {
     let upgraded = cluster.succeed("helm upgrade shop ./chart --namespace shop --set tag=2").await?;
     ensure!(upgraded.contains("REVISION: 2"), "{upgraded}");
     Ok(())
+}
+
+/// The snapshot's volume has the policy `Delete`, and names a claim whose UID kubectl cannot bring back.
+async fn exported_volume_binds_to_a_new_claim(cluster: &Fixture) -> Result<()> {
+    cluster.succeed("kubectl -n shop delete statefulset db --cascade=foreground").await?;
+    cluster.succeed("kubectl -n shop delete pvc data-db-0; kubectl delete pv disk").await?;
+    for kind in ["pv", "pvc"] {
+        let show = format!("etcd-sync rewind show --from snapshot.db --kind {kind} --export");
+        cluster.succeed(&format!("{show} | kubectl apply -f -")).await?;
+    }
+    await_until("the exported volume is bound", WAIT_TIMEOUT, || async {
+        let volume = cluster.plane.api().need(VOLUME).await?;
+        let phase = &volume["status"]["phase"];
+        ensure!(phase != "Released" && volume["spec"]["persistentVolumeReclaimPolicy"] == "Retain", "{volume}");
+        Ok((phase != "Bound").then(|| phase.to_string()))
+    })
+    .await
 }

@@ -53,6 +53,40 @@ async fn only_selected_keys_return_and_never_local_leased_or_reserved_ones() -> 
 }
 
 #[tokio::test]
+async fn plugin_of_global_returns_to_its_own_cluster() -> Result<()> {
+    const PLUGINS: &str = "/registry/cluster.alauda.io/moduleinfoes/";
+    const CRD: &str = "/registry/apiextensions.k8s.io/customresourcedefinitions/moduleinfoes.cluster.alauda.io";
+    let site = start_shop().await?;
+    site.put(CRD, "apiextensions.k8s.io/v1/CustomResourceDefinition", json!({})).await?;
+    for name in ["prometheus", "registry"] {
+        let fields = json!({"metadata": {"labels": {"cpaas.io/cluster-name": "global"}}});
+        site.put(&format!("{PLUGINS}{name}"), "cluster.alauda.io/v1alpha1/ModuleInfo", fields).await?;
+    }
+    site.save().await?;
+    let deleted = format!("{PLUGINS}prometheus");
+    site.etcd.delete(&deleted).await?;
+
+    let output = site.live("restore --name prometheus --unproved-versions=restore --yes").await?;
+    ensure!(output.code == Some(0) && site.has(&deleted).await?, "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn volume_that_is_skipped_for_its_claim_is_no_success() -> Result<()> {
+    const VOLUME: &str = "/registry/persistentvolumes/disk";
+    let site = start_shop().await?;
+    let claim = json!({"namespace": "kube-system", "name": "data"});
+    let spec = json!({"persistentVolumeReclaimPolicy": "Retain", "claimRef": claim});
+    site.put(VOLUME, "v1/PersistentVolume", json!({"spec": spec})).await?;
+    site.save().await?;
+    site.etcd.delete(VOLUME).await?;
+
+    expect(site.live("restore --kind pv --yes").await?, 1, VOLUME)?;
+    ensure!(!site.has(VOLUME).await?);
+    Ok(())
+}
+
+#[tokio::test]
 async fn other_cluster_its_volumes_and_unproved_versions_each_need_a_confirmation() -> Result<()> {
     const VOLUME: &str = "/registry/persistentvolumes/disk";
     const BALANCER: &str = "/registry/services/specs/shop/web";
@@ -207,9 +241,10 @@ async fn show_asks_for_one_of_several_clusters_unless_the_others_were_deleted() 
 async fn restore_that_would_fill_the_quota_is_refused_until_there_is_room() -> Result<()> {
     let etcd = Cluster::start(ClusterOptions { quota_bytes: Some(32 << 20), ..ClusterOptions::default() }).await?;
     let site = Site { etcd, folder: tempfile::tempdir()? };
-    for index in 0..24 {
+    // Each commit of etcd's backend copies the last few values, so large ones could fill the rest of the quota.
+    for index in 0..96 {
         let prefix = if index % 2 == 0 { "app" } else { "old" };
-        site.etcd.put(format!("/{prefix}/{index}"), vec![b'x'; 1_000_000]).await?;
+        site.etcd.put(format!("/{prefix}/{index}"), vec![b'x'; 250_000]).await?;
     }
     site.save().await?;
     site.etcd.etcdctl(&["del", "--from-key", "/"]).await?;
