@@ -1,5 +1,8 @@
 //! Points the domain back at the old primary.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use anyhow::Context;
 use etcd_sync_planner::dns::list;
 use etcd_sync_state::journal::Run;
@@ -15,10 +18,10 @@ pub enum DnsRestore {
     Manual(String),
 }
 
-/// The change that [`restore_dns`] will make, as a line of the plan. `None` if it leaves DNS to the operator.
-pub fn planned_change(config: &DnsConfig, run: Option<&Run>) -> Option<String> {
+/// The domain and the addresses that [`restore_dns`] will give it. `None` if it leaves DNS to the operator.
+pub fn planned_change(config: &DnsConfig, run: Option<&Run>) -> Option<(String, BTreeSet<IpAddr>)> {
     let target = config.target.as_ref().filter(|_| !matches!(config.change, DnsChange::Manual))?;
-    Some(format!("point {} at {} again", target.name, list(&run?.previous_addresses()?)))
+    Some((target.name.to_string(), run?.previous_addresses()?))
 }
 
 /// Restores the addresses that the domain had before the promoting `run`.

@@ -118,7 +118,7 @@ impl Change for Undo<'_> {
 
     fn decide(&self, promoted: &Promoted) -> Result<UndoReport> {
         let plan = Some((promoted.promotion.clone(), promoted.written.clone()));
-        Ok(UndoReport { plan, steps: steps::describe(self, promoted), undone: None })
+        Ok(UndoReport { plan, steps: steps::plan(self, promoted), undone: None })
     }
 
     fn plan_text(&self, report: &UndoReport) -> String {
@@ -126,7 +126,10 @@ impl Change for Undo<'_> {
         let cluster = self.config.standby.label();
         let when =
             format!("UNDO the promotion of {} (run {run}): {cluster} becomes the standby again.", moment(*at_ms));
-        let steps = (1..).zip(&report.steps).map(|(number, step)| wrap(step, &format!("  {number:2}  "), "      "));
+        let labels = self.config.labels();
+        let steps = (1..)
+            .zip(&report.steps)
+            .map(|(number, step)| wrap(&step.text(&labels), &format!("  {number:2}  "), "      "));
         format!("{}{}Plan\n{}", wrap(&when, "", ""), text(written, SHOWN), String::from_iter(steps))
     }
 

@@ -7,6 +7,7 @@ use etcd_sync_planner::undo::{ChangedKey, PlanJson, plan_json};
 use serde::Serialize;
 use serde_json::Value;
 
+use super::steps::UndoStep;
 use crate::output::{Report, palette, to_json};
 
 #[derive(Default)]
@@ -14,7 +15,7 @@ pub(super) struct UndoReport {
     /// The promotion, and the writes since then.
     pub plan: Option<(Promotion, Vec<ChangedKey>)>,
     /// Everything that the command changes, in order.
-    pub steps: Vec<String>,
+    pub steps: Vec<UndoStep>,
     pub undone: Option<Undone>,
 }
 
@@ -68,7 +69,7 @@ impl Report for ReclaimReport {
 #[serde(rename_all = "camelCase")]
 struct UndoJson<'a> {
     plan: Option<PlanJson<'a>>,
-    steps: &'a [String],
+    steps: &'a [UndoStep],
     undone: Option<&'a String>,
     saved: usize,
     left_to_you: &'a [ManualTask],
