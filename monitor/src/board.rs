@@ -21,6 +21,7 @@ use tokio::sync::{broadcast, watch};
 use crate::depth::ByDepth;
 use crate::flags::MonitorConfig;
 use crate::history::{FinishedComparison, History};
+use crate::persist::ResultWriter;
 use crate::view::{CheckResult, Observed, Running, Sample, State};
 
 /// Chart points to keep: 15 minutes, at one every two seconds.
@@ -36,6 +37,7 @@ pub struct StatusBoard {
     console: Option<String>,
     check_interval_ms: u64,
     started_ms: UnixMs,
+    pub result_writer: ResultWriter,
     inner: Mutex<BoardState>,
     events: broadcast::Sender<Event>,
     /// The time at which the last observation began.
@@ -69,6 +71,7 @@ impl StatusBoard {
             console: config.console.clone(),
             check_interval_ms: config.args.check_interval.as_millis() as u64,
             started_ms: now_ms(),
+            result_writer: ResultWriter::default(),
             inner: Mutex::default(),
             events: broadcast::Sender::new(EVENTS_MAX),
         }

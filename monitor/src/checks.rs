@@ -110,7 +110,7 @@ impl Checks {
         let pace = Arc::new(ReadLimiter::new(config.args.check_keys_per_second, config.args.check_bytes_per_second));
         let incremental = IncrementalChecker::start(Arc::clone(&config), pair.clone());
         let boundaries = watch::Sender::default();
-        let writer = ResultWriter::default();
+        let writer = board.result_writer.clone();
         let worker = |mode| {
             let (results, ended) = watch::channel((0, None));
             let sequence = watch::Sender::default();

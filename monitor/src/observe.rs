@@ -21,7 +21,6 @@ use etcd_sync_pair::link::role::{former_primary, role};
 use etcd_sync_pair::link::snapshot::read_snapshot;
 use etcd_sync_pair::link::{headroom, undo_log};
 use etcd_sync_state::journal::Loss;
-use etcd_sync_state::situation::Report;
 use etcd_sync_state::snapshot::ClusterSnapshot;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
@@ -101,7 +100,9 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
         let advice = advice.ok();
         let state = advice.as_ref().map(|advice| advice.situation.name());
         let protected = advice.as_ref().map(|advice| advice.protected);
-        let situation = advice.filter(Report::is_beyond_comparison);
+        // A comparison that cannot be stored does not help a failover.
+        let is_unrecorded = protected == Some(false) && board.result_writer.has_failed();
+        let situation = advice.filter(|advice| advice.is_beyond_comparison() || is_unrecorded);
         let observed = view::Observed { situation, state, protected, rewind, holds, ..seen.view(began.elapsed()) };
         board.record_observation(observed, started);
     }

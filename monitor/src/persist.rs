@@ -21,6 +21,11 @@ pub struct ResultWriter {
 }
 
 impl ResultWriter {
+    /// Whether the last write has failed.
+    pub fn has_failed(&self) -> bool {
+        self.failed.load(Ordering::Relaxed)
+    }
+
     /// Stores the result of a key comparison if it has changed or the stored one is getting old.
     pub async fn store(&self, pair: &Pair, report: &Report, ended_ms: UnixMs) {
         let stored = store(pair, report, ended_ms).await;
@@ -30,7 +35,7 @@ impl ResultWriter {
             warn!(
                 error = format!("{error:#}"),
                 key = printable(&pair.keys.verdict),
-                "the last verdict cannot be saved in the standby's etcd, so a restart of the monitor loses it. \
+                "the last verdict cannot be saved in the standby's etcd, so the pair is not protected. \
                  Allow its etcd user to write this key (docs/security.md)"
             );
         }

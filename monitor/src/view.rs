@@ -51,7 +51,7 @@ pub struct Observed {
     pub source_role: Option<SourceRole>,
     /// The possible loss of a failover. `None` unless the standby is streaming and the primary is unreachable.
     pub loss: Option<PossibleLoss>,
-    /// The situation of the pair and the next steps. `None` while it replicates.
+    /// The situation of the pair and the next steps. `None` while it replicates, unless the result cannot be stored.
     pub situation: Option<situation::Report>,
     /// The name of the situation, also while the pair replicates. `None` if it could not be read in time.
     pub state: Option<&'static str>,

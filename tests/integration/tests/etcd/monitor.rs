@@ -413,6 +413,14 @@ async fn add_reader(cluster: &Cluster) -> Result<()> {
     cluster.etcdctl(&["user", "grant-role", user, user]).await.map(drop)
 }
 
+async fn await_check_status(monitor: &Daemon, expected: u16, text: &str) -> Result<()> {
+    await_until(text, WAIT_TIMEOUT, || async {
+        let (status, body) = monitor.http("/check?fail=1").await?;
+        Ok((status != expected || !body.contains(text)).then_some(body))
+    })
+    .await
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn monitor_needs_only_read_permission() -> Result<()> {
     let secured = || ClusterOptions::default().secured();
@@ -442,12 +450,14 @@ async fn monitor_needs_only_read_permission() -> Result<()> {
     check(&monitor, "").await?;
     check(&monitor, "").await?;
     assert_eq!(monitor.lines().iter().filter(|line| line.contains(refused)).count(), 1);
+    await_check_status(&monitor, 409, "NOT PROTECTED: no recent check is recorded").await?;
     let verdict = String::from_utf8(link.keys.verdict.to_vec())?;
     link.standby.etcdctl(&["role", "grant-permission", READER.0, "readwrite", &verdict]).await?;
     await_until("the verdict is kept", WAIT_TIMEOUT, || async {
         Ok(link.standby.get(&link.keys.verdict).await?.is_none().then(|| "not yet".to_owned()))
     })
     .await?;
+    await_check_status(&monitor, 200, "CONSISTENT").await?;
     link.standby.delete(&key(3)).await?;
     daemon.terminate(WAIT_TIMEOUT).await?;
     await_until("lag and headroom are known", WAIT_TIMEOUT, || async {
