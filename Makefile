@@ -237,10 +237,11 @@ soak-checkout:
 	$(MAKE) install demo demo-catalog DESTDIR='$(CURDIR)/target/installed'
 
 .PHONY: bench
-bench: etcd-3.6 etcd-3.7 toxiproxy kubernetes-1.34 require-rust ## Measure beside etcdctl make-mirror and raw clients, into docs/benchmarks/README.md
+bench: etcd-3.6 etcd-3.7 toxiproxy kubernetes-1.34 core ## Measure beside etcdctl make-mirror and raw clients, into docs/benchmarks/README.md
 	@scripts/require postgres
-	cargo build --locked --release $(PROGRAMS:%=-p %) -p etcd-sync-benches
-	"$${CARGO_TARGET_DIR:-target}/release/etcd-sync-benches"
+	cargo build --locked --release $(patsubst %,-p %,$(filter-out $(CORE_PROGRAMS),$(PROGRAMS))) -p etcd-sync-benches
+	ETCD_SYNC_BIN='$(CURDIR)/$(CORE)/etcd-sync' ETCD_SYNC_MONITOR_BIN='$(CURDIR)/$(CORE)/etcd-sync-monitor' BENCH_PROFILE=quick \
+		"$${CARGO_TARGET_DIR:-target}/release/etcd-sync-benches"
 
 # Without the advisories: their database is on GitHub, which not every build machine can reach. If yours can,
 # run `make advisories`.

@@ -41,6 +41,9 @@ pub struct Args {
     /// Clusters in the fleet; any other number than the default makes a trial run
     #[arg(long, env = "BENCH_CLUSTERS", default_value_t = CLUSTERS, value_parser = value_parser!(u16).range(1..=200))]
     pub clusters: u16,
+    /// Cargo profile of the synchronizer and the monitor, which is stored with the results
+    #[arg(long, env = "BENCH_PROFILE", default_value = "release")]
+    pub profile: String,
     /// Rewrite the pages from results.json, and measure nothing
     #[arg(long, env = "BENCH_RENDER", value_parser = FalseyValueParser::new())]
     pub render: bool,

@@ -1,10 +1,8 @@
 //! Compares first syncs over loopback with the baseline clients, make-mirror and the standby's ingest rate.
 
-use std::time::Instant;
-
 use anyhow::Result;
 use etcd_sync_benches::data::{self, Layout};
-use etcd_sync_benches::measure::median;
+use etcd_sync_benches::measure::usage;
 use etcd_sync_benches::table::thousands;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::etcd::Cluster;
@@ -13,13 +11,11 @@ use futures_util::stream;
 use crate::fixtures::{Fixtures, Pair, VALUE_BYTES};
 use crate::report::Section;
 use crate::report::Target::{AtLeast, AtMost};
-use crate::run::{Run, copy, etcd_sync, etcd_sync_into};
+use crate::run::{Run, copy, etcd_sync, etcd_sync_into, timed};
 use crate::{Args, WAIT, fenced, peers, production_options};
 
 /// Number of keys for benchmarks that run at only one size.
 const KEYS: usize = 100_000;
-/// make-mirror is timed for this many keys, because all would take more than a minute.
-const MIRRORED_KEYS: usize = 20_000;
 /// Above this number of keys, the fenced baseline is skipped: it is slow, and no target depends on it.
 const FENCED_KEYS_MAX: usize = 100_000;
 /// Data sets above this size are skipped, because they exceed etcd's recommended database size.
@@ -77,17 +73,17 @@ pub async fn beside_make_mirror(args: &Args) -> Result<Section> {
     let Pair { link, mut items } =
         Pair::start(production_options(), data::with_namespaces(keys, 1_024, Layout::DEFAULT)).await?;
     items.sort();
-    let mirrored = MIRRORED_KEYS.min(keys);
     let mut ours = Vec::new();
     let mut mirror = Vec::new();
     for _ in 0..args.rounds {
-        mirror.push(mirrored as f64 / mirror_seconds(&link.primary, &items[mirrored - 1].0).await?);
+        mirror.push(mirror_until(&link.primary, &items[items.len() - 1].0).await?);
         ours.push(etcd_sync(args, &link.primary, &link.primary.endpoint(0), &[]).await?);
     }
     let ours = Run::median(ours);
+    let mirror = Run::median(mirror);
     section
-        .add("Rate", keys as f64 / ours.wall, "keys/s", ours.profile())
-        .with_baseline("make-mirror", median(mirror.into_iter()).unwrap_or_default())
+        .add("Rate", keys as f64 / ours.wall, "keys/s", ours.profile_beside(&mirror))
+        .with_baseline("make-mirror", keys as f64 / mirror.wall)
         .target(AtLeast(10.0));
     section.add("Synchronizer's CPU time per key", ours.cpu[2] * 1e6 / keys as f64, "µs", "").target(AtMost(6.0));
     section.add_memory("synchronizer", ours.rss_bytes).omit_from_summary();
@@ -165,11 +161,15 @@ async fn compare_with_baseline_copies(section: &mut Section, args: &Args, pair: 
     Ok(ours)
 }
 
-/// Time until make-mirror, which copies in key order, has reached `last`.
-async fn mirror_seconds(primary: &Cluster, last: &[u8]) -> Result<f64> {
+/// Measures until make-mirror, which copies in key order, has reached `last`.
+async fn mirror_until(primary: &Cluster, last: &[u8]) -> Result<Run> {
     let standby = Cluster::start(production_options()).await?;
-    let began = Instant::now();
-    let _mirror = peers::make_mirror(&primary.endpoint(0), &standby)?;
-    await_true("make-mirror has copied the key", WAIT, || async { Ok(standby.get(last).await?.is_some()) }).await?;
-    Ok(began.elapsed().as_secs_f64())
+    let mirror = async {
+        let process = peers::make_mirror(&primary.endpoint(0), &standby)?;
+        await_true("make-mirror has copied the key", WAIT, || async { Ok(standby.get(last).await?.is_some()) }).await?;
+        Ok(process)
+    };
+    let (mut run, process) = timed(primary, &standby, std::process::id(), mirror).await?;
+    run.cpu[2] = usage(process.id())?.cpu.as_secs_f64();
+    Ok(run)
 }

@@ -82,6 +82,7 @@ async fn run_part(part: Part, args: &Args, machine: &str, fixtures: &mut Fixture
         rounds: args.rounds,
         seconds: started_at.elapsed().as_secs(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
+        profile: args.profile.clone(),
         etcd,
         machine: machine.to_owned(),
         sections,

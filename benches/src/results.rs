@@ -29,6 +29,8 @@ pub struct PartResult {
     pub seconds: u64,
     /// Version of etcd-sync.
     pub version: String,
+    /// Cargo profile of the synchronizer and the monitor.
+    pub profile: String,
     /// Version of etcd.
     pub etcd: String,
     pub machine: String,
@@ -79,15 +81,18 @@ impl Results {
 fn describe_runs(results: &[&PartResult]) -> String {
     let mut runs: BTreeMap<_, Vec<&PartResult>> = BTreeMap::new();
     for result in results {
-        runs.entry((&result.command, &result.version, &result.machine)).or_default().push(result);
+        runs.entry((&result.command, &result.version, &result.profile, &result.machine)).or_default().push(result);
     }
     let mut text = String::new();
-    for ((command, version, machine), parts) in runs {
+    for ((command, version, profile, machine), parts) in runs {
         let minutes = parts.iter().map(|part| part.seconds).sum::<u64>().div_ceil(60);
         let mut etcds: Vec<&str> = parts.iter().map(|part| part.etcd.as_str()).collect();
         etcds.sort_unstable();
         etcds.dedup();
-        text += &format!("`{command}`, {minutes} min. etcd-sync {version}, etcd {}. {machine}.\n", etcds.join(" and "));
+        text += &format!(
+            "`{command}`, {minutes} min. etcd-sync {version} (profile {profile}), etcd {}. {machine}.\n",
+            etcds.join(" and ")
+        );
     }
     text
 }
