@@ -5,7 +5,8 @@
 # - After a promotion the standby is the primary: alerts about a running link are then silent.
 # - Of several replicas, those with a known value count: max and min ignore NaN, sum does not.
 # - EtcdSyncNoVerdict needs at least one comparison in ten minutes: with a longer --check-interval, increase it.
-# - Every alert has the annotation `pair`, with the state of the pair and the names of its clusters.
+# - Every summary begins with the state of the pair and the names of its sites. Rules cannot share a template, so
+#   each repeats it.
 groups:
   - name: etcd-sync-state
     rules:
@@ -16,12 +17,12 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncnotprotected
-          pair: &pair >-
-            {{ range printf "etcd_sync_monitor_pair_info{namespace=%q}" $labels.namespace | printf "topk(1, %s)" | query }}{{
-            .Labels.state }}: link from {{ .Labels.source }} to {{ .Labels.target }}{{ end }}
-          summary: The pair is not protected, so a disaster now could lose data or leave no cluster to take over.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            The pair is not protected, so a disaster now could lose data or leave no cluster to take over.
           description: >-
-            The annotation "pair" names the state, such as two-primaries or promoted. Run etcd-sync status, which explains
+            The summary begins with the state, such as two-primaries or promoted. Run etcd-sync status, which explains
             it and prints the next command. The other alerts of this link give the details of some states.
 
   - name: etcd-sync-differences
@@ -32,8 +33,10 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncmissedkeys
-          pair: *pair
-          summary: Keys of the primary have been missing on the standby for over 5 minutes.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            Keys of the primary have been missing on the standby for over 5 minutes.
           description: >-
             Do NOT fail over while this alert fires. If an owner is missing, the standby deletes its dependents,
             including virtual machines. The monitor's /check and its dashboard list the keys. The synchronizer normally
@@ -50,8 +53,10 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncmismatchedkeys
-          pair: *pair
-          summary: Keys have had different values on the standby and on the primary for over 5 minutes.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            Keys have had different values on the standby and on the primary for over 5 minutes.
           description: >-
             A person or a program changed these keys on the standby. The monitor's /check?deep=1 lists them, and its
             dashboard shows the command that restores each value. Before a failover, find out who writes to the standby,
@@ -67,8 +72,10 @@ groups:
           severity: info
         annotations:
           runbook_url: docs/metrics.md#etcdsyncsurpluskeys
-          pair: *pair
-          summary: The standby has keys that the primary does not have.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            The standby has keys that the primary does not have.
           description: >-
             Surplus keys do not block a failover. The monitor's /check lists them with the reasons. Keep the keys that
             belong only on the standby. Delete the others with etcd-sync prune, which shows a plan and saves a backup.
@@ -81,8 +88,10 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncnoverdict
-          pair: *pair
-          summary: No comparison of the two clusters has completed for 15 minutes.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            No comparison of the two clusters has completed for 15 minutes.
           description: >-
             It is unknown whether the standby has all keys, so do not rely on an older result for a failover. The
             monitor's /check shows the reason. Usually a cluster does not answer (another alert names it), the first
@@ -99,8 +108,10 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncnoleader
-          pair: *pair
-          summary: No synchronizer is the leader, so the standby is falling behind.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            No synchronizer is the leader, so the standby is falling behind.
           description: >-
             Check that the pods are running (kubectl get pods -n cpaas-system -l app=etcd-sync). If they are not, use
             kubectl describe to find out why. If they are, read their log. Usually the standby's etcd rejects their
@@ -114,8 +125,10 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncpaused
-          pair: *pair
-          summary: Replication is paused and waits for an operator's decision.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            Replication is paused and waits for an operator's decision.
           description: >-
             Run etcd-sync status or open the monitor's dashboard to see the reason and the next step. Possible reasons:
             the primary is not the recorded cluster, a copy would delete more keys than allowed, the brake stopped a
@@ -128,8 +141,10 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncpausedkinds
-          pair: *pair
-          summary: Some kinds are not synchronized, because the two clusters run different versions.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            Some kinds are not synchronized, because the two clusters run different versions.
           description: >-
             All other kinds are still synchronized. etcd-sync status lists each paused kind with its reason. Bring both
             clusters to the same version. The synchronizer then copies the skipped objects automatically.
@@ -139,8 +154,10 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncundologfull
-          pair: *pair
-          summary: The undo log has reached its size limit, so recent changes may soon be impossible to undo.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            The undo log has reached its size limit, so recent changes may soon be impossible to undo.
           description: >-
             Run etcd-sync rewind list to see what has changed. If it shows a mistake, restore the objects before the
             standby's next compaction. If the changes are normal, raise --rewind-max-bytes or shorten --rewind-window.
@@ -154,8 +171,10 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsynclag
-          pair: *pair
-          summary: The standby is {{ $value | humanizeDuration }} behind the primary.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            The standby is {{ $value | humanizeDuration }} behind the primary.
           description: >-
             A failover now would lose the newest writes. Check the other alerts of this link first. If there are none,
             check whether the primary writes more than usual, the network between the clusters is slower than 100
@@ -170,8 +189,10 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsynchistoryheadroom
-          pair: *pair
-          summary: The primary's compaction will pass the checkpoint in {{ $value | humanizeDuration }}.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            The primary's compaction will pass the checkpoint in {{ $value | humanizeDuration }}.
           description: >-
             If that happens, the synchronizer compares all keys again and applies the differences. No data is lost, but
             the standby lags until the resync is complete. The usual cause is lag (see EtcdSyncLag). If there is no lag,
@@ -187,8 +208,10 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncreplayloop
-          pair: *pair
-          summary: Something on the standby keeps deleting keys that the synchronizer has repaired.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            Something on the standby keeps deleting keys that the synchronizer has repaired.
           description: >-
             The synchronizer's log names the keys and the likely cause. Usually a controller, an operator or a GitOps
             tool is active on the standby, or the objects have an owner that is out of scope. Stop that program on the
@@ -205,8 +228,10 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncprimaryunreachable
-          pair: *pair
-          summary: The primary's etcd does not answer the monitor.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            The primary's etcd does not answer the monitor.
           description: >-
             If the primary is down for its users too, decide whether to fail over (etcd-sync failover, docs/runbook.md).
             If it still serves users, the connection to its etcd is broken. Check port 2379 of the VIP, firewalls and
@@ -218,8 +243,10 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncstandbyunreachable
-          pair: *pair
-          summary: The standby's etcd does not answer the monitor.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            The standby's etcd does not answer the monitor.
           description: >-
             The monitor's dashboard shows the error. Run etcdctl endpoint health --cluster. If the whole etcd is down,
             nothing is synchronized and a failover is not possible. Check the disks of this cluster's control plane
@@ -232,8 +259,10 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncmembersdisagree
-          pair: *pair
-          summary: The members of the {{ $labels.side }}'s etcd hold different data.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            The members of the {{ $labels.side }}'s etcd hold different data.
           description: >-
             Each client, including the synchronizer, sees only the data of the member that it is connected to. The
             monitor's log and etcd-sync preflight name the member that differs from the majority. Remove that member and
@@ -249,8 +278,10 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsynccertificateexpires
-          pair: *pair
-          summary: A certificate for the primary's or the standby's etcd expires within 14 days.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            A certificate for the primary's or the standby's etcd expires within 14 days.
           description: >-
             The label "side" names the cluster. When the certificate expires, synchronization stops. If it is the
             monitor's own certificate, comparisons stop. For the primary, put a new certificate into the Secret
@@ -264,8 +295,10 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncoldprimarywrites
-          pair: *pair
-          summary: This cluster was promoted, but the old primary is still written to.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            This cluster was promoted, but the old primary is still written to.
           description: >-
             Two clusters manage the same machines, and writes to the old primary do not reach this cluster. Find out
             which cluster users work on, and stop the API servers of the other one. Then run etcd-sync status, which
@@ -280,8 +313,10 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncholdsleft
-          pair: *pair
-          summary: This cluster was promoted, but its controllers are still held and do not run.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            This cluster was promoted, but its controllers are still held and do not run.
           description: >-
             The promotion was interrupted before it released the holds. Run the same command again, or etcd-sync
             activate. If neither is possible, release the holds with kubectl (docs/runbook.md). If this cluster is
@@ -296,8 +331,10 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncnostandby
-          pair: *pair
-          summary: This cluster was promoted more than a day ago, and no standby follows it.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            This cluster was promoted more than a day ago, and no standby follows it.
           description: >-
             No standby protects this cluster against the next disaster. Run etcd-sync status, which shows how to make
             one of the two clusters the standby again.
@@ -308,8 +345,10 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncrunopen
-          pair: *pair
-          summary: A switchover, failover or rejoin started more than 30 minutes ago and is not finished.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            A switchover, failover or rejoin started more than 30 minutes ago and is not finished.
           description: >-
             etcd-sync journal shows where the run stopped and why. To continue, run the same command again. To abandon
             the run, use etcd-sync journal --abandon.
@@ -320,8 +359,10 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncmonitorabsent
-          pair: *pair
-          summary: Prometheus gets no metrics from etcd-sync-monitor, so the other alerts of this link do not work.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            Prometheus gets no metrics from etcd-sync-monitor, so the other alerts of this link do not work.
           description: >-
             Check that the Deployment etcd-sync-monitor is running (kubectl get pods -n cpaas-system) and that its
             /metrics answers. If the monitor uses --token-file, Prometheus needs the token too. If you removed the
@@ -335,8 +376,10 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncdaemonabsent
-          pair: *pair
-          summary: Prometheus gets no metrics from etcd-sync.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            Prometheus gets no metrics from etcd-sync.
           description: >-
             Check that the pods are running (kubectl get pods -n cpaas-system -l app=etcd-sync). If EtcdSyncNoLeader
             also fires, they are probably down. Otherwise Prometheus cannot reach them, and EtcdSyncReplayLoop cannot
@@ -352,8 +395,10 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncdrillfails
-          pair: *pair
-          summary: The last drill (a rehearsal of a switch) failed.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            The last drill (a rehearsal of a switch) failed.
           description: >-
             A real failover might fail for the same reason. Read the report (kubectl logs -n cpaas-system -l
             app=etcd-sync-drill --tail=-1); the newest one is last. A NOT READY report names the problem and the fix.
@@ -369,8 +414,10 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncjobstopped
-          pair: *pair
-          summary: A drill, or the renewal of the copied certificates, has not succeeded for 8 days.
+          summary: >-
+            {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
+            [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
+            A drill, or the renewal of the copied certificates, has not succeeded for 8 days.
           description: >-
             The label "cronjob" names the CronJob. It is suspended, its pods cannot start, or it fails every time. Run
             kubectl get cronjobs,jobs -n cpaas-system, then read the log of its newest pod. Without drills, you do not

@@ -14,6 +14,12 @@ use super::{exported, file};
 const RULES: &str = "charts/etcd-sync/files/alerts.yaml";
 const TESTS: [&str; 2] = ["charts/etcd-sync/tests/alerts_test.yaml", "charts/etcd-sync/tests/alerts_day_test.yaml"];
 
+/// The template at the start of every summary.
+const PAIR_STATE: &str = concat!(
+    r#"{{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}} "#,
+    "[{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}} ",
+);
+
 /// PromQL keywords and functions, and the label that a scrape adds.
 const PROMQL_KEYWORDS: [&str; 19] = [
     "absent",
@@ -52,6 +58,7 @@ pub struct Alert {
     /// The rule's `for` duration, such as `2m`. Empty if the alert fires immediately.
     pub wait: String,
     pub severity: String,
+    /// Without the state of the pair.
     pub summary: String,
     pub description: String,
 }
@@ -63,12 +70,14 @@ pub fn alerts() -> Result<Vec<Alert>> {
     let rules = groups.iter().flat_map(|group| group["rules"].as_array().into_iter().flatten());
     let alerts = rules.map(|rule| {
         let text = |pointer: &str| rule.pointer(pointer).and_then(|text| text.as_str()).unwrap_or_default().to_owned();
+        let summary = text("/annotations/summary");
+        let summary = summary.strip_prefix(PAIR_STATE).with_context(|| format!("no state before: {summary}"))?;
         let alert = Alert {
             name: text("/alert"),
             expr: text("/expr"),
             wait: text("/for"),
             severity: text("/labels/severity"),
-            summary: text("/annotations/summary"),
+            summary: summary.to_owned(),
             description: text("/annotations/description"),
         };
         let is_complete = !alert.name.is_empty() && !alert.summary.is_empty() && !alert.description.is_empty();
