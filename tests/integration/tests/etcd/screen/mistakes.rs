@@ -1,6 +1,7 @@
 //! Commands that an operator tries at the wrong moment, or with the wrong input.
 
 use anyhow::{Context, Result, ensure};
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 
 use super::{Sites, key};
@@ -17,6 +18,18 @@ async fn pair_that_was_never_switched_has_nothing_to_rejoin() -> Result<()> {
     }
     let switched_back = sites.run(&["rejoin", "--yes", "--switched-back"]).await?;
     ensure!(switched_back.code != Some(0), "{switched_back:?}");
+    ensure!(sites.run(&["status"]).await?.stdout.starts_with("STATE: replicating\n"));
+    Ok(())
+}
+
+#[tokio::test]
+async fn rejoin_with_the_endpoint_of_a_third_cluster_is_refused() -> Result<()> {
+    let mut sites = Sites::start(3).await?;
+    let primary = std::mem::replace(&mut sites.link.primary, Cluster::start(ClusterOptions::default()).await?);
+    let rejoin = sites.run(&["rejoin", "--yes"]).await?;
+    ensure!(rejoin.code != Some(0) && !rejoin.contains_text("nothing to rejoin"), "{rejoin:?}");
+    let third = std::mem::replace(&mut sites.link.primary, primary);
+    ensure!(third.revision().await? == 1, "the third cluster was changed: {rejoin:?}");
     ensure!(sites.run(&["status"]).await?.stdout.starts_with("STATE: replicating\n"));
     Ok(())
 }
