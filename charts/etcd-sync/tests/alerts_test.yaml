@@ -536,7 +536,7 @@ tests:
     interval: 30s
     input_series: [
       { series: 'etcd_sync_monitor_protected{namespace="dr"}', values: '1x19 0x220' },
-      { series: 'etcd_sync_monitor_pair_info{namespace="dr",state="promoted",source="site-a",target="site-b"}', values: '1x240' },
+      { series: 'etcd_sync_monitor_pair_info{namespace="dr",state="replicating",source="site-a",target="site-b"}', values: '1x240' },
       *verdicts, *is_standby, *is_primary, *leader, *role_a,
     ]
     promql_expr_test:
@@ -550,7 +550,7 @@ tests:
             exp_annotations:
               runbook_url: docs/metrics.md#etcdsyncnotprotected
               summary: >-
-                [promoted: site-a to site-b] The pair is not protected, so a disaster now could lose data or leave no
+                [replicating: site-a to site-b] The pair is not protected, so a disaster now could lose data or leave no
                 cluster to take over.
               description: >-
                 The summary begins with the state, such as two-primaries or promoted. Run etcd-sync status, which explains
