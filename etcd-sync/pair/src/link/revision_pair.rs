@@ -24,6 +24,9 @@ use crate::link::snapshot::read_snapshot;
 /// How often a comparison checks whether a copy has begun.
 const COPY_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
+const NOT_A_STANDBY: &str =
+    "this cluster is not a standby, so nothing is written to it. `etcd-sync status` shows how to restore replication";
+
 #[derive(Clone, Debug)]
 pub(super) struct RevisionPair {
     pub(super) basis: Basis,
@@ -143,9 +146,14 @@ impl Pair {
                     not_comparable(&checkpoint)
                 });
             }
-            // Replication is stopped, so compare at the current revisions.
+            // If replication is stopped, compare at the current revisions.
+            let at_head = revision_pair(Basis::Head, PrimaryRevision(head.revision), record.revision);
             if record.candidates.is_empty() || (record.condition.is_some() && is_consistent) {
-                return Ok(revision_pair(Basis::Head, PrimaryRevision(head.revision), record.revision));
+                return Ok(at_head);
+            }
+            // With these roles, a synchronizer can store neither a checkpoint nor the reason for its pause.
+            if matches!(record.role(), Role::Demoted { .. } | Role::Other(_)) {
+                return Ok(RevisionPair { paused: Some(NOT_A_STANDBY.to_owned()), ..at_head });
             }
             if readable {
                 return Ok(revision_pair(Basis::Checkpoint, checkpoint.revision, record.revision));

@@ -137,6 +137,31 @@ async fn without_a_synchronizer_the_newest_revisions_are_compared() -> Result<()
     Ok(())
 }
 
+/// A demoted cluster keeps the checkpoint from its time as a standby, and its synchronizer cannot advance it.
+#[tokio::test(flavor = "multi_thread")]
+async fn demoted_cluster_is_not_compared_at_its_old_checkpoint() -> Result<()> {
+    let (link, daemon) = start_link(3).await?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    link.standby.put(&link.keys.role, "demoted:another-run").await?;
+    link.primary.put(&key(98), b"written after the checkpoint").await?;
+    daemon.wait_line("paused: ", WAIT_TIMEOUT).await?;
+    link.standby.put(&key(98), b"written after the checkpoint").await?;
+    link.standby.put(&key(99), b"only on the demoted cluster").await?;
+
+    for is_compacted in [false, true] {
+        if is_compacted {
+            link.primary.put(&key(0), vec![b'v'; 300]).await?;
+            link.primary.compact(link.primary.revision().await?).await?;
+        }
+        let output = check(&link, &["-o", "json"]).await?;
+        let report = report(&output)?;
+        assert_eq!(report["localSurplusKeys"], json!([printable(&key(99))]), "{output:?}");
+        assert_eq!(report["basis"], "head");
+        assert!(!output.stdout.contains("etcd-sync prune"), "it may have the only copy: {output:?}");
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn shallow_check_reports_unreplicated_updates_regardless_of_value_size() -> Result<()> {
     let (link, daemon) = start_link(100).await?;
