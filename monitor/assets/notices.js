@@ -122,7 +122,7 @@ function sides(observed, nowMs) {
   return all;
 }
 
-function link({ standby }, nowMs) {
+function link({ standby, situation }, nowMs) {
   if (standby.role === "primary") {
     return [{
       id: "promoted", tone: "notice", title: "This cluster was promoted and is now the primary",
@@ -138,6 +138,8 @@ function link({ standby }, nowMs) {
     });
   }
   if (standby.reachable && standby.role == null) {
+    // In any other state, a synchronizer would pause instead of starting a first sync.
+    if (situation && situation.name !== "not-started") return all;
     all.push({
       id: "unused", tone: "notice", title: "Nothing was ever synchronized into this standby",
       text: "The first sync starts automatically when a synchronizer runs.",

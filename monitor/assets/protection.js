@@ -4,6 +4,11 @@ import { ago } from "./text.js";
 
 /** The states whose headline has the age of the pause. */
 const PAUSES = ["paused", "approval-pending"];
+/**
+ * The states that do not explain why a comparison fails. In the others, its error is a consequence of the state, and may
+ * advise a wrong step. The timeline still shows it.
+ */
+const COMPARABLE = ["replicating", "unmonitored", "stalled", "synchronizer-stopped", ...PAUSES];
 
 /**
  * @typedef {object} Headline
@@ -29,6 +34,18 @@ export function withProtection(compared, { situation, standby }, nowMs) {
   if (situation.protected) return { tone: "notice", title: `Protected: ${situation.title}`, lines: [] };
   const spoken = `Not protected: ${situation.title}`;
   const title = standby.paused && PAUSES.includes(situation.name) ? `${spoken} (${ago(standby.paused.sinceMs, nowMs)})` : spoken;
-  const differences = compared.tone === "bad" ? [`${compared.title}.`, ...compared.lines] : [];
-  return { tone: "bad", title, spoken, lines: compared.tone === "unknown" ? compared.lines : differences };
+  return { tone: "bad", title, spoken, lines: linesBelow(situation.name, compared) };
+}
+
+/**
+ * What remains of the last comparison below the headline of a state.
+ * @param {string} stateName
+ * @param {Headline} compared
+ * @returns {string[]}
+ */
+function linesBelow(stateName, { tone, title, lines }) {
+  if (tone === "bad") return [`${title}.`, ...lines];
+  if (tone !== "unknown") return [];
+  // The first line of a failed comparison is its error.
+  return COMPARABLE.includes(stateName) ? lines : lines.slice(1);
 }

@@ -231,6 +231,20 @@ test("the state of a pair that is not protected leads, whatever the last check f
   assert.equal(braked.lines[0], "Not consistent: 1 key missed.");
 });
 
+test("a failed check gives no advice that contradicts the state of the pair", () => {
+  const failed = result({ id: 2, verdict: "unknown", error: "start the synchronizer", startedMs: NOW - 3000 });
+  const emptyStandby = (name) => {
+    const situation = { name, title: "t", protected: false, summary: "s", evidence: null, choices: [] };
+    return state([result(), failed], { role: null, leader: null }, { situation });
+  };
+  for (const name of ["source-demoted", "other-source"]) {
+    assert.deepEqual(verdict(emptyStandby(name)).lines.map((line) => line.split(",")[0]), ["Last completed check"], name);
+    assert.ok(!notices(emptyStandby(name)).includes("unused"), name);
+  }
+  assert.ok(notices(emptyStandby("not-started")).includes("unused"));
+  assert.equal(verdict(emptyStandby("unmonitored")).lines[0], "Start the synchronizer.");
+});
+
 test("an outage never hides a known loss", () => {
   const behind = verdict(outage([result()], { afterMs: null, knownRevisions: 2 }));
   assert.equal(behind.lines[0], "Writes after revision 1,234 may be lost. The primary had at least 2 newer revisions.");

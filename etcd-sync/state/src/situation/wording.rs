@@ -227,7 +227,9 @@ impl Installation {
                 format!("Start the synchronizer that writes to {this}. It reverts edits made there.")
             }
             Action::StartMonitor if self.in_pod => "Start the Deployment etcd-sync-monitor, or read its log.".into(),
-            Action::StartMonitor => "Start the monitor. If it is running, wait for its next check.".into(),
+            Action::StartMonitor => {
+                "Start the monitor. If it is running, wait for its next check, or read its log.".into()
+            }
             Action::Manual(task) => task_text(task, this, other),
         };
         if self.is_remote(step) { format!("{text} Use the console pod in the cluster of {this}.") } else { text }
