@@ -1,6 +1,7 @@
 // What needs attention besides the verdict, most pressing first. Pure.
 
-import { ago, duration, plural, stopped, ticking } from "./text.js";
+import { sitesOf } from "./sites.js";
+import { ago, duration, plural, sentence, stopped, ticking } from "./text.js";
 
 /** Below this much history left, in seconds, an interruption may cause a resync. */
 export const HEADROOM_WARN_SECONDS = 120;
@@ -67,7 +68,9 @@ export function noticesOf(state, nowMs, lostMs) {
       text: "Reachability, roles and lag below are out of date. Read the monitor's log.",
     });
   }
-  all.push(...holdsLeft(observed), ...source(observed), ...sides(observed, nowMs), ...link(observed, nowMs), ...headroom(observed));
+  const sites = sitesOf(state);
+  all.push(...holdsLeft(observed), ...source(observed), ...sides(observed, sites, nowMs));
+  all.push(...link(observed, sites, nowMs), ...headroom(observed));
   return all;
 }
 
@@ -101,7 +104,7 @@ function source(observed) {
   return [{ id, tone, title, text: stopped(message) }];
 }
 
-function sides(observed, nowMs) {
+function sides(observed, sites, nowMs) {
   const all = [];
   const { primary, standby } = observed;
   if (!primary.reachable && !isPrimaryDown(observed, nowMs)) {
@@ -110,22 +113,22 @@ function sides(observed, nowMs) {
     const arrives = away && standby.role !== "primary" ? "The standby receives no changes, and no" : "No";
     const below = away ? "Its revisions below are the last known values." : "The revisions below belong to the cluster that answers.";
     const text = `${why} ${arrives} check can run. ${below}`;
-    all.push({ id: "primary", tone: "bad", title: `The primary ${otherwise(primary)}`, text });
+    all.push({ id: "primary", tone: "bad", title: `${sentence(sites.primary)} ${otherwise(primary)}`, text });
   }
   if (!standby.reachable) {
     const why = stopped(standby.error ?? "No reason was given");
     all.push({
-      id: "standby", tone: "bad", title: `The standby ${otherwise(standby)}`,
+      id: "standby", tone: "bad", title: `${sentence(sites.standby)} ${otherwise(standby)}`,
       text: `${why} Its role, phase and leader below are the last known values.`,
     });
   }
   return all;
 }
 
-function link({ standby, situation }, nowMs) {
+function link({ standby, situation }, sites, nowMs) {
   if (standby.role === "primary") {
     return [{
-      id: "promoted", tone: "notice", title: "This cluster was promoted and is now the primary",
+      id: "promoted", tone: "notice", title: `${sentence(sites.standby)} is now the primary`,
       text: "No synchronizer can write to it any more. Checks compare both clusters at the time of the promotion.",
     }];
   }
@@ -141,13 +144,13 @@ function link({ standby, situation }, nowMs) {
     // In any other state, a synchronizer would pause instead of starting a first sync.
     if (situation && situation.name !== "not-started") return all;
     all.push({
-      id: "unused", tone: "notice", title: "Nothing was ever synchronized into this standby",
+      id: "unused", tone: "notice", title: `Nothing was ever synchronized into ${sites.standby}`,
       text: "The first sync starts automatically when a synchronizer runs.",
     });
   } else if (standby.reachable && standby.leader == null) {
     all.push({
       id: "leader", tone: "bad", title: "No synchronizer is running",
-      text: `No replica of etcd-sync is the leader, so the standby receives no changes.`,
+      text: `No replica of etcd-sync is the leader, so ${sites.standby} receives no changes.`,
     });
   }
   return all;

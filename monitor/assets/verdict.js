@@ -3,7 +3,8 @@
 import { OBSERVED_OLD_MS, catchingUp, isDemoted, isPrimaryDown, otherwise } from "./notices.js";
 import { lossWords } from "./primary_down.js";
 import { withProtection } from "./protection.js";
-import { NOT_KNOWN, ago, count, duration, list, percent, plural, stopped, ticking } from "./text.js";
+import { sitesOf } from "./sites.js";
+import { NOT_KNOWN, ago, count, duration, list, percent, plural, sentence, stopped, ticking } from "./text.js";
 
 /**
  * @typedef {object} Result one comparison, as the monitor sends it
@@ -163,6 +164,7 @@ export function verdictOf(state, nowMs, lostMs) {
 }
 
 function atPresent(state, newest, told, nowMs) {
+  const sites = sitesOf(state);
   const before = told && `Last completed check, ${ago(endedMs(told), nowMs)}: ${describe(told)}.`;
   if (isPrimaryDown(state.observed, nowMs)) return primaryDown(state, told, before, nowMs);
   const copying = copyUnderWay(state.observed);
@@ -176,7 +178,7 @@ function atPresent(state, newest, told, nowMs) {
   }
   if (!told || newest.verdict === "unknown") {
     // A notice already shows the error of a cluster that cannot be used.
-    const cause = unusable(state.observed);
+    const cause = unusable(state.observed, sites);
     const why = stopped(cause ?? newest.error ?? "No reason was given");
     return { tone: "unknown", title: "Cannot tell", lines: before ? [why, before] : [why] };
   }
@@ -186,8 +188,9 @@ function atPresent(state, newest, told, nowMs) {
   const open = values.unproved && toneOf(both) !== "bad";
   const [tone, spoken] = open ? ["bad", "Not consistent: see the report"] : [toneOf(both), titleOf(both)];
   const title = `${spoken}${values.age}`;
-  const lines = values.first && told.missed === 0 ? [...values.lines, ...meaning(told, tone)] : [...meaning(told, tone), ...values.lines];
-  const but = tone === "bad" ? null : caveat(state.observed, nowMs);
+  const explained = meaning(told, tone, sites);
+  const lines = values.first && told.missed === 0 ? [...values.lines, ...explained] : [...explained, ...values.lines];
+  const but = tone === "bad" ? null : caveat(state.observed, sites, nowMs);
   if (nowMs - endedMs(told) <= outOfDateMs(state.checkIntervalMs)) {
     if (!but) return { tone, title, spoken, lines };
     return { tone: "warn", title: `${title}, but ${but.words}`, spoken: `${spoken}, but ${but.spoken ?? but.words}`, lines };
@@ -203,23 +206,23 @@ function primaryDown(state, told, before, nowMs) {
   const { primary, loss } = state.observed;
   const last = told && { complete: toneOf(told) !== "bad" };
   const lines = [lossWords(loss, last, nowMs), stopped(primary.error ?? "No reason was given"), before ?? "No check has completed yet."];
-  return { tone: "bad", title: "The primary cannot be reached", lines };
+  return { tone: "bad", title: `${sentence(sitesOf(state).primary)} cannot be reached`, lines };
 }
 
 /** Names a cluster that cannot be used, or returns null. */
-function unusable(observed) {
+function unusable(observed, sites) {
   const side = observed && ["primary", "standby"].find((name) => !observed[name].reachable);
-  return side ? `the ${side} ${otherwise(observed[side])}` : null;
+  return side ? `${sites[side]} ${otherwise(observed[side])}` : null;
 }
 
 /** Why a link that is consistent may still lack what the primary did last, or may not be what it was when it was read. */
-function caveat(observed, nowMs) {
+function caveat(observed, sites, nowMs) {
   if (!observed) return { words: "the monitor has not read the clusters yet" };
   if (nowMs - observed.atMs > OBSERVED_OLD_MS) return { words: "the monitor has not read the clusters recently" };
   const { standby, lag } = observed;
   if (isDemoted(observed)) return { words: "the source is no longer the primary" };
-  if (unusable(observed)) return { words: unusable(observed) };
-  if (standby.role === "primary") return observed.followed ? null : { words: "no standby is known to follow this cluster" };
+  if (unusable(observed, sites)) return { words: unusable(observed, sites) };
+  if (standby.role === "primary") return observed.followed ? null : { words: `no standby is known to follow ${sites.standby}` };
   if (standby.paused) return { words: "replication is paused" };
   if (standby.leader == null) return { words: "no synchronizer is running" };
   const spoken = "behind the primary";
@@ -247,7 +250,7 @@ function valuesBefore(results, told, nowMs) {
 }
 
 /** What a verdict means for who has to decide. */
-function meaning(told, tone) {
+function meaning(told, tone, sites) {
   const lines = [];
   const promotion = told.basis === "promotion";
   if (promotion) lines.push("Both clusters were compared at the time of the promotion. Later changes are not compared.");
@@ -255,18 +258,20 @@ function meaning(told, tone) {
     lines.push("Keys or values seem to differ, and not all could be checked. See “Report as text” at the bottom of this page.");
   } else if (told.missed > 0) {
     lines.push(promotion
-      ? "These keys were missing when this cluster was promoted. If an owner is missing, the garbage collector deletes its dependents."
+      ? `These keys were missing on ${sites.standby} at that time. If an owner is missing, the garbage collector deletes its dependents.`
       : "Missed keys block a failover. If an owner is missing, the garbage collector would delete its dependents.");
   } else if (tone === "good") {
-    lines.push(`This cluster ${promotion ? "had" : "has"} the same keys in scope as the primary at revision ${count(told.primaryRevision)}.`);
+    const same = `the same keys in scope as ${sites.primary} at revision ${count(told.primaryRevision)}`;
+    lines.push(`${sentence(sites.standby)} ${promotion ? "had" : "has"} ${same}.`);
   }
   if (told.surplus > 0) {
     lines.push(promotion
-      ? `${plural(told.surplus, "surplus key")} existed only on this cluster.`
-      : `${plural(told.surplus, "surplus key exists", "surplus keys exist")} only on this cluster.`);
+      ? `${plural(told.surplus, "surplus key")} existed only on ${sites.standby}.`
+      : `${plural(told.surplus, "surplus key exists", "surplus keys exist")} only on ${sites.standby}.`);
   }
   if ((told.ownStatus ?? 0) > 0) {
-    lines.push(`${plural(told.ownStatus, "object differs", "objects differ")} only in status, which this cluster's controllers write.`);
+    const differ = plural(told.ownStatus, "object differs", "objects differ");
+    lines.push(`${differ} only in status, which the controllers of ${sites.standby} write.`);
   }
   if (told.healed > 0) lines.push(`${plural(told.healed, "difference")} from the previous check ${told.healed === 1 ? "is" : "are"} gone.`);
   return lines;

@@ -130,7 +130,7 @@ async function disaster(page) {
 
 /** The first screen has the error once, the possible loss and the failover command. */
 async function primaryDown(page) {
-  await verdict(page, "bad", "The primary cannot be reached");
+  await verdict(page, "bad", "The primary (site-a) cannot be reached");
   // The error of a failed check must not be shown in addition.
   await page.locator("#facts").getByText("Last attempt").waitFor();
   await page.locator("#verdict").getByText(/^Writes after \d\d:\d\d:\d\d may be lost\. None are known\.$/).waitFor();

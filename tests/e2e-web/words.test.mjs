@@ -65,7 +65,7 @@ test("a verdict is green only when it is fresh, complete, and the link runs", ()
     [{}, { lag: { revisions: 812, seconds: null } }, "catching up: 812 revisions behind, for an unknown time"],
     [{}, { lag: { revisions: 1, seconds: null } }, "catching up: 1 revision behind, for an unknown time"],
     [{}, { atMs: NOW - 15_001 }, "the monitor has not read the clusters recently"],
-    [{ role: "primary", leader: null }, { primary: { reachable: false, error: "e" } }, "the primary cannot be reached"],
+    [{ role: "primary", leader: null }, { primary: { reachable: false, error: "e" } }, "the old primary cannot be reached"],
     [{ role: "primary", leader: null }, { atMs: NOW - 15_001 }, "the monitor has not read the clusters recently"],
   ];
   for (const [standby, observed, why] of but) {
@@ -105,14 +105,14 @@ test("a primary that is another cluster is not said to be silent", () => {
 test("what is missed or mismatched is said first", () => {
   const missed = verdict(state([result({ verdict: "different", missed: 3, surplus: 1 })]));
   assert.deepEqual([missed.tone, missed.title], ["bad", "Not consistent: 3 keys missed"]);
-  assert.ok(missed.lines.includes("1 surplus key exists only on this cluster."));
+  assert.ok(missed.lines.includes("1 surplus key exists only on the standby."));
   const both = verdict(state([result({ verdict: "different", deep: true, missed: 1, mismatched: 2 })]));
   assert.equal(both.title, "Not consistent: 1 key missed and 2 values mismatched");
 });
 
 test("surplus alone is calm", () => {
   const { tone, title, lines } = verdict(state([result({ verdict: "different", surplus: 2 })]));
-  assert.deepEqual([tone, title, lines[0]], ["notice", "Nothing is missed", "2 surplus keys exist only on this cluster."]);
+  assert.deepEqual([tone, title, lines[0]], ["notice", "Nothing is missed", "2 surplus keys exist only on the standby."]);
 });
 
 test("values that were mismatched are not forgotten by a check of the keys", () => {
@@ -343,4 +343,19 @@ test("the rewind row shows the earliest moment and what limits it", () => {
   assert.equal(rewindText({ ...reach, pausedKinds: ["secrets"] }), `${earliest}, except for the paused secrets`);
   assert.equal(rewindText({ ...reach, earliest: null, fullMs: NOW }), "not possible now; the undo log reached its size limit");
   assert.equal(rewindText({ ...reach, enabled: false }), "off");
+});
+
+test("headlines and notices name the sites", () => {
+  const named = (...more) => ({ ...state(...more), primaryName: "east", standbyName: "west" });
+  const titles = (one) => noticesOf(one, NOW, null).map(({ title }) => title);
+  const away = { reachable: false, error: "e" };
+  const loss = { afterRevision: 7, afterMs: null, knownRevisions: 0 };
+  assert.equal(verdict(named()).lines[0], "The standby (west) has the same keys in scope as the primary (east) at revision 1,234.");
+  assert.equal(verdict(named([result()], {}, { primary: away, loss })).title, "The primary (east) cannot be reached");
+  assert.equal(verdict(named([result()], away)).title, "Consistent, but the standby (west) cannot be reached");
+  assert.deepEqual(titles(named([result()], away, { primary: away })), ["The primary (east) cannot be reached", "The standby (west) cannot be reached"]);
+  assert.deepEqual(titles(named([result()], { role: null })), ["Nothing was ever synchronized into the standby (west)"]);
+  const promoted = named([result({ basis: "promotion", verdict: "different", missed: 1, surplus: 1 })], { role: "primary" });
+  assert.deepEqual(titles(promoted), ["The promoted cluster (west) is now the primary"]);
+  assert.ok(verdict(promoted).lines.includes("1 surplus key existed only on the promoted cluster (west)."));
 });
