@@ -30,6 +30,16 @@ impl Cluster {
         self.restart_members(&[(index + 1) % 3, (index + 2) % 3]).await
     }
 
+    /// Kills all members but the first, and waits until that one has no leader. A read that arrives earlier hangs
+    /// until it times out, so the member would look silent.
+    pub async fn lose_quorum(&self) -> Result<()> {
+        (1..self.members.len()).try_for_each(|index| self.kill_member(index))?;
+        await_until("the first member has no leader", WAIT_TIMEOUT, || async {
+            Ok((self.metric("etcd_server_has_leader").await? > 0.0).then(|| "it still has one".to_owned()))
+        })
+        .await
+    }
+
     /// Starts the cluster again without any data, under the same ID.
     pub async fn wipe(&self) -> Result<()> {
         self.kill_all()?;

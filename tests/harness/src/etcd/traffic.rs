@@ -38,7 +38,8 @@ impl Cluster {
 
     /// A metric of the first member.
     pub async fn metric(&self, name: &str) -> Result<f64> {
-        let port = self.endpoint(0).rsplit_once(':').context("the endpoint has no port")?.1.parse()?;
+        let url = self.members[0].plain_url(&self.setup);
+        let port = url.rsplit_once(':').context("the endpoint has no port")?.1.parse()?;
         let answer = http::get(port, "/metrics", &[], WAIT_TIMEOUT).await?;
         let value = answer.body.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
         Ok(value.with_context(|| format!("etcd has no metric {name}"))?.parse()?)

@@ -157,8 +157,7 @@ async fn activation_after_a_promotion_by_hand_needs_the_evidence_of_a_failover()
     link.standby.put(&link.keys.role, "primary").await?;
     link.primary.kill_all()?;
     let without_quorum = Cluster::start(ClusterOptions::three()).await?;
-    without_quorum.kill_member(1)?;
-    without_quorum.kill_member(2)?;
+    without_quorum.lose_quorum().await?;
     let primary = without_quorum.endpoint(0);
     let phrase = "--despite-live-primary=it serves nothing";
     for command in [HOOK, &["activate"]] {

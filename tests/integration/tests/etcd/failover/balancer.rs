@@ -15,7 +15,7 @@ struct LoadBalancedLink {
     flags: Vec<String>,
     daemon: Daemon,
     folder: tempfile::TempDir,
-    _balancer: Haproxy,
+    balancer: Haproxy,
 }
 
 impl LoadBalancedLink {
@@ -31,7 +31,7 @@ impl LoadBalancedLink {
         flags.extend(link.standby.flags(Side::Standby));
         let daemon = Daemon::start(&flags, &[])?;
         link.await_caught_up(WAIT_TIMEOUT).await?;
-        Ok(LoadBalancedLink { link, flags, daemon, folder: tempfile::tempdir()?, _balancer: balancer })
+        Ok(LoadBalancedLink { link, flags, daemon, folder: tempfile::tempdir()?, balancer })
     }
 
     fn args(&self, more: &[&str]) -> Vec<String> {
@@ -44,6 +44,12 @@ impl LoadBalancedLink {
 
     async fn failover(&self, more: &[&str]) -> Result<Output> {
         run_command_with(&self.args(more), &[], WAIT_TIMEOUT).await
+    }
+
+    /// Leaves one member, and waits until the balancer sends every connection there.
+    async fn lose_quorum(&self) -> Result<()> {
+        self.link.primary.lose_quorum().await?;
+        self.balancer.await_members_down(self.link.primary.members() - 1).await
     }
 
     async fn role(&self) -> Result<String> {
@@ -80,9 +86,7 @@ async fn hung_member_behind_balancer_counts_as_down() -> Result<()> {
 #[tokio::test]
 async fn failover_needs_override_if_primary_lost_quorum_and_aborts_if_it_recovers() -> Result<()> {
     let pair = LoadBalancedLink::start(ClusterOptions { tls: true, ..ClusterOptions::three() }).await?;
-    for member in 0..2 {
-        pair.link.primary.kill_member(member)?;
-    }
+    pair.lose_quorum().await?;
     let output = pair.failover(&["--yes"]).await?;
     ensure!(output.code == Some(1) && output.stderr.contains("no etcd member has a quorum"), "{output:?}");
     ensure!(output.stderr.contains("\"it serves nothing\"") && pair.role().await? == "standby", "{output:?}");
@@ -98,9 +102,7 @@ async fn failover_needs_override_if_primary_lost_quorum_and_aborts_if_it_recover
     ensure!(status.code() == Some(1) && printed.contains("responds again"), "{printed}");
     ensure!(pair.role().await? == "standby", "{printed}");
 
-    for member in 0..2 {
-        pair.link.primary.kill_member(member)?;
-    }
+    pair.lose_quorum().await?;
     let output = pair.failover(&["--yes", SERVES_NOTHING]).await?;
     ensure!(output.is_complete() && pair.role().await? == "primary", "{output:?}");
     drop(pair.daemon);

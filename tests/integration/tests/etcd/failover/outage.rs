@@ -49,8 +49,7 @@ async fn preflight_does_not_call_a_failover_ready_if_the_primary_only_lacks_a_qu
     link.await_contact(WAIT_TIMEOUT).await?;
     link.record_check_result(&[]).await?;
     kill_leader(&link, &daemon).await?;
-    link.primary.kill_member(0)?;
-    link.primary.kill_member(1)?;
+    link.primary.lose_quorum().await?;
     let output = link.run("preflight", &[]).await?;
     let headline = "THE PRIMARY CANNOT BE READ. A failover would need your confirmation";
     ensure!(output.stdout.starts_with(headline), "{}", output.stdout);
