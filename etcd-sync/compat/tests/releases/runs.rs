@@ -11,7 +11,7 @@ use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_state::journal::{Command, State, Step};
 
 use crate::build::{Build, json};
-use crate::{FOURTH, THIRD};
+use crate::{FIFTH, FOURTH, THIRD};
 
 const SECRET: &str = "secret-argument";
 
@@ -19,7 +19,7 @@ const SECRET: &str = "secret-argument";
 #[ignore = "runs in make soak"]
 async fn earlier_releases_and_current_build_resume_each_others_switchover() -> Result<()> {
     let current = Build::current()?;
-    for release in [THIRD, FOURTH] {
+    for release in [THIRD, FOURTH, FIFTH] {
         let earlier = Build::of_release(release)?;
         alternate_attempts(&earlier, &current).await.context(release)?;
         alternate_attempts(&current, &earlier).await.context(release)?;
@@ -31,7 +31,8 @@ async fn earlier_releases_and_current_build_resume_each_others_switchover() -> R
 async fn alternate_attempts(first: &Build, second: &Build) -> Result<()> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     put_all(&link.primary, &config_keys(20)).await?;
-    let _daemon = first.start_caught_up_daemon(&link, &[]).await?;
+    // By default, a new link is passive, and the earlier releases refuse to promote it.
+    let _daemon = first.start_caught_up_daemon(&link, &["--state-format=3"]).await?;
     let folder = tempfile::tempdir()?;
     let (key_file, stopped) = (folder.path().join("key"), folder.path().join("stopped"));
     let key = Key::new("switchover-key")?;
