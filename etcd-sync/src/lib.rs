@@ -1,13 +1,16 @@
-//! The commands of `etcd-sync`. They gather facts, let [`etcd_sync_planner`] decide, and execute its plans.
-//!
-//! Flags, prompts and output belong here. Continuous replication is in [`etcd_sync_daemon`].
+//! The commands of `etcd-sync`. Each is a folder in `commands/`, with its flags, its pure plan and its execution. The
+//! other folders hold what several commands share. Continuous replication belongs in [`etcd_sync_daemon`], and
+//! operations that the daemon or the monitor needs too belong in [`etcd_sync_pair`].
 
-mod advice;
+mod checks;
 mod cli;
 mod commands;
-mod executor;
 mod flags;
+mod kubernetes;
 mod output;
+mod saved;
+mod switch;
+mod write_back;
 
 use std::process::ExitCode;
 
@@ -53,4 +56,16 @@ pub fn run() -> ExitCode {
 /// The definition of the command line, for documentation and completions.
 pub fn command_line() -> clap::Command {
     cli::help::HELP.describe(&etcd_sync_config::SOURCES, cli::args::Cli::command())
+}
+
+/// The functions that integration tests call against real servers.
+#[doc(hidden)]
+pub mod tested {
+    pub use crate::commands::config::plan::{Files, sources};
+    pub use crate::commands::prune::plan::{PruneResult, deletion_txn};
+    pub use crate::kubernetes::lookup::nslookup;
+    pub use crate::kubernetes::lookup::plan::LookupFailure;
+    pub use crate::kubernetes::machines::{Machine, machines};
+    pub use crate::kubernetes::restart::plan::RestartPlan;
+    pub use crate::kubernetes::restart::{Search, execute, restart_coredns};
 }

@@ -1,6 +1,6 @@
 #![no_main]
 
-use etcd_sync_snapshot::{Database, Error, Form, Survey};
+use etcd_sync_snapshot::format::{Database, Error, Form, Survey};
 
 fn read(file: &[u8]) -> Result<(), Error> {
     let database = Database::open(file, file.len() as u64)?;

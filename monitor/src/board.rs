@@ -6,15 +6,15 @@ use std::time::Instant;
 
 use common_runtime::clock::now_ms;
 use common_text::UnixMs;
-use etcd_sync_compare::check::{Report, ResourceCount, SourceRole, WithSourceRole};
-use etcd_sync_compat::output::CheckFields;
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::site_names::SiteNames;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_state::situation::{self, WithSituation};
-use etcd_sync_state::snapshot::ClusterSnapshot;
+use etcd_sync_model::compare::check::{Report, ResourceCount, SourceRole, WithSourceRole};
+use etcd_sync_model::situation::{self, WithSituation};
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::compat::output::CheckFields;
 use serde::Serialize;
 use tokio::sync::{broadcast, watch};
 

@@ -2,14 +2,14 @@
 
 use anyhow::Result;
 use common_runtime::Shutdown;
-use etcd_sync_inspect::roles;
-use etcd_sync_state::direction::Stage;
+use etcd_sync_model::direction::Stage;
+use etcd_sync_pair::direction;
 
 use crate::flags::MonitorConfig;
 
 /// Applies `--follow-roles`, if it is set. The returned shutdown is also requested when the process must restart.
 pub async fn apply_follow_roles(config: MonitorConfig, stop: Shutdown) -> Result<(MonitorConfig, Shutdown)> {
-    let directed = roles::follow(config.shared, stop, |roles, current| {
+    let directed = direction::follow(config.shared, stop, |roles, current| {
         Some(current.map_or(roles.direction, |current| roles.for_monitor(current)))
     })
     .await?;

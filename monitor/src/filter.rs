@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common_text::UnixMs;
-use etcd_sync_compare::check::{Finding, FindingDetails};
 use etcd_sync_core::scope::Scope;
+use etcd_sync_model::compare::check::{Finding, FindingDetails};
 use serde::Serialize;
 
 use crate::history::CurrentDifferences;

@@ -12,7 +12,7 @@ use etcd_sync_config::args::GlobalArgs;
 use etcd_sync_config::environment::console;
 use etcd_sync_config::host::{ListenAddressArgs, load_settings};
 use etcd_sync_config::{Config, NeedsEtcd, SOURCES};
-use etcd_sync_inspect::roles::Observation;
+use etcd_sync_pair::direction::Observation;
 use tokio::sync::watch;
 
 /// The examples and exit codes of the help.

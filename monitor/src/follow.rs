@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use common_runtime::clock::now_ms;
-use etcd_sync_compare::check::Report;
 use etcd_sync_core::etcd::kv::from_printable;
-use etcd_sync_pair::link::compare::Baseline;
-use etcd_sync_pair::link::follow::Follower;
-use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_model::compare::check::Report;
+use etcd_sync_pair::compare::exact::Baseline;
+use etcd_sync_pair::compare::follow::Follower;
+use etcd_sync_pair::pair::Pair;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::info;
 

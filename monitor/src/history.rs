@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use common_text::UnixMs;
-use etcd_sync_compare::check::{CappedList, Finding, Replication, Report};
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_state::verdict::CheckRecord as StoredResult;
+use etcd_sync_model::compare::check::{CappedList, Finding, Replication, Report};
+use etcd_sync_model::verdict::CheckRecord as StoredResult;
 
 use crate::view::{CheckResult, Consistency};
 
@@ -250,13 +250,15 @@ fn hash(hasher: &RandomState, finding: &Finding) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use etcd_sync_core::etcd::cluster_id::ClusterId;
-    use etcd_sync_core::revision::PrimaryRevision;
     use std::sync::LazyLock;
 
-    use etcd_sync_compare::check::{Basis, ComparedAt, Comparison, Difference, SurplusReason, Suspect, ValueDetails};
+    use etcd_sync_core::etcd::cluster_id::ClusterId;
     use etcd_sync_core::link::drift::Drift;
+    use etcd_sync_core::revision::PrimaryRevision;
     use etcd_sync_core::scope::{Scope, ScopeConfig};
+    use etcd_sync_model::compare::check::{
+        Basis, ComparedAt, Comparison, Difference, SurplusReason, Suspect, ValueDetails,
+    };
 
     use super::*;
 

@@ -2,7 +2,7 @@
 //! last result.
 //!
 //! The schedule of comparisons, the HTTP endpoints and the dashboard belong here. The comparison itself is in
-//! [`etcd_sync_pair`] and [`etcd_sync_compare`], which `etcd-sync check` uses too.
+//! [`etcd_sync_pair`] and [`etcd_sync_model::compare`], which `etcd-sync check` uses too.
 
 mod board;
 mod checks;
@@ -24,7 +24,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use clap::CommandFactory;
 use common_runtime::Shutdown;
-use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::pair::Pair;
 
 use crate::board::StatusBoard;
 use crate::checks::Checks;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use common_etcd::Etcd;
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::side::Side;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_state::findings::members::{REMEDY, describe_agreement};
+use etcd_sync_model::findings::members::{REMEDY, describe_agreement};
+use etcd_sync_pair::pair::Pair;
 use tokio::time::sleep;
 use tracing::{error, info};
 

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, Result};
 use common_text::UnixMs;
-use etcd_sync_compare::check::Report;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::pause_reason::PauseReason;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_state::verdict::CheckRecord;
+use etcd_sync_model::compare::check::Report;
+use etcd_sync_model::verdict::CheckRecord;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::snapshot::read_snapshot;
 use tracing::warn;
 
 /// Stores comparison results in the standby. Clones share their state, so that a failure is logged once.

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use common_text::UnixMs;
-use etcd_sync_compare::check::{Basis, Report, ResourceCount, SourceRole};
-use etcd_sync_compat::output::StandbyFields;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_state::situation;
+use etcd_sync_model::compare::check::{Basis, Report, ResourceCount, SourceRole};
+use etcd_sync_model::situation;
+use etcd_sync_pair::compat::output::StandbyFields;
 use etcd_sync_undo_log::Reach;
 use serde::Serialize;
 

@@ -13,7 +13,8 @@ fn root() -> PathBuf {
 /// Returns the path and the text of every page.
 fn pages() -> Result<Vec<(PathBuf, String)>> {
     let mut pages = Vec::new();
-    let mut folders = Vec::from(["", "docs", "charts", "fuzz", "etcd-sync/compat"].map(|name| root().join(name)));
+    let mut folders =
+        Vec::from(["", "docs", "charts", "fuzz", "etcd-sync/crates/pair/src/compat"].map(|name| root().join(name)));
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(folder)? {
             let path = entry?.path();

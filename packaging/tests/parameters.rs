@@ -97,7 +97,7 @@ fn catalog_parameter_reference_documents_every_visible_flag() {
 fn shared_config_file_accepts_the_keys_of_all_programs() {
     let programs = [etcd_sync::command_line(), etcd_sync_monitor::command_line(), etcd_sync_catalog::command_line()];
     let keys: BTreeSet<&str> = programs.iter().flat_map(file_keys).collect();
-    assert_eq!(FILE_KEYS, Vec::from_iter(keys), "update etcd-sync/config/src/file_keys.rs");
+    assert_eq!(FILE_KEYS, Vec::from_iter(keys), "update etcd-sync/crates/config/src/file_keys.rs");
 }
 
 #[test]

@@ -12,12 +12,12 @@ use etcd_sync_catalog_core::pace::Pace;
 use etcd_sync_catalog_core::query::{Query, Start, Waiting};
 use etcd_sync_catalog_core::row::Position;
 use etcd_sync_catalog_store::Store;
+use etcd_sync_config::reads::history::{read_recorded_keys, verify_witness};
+use etcd_sync_config::reads::pace::ReadCost;
 use etcd_sync_core::link::band::BandMark;
 use etcd_sync_core::link::history::{Contradiction, ObservedKeys, RaftMark};
 use etcd_sync_core::link::state::IDENTITY;
 use etcd_sync_core::scope::content::NAMESPACES;
-use etcd_sync_reads::history::{read_recorded_keys, verify_witness};
-use etcd_sync_reads::pace::ReadCost;
 use futures_util::future::try_join_all;
 
 use crate::error::{Interruption, OtherCluster};

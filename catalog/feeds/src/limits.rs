@@ -2,7 +2,7 @@
 
 use common_runtime::flags::{self, ValueError};
 use etcd_sync_catalog_core::pace::Pace;
-use etcd_sync_reads::pace::{ReadCost, ReadLimiter, ReadThrottle};
+use etcd_sync_config::reads::pace::{ReadCost, ReadLimiter, ReadThrottle};
 
 /// The base rates of the adaptive limits.
 const BASE_KEYS_PER_SECOND: u64 = 20_000;

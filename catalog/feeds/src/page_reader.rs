@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use common_etcd::{Error, Etcd};
 use common_etcd_core::request::{Page, ReadRange};
 use etcd_sync_catalog_core::pace::{IdleLatency, Pace, WriteRate};
-use etcd_sync_reads::pace::ReadCost;
+use etcd_sync_config::reads::pace::ReadCost;
 use tokio::task::JoinSet;
 
 use crate::limits::ReadLimits;

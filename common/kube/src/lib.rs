@@ -1,7 +1,7 @@
 //! Clients of Kubernetes API servers, with timeouts and errors that say what to do; discovery, paging, Leases, leader election and
 //! the role ConfigMap.
 //!
-//! Operations that only one product needs belong in its own crates, such as `etcd-sync-kube-api`.
+//! Operations that only one product needs belong in that product.
 //!
 //! ```no_run
 //! use common_kube::Cluster;

@@ -46,6 +46,7 @@ pub mod progress;
 pub mod random;
 mod restart;
 pub mod retry;
+pub mod shell;
 mod shutdown;
 mod signals;
 pub mod stdout;

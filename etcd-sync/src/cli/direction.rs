@@ -8,17 +8,17 @@ use anyhow::Result;
 use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Direction;
-use etcd_sync_inspect::roles::{self, Observation};
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::saved::count_saved;
-use etcd_sync_planner::undo;
-use etcd_sync_state::direction::{Purpose, Roles, Stage};
+use etcd_sync_dns::flags::DnsConfig;
+use etcd_sync_model::direction::{Purpose, Roles, Stage};
+use etcd_sync_pair::direction::{self, FIRST_TIMEOUT, LATER_TIMEOUT, Observation};
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::saved::count_saved;
 use tokio::time::timeout;
 
 use super::invocation::{CommandConfig, Invocation};
 use crate::commands::restore::flags::RestoreSource;
 use crate::commands::switchover::direction::addresses_before;
-use crate::flags::dns::DnsConfig;
+use crate::commands::undo::plan::UndoRefusal;
 use crate::flags::output::TableOutput;
 use crate::output::refuse;
 
@@ -69,13 +69,13 @@ async fn observe(config: &Config, command: &CommandConfig) -> Result<Observation
     // `rejoin` and `undo` need both clusters. They drop one cluster's data, and an unreachable cluster may have been
     // promoted more recently.
     let needs_both = matches!(command, CommandConfig::Rejoin(_) | CommandConfig::Undo(_));
-    let mut observed = roles::observe(config, roles::FIRST_TIMEOUT).await?;
+    let mut observed = direction::observe(config, FIRST_TIMEOUT).await?;
     if observed.errors().is_some() && (needs_both || observed.roles.stage == Stage::Unknown) {
-        observed = roles::observe(config, roles::LATER_TIMEOUT).await?;
+        observed = direction::observe(config, LATER_TIMEOUT).await?;
     }
     match observed.errors() {
         Some(errors) if matches!(command, CommandConfig::Undo(_)) && observed.roles.stranded.is_some() => {
-            refuse(undo::UndoRefusal::NewPrimaryUnavailable(errors))
+            refuse(UndoRefusal::NewPrimaryUnavailable(errors))
         }
         Some(errors) if needs_both => refuse(FollowRolesRefusal::NeedsBoth(errors)),
         _ => Ok(observed),

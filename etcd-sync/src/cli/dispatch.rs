@@ -5,14 +5,15 @@ use std::pin::Pin;
 
 use anyhow::{Context, Result};
 use common_runtime::interrupt;
-use etcd_sync_inspect::site_names::with_stored_names;
-use etcd_sync_inspect::situation::Observer;
+use etcd_sync_pair::record::site_names::with_stored_names;
+use etcd_sync_pair::situation::Observer;
 use futures_util::TryFutureExt;
 
+use super::advice;
 use super::direction::apply_follow_roles;
 use super::invocation::{CommandConfig, Invocation};
+use crate::commands;
 use crate::output::{Ending, Outcome, Reporter};
-use crate::{advice, commands};
 
 /// Runs the command, and reports its ending with the advised next step.
 pub async fn dispatch(mut invocation: Invocation, reporter: Reporter) -> Result<Outcome> {
@@ -30,7 +31,7 @@ pub async fn dispatch(mut invocation: Invocation, reporter: Reporter) -> Result<
     let name = invocation.command.advised_name();
     let observer = name.and_then(|_| Observer::for_command(&invocation.config).ok());
     let ending = command(invocation).await.unwrap_or_else(Ending::from);
-    let obstacle = ending.obstacle();
+    let obstacle = ending.refusal().map(advice::obstacle);
     let is_error = ending.is_error();
     let advice = async {
         match (obstacle, name?) {

@@ -7,7 +7,7 @@ use common_runtime::logging::LogLevel;
 use etcd_sync_config::host::load_settings;
 use etcd_sync_config::{Config, NeedsEtcd, SOURCES};
 use etcd_sync_daemon::flags::RunConfig;
-use etcd_sync_state::direction::Purpose;
+use etcd_sync_model::direction::Purpose;
 
 use crate::cli::args::{Cli, CommandArgs};
 use crate::cli::help::HELP;

@@ -1,5 +1,6 @@
 //! Parses and validates the command line, and dispatches to the command.
 
+pub mod advice;
 pub mod args;
 mod direction;
 pub mod dispatch;

@@ -4,7 +4,6 @@ use std::process::ExitCode;
 
 use anyhow::{Error, Result};
 use common_runtime::EXIT_FAILURE;
-use etcd_sync_state::situation::Obstacle;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -17,7 +16,7 @@ pub enum Outcome {
     /// The command found differences, or did not finish its work.
     Differences,
     /// The command refused. Commands return a [`Refused`] error, from which the reporter derives this.
-    Refused(Obstacle),
+    Refused,
     /// A check failed.
     Failed,
     /// The command finished, but the operator must act at once.
@@ -35,7 +34,7 @@ impl From<Outcome> for ExitCode {
     fn from(outcome: Outcome) -> ExitCode {
         match outcome {
             Outcome::Success => ExitCode::SUCCESS,
-            Outcome::Differences | Outcome::Refused(_) => ExitCode::from(1),
+            Outcome::Differences | Outcome::Refused => ExitCode::from(1),
             Outcome::Failed => ExitCode::from(EXIT_FAILURE),
             Outcome::ActionRequired => ExitCode::from(3),
         }
@@ -80,18 +79,14 @@ impl Ending {
         Ending { report: Some(Box::new(report)), result }
     }
 
-    /// The reason for a refusal, or `None` if the command did not refuse.
-    pub fn obstacle(&self) -> Option<Obstacle> {
-        match &self.result {
-            Ok(Outcome::Refused(obstacle)) => Some(*obstacle),
-            Ok(_) => None,
-            Err(error) => error.downcast_ref().map(Refused::obstacle),
-        }
+    /// The refusal, if the command refused.
+    pub fn refusal(&self) -> Option<&Refused> {
+        self.result.as_ref().err()?.downcast_ref()
     }
 
     /// Whether the command ended with an error other than a refusal.
     pub fn is_error(&self) -> bool {
-        self.result.is_err() && self.obstacle().is_none()
+        self.result.is_err() && self.refusal().is_none()
     }
 }
 

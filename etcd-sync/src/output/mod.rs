@@ -5,8 +5,15 @@
 
 mod confirm;
 mod ending;
+pub mod findings;
+pub mod guards;
+pub mod link_status;
+pub mod private_file;
 mod refusal;
 mod reporter;
+pub mod reverted;
+pub mod task;
+pub mod text;
 
 pub use confirm::{Confirmation, PARTLY_DONE, Question, Unconfirmed, confirm};
 pub use ending::{Ending, Outcome, Report, SetOnFailure, to_json};

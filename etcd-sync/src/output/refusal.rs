@@ -3,10 +3,6 @@
 use std::error::Error as StdError;
 
 use anyhow::{Error, Result};
-use etcd_sync_planner::{discard, rejoin, undo};
-use etcd_sync_state::situation::Obstacle;
-
-use super::Unconfirmed;
 
 /// An error for a command that refuses to continue. It exits with code 1; other errors exit with 2.
 #[derive(Debug, thiserror::Error)]
@@ -21,14 +17,6 @@ impl Refused {
     /// Downcasts to the command's own refusal type.
     pub fn as_ref<T: StdError + 'static>(&self) -> Option<&T> {
         self.reason.downcast_ref()
-    }
-
-    pub(super) fn obstacle(&self) -> Obstacle {
-        (self.as_ref().map(discard::DiscardRefusal::obstacle))
-            .or(self.as_ref().map(rejoin::RejoinRefusal::obstacle))
-            .or(self.as_ref().map(undo::UndoRefusal::obstacle))
-            .or(self.as_ref::<Unconfirmed>().map(|_| Obstacle::Unconfirmed))
-            .unwrap_or(Obstacle::Unspecified)
     }
 
     /// The effect, followed by the reason.

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Result, anyhow};
 use common_text::style::Palette;
-use etcd_sync_state::situation::Report as Advice;
+use etcd_sync_model::situation::Report as Advice;
 use serde_json::{Value, json};
 
 use super::{Ending, Outcome, Refused, Report};
@@ -46,7 +46,7 @@ impl Reporter {
     /// # Errors
     /// The command's own error, for the program to print on stderr.
     pub async fn finish(self, ending: Ending, advice: impl Future<Output = Option<Advice>>) -> Result<Outcome> {
-        let obstacle = ending.obstacle();
+        let is_refused = ending.refusal().is_some();
         let Ending { report, result } = ending;
         let error = result.as_ref().err();
         // A document on stderr has the reason, and must not be mixed with text.
@@ -65,11 +65,11 @@ impl Reporter {
         if self.is_json() {
             self.write_document(&document(report.as_deref(), error, advice.as_ref()));
         }
-        if let Some(obstacle) = obstacle {
+        if is_refused {
             if let Some(advice) = advice.filter(|_| explains_on_stderr) {
                 write_to_stderr(&format!("\n{}", advice.text()));
             }
-            return Ok(Outcome::Refused(obstacle));
+            return Ok(Outcome::Refused);
         }
         match (result, advice) {
             (Err(_), _) if !explains_on_stderr => Ok(Outcome::Failed),

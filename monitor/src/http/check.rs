@@ -14,9 +14,9 @@ use common_http::query::{QueryError, QueryParameters, QueryParser, bad_request};
 use common_http::response::{json, text};
 use common_text::style::Palette;
 use common_text::{UnixMs, moment};
-use etcd_sync_compare::check::{Replication, Report, SourceRole};
-use etcd_sync_state::situation::{self, not_protected};
-use etcd_sync_state::verdict::{LastCheckJson, LastCheckSummary};
+use etcd_sync_model::compare::check::{Replication, Report, SourceRole};
+use etcd_sync_model::situation::{self, not_protected};
+use etcd_sync_model::verdict::{LastCheckJson, LastCheckSummary};
 use serde::Serialize;
 
 use super::Server;

@@ -8,10 +8,10 @@ use axum::response::{IntoResponse, Response};
 use common_runtime::clock::now_ms;
 use common_runtime::metrics::{Registry, info_metric};
 use common_text::UnixMs;
-use etcd_sync_compare::check::ResourceCount;
-use etcd_sync_compat::output::MONITOR_PAUSED;
 use etcd_sync_config::certificates::ExpiryTimes;
 use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_model::compare::check::ResourceCount;
+use etcd_sync_pair::compat::output::MONITOR_PAUSED;
 
 use super::Server;
 use crate::board::StatusBoard;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use etcd_sync_state::saved::{DecodedLine, Decoder};
+use etcd_sync_model::saved::{DecodedLine, Decoder};
 
 /// Reads all entries in order. Empty if the file is missing or truncated.
 pub fn read_saved_entries(path: &Path) -> Vec<(Bytes, Bytes)> {

@@ -1,10 +1,10 @@
 //! Checks that every command line in the advice parses.
 
-#[path = "../../../state/src/situation/tests/states.rs"]
+#[path = "../../../crates/model/src/situation/tests/states.rs"]
 mod states;
 
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_state::situation::{
+use etcd_sync_model::situation::{
     Action, Advice, ClusterRole, ClusterState, DirectWrites, Installation, LastCheck, OpenRun, PairState, Pause,
     Promoted, RunCommand, Source, advise,
 };

@@ -1,11 +1,11 @@
 use std::time::Duration;
 
-use etcd_sync_planner::dns::NameServer;
+use etcd_sync_dns::flags::DnsChange;
+use etcd_sync_dns::plan::NameServer;
 
 use super::{File, parse_command};
 use crate::cli::invocation::CommandConfig;
 use crate::commands::dns::flags::{DnsAction, DnsCommandConfig};
-use crate::flags::dns::DnsChange;
 use crate::flags::output::TableOutput;
 
 fn config(args: &[&str], variables: &[(&str, &str)]) -> Result<DnsCommandConfig, String> {

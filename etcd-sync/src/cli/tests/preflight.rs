@@ -1,4 +1,4 @@
-use etcd_sync_readiness::Purpose;
+use etcd_sync_model::findings::Purpose;
 
 use super::parse_command;
 use crate::cli::invocation::CommandConfig;

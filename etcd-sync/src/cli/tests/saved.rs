@@ -1,8 +1,7 @@
-use etcd_sync_planner::prune::{Origin, Selection};
-
 use super::{ENDPOINTS, parse_command};
 use crate::cli::invocation::CommandConfig;
 use crate::commands::prune::flags::PruneArgs;
+use crate::commands::prune::plan::{Origin, Selection};
 use crate::commands::restore::flags::{RestoreConfig, RestoreSource};
 use crate::flags::output::FileOrStdout;
 

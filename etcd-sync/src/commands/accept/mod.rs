@@ -1,6 +1,7 @@
 //! `etcd-sync accept`: shows the pending request and its losses, saves the affected values, and stores the approval.
 
 pub mod flags;
+pub mod plan;
 
 use std::time::Duration;
 
@@ -9,32 +10,32 @@ use common_etcd::WriteError;
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
 use common_runtime::retry;
-use etcd_sync_compat::approvals::{decode_request, encode_approval};
 use etcd_sync_config::Config;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Topic, is_same_request};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::history::RaftMark;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_inspect::losses::LossScan;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_pair::link::space::growth_by;
-use etcd_sync_planner::accept::{
-    AcceptRefusal, AcceptResult, AfterApproval, Plan, PlanJson, ResultJson, TxnOutcome, check_role, txn_outcome,
-};
-use etcd_sync_recovery::approval::approval_txn;
-use etcd_sync_state::saved::SavedBy;
-use etcd_sync_state::snapshot::ClusterSnapshot;
+use etcd_sync_model::recovery::approval::approval_txn;
+use etcd_sync_model::saved::SavedBy;
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::cluster::space::growth_by;
+use etcd_sync_pair::compare::losses::LossScan;
+use etcd_sync_pair::compat::approvals::{decode_request, encode_approval};
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::snapshot::read_snapshot;
 use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
 
 use self::flags::AcceptArgs;
+use self::plan::{
+    AcceptRefusal, AcceptResult, AfterApproval, Plan, PlanJson, ResultJson, TxnOutcome, check_role, txn_outcome,
+};
 use crate::commands::change::{self, Change};
-use crate::executor::backup::Backup;
 use crate::output::{Ending, OnRefusal, Outcome, Question, Report, SetOnFailure, refuse, to_json};
+use crate::saved::backup::Backup;
 
 /// Maximum attempts to write the approval. A write is retried after a transient error, or if the synchronizer has
 /// stored the same request again.

@@ -3,8 +3,8 @@
 use clap::Args;
 use common_runtime::config::Environment;
 use etcd_sync_config::environment::{namespace, variable};
-use etcd_sync_planner::before_uninstall::HelmRelease;
 
+use super::plan::HelmRelease;
 use crate::flags::outage::OutageArgs;
 
 /// `etcd-sync before-uninstall`.

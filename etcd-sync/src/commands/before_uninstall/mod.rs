@@ -3,7 +3,9 @@
 //! has never worked. Whenever it lets the uninstallation go through, it removes the platform's gate.
 
 pub mod flags;
+pub mod plan;
 mod record;
+pub mod removable;
 
 use std::time::{Duration, Instant};
 
@@ -16,34 +18,34 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::{Checkpoint, StateKeys};
-use etcd_sync_inspect::damage::{History, Scanner};
-use etcd_sync_inspect::links;
-use etcd_sync_inspect::verdict::remove_arrived;
-use etcd_sync_pair::link::gate::Gates;
-use etcd_sync_pair::link::holds::Holds;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::pods::{PodBlock, Pods};
-use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_planner::before_uninstall::{Task, UninstallRefusal, WaitingState};
-use etcd_sync_planner::gate;
-use etcd_sync_planner::procedure::{self, loss_report};
-use etcd_sync_state::findings::comparison::Comparison;
-use etcd_sync_state::hook_record::HookResult;
-use etcd_sync_state::journal::Loss;
-use etcd_sync_state::journal::account::Account;
-use etcd_sync_state::snapshot::ClusterSnapshot;
-use etcd_sync_state::verdict::LastCheckSummary;
+use etcd_sync_model::findings::comparison::Comparison;
+use etcd_sync_model::hook_record::HookResult;
+use etcd_sync_model::journal::account::Account;
+use etcd_sync_model::journal::{Loss, loss_report};
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_model::verdict::LastCheckSummary;
+use etcd_sync_pair::compare::verdict::remove_arrived;
+use etcd_sync_pair::damage::{History, Scanner};
+use etcd_sync_pair::guards::gate::Gates;
+use etcd_sync_pair::guards::holds::Holds;
+use etcd_sync_pair::guards::pods::{PodBlock, Pods};
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::links;
+use etcd_sync_pair::record::snapshot::read_snapshot;
 use tracing::warn;
 
 use self::flags::BeforeUninstallArgs;
+use self::plan::{Task, UninstallRefusal, WaitingState};
+use self::removable::copy_autoscalers;
 use super::activate::{PromotingLink, Proof, promoting_link, refuse_if_primary_serves};
-use crate::executor::procedure::account::{add_repairs, link_state};
-use crate::executor::procedure::facts::FinalPosition;
-use crate::executor::procedure::liveness::PrimaryProbe;
-use crate::executor::removable::copy_autoscalers;
-use crate::executor::role::{BecomePrimary, PromotionRequest, with_retries};
-use crate::executor::space;
+use crate::checks::liveness::PrimaryProbe;
+use crate::checks::liveness::position::FinalPosition;
+use crate::output::guards::gate;
 use crate::output::{Outcome, print, refuse};
+use crate::switch::account::{add_repairs, link_state};
+use crate::switch::plan::SwitchRefusal;
+use crate::switch::role::{BecomePrimary, PromotionRequest, with_retries};
+use crate::switch::space;
 
 /// The time limit for reading the standby's etcd, which may be electing a leader.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
@@ -70,7 +72,7 @@ pub async fn run(config: Config, options: BeforeUninstallArgs) -> Result<Outcome
 
 async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_for: Duration) -> Result<HookResult> {
     if waiting.is_rewinding {
-        return refuse(procedure::SwitchRefusal::Rewinding { link: waiting.link });
+        return refuse(SwitchRefusal::Rewinding { link: waiting.link });
     }
     let task = waiting.task();
     if let Task::Nothing(reason) = task {

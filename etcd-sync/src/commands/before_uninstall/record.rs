@@ -6,10 +6,10 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_planner::before_uninstall::UninstallRefusal;
-use etcd_sync_state::hook_record::{HookRecord, HookResult};
+use etcd_sync_model::hook_record::{HookRecord, HookResult};
+use etcd_sync_pair::record::snapshot::read_snapshot;
 
+use super::plan::UninstallRefusal;
 use crate::output::Refused;
 
 /// Writes nothing to a cluster that this link has never synchronized.

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use clap::Args;
 use common_runtime::config::Environment;
 use common_runtime::flags::{Switch, non_empty_text};
-use etcd_sync_planner::credentials::{PodSettings, SecretNames};
 use serde::de::DeserializeOwned;
 
+use super::manifests::{PodSettings, SecretNames};
 use super::pod_commands::PodCommand;
 
 /// `etcd-sync bootstrap`.

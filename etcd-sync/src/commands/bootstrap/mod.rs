@@ -1,10 +1,13 @@
 //! `etcd-sync bootstrap`: the chart's hook that runs before the pods start. It copies host files into Secrets, because
 //! the pods cannot read them. It also runs the preflight, so that problems appear during the installation.
 
-mod credentials;
+pub mod credentials;
 pub mod flags;
+pub mod manifests;
 mod node_files;
+pub mod plan;
 mod pod_commands;
+pub mod secrets;
 
 use anyhow::{Context, Error, Result};
 use common_runtime::clock::now_ms;
@@ -12,19 +15,18 @@ use common_text::style::Tone;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_inspect::links;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_planner::bootstrap::{self, BootstrapRefusal, Link, PreflightDecision};
-use etcd_sync_planner::findings_report::text;
-use etcd_sync_planner::procedure::liveness::{Liveness, Server};
-use etcd_sync_preflight::{Clients, before_copy};
-use etcd_sync_state::findings::refusal;
-use etcd_sync_state::snapshot::ClusterSnapshot;
+use etcd_sync_model::findings::refusal;
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::preflight::{Clients, before_copy};
+use etcd_sync_pair::record::links;
+use etcd_sync_pair::record::snapshot::read_snapshot;
 
 use self::flags::BootstrapArgs;
-use crate::executor::procedure::PRIMARY_TIMEOUT;
-use crate::executor::procedure::liveness::{probe_addresses, read_addresses};
+use self::plan::{BootstrapRefusal, Link, PreflightDecision, evaluate_preflight};
+use crate::checks::liveness::evidence::{Liveness, Server};
+use crate::checks::liveness::{PRIMARY_TIMEOUT, probe_addresses, read_addresses};
+use crate::output::findings::text;
 use crate::output::{Outcome, palette, print, refuse};
 
 /// Printed after a preflight failure that matters only before a copy.
@@ -97,7 +99,7 @@ async fn check(config: &Config, options: &BootstrapArgs) -> Result<()> {
         link.ensure_same_primary(found, now_ms()).or_else(refuse)?;
     }
     print(&text(&findings, crate::output::palette()));
-    match bootstrap::evaluate_preflight(refusal(&findings), &link, now_ms()).or_else(refuse)? {
+    match evaluate_preflight(refusal(&findings), &link, now_ms()).or_else(refuse)? {
         PreflightDecision::Passed => {}
         PreflightDecision::FailureIgnored => print(NOT_PAUSED_NOTE),
     }

@@ -10,12 +10,12 @@ use common_runtime::Shutdown;
 use common_runtime::input::{CONFIG_BYTES_MAX, read_bytes};
 use etcd_sync_config::{Config, certificates};
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_kube_api::secrets::{Content, WriteOutcome, write};
-use etcd_sync_pair::link::snapshot::read_snapshot;
+use etcd_sync_pair::record::snapshot::read_snapshot;
 use zeroize::Zeroizing;
 
 use super::flags::BootstrapArgs;
 use super::print_warning;
+use super::secrets::{Content, WriteOutcome, write};
 use crate::output::{Outcome, print};
 
 /// The EncryptionConfiguration for a cluster without encryption, because the pods always need a file.

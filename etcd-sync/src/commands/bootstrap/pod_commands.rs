@@ -5,10 +5,10 @@ use std::process::Stdio;
 
 use anyhow::{Context, Result};
 use etcd_sync_config::environment::CHECK_CONFIG;
-use etcd_sync_planner::bootstrap::BootstrapRefusal;
 use serde::Deserialize;
 use tokio::process::Command;
 
+use super::plan::BootstrapRefusal;
 use crate::output::refuse;
 
 #[derive(Clone, Debug, Deserialize)]

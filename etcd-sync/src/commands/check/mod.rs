@@ -5,16 +5,16 @@ pub mod flags;
 use std::time::Duration;
 
 use anyhow::Result;
-use etcd_sync_compare::check::{Replication, Report as Comparison, SourceRole, WithSourceRole};
-use etcd_sync_compat::output::CheckFields;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_inspect::comparison::compare;
-use etcd_sync_inspect::situation::Observer;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::role::{former_primary, role};
-use etcd_sync_state::situation::{Report as Advice, WithSituation};
+use etcd_sync_model::compare::check::{Replication, Report as Comparison, SourceRole, WithSourceRole};
+use etcd_sync_model::situation::{Report as Advice, WithSituation};
+use etcd_sync_pair::compare::timed::compare;
+use etcd_sync_pair::compat::output::CheckFields;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::role::{former_primary, role};
+use etcd_sync_pair::situation::Observer;
 use serde_json::Value;
 
 use self::flags::CheckArgs;

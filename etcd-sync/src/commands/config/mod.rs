@@ -2,6 +2,8 @@
 //! down.
 
 pub mod flags;
+pub mod installed;
+pub mod plan;
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};
@@ -16,14 +18,12 @@ use common_runtime::clock::now_ms;
 use common_runtime::config::parse_settings;
 use common_text::moment;
 use etcd_sync_config::{Config, certificates};
-use etcd_sync_kube_api::installed;
-use etcd_sync_planner::config::{
-    ConfigRefusal, FileStatus, Files, Object, Omitted, Report, Settings, environment, sources, yaml,
-};
 use serde_json::Value;
 
 use self::flags::InstalledArgs;
-use crate::executor::private_file::replace;
+use self::installed::control_plane_addresses;
+use self::plan::{ConfigRefusal, FileStatus, Files, Object, Omitted, Report, Settings, environment, sources, yaml};
+use crate::output::private_file::replace;
 use crate::output::{self, Ending, Outcome, refuse, to_json};
 
 /// The name of the console's Deployment and ConfigMap.
@@ -143,7 +143,7 @@ impl Pod {
 /// The addresses of the control plane nodes. This host comes first, because a firewall may block the others.
 async fn members(cluster: &Cluster) -> Result<Vec<String>> {
     let is_this_host = |address: &str| address.parse::<IpAddr>().is_ok_and(|ip| UdpSocket::bind((ip, 0)).is_ok());
-    let mut nodes = installed::control_plane_addresses(cluster).await?;
+    let mut nodes = control_plane_addresses(cluster).await?;
     nodes.sort_by_key(|address| !is_this_host(address));
     Ok(nodes)
 }

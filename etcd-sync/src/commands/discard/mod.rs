@@ -3,6 +3,7 @@
 //! `pair.standby` is the discarded cluster and holds the journal. `pair.primary` is the kept cluster.
 
 pub mod flags;
+pub mod plan;
 mod report;
 mod runs;
 pub(super) mod state;
@@ -17,14 +18,12 @@ use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Side, Sides};
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_planner::discard::{DiscardRefusal, Plan, check_kept, dns_reminder, planned_after_role_change, select};
-use etcd_sync_planner::procedure::{ManualTask, run_report};
-use etcd_sync_planner::rejoin::{Divergence, StartingPoint};
-use etcd_sync_state::journal::redact::redacted_command;
-use etcd_sync_state::journal::{Command, Step};
+use etcd_sync_model::journal::redact::redacted_command;
+use etcd_sync_model::journal::{Command, Step};
+use etcd_sync_pair::pair::Pair;
 
 use self::flags::DiscardConfig;
+use self::plan::{DiscardRefusal, Plan, check_kept, dns_reminder, planned_after_role_change, select};
 use self::report::{Attempt, DiscardReport};
 use self::state::{Observed, State};
 use self::steps::DiscardSteps;
@@ -33,11 +32,14 @@ use super::rejoin::context::Rejoin;
 use super::rejoin::flags::KEYS_SHOWN;
 use super::rejoin::space::Growth;
 use super::rejoin::steps::EntryPoint;
-use crate::executor::handover::hand_over;
-use crate::executor::procedure::journal::Journal;
-use crate::executor::procedure::{AttemptResult, Executor, PreparedRun};
-use crate::executor::volumes;
+use crate::commands::rejoin::handover::hand_over;
+use crate::commands::rejoin::plan::{Divergence, StartingPoint};
+use crate::kubernetes::volumes;
+use crate::output::task::ManualTask;
 use crate::output::{Ending, OnRefusal, Outcome, Question, is_refusal, palette, refuse, show};
+use crate::switch::journal::Journal;
+use crate::switch::plan::run_report;
+use crate::switch::{AttemptResult, Executor, PreparedRun};
 
 /// Confirms the plan, saves the differences, changes the role, copies and compares. Exits with code 1 after a refusal,
 /// or if the result is incomplete.
@@ -156,7 +158,7 @@ impl Discard<'_> {
         let reason = format!("{} is already the standby of cluster {kept} ({phase})", self.state.discarded.name());
         let mut run = self.state.runs.iter().rfind(|run| run.command == Command::Discard).cloned();
         // Close only an unfinished discard. Ignore the unfinished run of another command.
-        if run.as_ref().is_some_and(|run| run.state == etcd_sync_state::journal::State::Open)
+        if run.as_ref().is_some_and(|run| run.state == etcd_sync_model::journal::State::Open)
             && !self.options.shared.confirm.dry_run
             && let Some(journal) =
                 Journal::open(&self.shared.pair.standby, &self.shared.pair.keys, self.executor.journal_folder).await?

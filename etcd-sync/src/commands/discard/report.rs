@@ -1,15 +1,16 @@
 //! The report of `discard`.
 
 use common_text::wrap;
-use etcd_sync_planner::discard::{Plan, PlanJson, status_text};
-use etcd_sync_planner::procedure::{ManualTask, run_report};
-use etcd_sync_planner::rejoin::{Outcome as Done, OutcomeJson};
-use etcd_sync_state::journal::Run;
+use etcd_sync_model::journal::Run;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::executor::procedure::JournalCopy;
+use super::plan::{Plan, PlanJson, status_text};
+use crate::commands::rejoin::plan::{Outcome as Done, OutcomeJson};
+use crate::output::task::ManualTask;
 use crate::output::{Report, SetOnFailure, palette, to_json};
+use crate::switch::JournalCopy;
+use crate::switch::plan::run_report;
 
 #[derive(Default)]
 pub(super) struct DiscardReport {

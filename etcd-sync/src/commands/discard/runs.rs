@@ -5,16 +5,16 @@ use common_etcd::Etcd;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_inspect::links::others;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::role::link_names;
-use etcd_sync_planner::discard::SavedLink;
-use etcd_sync_state::journal::{Command, Run, Step};
+use etcd_sync_model::journal::{Command, Run, Step};
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::links::others;
+use etcd_sync_pair::record::role::link_names;
 use serde::Deserialize;
 
+use super::plan::SavedLink;
 use crate::commands::rejoin::context::Rejoin;
-use crate::executor::procedure::journal::Journal;
-use crate::executor::procedure::lock::RunLock;
+use crate::switch::journal::Journal;
+use crate::switch::lock::RunLock;
 
 /// The discarded cluster's other links.
 #[derive(Default)]

@@ -7,15 +7,15 @@ use etcd_sync_core::link::history::{self, HistoryComparison, unchanged_keys};
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_pair::link::record::{local_keys, read_recorded_keys, verify_witness};
-use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_planner::discard::{Cluster, Facts, History, LocalKeys, classify_history, decide};
-use etcd_sync_planner::rejoin::StartingPoint;
-use etcd_sync_state::journal::{Run, State as RunState};
-use etcd_sync_state::snapshot::ClusterSnapshot;
+use etcd_sync_model::journal::{Run, State as RunState};
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::record::ledgers::{local_keys, read_recorded_keys, verify_witness};
+use etcd_sync_pair::record::snapshot::read_snapshot;
 
+use super::plan::{Cluster, Facts, History, classify_history, decide};
 use super::runs;
 use crate::commands::rejoin::context::Rejoin;
+use crate::commands::rejoin::plan::{LocalKeys, StartingPoint};
 use crate::commands::rejoin::state::RejoinState;
 use crate::output::refuse;
 

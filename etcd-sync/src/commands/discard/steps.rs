@@ -9,26 +9,26 @@ use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::link::waiting::WAITING_KEYS_MAX;
-use etcd_sync_pair::link::role::role;
-use etcd_sync_planner::discard::{Plan, SavedLink, check_kept};
-use etcd_sync_planner::rejoin::Outcome as Done;
-use etcd_sync_state::journal::{Command, Details, Outcome, Run, SkipReason, State as RunState, Step};
-use etcd_sync_state::snapshot::ClusterSnapshot;
-use etcd_sync_state::switch_steps;
+use etcd_sync_model::journal::{Command, Details, Outcome, Run, SkipReason, State as RunState, Step};
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_model::switch_steps;
+use etcd_sync_pair::record::role::role;
 
 use super::flags::DiscardConfig;
+use super::plan::{Plan, SavedLink, check_kept};
 use super::state::State;
 use super::tally::PlanBuilder;
 use super::waiting::move_to_waiting;
 use super::{runs, writers};
 use crate::commands::rejoin::context::Rejoin;
 use crate::commands::rejoin::differences::SaveResult;
+use crate::commands::rejoin::plan::Outcome as Done;
 use crate::commands::rejoin::steps::{EntryPoint, RejoinSteps, unless_interrupted};
-use crate::executor::backup::Backup;
-use crate::executor::procedure::Steps;
-use crate::executor::procedure::journal::Journal;
-use crate::executor::procedure::steps::clear_demoted;
-use crate::executor::role::DemotedPrimary;
+use crate::saved::backup::Backup;
+use crate::switch::Steps;
+use crate::switch::journal::Journal;
+use crate::switch::role::DemotedPrimary;
+use crate::switch::steps::clear_demoted;
 
 /// The result of the step `save`.
 struct Prepared {
@@ -182,7 +182,7 @@ impl<'a> DiscardSteps<'a> {
         let run = Journal::all(&self.shared.pair.standby, &keys).await?.into_iter().find(|run| run.id == *id);
         Ok(run.filter(|run| run.state != RunState::Open).map(|run| Op::Put {
             key: keys.journal_entry(id),
-            value: etcd_sync_compat::plans::encode(&Run { state: RunState::Undone, ..run }),
+            value: etcd_sync_pair::compat::plans::encode(&Run { state: RunState::Undone, ..run }),
             lease: 0,
         }))
     }

@@ -5,11 +5,11 @@ use bytes::Bytes;
 use etcd_sync_core::link::waiting::{WAITING_KEYS_MAX, WaitUntil, kind_of};
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_planner::discard::Plan;
-use etcd_sync_planner::rejoin::{Divergence, KeyClass};
 
+use super::plan::Plan;
 use crate::commands::rejoin::context::Rejoin;
 use crate::commands::rejoin::differences::ClassifiedKey;
+use crate::commands::rejoin::plan::{Divergence, KeyClass};
 use crate::commands::rejoin::state::RejoinState;
 
 /// The result of one comparison.

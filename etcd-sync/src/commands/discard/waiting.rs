@@ -6,11 +6,12 @@
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::space::{SpaceGuard, growth_by};
-use etcd_sync_planner::discard::return_to_waiting;
+use etcd_sync_pair::cluster::space::{SpaceGuard, growth_by};
+use etcd_sync_pair::pair::Pair;
 use futures_util::TryStreamExt;
 use futures_util::future::try_join_all;
+
+use super::plan::return_to_waiting;
 
 /// Objects read at once.
 const READS_AT_ONCE: usize = 128;

@@ -1,18 +1,19 @@
 //! Stops the writers of the discarded cluster.
 
 use anyhow::Result;
+use common_runtime::shell;
 use common_text::wrap;
-use etcd_sync_planner::procedure::{STOP_API_SERVER, command_text};
-use etcd_sync_preflight::is_plain_pair;
-use etcd_sync_state::journal::redact::redacted_command;
-use etcd_sync_state::journal::{Details, Outcome};
+use etcd_sync_model::journal::redact::redacted_command;
+use etcd_sync_model::journal::{Details, Outcome};
+use etcd_sync_pair::preflight::is_plain_pair;
 use tracing::warn;
 
 use super::flags::DiscardConfig;
 use crate::commands::rejoin::context::Rejoin;
-use crate::executor::procedure::idle::{IDLE_TIME, IdleResult, Stop, await_idle};
-use crate::executor::shell;
+use crate::output::task::command_text;
 use crate::output::{Confirmation, instruct};
+use crate::switch::idle::{IDLE_TIME, IdleResult, Stop, await_idle};
+use crate::switch::plan::STOP_API_SERVER;
 
 /// Shows how to stop the writers and asks whether that is done, unless a command stops them.
 pub async fn ask_to_stop(shared: &Rejoin<'_>, options: &DiscardConfig) -> Result<Confirmation> {

@@ -3,9 +3,9 @@
 use clap::{Args, Subcommand};
 use common_runtime::config::ConfigError;
 use etcd_sync_config::SOURCES;
+use etcd_sync_dns::flags::{DnsArgs, DnsConfig};
 
 use crate::flags::confirm::ConfirmArgs;
-use crate::flags::dns::{DnsArgs, DnsConfig};
 use crate::flags::output::TableOutput;
 
 /// `etcd-sync dns`.

@@ -10,16 +10,16 @@ use common_text::style::Tone;
 use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_pair::link::role::role;
-use etcd_sync_planner::dns::{
+use etcd_sync_dns::plan::{
     Answer as DnsAnswer, ChangeJson, Propagation, Records, ReportJson, ServerKind, Target, list,
 };
+use etcd_sync_dns::{Dns, Switched, SwitchedJson};
+use etcd_sync_pair::record::role::role;
 use serde::Serialize;
 use serde_json::Value;
 use tracing::{info, warn};
 
 use self::flags::{DnsAction, DnsCommandConfig};
-use crate::executor::dns::{Dns, Switched, SwitchedJson};
 use crate::output::{Ending, OnRefusal, Outcome, Report, SetOnFailure, confirm, palette, show, to_json};
 
 /// The time limit for reading the standby's role.

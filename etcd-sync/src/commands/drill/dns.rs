@@ -4,17 +4,17 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use common_runtime::Shutdown;
-use etcd_sync_planner::dns::{Answer, Propagation, Records, list};
-use etcd_sync_planner::drill::{Part, PartName, Trial};
-use etcd_sync_state::findings::Level;
-use etcd_sync_state::journal::StepStatus;
-use etcd_sync_state::journal::redact::redacted_command;
+use etcd_sync_dns::flags::DnsChange;
+use etcd_sync_dns::plan::{Answer, Propagation, Records, list};
+use etcd_sync_dns::{Dns, Switched};
+use etcd_sync_model::findings::Level;
+use etcd_sync_model::journal::StepStatus;
+use etcd_sync_model::journal::redact::redacted_command;
 
+use super::report::{Part, PartName, Trial};
 use super::trial::{part, trial};
-use crate::executor::dns::{Dns, Switched};
-use crate::executor::procedure::Context;
-use crate::executor::procedure::steps::await_lookup_in_pod;
-use crate::flags::dns::DnsChange;
+use crate::switch::Context;
+use crate::switch::steps::await_lookup_in_pod;
 
 const NOT_SWITCHED: &str = "the name could not be switched";
 

@@ -3,13 +3,13 @@
 use std::time::Instant;
 
 use common_text::count;
-use etcd_sync_inspect::damage::{DamageScan, damaged};
-use etcd_sync_planner::drill::{Part, PartName, Trial};
-use etcd_sync_readiness::{Readiness, fetch_last_comparison};
-use etcd_sync_state::findings::Level;
+use etcd_sync_model::findings::Level;
+use etcd_sync_pair::damage::{DamageScan, damaged};
 
+use super::report::{Part, PartName, Trial};
 use super::trial::{part, trial};
-use crate::executor::procedure::Context;
+use crate::checks::{Readiness, fetch_last_comparison};
+use crate::switch::Context;
 
 /// Looks for the last comparison, in the standby and at the monitor, and reads the standby's own history.
 pub async fn failover(context: &Context<'_>, preflight: &Readiness) -> Part {

@@ -6,14 +6,13 @@ use std::time::Duration;
 use clap::Args;
 use common_runtime::config::{ConfigError, Environment};
 use common_runtime::flags::duration;
+use etcd_sync_dns::flags::{DnsArgs, domain};
 
+use crate::checks::flags::ReadinessArgs;
 use crate::flags::confirm::ConfirmArgs;
-use crate::flags::dns::DnsArgs;
 use crate::flags::output::TableOutput;
-use crate::flags::procedure::{ProcedureArgs, ProcedureConfig};
-use crate::flags::readiness::ReadinessArgs;
-use crate::flags::restart::RestartArgs;
-use crate::flags::values::domain;
+use crate::kubernetes::flags::RestartArgs;
+use crate::switch::flags::{ProcedureArgs, ProcedureConfig};
 
 /// `etcd-sync drill`.
 #[derive(Clone, Debug, Args)]

@@ -5,21 +5,21 @@ use std::time::Instant;
 
 use common_kube::Cluster;
 use common_kube::discovery::{Resource, discover};
-use etcd_sync_compare::check::Report;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::directory::{directory, resource_name};
-use etcd_sync_inspect::conversion;
-use etcd_sync_inspect::kinds::{KindRead, read_kind};
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::snapshot::applied_scope;
-use etcd_sync_planner::drill::{KindCount, KindFinding, Part, PartName, is_resource};
-use etcd_sync_state::findings::Level;
+use etcd_sync_model::compare::check::Report;
+use etcd_sync_model::findings::Level;
+use etcd_sync_pair::api_server::kinds::{KindRead, read_kind};
+use etcd_sync_pair::copy::conversion;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::snapshot::applied_scope;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use tracing::info;
 
+use super::report::{KindCount, KindFinding, Part, PartName, is_resource};
 use super::trial::{part, trial};
-use crate::executor::procedure::Context;
+use crate::switch::Context;
 
 /// Kinds that are listed concurrently.
 const KINDS_AT_ONCE: usize = 32;

@@ -4,6 +4,7 @@ mod dns;
 mod failover;
 pub mod flags;
 mod kinds;
+pub mod report;
 mod restart;
 mod trial;
 
@@ -13,18 +14,18 @@ use std::time::Instant;
 use anyhow::{Context as _, Result};
 use common_runtime::clock::now_ms;
 use etcd_sync_config::Config;
-use etcd_sync_planner::drill::{Drill, Part, PartName};
-use etcd_sync_readiness::Purpose;
-use etcd_sync_state::journal::Command;
+use etcd_sync_model::findings::Purpose;
+use etcd_sync_model::journal::Command;
 
 use self::dns::dns;
 use self::failover::failover;
 use self::flags::DrillConfig;
 use self::kinds::kinds;
+use self::report::{Drill, Part, PartName};
 use self::restart::restart;
-use crate::executor::procedure::preflight::run_preflight;
-use crate::executor::procedure::{Context as SwitchContext, steps};
 use crate::output::{Ending, Outcome, Report, palette, to_json};
+use crate::switch::preflight::run_preflight;
+use crate::switch::{Context as SwitchContext, steps};
 
 /// Runs each part, then writes the report. The exit code is 1 if a trial failed.
 pub async fn run(config: Config, options: DrillConfig) -> Result<Ending> {

@@ -3,13 +3,13 @@
 use std::time::Instant;
 
 use common_text::count;
-use etcd_sync_kube_api::restart::Search;
-use etcd_sync_planner::drill::{Part, PartName, Trial};
-use etcd_sync_planner::restart::ClusterPlan;
-use etcd_sync_state::findings::Level;
+use etcd_sync_model::findings::Level;
 
+use super::report::{Part, PartName, Trial};
 use super::trial::{part, trial};
-use crate::executor::procedure::Context;
+use crate::kubernetes::restart::Search;
+use crate::kubernetes::restart::plan::ClusterPlan;
+use crate::switch::Context;
 
 /// Looks for the pods, on the standby and in the workload clusters.
 pub async fn restart(context: &Context<'_>) -> Part {

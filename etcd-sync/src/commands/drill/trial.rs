@@ -2,8 +2,9 @@
 
 use std::time::Instant;
 
-use etcd_sync_planner::drill::{Part, PartName, Trial};
-use etcd_sync_state::findings::Level;
+use etcd_sync_model::findings::Level;
+
+use super::report::{Part, PartName, Trial};
 
 pub(super) fn part(name: PartName, began: Instant, trials: Vec<Trial>) -> Part {
     Part { name, took_ms: began.elapsed().as_millis() as u64, trials, skipped: None, applies: true }

@@ -4,11 +4,11 @@ use clap::Args;
 use common_runtime::config::{ConfigError, Environment};
 use common_runtime::flags::{Switch, non_empty_text, number};
 use etcd_sync_config::environment::service_host;
-use etcd_sync_planner::rewind::time::When;
 
 use crate::flags::outage::OutageArgs;
 use crate::flags::output::{FileOrStdout, file_or_stdout};
-use crate::flags::procedure::{ProcedureArgs, ProcedureConfig, WriterFlags};
+use crate::switch::flags::{ProcedureArgs, ProcedureConfig, WriterFlags};
+use crate::write_back::moment::When;
 
 /// `etcd-sync failover`.
 #[derive(Clone, Debug, Args)]

@@ -10,29 +10,29 @@ use common_text::wrap;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_inspect::damage::{DamageScan, Scanner};
-use etcd_sync_inspect::links::links;
-use etcd_sync_planner::procedure::liveness::{Alive, SERVES_NOTHING};
-use etcd_sync_planner::procedure::{
-    HistoryCheck, MissingKeys, MissingKeysRefusal, SwitchRefusal, UncheckedReason, WorkloadReachability, decide,
-    loss_report, readiness_text,
-};
-use etcd_sync_readiness::{Purpose, Readiness};
-use etcd_sync_state::damage::{Damaged, text};
-use etcd_sync_state::findings::Check;
-use etcd_sync_state::journal::account::{Account, Cause, LinkState};
-use etcd_sync_state::journal::{AcceptedRisks, Command, Loss, Run};
+use etcd_sync_model::damage::{Damaged, text};
+use etcd_sync_model::findings::{Check, Purpose};
+use etcd_sync_model::journal::account::{Account, Cause, LinkState};
+use etcd_sync_model::journal::{AcceptedRisks, Command, Loss, Run, loss_report};
+use etcd_sync_pair::damage::{DamageScan, Scanner};
+use etcd_sync_pair::record::links::links;
 use etcd_sync_undo_log::Moment;
 use futures_util::TryStreamExt;
 
 use super::flags::FailoverFlags;
-use crate::executor::procedure::account::{add_preflight, add_repairs, link_state};
-use crate::executor::procedure::facts::{self, FinalPosition};
-use crate::executor::procedure::liveness::PrimaryProbe;
-use crate::executor::procedure::partition::probe_workloads;
-use crate::executor::procedure::preflight::{run_preflight, run_preflight_without_primary};
-use crate::executor::procedure::{Context, Executor};
+use crate::checks::Readiness;
+use crate::checks::liveness::PrimaryProbe;
+use crate::checks::liveness::evidence::{Alive, SERVES_NOTHING};
+use crate::checks::liveness::position::{self, FinalPosition};
+use crate::checks::text::readiness_text;
+use crate::checks::unchecked::{UncheckedReason, last_comparison, unchecked_reason};
+use crate::checks::verdict::HistoryCheck;
 use crate::output::{Confirmation, confirm, palette, refuse, show};
+use crate::switch::account::{add_preflight, add_repairs, link_state};
+use crate::switch::partition::probe_workloads;
+use crate::switch::plan::{MissingKeys, MissingKeysRefusal, SwitchRefusal, WorkloadReachability, decide};
+use crate::switch::preflight::{run_preflight, run_preflight_without_primary};
+use crate::switch::{Context, Executor, facts};
 
 /// The maximum number of damaged keys that are listed.
 const DAMAGED_SHOWN: usize = 20;
@@ -118,7 +118,7 @@ impl Guards<'_> {
     }
 
     async fn has_final_checkpoint(&self, preflight: &Readiness) -> Result<bool> {
-        let (_, checkpoint) = facts::record_with_checkpoint(&self.context.pair).await?;
+        let (_, checkpoint) = position::record_with_checkpoint(&self.context.pair).await?;
         Ok(preflight.facts.checkpoint() == Some(&checkpoint))
     }
 
@@ -137,7 +137,7 @@ impl Guards<'_> {
             ..AcceptedRisks::default()
         };
         let (checkpoint, mut loss, workloads) = if rewound.is_some_and(|rewound| rewound.stops_primary) {
-            let (record, checkpoint) = facts::record_with_checkpoint(&context.pair).await?;
+            let (record, checkpoint) = position::record_with_checkpoint(&context.pair).await?;
             let loss = Loss::new(&checkpoint, record.primary_contact, now_ms());
             (checkpoint, loss, None)
         } else {
@@ -231,7 +231,7 @@ impl Guards<'_> {
     /// Refuses or prompts if missing keys cannot be ruled out.
     fn confirm_unchecked(&self, preflight: &Readiness, is_complete: bool, run: &mut Run) -> Result<()> {
         let procedure = self.context.procedure;
-        let unknown = decide::unchecked_reason(&preflight.facts.compared, preflight.facts.contact_ms());
+        let unknown = unchecked_reason(&preflight.facts.compared, preflight.facts.contact_ms());
         let unknown = unknown.or((!is_complete).then_some(UncheckedReason::HistoryIncomplete));
         let confirmation =
             decide::confirm_unchecked(unknown.as_ref(), self.flags.accept_unchecked, procedure.confirm.yes);
@@ -262,7 +262,7 @@ impl Guards<'_> {
     ) -> Result<()> {
         let flags = self.flags;
         let procedure = self.context.procedure;
-        let comparison = decide::last_comparison(&preflight.facts.compared);
+        let comparison = last_comparison(&preflight.facts.compared);
         let mut missing = MissingKeys::of(comparison, damaged, settled);
         let missed = missing.missed;
         if missed == 0 {

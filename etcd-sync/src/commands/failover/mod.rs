@@ -9,14 +9,14 @@ use anyhow::Result;
 use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_inspect::damage::{History, Scanner};
-use etcd_sync_state::journal::Command;
+use etcd_sync_model::journal::Command;
+use etcd_sync_pair::damage::{History, Scanner};
 
 use self::flags::FailoverConfig;
 use self::guards::Guards;
-use crate::executor::procedure::steps::{self, SwitchKind, SwitchSteps};
-use crate::executor::procedure::{Context, confirm_and_execute, prepare_switch};
 use crate::output::{Ending, is_refusal, show};
+use crate::switch::steps::{self, SwitchKind, SwitchSteps};
+use crate::switch::{Context, confirm_and_execute, prepare_switch};
 
 /// Runs the checks, shows the loss and the plan, and executes the steps. Exits with 1 if refused or if a step fails.
 pub async fn run(config: Config, FailoverConfig { procedure, flags, rewind }: FailoverConfig) -> Result<Ending> {

@@ -1,14 +1,14 @@
 //! The report of a failover that a check has stopped.
 
 use anyhow::Error;
-use etcd_sync_planner::procedure::loss_report::{self, AccountJson};
-use etcd_sync_planner::procedure::{MissingKeys, MissingKeysRefusal, SwitchRefusal};
-use etcd_sync_state::journal::{Loss, Run};
+use etcd_sync_model::journal::loss_report::{self, AccountJson};
+use etcd_sync_model::journal::{Loss, Run};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::executor::procedure::PreparedRun;
 use crate::output::{Ending, OnRefusal, Refused, Report, palette, to_json};
+use crate::switch::PreparedRun;
+use crate::switch::plan::{MissingKeys, MissingKeysRefusal, SwitchRefusal};
 
 struct Stopped {
     run: Run,

@@ -1,21 +1,22 @@
 //! `etcd-sync failover --to`: promotes the standby as it was at an earlier moment.
 
 use anyhow::Result;
-use etcd_sync_inspect::damage::{History, Scanner};
-use etcd_sync_pair::link::undo_log::LoadedLog;
-use etcd_sync_planner::procedure::SwitchRefusal;
-use etcd_sync_planner::rewind::standby::Plan;
-use etcd_sync_state::findings::Finding;
-use etcd_sync_state::journal::{Command, RewindTarget, Run, Step};
+use etcd_sync_model::findings::Finding;
+use etcd_sync_model::journal::{Command, RewindTarget, Run, Step};
+use etcd_sync_model::rewind::Plan;
+use etcd_sync_pair::damage::{History, Scanner};
+use etcd_sync_pair::undo_log::LoadedLog;
 use tokio::time::timeout;
 
 use super::flags::RewindFlags;
 use super::guards::{Guards, Rewound};
 use super::report;
-use crate::executor::procedure::steps::{self, Planned, RewindSteps, SwitchKind, SwitchSteps};
-use crate::executor::procedure::{Context, PRIMARY_TIMEOUT, PreparedRun, confirm_and_execute, facts, prepare_switch};
-use crate::executor::undo_log;
+use crate::checks::liveness::{PRIMARY_TIMEOUT, position};
 use crate::output::{Ending, refuse, show};
+use crate::switch::plan::{SwitchRefusal, rewind_text};
+use crate::switch::steps::{self, Planned, RewindSteps, SwitchKind, SwitchSteps};
+use crate::switch::{Context, PreparedRun, confirm_and_execute, facts, prepare_switch};
+use crate::write_back::undo_log;
 
 /// Starts a rewind, or continues the one with the target `resumed`.
 pub(super) async fn run(guards: Guards<'_>, flags: &RewindFlags, resumed: Option<RewindTarget>) -> Result<Ending> {
@@ -61,7 +62,7 @@ async fn prepare<'a>(
 
 /// Whether the recorded primary's etcd answers, so that the run can demote it and see its writers stop.
 async fn is_primary_up(context: &Context<'_>) -> Result<bool> {
-    let (_, checkpoint) = facts::record_with_checkpoint(&context.pair).await?;
+    let (_, checkpoint) = position::record_with_checkpoint(&context.pair).await?;
     let identity = timeout(PRIMARY_TIMEOUT, context.pair.primary.identity()).await;
     Ok(matches!(identity, Ok(Ok(identity)) if identity.cluster_id == checkpoint.primary))
 }
@@ -82,7 +83,7 @@ async fn check(
     if stops_primary {
         facts::check_api_server(context).await?;
     }
-    if facts::record_with_checkpoint(&context.pair).await?.1.is_rewinding() {
+    if position::record_with_checkpoint(&context.pair).await?.1.is_rewinding() {
         if !stops_primary {
             guards.confirm_primary_down(run).await?;
         }
@@ -105,11 +106,11 @@ async fn check(
     let mut scanner = Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope, encryption });
     let rewound = Rewound { target, stops_primary, settled_keys: &Plan::settled_keys(&earlier, &plan) };
     let findings = guards.run(run, &mut scanner, Some(rewound)).await?.findings;
-    show(&format!("\n{}", plan.text(target)));
+    show(&format!("\n{}", rewind_text::text(&plan, target)));
     let removed = Vec::from_iter(plan.removed(scope, &encryption.keyring));
     steps.check_room(context, &plan, &removed).await?;
     let mut account = run.account();
-    plan.add_to(&mut account, &removed);
+    rewind_text::add_to_account(&plan, &mut account, &removed);
     run.set_account(account);
     Ok(Some(findings))
 }

@@ -8,23 +8,24 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_planner::procedure::ManualTask;
-use etcd_sync_planner::procedure::run_report::{self, table};
-use etcd_sync_state::journal::{Command, Run, State, Step, StepStatus};
+use etcd_sync_model::journal::{Command, Run, State, Step, StepStatus};
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::snapshot::read_snapshot;
 use serde::Serialize;
 use serde_json::Value;
 use tokio::time::timeout;
 
 use self::flags::JournalArgs;
-use crate::executor::procedure::journal::{Journal, is_out_of_space};
-use crate::executor::procedure::lock::RunLock;
-use crate::executor::procedure::steps::{EarlierMark, Released, clear_demoted, demoted_by, release_rewind};
-use crate::executor::procedure::{PRIMARY_TIMEOUT, run_json};
-use crate::executor::role::DemotedPrimary;
-use crate::executor::volumes;
+use crate::checks::liveness::PRIMARY_TIMEOUT;
+use crate::kubernetes::volumes;
+use crate::output::task::ManualTask;
 use crate::output::{Ending, Outcome, Report, palette, refuse, to_json};
+use crate::switch::journal::{Journal, is_out_of_space};
+use crate::switch::lock::RunLock;
+use crate::switch::plan::run_report::{self, table};
+use crate::switch::role::DemotedPrimary;
+use crate::switch::run_json;
+use crate::switch::steps::{EarlierMark, Released, clear_demoted, demoted_by, release_rewind};
 
 /// Shows all runs, or one. Exits with code 1 if a run is unfinished or not found.
 pub async fn run(config: Config, options: JournalArgs) -> Result<Ending> {

@@ -6,10 +6,10 @@ use common_kms::Encryption;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::content::{self, CRDS, Kinds};
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::workload_clusters;
-use etcd_sync_planner::plan::explain::Explanation;
+use etcd_sync_pair::cluster::workload_clusters;
+use etcd_sync_pair::pair::Pair;
 
+use super::report::explain::Explanation;
 use crate::output::{Ending, Outcome, Report, to_json};
 
 /// The page size for CRDs, which are large.

@@ -2,36 +2,38 @@
 
 mod explain;
 pub mod flags;
+pub mod report;
 
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use common_text::style::Palette;
-use etcd_sync_compare::conflicts::Report as Conflicts;
-use etcd_sync_compare::plan::Plan;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::pods::PodList;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::Walk;
-use etcd_sync_inspect::plan::{Planning, walk_options};
-use etcd_sync_inspect::{overwrites, start};
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::pods::namespaces_of_both;
-use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_pair::link::{holds, identity};
-use etcd_sync_planner::controllers::Controllers;
-use etcd_sync_planner::plan::{self, PlanJson};
-use etcd_sync_planner::{pods, status};
-use etcd_sync_preflight::{Clients, CopyReport, apply_reviews, before_copy};
+use etcd_sync_model::compare::conflicts::Report as Conflicts;
+use etcd_sync_model::compare::plan::Plan;
+use etcd_sync_model::findings::{Finding, Level};
+use etcd_sync_pair::copy::plan::{Planning, walk_options};
+use etcd_sync_pair::copy::{overwrites, start};
+use etcd_sync_pair::guards::holds;
+use etcd_sync_pair::guards::pods::namespaces_of_both;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::preflight::{Clients, CopyReport, apply_reviews, before_copy};
+use etcd_sync_pair::record::identity;
+use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_session::{DeletionGuard, Overwrites, SessionRefusal, decide_start};
-use etcd_sync_state::findings::{Finding, Level};
 use serde::Serialize;
 
 use self::flags::PlanArgs;
-use crate::executor::role::ending_pods;
-use crate::output::{Ending, Outcome, Report, palette, show, to_json};
+use self::report::{FirstSync, PlanJson};
+use crate::output::guards::controllers::Controllers;
+use crate::output::guards::pods;
+use crate::output::{Ending, Outcome, Report, link_status, palette, show, to_json};
+use crate::switch::role::ending_pods;
 
 /// Reads both clusters and reports the plan. Exits with code 1 if the preflight fails or replication would pause.
 pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
@@ -64,10 +66,10 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
     };
     overwrites.prefer_saving(guard, start.history.saved);
     let too_many = overwrites.check(guard, start.history.saved).err();
-    let first_sync = plan::FirstSync { overwrites, needs_approval: too_many.is_some() };
+    let first_sync = FirstSync { overwrites, needs_approval: too_many.is_some() };
     let refusal = refusal.or(too_many);
     let pause_text =
-        |palette| refusal.as_ref().map(|refusal| status::paused(refusal, &role, promotion.as_ref(), palette));
+        |palette| refusal.as_ref().map(|refusal| link_status::paused(refusal, &role, promotion.as_ref(), palette));
     if let Some(paused) = pause_text(palette()) {
         show(&format!("{paused}\n"));
     }
@@ -108,7 +110,7 @@ struct PlanReport {
     plan: Plan,
     scope: Arc<Scope>,
     conflicts: Conflicts,
-    first_sync: plan::FirstSync,
+    first_sync: FirstSync,
     /// The reason for which replication would pause.
     paused: Option<String>,
     phase: Option<&'static str>,
@@ -120,15 +122,15 @@ struct PlanReport {
 impl Report for PlanReport {
     fn text(&self) -> String {
         let PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings, controllers, ending_pods } = self;
-        let text = plan::text(plan, scope, conflicts, first_sync, paused.is_some(), *phase, findings);
+        let text = report::text(plan, scope, conflicts, first_sync, paused.is_some(), *phase, findings);
         text + &controllers.as_ref().map(Controllers::text).unwrap_or_default()
             + &pods::ending_text("the standby", ending_pods)
     }
 
     fn json(&self) -> serde_json::Value {
         let PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings, controllers, ending_pods } = self;
-        let plan = plan::json(plan, scope, conflicts, first_sync, paused.as_deref(), *phase, findings);
-        etcd_sync_compat::output::plan(to_json(PlanReportJson { plan, controllers, ending_pods }))
+        let plan = report::json(plan, scope, conflicts, first_sync, paused.as_deref(), *phase, findings);
+        etcd_sync_pair::compat::output::plan(to_json(PlanReportJson { plan, controllers, ending_pods }))
     }
 }
 

@@ -5,11 +5,12 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use common_runtime::config::ConfigError;
 use common_runtime::flags::duration;
-use etcd_sync_readiness::{Purpose, ReadinessConfig};
+use etcd_sync_dns::flags::{DnsArgs, DnsConfig};
+use etcd_sync_model::findings::Purpose;
 
-use crate::flags::dns::{DnsArgs, DnsConfig};
+use crate::checks::ReadinessConfig;
+use crate::checks::flags::ReadinessArgs;
 use crate::flags::output::TableOutput;
-use crate::flags::readiness::ReadinessArgs;
 
 /// `etcd-sync preflight`.
 #[derive(Clone, Debug, Args)]

@@ -6,21 +6,21 @@ use std::time::Duration;
 
 use anyhow::Result;
 use etcd_sync_config::Config;
-use etcd_sync_inspect::situation::Observer;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_planner::findings_report::text;
-use etcd_sync_planner::procedure::liveness::Alive;
-use etcd_sync_planner::procedure::{Outage, OutageJson};
-use etcd_sync_readiness::{NameServers, Readiness, ReadinessJson, SwitchOptions, before_switch};
-use etcd_sync_state::findings::{Level, worst};
-use etcd_sync_state::situation::{self, Report as Advice, Situation, advise};
+use etcd_sync_dns::Dns;
+use etcd_sync_model::findings::{Level, worst};
+use etcd_sync_model::situation::{self, Report as Advice, Situation, advise};
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::situation::Observer;
 use serde::Serialize;
 use serde_json::Value;
 
 use self::flags::PreflightConfig;
-use crate::executor::dns::Dns;
-use crate::executor::procedure::facts::await_final_position;
-use crate::executor::procedure::liveness::probe_primary;
+use crate::checks::liveness::evidence::Alive;
+use crate::checks::liveness::position::await_final_position;
+use crate::checks::liveness::probe_primary;
+use crate::checks::outage::{Outage, OutageJson};
+use crate::checks::{Readiness, ReadinessJson, SwitchOptions, before_switch};
+use crate::output::findings::text;
 use crate::output::{Ending, Outcome, Report, palette, refuse, to_json};
 
 /// Reports the findings. The exit code is 1 for warnings and 2 for failures.
@@ -32,7 +32,7 @@ pub async fn run(config: Config, options: PreflightConfig) -> Result<Ending> {
         standby: None,
         encryption: &encryption,
         readiness: &options.readiness,
-        dns: dns.as_ref().map(|dns| dns as &dyn NameServers),
+        dns: dns.as_ref(),
         is_emergency: false,
     };
     let ((advice, primary), mut readiness) =

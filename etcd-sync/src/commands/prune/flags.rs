@@ -7,11 +7,11 @@ use clap::{Args, ValueEnum};
 use common_runtime::config::Environment;
 use common_runtime::flags::{duration, non_empty_text, number};
 use etcd_sync_config::environment::service_host;
-use etcd_sync_planner::prune::{Origin, Selection};
 
+use super::plan::{Origin, Selection};
 use crate::flags::confirm::ConfirmArgs;
+use crate::flags::key::key;
 use crate::flags::output::{FileOrStdout, file_or_stdout, limit};
-use crate::flags::values::key;
 
 /// `etcd-sync prune`.
 #[derive(Clone, Debug, Args)]

@@ -1,6 +1,7 @@
 //! `etcd-sync prune`: saves and then deletes surplus keys of the standby.
 
 pub mod flags;
+pub mod plan;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
@@ -10,33 +11,33 @@ use bytes::Bytes;
 use common_etcd::WriteError;
 use common_kms::Encryption;
 use common_runtime::retry;
-use etcd_sync_compare::check::{Difference, Finding, Report as Comparison, SurplusReason};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, from_printable, printable};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::scope::{Decision, Scope, content};
-use etcd_sync_inspect::comparison::compare;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::role::keys_for_writes;
-use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_pair::link::space::growth;
-use etcd_sync_planner::prune::{
-    Candidate, Outcome as Done, OutcomeJson, Plan, PlanJson, PlannedAt, PruneResult, deletion_txn, may_delete,
-    may_prune,
-};
-use etcd_sync_state::saved::{Location, SavedBy};
-use etcd_sync_state::snapshot::ClusterSnapshot;
+use etcd_sync_model::compare::check::{Difference, Finding, Report as Comparison, SurplusReason};
+use etcd_sync_model::saved::{Location, SavedBy};
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::cluster::space::growth;
+use etcd_sync_pair::compare::timed::compare;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::role::keys_for_writes;
+use etcd_sync_pair::record::snapshot::read_snapshot;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 use serde::Serialize;
 use serde_json::Value;
 
 use self::flags::PruneArgs;
+use self::plan::{
+    Candidate, Outcome as Done, OutcomeJson, Plan, PlanJson, PlannedAt, PruneResult, deletion_txn, may_delete,
+    may_prune,
+};
 use crate::commands::change::{self, Change};
-use crate::executor::backup::Backup;
-use crate::executor::primary::on_primary;
 use crate::output::{Ending, Outcome, Question, Report, SetOnFailure, refuse, to_json};
+use crate::saved::backup::Backup;
+use crate::write_back::primary::on_primary;
 
 /// The maximum number of concurrent deletions.
 const DELETES_AT_ONCE: usize = 128;

@@ -10,14 +10,14 @@ use common_runtime::clock::now_ms;
 use common_text::UnixMs;
 use etcd_sync_config::Config;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_planner::rejoin::DisplayNames;
-use etcd_sync_state::journal::{Command, Run, Step};
-use etcd_sync_state::saved::SavedBy;
+use etcd_sync_model::journal::{Command, Run, Step};
+use etcd_sync_model::saved::SavedBy;
+use etcd_sync_pair::pair::Pair;
 
 use super::flags::RejoinArgs;
-use crate::executor::backup::Backup;
-use crate::executor::procedure::Executor;
+use super::plan::DisplayNames;
+use crate::saved::backup::Backup;
+use crate::switch::Executor;
 
 /// The configuration and clients that all steps share.
 pub struct Rejoin<'a> {

@@ -11,16 +11,16 @@ use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_daemon::Health;
 use etcd_sync_daemon::flags::{RewindConfig, RunConfig};
-use etcd_sync_inspect::comparison::compare;
-use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_pair::link::space::PROMOTION_RESERVE_PERCENT;
-use etcd_sync_planner::rejoin::FinalComparison;
+use etcd_sync_pair::cluster::space::PROMOTION_RESERVE_PERCENT;
+use etcd_sync_pair::compare::timed::compare;
+use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_session::{BrakeLimits, DeletionGuard};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use tracing::info;
 
 use super::context::Rejoin;
+use super::plan::FinalComparison;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 

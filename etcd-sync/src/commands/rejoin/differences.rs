@@ -17,18 +17,18 @@ use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::content::{self, CRDS, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
-use etcd_sync_pair::link::record::{local_keys, waiting_values};
-use etcd_sync_pair::link::space::growth_by;
-use etcd_sync_pair::link::workload_clusters;
-use etcd_sync_planner::rejoin::{self, Divergence, KeyClass, Origin, Plan, ReplicatedKeys, may_be_superseded};
-use etcd_sync_state::saved::{Location, SavedBy};
+use etcd_sync_model::saved::{Location, SavedBy};
+use etcd_sync_pair::cluster::space::growth_by;
+use etcd_sync_pair::cluster::workload_clusters;
+use etcd_sync_pair::record::ledgers::{local_keys, waiting_values};
 use futures_util::TryStreamExt;
 
 use super::context::Rejoin;
 use super::late_writes::WriteRecorder;
+use super::plan::{Divergence, KeyClass, Origin, Pair, Plan, ReplicatedKeys, classify_key, may_be_superseded};
 use super::space::Growth;
 use super::state::RejoinState;
-use crate::executor::backup::Backup;
+use crate::saved::backup::Backup;
 
 /// Keys read from the new primary at once, without values.
 const KEYS_PAGE: i64 = 5_000;
@@ -259,7 +259,7 @@ impl Rejoin<'_> {
         };
         let is_listed = old.as_ref().zip(state.local.as_ref()).is_some_and(|(kv, local)| local.contains(kv));
         let is_local = is_listed || filtered(&old, &classifier.old_kinds);
-        let pair = rejoin::Pair {
+        let pair = Pair {
             old: old.as_ref(),
             // Ignore a value that is deferred until promotion, because it does not replace a local object.
             new: new.as_ref().filter(|kv| !(is_local && value_waits(&classifier.scope, keyring, kv))),
@@ -273,7 +273,7 @@ impl Rejoin<'_> {
                 classifier.local.contains(&kv.key) || predates_link || created > state.new_last_write
             }),
         };
-        let found = rejoin::classify_key(pair, &classifier.divergence);
+        let found = classify_key(pair, &classifier.divergence);
         let (key, revision) =
             old.as_ref().or(new.as_ref()).map_or_else(Default::default, |kv| (kv.key.clone(), kv.mod_revision));
         let new_revision = new.as_ref().map(|kv| kv.mod_revision);

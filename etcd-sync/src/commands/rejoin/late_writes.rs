@@ -12,16 +12,16 @@ use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::{Decision, Scope};
-use etcd_sync_planner::rejoin::DisplayNames;
-use etcd_sync_state::saved::SavedBy;
+use etcd_sync_model::saved::SavedBy;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, interval, timeout};
 use tracing::warn;
 
 use super::context::Rejoin;
-use crate::executor::backup::Backup;
-use crate::executor::saved_file::SavedFileWriter;
+use super::plan::DisplayNames;
+use crate::saved::backup::Backup;
+use crate::saved::file::SavedFileWriter;
 
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 

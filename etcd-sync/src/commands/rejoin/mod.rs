@@ -4,8 +4,10 @@ pub(super) mod context;
 mod converge;
 pub(super) mod differences;
 pub mod flags;
+pub mod handover;
 pub(super) mod late_writes;
 mod order;
+pub mod plan;
 mod report;
 mod role;
 pub(super) mod space;
@@ -20,26 +22,26 @@ use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::link::rejoining::Rejoining;
-use etcd_sync_inspect::roles::directed;
-use etcd_sync_pair::link::listing::leased_keys;
-use etcd_sync_planner::procedure::run_report;
-use etcd_sync_planner::rejoin::{Divergence, RejoinRefusal, StartingPoint, remaining_steps};
-use etcd_sync_state::direction::Purpose;
-use etcd_sync_state::journal::{Command as RunCommand, Run, Step};
+use etcd_sync_model::direction::Purpose;
+use etcd_sync_model::journal::{Command as RunCommand, Run, Step};
+use etcd_sync_pair::cluster::listing::leased_keys;
+use etcd_sync_pair::direction::directed;
 
 use self::context::Rejoin;
 use self::flags::{KEYS_SHOWN, RejoinArgs};
+use self::handover::hand_over;
+use self::plan::{Divergence, RejoinRefusal, StartingPoint, remaining_steps};
 use self::report::{Attempt, RejoinReport, Skipped};
 use self::state::RejoinState;
 use self::steps::{EntryPoint, RejoinSteps};
-use crate::executor::handover::hand_over;
-use crate::executor::procedure::journal::Journal;
-use crate::executor::procedure::{AttemptResult, Executor, PreparedRun};
-use crate::executor::volumes;
+use crate::kubernetes::volumes;
 use crate::output::{
     self, Confirmation, Ending, OnRefusal, Outcome, PARTLY_DONE, Question, Unconfirmed, is_refusal, palette, refuse,
     show,
 };
+use crate::switch::journal::Journal;
+use crate::switch::plan::run_report;
+use crate::switch::{AttemptResult, Executor, PreparedRun};
 
 /// Saves the old primary's differing values, makes it a standby, copies the new primary's data, and compares both.
 /// Exits with code 1 after a refusal, or if the result is incomplete.

@@ -5,13 +5,13 @@ use common_etcd::Etcd;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_planner::rejoin::{Divergence, PromotionOrder, WritesOfBoth};
-use etcd_sync_state::direction::ClusterRecord;
-use etcd_sync_state::snapshot::ClusterSnapshot;
+use etcd_sync_model::direction::ClusterRecord;
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::snapshot::read_snapshot;
 
 use super::context::Rejoin;
+use super::plan::{Divergence, PromotionOrder, WritesOfBoth};
 use super::state::RejoinState;
 
 impl Rejoin<'_> {

@@ -1,15 +1,16 @@
 //! The report of `rejoin`.
 
 use common_text::wrap;
-use etcd_sync_compat::output::rejoin_plan;
-use etcd_sync_planner::procedure::{ManualTask, run_report};
-use etcd_sync_planner::rejoin::{Outcome as Done, OutcomeJson, Plan, WritesOfBoth, WritesOfBothJson};
-use etcd_sync_state::journal::Run;
+use etcd_sync_model::journal::Run;
+use etcd_sync_pair::compat::output::rejoin_plan;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::executor::procedure::JournalCopy;
+use super::plan::{Outcome as Done, OutcomeJson, Plan, WritesOfBoth, WritesOfBothJson};
+use crate::output::task::ManualTask;
 use crate::output::{Report, SetOnFailure, palette, to_json};
+use crate::switch::JournalCopy;
+use crate::switch::plan::run_report;
 
 #[derive(Default)]
 pub(super) struct RejoinReport {

@@ -10,19 +10,19 @@ use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::rejoining::{Rejoining, ledger_changes};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_inspect::links::others;
-use etcd_sync_pair::link::record::local_keys;
-use etcd_sync_pair::link::role_change::Committed;
-use etcd_sync_planner::pods::ending_text;
-use etcd_sync_planner::rejoin::RejoinRefusal;
-use etcd_sync_state::role_change::RoleChange;
-use etcd_sync_state::snapshot::ClusterSnapshot;
+use etcd_sync_model::role_change::RoleChange;
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::record::ledgers::local_keys;
+use etcd_sync_pair::record::links::others;
+use etcd_sync_pair::record::role_change::Committed;
 
 use super::context::Rejoin;
 use super::differences::SaveResult;
+use super::plan::RejoinRefusal;
 use super::state::RejoinState;
-use crate::executor::role::{BecomeStandby, ending_pods};
+use crate::output::guards::pods::ending_text;
 use crate::output::show;
+use crate::switch::role::{BecomeStandby, ending_pods};
 
 impl SaveResult {
     /// Builds the rejoin record that is stored with the role change.

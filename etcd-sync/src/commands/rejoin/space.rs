@@ -2,13 +2,13 @@
 
 use anyhow::Result;
 use common_text::wrap;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::space::{NEGLIGIBLE_GROWTH_BYTES, SpaceGuard, least_growth};
-use etcd_sync_state::saved::Location;
+use etcd_sync_model::saved::Location;
+use etcd_sync_pair::cluster::space::{NEGLIGIBLE_GROWTH_BYTES, SpaceGuard, least_growth};
+use etcd_sync_pair::pair::Pair;
 
-use crate::executor::backup::Backup;
-use crate::executor::space;
 use crate::output::show;
+use crate::saved::backup::Backup;
+use crate::switch::space;
 
 const MAY_NOT_FIT: &str = "The copy may not fit. It then pauses before etcd reaches its quota. To avoid that, first raise \
                            etcd's --quota-backend-bytes, or compact and defragment it.";

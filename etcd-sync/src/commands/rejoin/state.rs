@@ -12,17 +12,16 @@ use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
-use etcd_sync_pair::link::holds::Holds;
-use etcd_sync_pair::link::pods::PodBlock;
-use etcd_sync_pair::link::record::{read_recorded_keys, verify_witness};
-use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_planner::discard::LocalKeys;
-use etcd_sync_planner::rejoin::{Facts, RejoinRefusal, StartingPoint, decide_start};
-use etcd_sync_preflight::{Clients, before_copy};
-use etcd_sync_state::findings::refusal;
-use etcd_sync_state::snapshot::ClusterSnapshot;
+use etcd_sync_model::findings::refusal;
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::guards::holds::Holds;
+use etcd_sync_pair::guards::pods::PodBlock;
+use etcd_sync_pair::preflight::{Clients, before_copy};
+use etcd_sync_pair::record::ledgers::{read_recorded_keys, verify_witness};
+use etcd_sync_pair::record::snapshot::read_snapshot;
 
 use super::context::Rejoin;
+use super::plan::{Facts, LocalKeys, RejoinRefusal, StartingPoint, decide_start};
 use crate::output::refuse;
 
 /// Values read at once in the search for a key to synchronize.

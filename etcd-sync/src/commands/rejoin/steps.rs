@@ -4,19 +4,19 @@ use anyhow::{Context, Result, bail};
 use common_runtime::Shutdown;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::rejoining::Rejoining;
-use etcd_sync_planner::rejoin::{Outcome as Done, Plan, recovered_outcome};
-use etcd_sync_state::journal::{Details, Outcome as Ended, Step};
-use etcd_sync_state::switch_steps;
+use etcd_sync_model::journal::{Details, Outcome as Ended, Step};
+use etcd_sync_model::switch_steps;
 use serde_json::json;
 
 use super::context::Rejoin;
 use super::converge::Synchronizer;
 use super::differences::SaveResult;
 use super::late_writes::WriteRecorder;
+use super::plan::{Outcome as Done, Plan, recovered_outcome};
 use super::state::RejoinState;
-use crate::executor::backup::Backup;
-use crate::executor::procedure::Steps;
-use crate::executor::procedure::journal::Journal;
+use crate::saved::backup::Backup;
+use crate::switch::Steps;
+use crate::switch::journal::Journal;
 
 /// The point at which an attempt starts.
 pub enum EntryPoint<'a> {

@@ -4,14 +4,14 @@ use anyhow::Result;
 use bytes::Bytes;
 use common_etcd::Error;
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_planner::rejoin::{Divergence, ReplicatedKeys};
-use etcd_sync_state::journal::Command;
+use etcd_sync_model::journal::Command;
 use futures_util::TryStreamExt;
 
 use super::context::Rejoin;
 use super::differences::ClassifiedKey;
+use super::plan::{Divergence, ReplicatedKeys};
 use super::state::RejoinState;
-use crate::executor::procedure::journal::Journal;
+use crate::switch::journal::Journal;
 
 impl Rejoin<'_> {
     /// The keys that the promoting run proved replicated. `None` if it proved nothing, or its journal entry is gone.

@@ -4,14 +4,14 @@ use anyhow::{Context, Result};
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::side::{Direction, Side, Sides};
 use etcd_sync_core::link::state::Checkpoint;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_planner::rejoin::{ManualSwitch, RejoinRefusal};
-use etcd_sync_state::snapshot::ClusterSnapshot;
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::snapshot::read_snapshot;
 
 use super::context::Rejoin;
-use crate::executor::role::{BecomePrimary, PromotionRequest};
+use super::plan::{ManualSwitch, RejoinRefusal};
 use crate::output::refuse;
+use crate::switch::role::{BecomePrimary, PromotionRequest};
 
 const NEEDS_BOTH: &str = "a rejoin needs both clusters, and one cannot be read";
 

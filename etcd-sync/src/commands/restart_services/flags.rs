@@ -3,7 +3,7 @@
 use clap::Args;
 
 use crate::flags::confirm::ConfirmArgs;
-use crate::flags::restart::{RestartArgs, RestartConfig};
+use crate::kubernetes::flags::{RestartArgs, RestartConfig};
 
 /// `etcd-sync restart-services`.
 #[derive(Clone, Debug, Args)]

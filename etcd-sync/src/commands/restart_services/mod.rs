@@ -5,14 +5,14 @@ pub mod flags;
 use anyhow::{Context, Result, bail};
 use common_runtime::countdown::Countdown;
 use etcd_sync_config::Config;
-use etcd_sync_kube_api::restart::{self, Search};
-use etcd_sync_planner::restart::{RestartPlan, RestartReport};
 use serde::Serialize;
 use serde_json::Value;
 
 use self::flags::RestartServicesConfig;
 use crate::commands::change::{self, Change};
-use crate::flags::restart::RestartConfig;
+use crate::kubernetes::flags::RestartConfig;
+use crate::kubernetes::restart::plan::{RestartPlan, RestartReport};
+use crate::kubernetes::restart::{self, Search};
 use crate::output::{Ending, Outcome, Question, Report, SetOnFailure, to_json};
 
 const NO_API_SERVER: &str = "no API server is configured for the standby: pass --standby-kubeconfig FILE, or \

@@ -2,6 +2,7 @@
 
 mod discard;
 pub mod flags;
+pub mod plan;
 mod report;
 mod restorer;
 mod reverted;
@@ -15,23 +16,23 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::fence::ensure_standby;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
-use etcd_sync_pair::link::compare::CheckError;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::role::{keys_for_writes, role};
-use etcd_sync_pair::link::snapshot::{applied_scope, read_snapshot};
-use etcd_sync_pair::link::space::{SpaceEstimate, SpaceGuard};
-use etcd_sync_planner::restore::{RestoreRefusal, State};
-use etcd_sync_planner::write_back::plan::NO_ADMISSION;
-use etcd_sync_state::saved::FileHeader;
+use etcd_sync_model::saved::FileHeader;
+use etcd_sync_pair::cluster::space::{SpaceEstimate, SpaceGuard};
+use etcd_sync_pair::compare::exact::CheckError;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::role::{keys_for_writes, role};
+use etcd_sync_pair::record::snapshot::{applied_scope, read_snapshot};
 
 use self::discard::DiscardSaved;
 use self::flags::{RestoreConfig, RestoreSource};
+use self::plan::{RestoreRefusal, State};
 use self::report::RestoreReport;
 use self::restorer::Restorer;
 use self::source::Source;
 use super::change::{self, Change};
-use crate::executor::primary::PrimaryLookup;
 use crate::output::{Ending, OnRefusal, Outcome, Question, refuse, show};
+use crate::write_back::plan::NO_ADMISSION;
+use crate::write_back::primary::PrimaryLookup;
 
 /// The number of saved values that `--discard` lists without `--limit`.
 const KEYS_SHOWN: usize = 100;

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use common_text::count;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_pair::link::space::SpaceEstimate;
-use etcd_sync_planner::restore::origins::{OriginJson, Origins};
-use etcd_sync_planner::restore::{Report as Tally, StateJson};
-use etcd_sync_state::saved::FileHeader;
+use etcd_sync_model::saved::FileHeader;
+use etcd_sync_pair::cluster::space::SpaceEstimate;
 use serde::Serialize;
 use serde_json::Value;
 
+use super::plan::origins::{OriginJson, Origins};
+use super::plan::{Report as Tally, StateJson};
 use crate::output::{Report, SetOnFailure, to_json};
 
 pub(super) struct RestoreReport {

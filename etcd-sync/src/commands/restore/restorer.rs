@@ -12,19 +12,19 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::reverted::Marker;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::space::{SpaceEstimate, SpaceGuard, growth};
-use etcd_sync_planner::restore::{Item, Report, State, check_role, fenced};
-use etcd_sync_planner::write_back::Selection;
-use etcd_sync_planner::write_back::plan::{Candidate, Options, Plan, PrimaryFacts};
-use etcd_sync_recovery::families;
-use etcd_sync_write_back::{Collected, Fence, Outcome, Sent, Write, Writer, put_if_unchanged};
+use etcd_sync_model::recovery::families;
+use etcd_sync_pair::cluster::space::{SpaceEstimate, SpaceGuard, growth};
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::write_back::{Collected, Fence, Outcome, Sent, Write, Writer, put_if_unchanged};
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 
+use super::plan::{Item, Report, State, check_role, fenced};
 use super::saved_values::SavedValues;
-use crate::executor::primary::PrimaryLookup;
-use crate::executor::restore_target::Primary;
 use crate::output::{refuse, show};
+use crate::write_back::Selection;
+use crate::write_back::plan::{Candidate, Options, Plan, PrimaryFacts};
+use crate::write_back::primary::PrimaryLookup;
+use crate::write_back::target::Primary;
 
 /// Reads in flight.
 const READS_AT_ONCE: usize = 128;

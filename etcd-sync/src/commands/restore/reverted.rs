@@ -6,8 +6,8 @@ use std::collections::HashMap;
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use etcd_sync_core::link::reverted::Marker;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::reverted::saved_entries;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::saved::reverted::saved_entries;
 
 /// The markers of the reverted edits in the standby of `pair`, by key.
 pub(super) async fn markers(pair: &Pair) -> Result<HashMap<Bytes, Marker>> {

@@ -4,13 +4,13 @@ use std::cmp::Reverse;
 
 use anyhow::{Context, Result};
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::reverted::saved_data_keys;
-use etcd_sync_pair::link::saved::{SavedValue, all_saved, count_saved, count_saved_by_runs};
-use etcd_sync_planner::restore::origins::Origins;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::saved::reverted::saved_data_keys;
+use etcd_sync_pair::saved::{SavedValue, all_saved, count_saved, count_saved_by_runs};
 
-use crate::executor::saved_entries::delete_entries;
-use crate::executor::saved_file::{LineSpan, SavedFile};
+use super::plan::origins::Origins;
+use crate::saved::entries::delete_entries;
+use crate::saved::file::{LineSpan, SavedFile};
 
 /// Saved keys, numbered from 0.
 pub enum SavedValues {

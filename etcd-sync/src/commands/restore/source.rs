@@ -14,17 +14,17 @@ use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::waiting::waits;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Decoded};
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_planner::restore::Item;
-use etcd_sync_planner::restore::precedence::{Precedence, superseded};
-use etcd_sync_recovery::families;
-use etcd_sync_state::saved::{FileHeader, SavedBy};
+use etcd_sync_model::recovery::families;
+use etcd_sync_model::saved::{FileHeader, SavedBy};
+use etcd_sync_pair::pair::Pair;
 
 use super::flags::RestoreSource;
+use super::plan::Item;
 use super::reverted;
 use super::saved_values::{SavedValues, are_in_other_cluster};
-use crate::executor::saved_entries::precedence;
-use crate::executor::saved_file::SavedFile;
+use crate::saved::entries::precedence;
+use crate::saved::file::SavedFile;
+use crate::saved::precedence::{Precedence, superseded};
 
 pub(super) struct Source {
     pub values: SavedValues,

@@ -2,6 +2,7 @@
 //! revision.
 
 pub mod flags;
+pub mod plan;
 
 use std::path::Path;
 
@@ -12,22 +13,22 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::PrimaryRevision;
-use etcd_sync_inspect::links::links;
-use etcd_sync_inspect::roles::directed;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_planner::revisions::{
-    Layout, Member, Revisions, RevisionsJson, RevisionsRefusal, SCRIPT_NAME, Script, ScriptOutput, Step,
-    announce_restore_txn, steps,
-};
-use etcd_sync_preflight::is_plain_pair;
-use etcd_sync_state::direction::Purpose;
+use etcd_sync_model::direction::Purpose;
+use etcd_sync_pair::direction::directed;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::preflight::is_plain_pair;
+use etcd_sync_pair::record::links::links;
+use etcd_sync_pair::record::snapshot::read_snapshot;
 use serde::Serialize;
 
 use self::flags::{EtcdLayout, RevisionsArgs};
-use crate::executor::private_file;
+use self::plan::{
+    Layout, Member, RevisionsJson, RevisionsRefusal, SCRIPT_NAME, Script, ScriptOutput, Step, announce_restore_txn,
+    steps,
+};
+use crate::checks::revisions::Revisions;
 use crate::flags::output::FileOrStdout;
-use crate::output::{Ending, Outcome, Report, print, refuse, to_json};
+use crate::output::{Ending, Outcome, Report, print, private_file, refuse, to_json};
 
 /// Reports both clusters' revisions. Exits with code 1 if the standby's is too low.
 pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {

@@ -10,14 +10,14 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::directory::keys_omit_group;
 use etcd_sync_core::scope::readable::check_readable;
-use etcd_sync_planner::write_back::plan::{Candidate, Origin, SnapshotValue};
-use etcd_sync_recovery::adjust::Adjustment;
-use etcd_sync_recovery::object;
+use etcd_sync_model::recovery::adjust::Adjustment;
+use etcd_sync_model::recovery::object;
 
 use super::flags::RestoreArgs;
 use super::snapshot::OpenSnapshot;
-use crate::executor::restore_target::read_values;
 use crate::output::refuse;
+use crate::write_back::plan::{Candidate, Origin, SnapshotValue};
+use crate::write_back::target::read_values;
 
 /// The resources that are searched for a data key, after the value's own.
 const USUALLY_ENCRYPTED: [&[u8]; 3] = [b"secrets", b"configmaps", b"namespaces"];

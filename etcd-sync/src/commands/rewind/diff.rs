@@ -12,7 +12,6 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::content::{Kinds, is_filtered};
 use etcd_sync_core::scope::{Decision, Reason};
-use etcd_sync_planner::rewind::view::{Difference, Document};
 use futures_util::TryStreamExt;
 use serde::Serialize;
 use serde_json::Value;
@@ -20,6 +19,7 @@ use similar::TextDiff;
 
 use super::earlier::EarlierValues;
 use super::flags::{ViewArgs, ViewOutput};
+use super::plan::view::{Difference, Document};
 use super::source::SnapshotFacts;
 use super::target::Target;
 use crate::output::{Ending, Outcome, Report, show, to_json};

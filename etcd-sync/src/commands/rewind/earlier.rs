@@ -10,17 +10,17 @@ use common_text::{count, wrap};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_planner::rewind::view::{Credentials, Viewer};
-use etcd_sync_planner::write_back::Selection;
-use etcd_sync_recovery::object::key_value;
-use etcd_sync_snapshot_file::Index;
+use etcd_sync_model::recovery::object::key_value;
+use etcd_sync_snapshot::file::Index;
 
 use super::flags::{SourceArgs, ViewArgs, ViewOutput};
+use super::plan::view::{Credentials, Viewer};
 use super::snapshot::OpenSnapshot;
 use super::source::{Offer, SnapshotFacts, resolve_kinds};
 use super::target::Target;
 use super::{from_log, from_saved};
 use crate::output::{refuse, remark};
+use crate::write_back::Selection;
 
 /// The limit on the stored size of the values in a JSON document, which is built in memory.
 const JSON_BYTES_MAX: usize = 128 << 20;

@@ -8,12 +8,12 @@ use common_runtime::config::Environment;
 use common_runtime::flags::{Switch, non_empty_text};
 use etcd_sync_config::NeedsEtcd;
 use etcd_sync_config::environment::service_host;
-use etcd_sync_planner::rewind::time::When;
-use etcd_sync_planner::write_back::Selection;
 
 use crate::flags::confirm::ConfirmArgs;
+use crate::flags::key::key;
 use crate::flags::output::{FileOrStdout, TableOutput, file_or_stdout, limit};
-use crate::flags::values::key;
+use crate::write_back::Selection;
+use crate::write_back::moment::When;
 
 const SELECTION: &str = "Selection (a key must match every flag, and one entry of each list)";
 

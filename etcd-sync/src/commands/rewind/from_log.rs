@@ -8,13 +8,10 @@ use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::PrimaryRevision;
-use etcd_sync_pair::link::record::verify_witness;
-use etcd_sync_planner::rewind::time::When;
-use etcd_sync_planner::write_back::Selection;
-use etcd_sync_planner::write_back::plan::{AtUntil, Candidate};
-use etcd_sync_recovery::brake::{UnrelatedDeletions, before_deletions_since, uninstalled_releases};
+use etcd_sync_model::recovery::brake::{UnrelatedDeletions, before_deletions_since, uninstalled_releases};
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::record::ledgers::verify_witness;
 use etcd_sync_session::BRAKE_WINDOW_MS;
-use etcd_sync_state::snapshot::ClusterSnapshot;
 use etcd_sync_undo_log::{EarlierValue, Ending, Moment, Replayed, Target as Asked, Unreachable};
 
 use super::changes::{Changes, Values};
@@ -22,8 +19,10 @@ use super::flags::SourceArgs;
 use super::logs::{Logs, StoredHistory, brake, is_standby};
 use super::source::Offer;
 use super::target::{Peer, Target};
-use crate::executor::undo_log;
 use crate::output::{is_refusal, refuse};
+use crate::write_back::moment::When;
+use crate::write_back::plan::{AtUntil, Candidate};
+use crate::write_back::{Selection, undo_log};
 
 const LACKS_LATER_CHANGES: &str =
     "The standby has not applied the primary's later changes, so it lacks later edits and new objects.";

@@ -8,19 +8,18 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::saved::{Origin, Reason};
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::saved::{SavedValue, all_saved};
-use etcd_sync_planner::restore::delete_saved_txn;
-use etcd_sync_planner::restore::precedence::Precedence;
-use etcd_sync_planner::rewind::saved::SavedChoice;
-use etcd_sync_planner::write_back::Selection;
-use etcd_sync_planner::write_back::plan::{Plan, State};
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::saved::{SavedValue, all_saved};
 
+use super::plan::saved::SavedChoice;
 use super::source::Offer;
 use super::target::{Peer, Target};
-use crate::executor::saved_entries::{delete_entries, precedence};
-use crate::executor::saved_file::SavedFile;
 use crate::output::refuse;
+use crate::saved::entries::{delete_entries, delete_saved_txn, precedence};
+use crate::saved::file::SavedFile;
+use crate::saved::precedence::Precedence;
+use crate::write_back::Selection;
+use crate::write_back::plan::{Plan, State};
 
 /// Reads a file that is no snapshot. With a `target`, it warns if the file is from another pair.
 pub(super) async fn read_file(path: &Path, target: Option<&Target>, selection: &Selection) -> Result<Offer> {

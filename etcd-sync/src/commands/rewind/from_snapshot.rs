@@ -9,10 +9,9 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::object::object_key::namespace_of;
 use etcd_sync_core::scope::content::kube_system_key;
 use etcd_sync_core::scope::{Decision, Reason};
-use etcd_sync_planner::write_back::Selection;
-use etcd_sync_recovery::object;
-use etcd_sync_recovery::relations::{is_release_record, led_by, memberships};
-use etcd_sync_snapshot_file::{Index, Location};
+use etcd_sync_model::recovery::object;
+use etcd_sync_model::recovery::relations::{is_release_record, led_by, memberships};
+use etcd_sync_snapshot::file::{Index, Location};
 use etcd_sync_undo_log::REPLAY_BYTES_MAX;
 
 use super::convert::Converter;
@@ -21,6 +20,7 @@ use super::snapshot::OpenSnapshot;
 use super::source::Offer;
 use super::target::Target;
 use crate::output::refuse;
+use crate::write_back::Selection;
 
 #[derive(Debug, thiserror::Error)]
 enum SnapshotRefusal {

@@ -9,22 +9,21 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Condition;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_planner::rewind::bursts::Source;
-use etcd_sync_planner::rewind::list::Listing;
-use etcd_sync_planner::write_back::Selection;
-use etcd_sync_recovery::object::{is_crd, key_value};
-use etcd_sync_recovery::relations::is_release_record;
-use etcd_sync_state::snapshot::ClusterSnapshot;
+use etcd_sync_model::recovery::object::{is_crd, key_value};
+use etcd_sync_model::recovery::relations::is_release_record;
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::pair::Pair;
 use etcd_sync_undo_log::{EntryKind, Reach};
 use serde::Serialize;
 use serde_json::Value;
 
 use super::flags::ListArgs;
 use super::logs::Logs;
+use super::plan::bursts::Source;
+use super::plan::list::Listing;
 use super::source::resolve_kinds;
-use crate::executor::undo_log;
 use crate::output::{Report, refuse, to_json};
+use crate::write_back::{Selection, undo_log};
 
 pub(super) struct ListReport {
     link: String,

@@ -7,14 +7,14 @@ use anyhow::{Context, Result};
 use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{Revision, printable};
-use etcd_sync_planner::rewind::inventory::{Inventory, InventoryJson};
-use etcd_sync_planner::text::section;
 use serde::Serialize;
 use serde_json::Value;
 
 use super::flags::ListArgs;
+use super::plan::inventory::{Inventory, InventoryJson};
 use super::snapshot::{OpenSnapshot, Request};
 use super::source::SnapshotFacts;
+use crate::output::text::section;
 use crate::output::{Ending, Outcome, Report, to_json};
 
 struct SnapshotReport {

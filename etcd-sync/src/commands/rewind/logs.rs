@@ -9,17 +9,17 @@ use etcd_sync_core::link::approval::{ApprovalRequest, Topic};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::PrimaryRevision;
-use etcd_sync_pair::link::compare::CheckError;
-use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_pair::link::undo_log::{AllSpans, LogError, LongHistory, load_all};
-use etcd_sync_planner::rewind::time::{When, revision_text};
-use etcd_sync_state::snapshot::ClusterSnapshot;
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::compare::exact::CheckError;
+use etcd_sync_pair::record::snapshot::read_snapshot;
+use etcd_sync_pair::undo_log::{AllSpans, LogError, LongHistory, load_all};
 use etcd_sync_undo_log::{Ending, History, Moment, Reach, Target, Unreachable};
 use tokio::time::timeout;
 
 use super::flags::HistoryArgs;
-use crate::executor::undo_log;
 use crate::output::refuse;
+use crate::write_back::moment::{When, revision_text};
+use crate::write_back::undo_log;
 
 /// The time that the second cluster has for its first answer. After a failover, it may be gone.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);

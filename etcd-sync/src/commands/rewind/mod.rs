@@ -11,6 +11,7 @@ mod from_snapshot;
 mod list;
 mod list_snapshot;
 mod logs;
+pub mod plan;
 mod restore;
 mod show;
 mod snapshot;

@@ -12,13 +12,9 @@ use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_pair::link::space::{SpaceEstimate, SpaceGuard, growth_by};
-use etcd_sync_planner::write_back::Selection;
-use etcd_sync_planner::write_back::plan::{
-    ItemJson, NO_ADMISSION, Options, Plan, PrimaryFacts, Section, State, WriteBackRefusal,
-};
-use etcd_sync_recovery::object::key_value;
-use etcd_sync_state::saved::{Location, SavedBy};
+use etcd_sync_model::recovery::object::key_value;
+use etcd_sync_model::saved::{Location, SavedBy};
+use etcd_sync_pair::cluster::space::{SpaceEstimate, SpaceGuard, growth_by};
 use etcd_sync_undo_log::Moment;
 use serde::Serialize;
 use serde_json::Value;
@@ -30,12 +26,14 @@ use super::source::{Offer, SnapshotFacts, resolve_kinds};
 use super::target::{Peer, Target};
 use super::write::write;
 use super::{from_saved, from_snapshot};
-use crate::executor::backup::Backup;
-use crate::executor::restore_target::Primary;
 use crate::output::{
     Confirmation, Ending, OnRefusal, Outcome, Question, Report, SetOnFailure, Unconfirmed, confirm, refuse, show,
     to_json,
 };
+use crate::saved::backup::Backup;
+use crate::write_back::Selection;
+use crate::write_back::plan::{ItemJson, NO_ADMISSION, Options, Plan, PrimaryFacts, Section, State, WriteBackRefusal};
+use crate::write_back::target::Primary;
 
 const UNREADABLE: &str = "the primary cannot be read";
 

@@ -6,12 +6,12 @@ use anyhow::Result;
 use common_text::{count, escape, wrap};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
-use etcd_sync_planner::rewind::view::Omission;
 use serde::Serialize;
 use serde_json::Value;
 
 use super::earlier::EarlierValues;
 use super::flags::{ShowArgs, ViewArgs, ViewOutput};
+use super::plan::view::Omission;
 use super::target::Target;
 use crate::output::{Ending, Outcome, Report, remark, show, to_json};
 

@@ -14,15 +14,15 @@ use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::policy::ADD_ON;
 use etcd_sync_core::scope::{Decision, Reason, Scope};
-use etcd_sync_planner::rewind::time::When;
-use etcd_sync_planner::write_back::Selection;
-use etcd_sync_recovery::object::{self, is_crd};
-use etcd_sync_snapshot_file::{Checksum, Index, Location, Snapshot};
+use etcd_sync_model::recovery::object::{self, is_crd};
+use etcd_sync_snapshot::file::{Checksum, Index, Location, Snapshot};
 
 use super::flags::{SnapshotArgs, SourceArgs};
 use super::source::SnapshotFacts;
 use super::target::Target;
 use crate::output::refuse;
+use crate::write_back::Selection;
+use crate::write_back::moment::When;
 
 /// The end of the year 9999, after which a time cannot be printed.
 const LAST_SECOND: u64 = 253_402_300_799;

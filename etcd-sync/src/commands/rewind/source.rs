@@ -8,15 +8,15 @@ use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::CRDS;
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::saved::SavedValue;
-use etcd_sync_planner::write_back::Selection;
-use etcd_sync_planner::write_back::plan::Candidate;
-use etcd_sync_recovery::object::is_crd;
+use etcd_sync_model::recovery::object::is_crd;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::saved::SavedValue;
 use etcd_sync_undo_log::Moment;
 use serde::Serialize;
 
-use crate::executor::restore_target::read_values;
+use crate::write_back::Selection;
+use crate::write_back::plan::Candidate;
+use crate::write_back::target::read_values;
 
 #[derive(Default)]
 pub(super) struct Offer {

@@ -9,10 +9,10 @@ use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_inspect::roles::{FIRST_TIMEOUT, observe};
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_state::direction::{NotServing, may_serve, serving_side};
+use etcd_sync_model::direction::{NotServing, may_serve, serving_side};
+use etcd_sync_pair::direction::{FIRST_TIMEOUT, observe};
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::snapshot::read_snapshot;
 
 use crate::output::refuse;
 

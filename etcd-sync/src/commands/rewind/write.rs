@@ -7,12 +7,12 @@ use common_etcd::{Error, WriteError};
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_pair::link::space::SpaceGuard;
-use etcd_sync_planner::write_back::plan::{Plan, State};
-use etcd_sync_recovery::families::Item;
-use etcd_sync_write_back::{Collected, Fence, Outcome, Sent, Write, Writer, put_if_unchanged};
+use etcd_sync_model::recovery::families::Item;
+use etcd_sync_pair::cluster::space::SpaceGuard;
+use etcd_sync_pair::write_back::{Collected, Fence, Outcome, Sent, Write, Writer, put_if_unchanged};
 
 use super::target::Target;
+use crate::write_back::plan::{Plan, State};
 
 /// Writes the planned items, and records the result in their states.
 pub(super) async fn write(

@@ -10,7 +10,7 @@ use anyhow::{Context, Result};
 use zeroize::Zeroizing;
 
 use self::flags::SignArgs;
-use crate::executor::sign::sign;
+use crate::commands::bootstrap::credentials::sign::sign;
 use crate::output::{Outcome, print};
 
 /// Prints the client certificate, followed by the CA certificate.

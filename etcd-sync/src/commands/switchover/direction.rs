@@ -6,17 +6,17 @@ use std::net::IpAddr;
 use anyhow::{Context, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Direction;
-use etcd_sync_inspect::roles::{DirectionError, command_direction};
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_state::direction::Purpose;
+use etcd_sync_model::direction::Purpose;
+use etcd_sync_pair::direction::{DirectionError, command_direction};
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::snapshot::read_snapshot;
 use tokio::time::timeout;
 use tracing::warn;
 
 use super::flags::SwitchoverConfig;
-use crate::executor::procedure::PRIMARY_TIMEOUT;
-use crate::executor::procedure::journal::Journal;
+use crate::checks::liveness::PRIMARY_TIMEOUT;
 use crate::output::refuse;
+use crate::switch::journal::Journal;
 
 #[derive(Debug, thiserror::Error)]
 enum SwitchDirectionRefusal {

@@ -4,7 +4,7 @@ use clap::Args;
 use common_runtime::config::{ConfigError, Environment};
 use etcd_sync_config::environment::service_host;
 
-use crate::flags::procedure::{ProcedureArgs, ProcedureConfig, SwitchoverFlags};
+use crate::switch::flags::{ProcedureArgs, ProcedureConfig, SwitchoverFlags};
 
 /// `etcd-sync switchover`.
 #[derive(Clone, Debug, Args)]

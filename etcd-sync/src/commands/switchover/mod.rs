@@ -10,25 +10,26 @@ use anyhow::Result;
 use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_pair::link::history_size;
-use etcd_sync_planner::pods;
-use etcd_sync_planner::procedure::{decide, loss_report, readiness_text};
-use etcd_sync_readiness::{Purpose, Readiness, ReadinessJson};
-use etcd_sync_state::findings::Check;
-use etcd_sync_state::findings::filtered::FilteredFact;
-use etcd_sync_state::journal::account::Account;
-use etcd_sync_state::journal::{Command, Run};
+use etcd_sync_model::findings::filtered::FilteredFact;
+use etcd_sync_model::findings::{Check, Purpose};
+use etcd_sync_model::journal::account::Account;
+use etcd_sync_model::journal::{Command, Run, loss_report};
+use etcd_sync_pair::cluster::history_size;
 use serde::Serialize;
 
 use self::flags::SwitchoverConfig;
-use crate::executor::procedure::account::{add_preflight, link_state};
-use crate::executor::procedure::incremental::IncrementalComparison;
-use crate::executor::procedure::preflight::run_preflight;
-use crate::executor::procedure::steps::{self, SwitchKind, SwitchSteps};
-use crate::executor::procedure::{Context, confirm_and_execute, facts, prepare_switch};
-use crate::executor::role::ending_pods;
-use crate::flags::procedure::SwitchoverFlags;
+use crate::checks::text::readiness_text;
+use crate::checks::{Readiness, ReadinessJson};
+use crate::output::guards::pods;
 use crate::output::{Ending, OnRefusal, Report, palette, refuse, show, to_json};
+use crate::switch::account::{add_preflight, link_state};
+use crate::switch::flags::SwitchoverFlags;
+use crate::switch::incremental::IncrementalComparison;
+use crate::switch::plan::decide;
+use crate::switch::preflight::run_preflight;
+use crate::switch::role::ending_pods;
+use crate::switch::steps::{self, SwitchKind, SwitchSteps};
+use crate::switch::{Context, confirm_and_execute, facts, prepare_switch};
 
 /// Runs the checks, shows the plan, and executes the steps. Exits with 1 if refused or if a step fails.
 pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending> {

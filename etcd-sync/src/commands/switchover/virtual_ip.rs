@@ -3,12 +3,13 @@
 use anyhow::{Context as _, Result};
 use axum::http::Uri;
 use bytes::Bytes;
-use etcd_sync_planner::procedure::{Liveness, SwitchRefusal};
-use etcd_sync_state::findings::Check;
+use etcd_sync_model::findings::Check;
 
-use crate::executor::procedure::liveness::{probe_members, read_addresses};
-use crate::executor::procedure::{Context, PRIMARY_TIMEOUT};
+use crate::checks::liveness::evidence::Liveness;
+use crate::checks::liveness::{PRIMARY_TIMEOUT, probe_members, read_addresses};
 use crate::output::refuse;
+use crate::switch::Context;
+use crate::switch::plan::SwitchRefusal;
 
 /// The Lease that kube-vip renews through the API server to keep the control plane's address.
 const KUBE_VIP_LEASE: &str = "leases/kube-system/plndr-cp-lock";

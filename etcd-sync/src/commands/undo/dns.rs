@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use anyhow::Context;
-use etcd_sync_planner::dns::list;
-use etcd_sync_state::journal::Run;
-
-use crate::executor::dns::Dns;
-use crate::flags::dns::{DnsChange, DnsConfig};
+use etcd_sync_dns::Dns;
+use etcd_sync_dns::flags::{DnsChange, DnsConfig};
+use etcd_sync_dns::plan::list;
+use etcd_sync_model::journal::Run;
 
 /// The result of pointing the domain back at the old primary.
 pub enum DnsRestore {

@@ -7,9 +7,9 @@ use clap::Args;
 use common_runtime::config::{ConfigError, Environment};
 use common_runtime::flags::{Switch, duration, non_empty_text};
 use etcd_sync_config::environment::operator_name;
+use etcd_sync_dns::flags::{DnsArgs, DnsConfig};
 
 use crate::flags::confirm::ConfirmArgs;
-use crate::flags::dns::{DnsArgs, DnsConfig};
 
 /// `etcd-sync undo`.
 #[derive(Clone, Debug, Args)]

@@ -14,15 +14,15 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::fence::is_primary;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_inspect::changes::{changes_since, is_compacted};
-use etcd_sync_inspect::saved::{SaveOutcome, exceeds_limits, save_for_run, space_for_saving};
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::space::{SpaceEstimate, growth_by};
-use etcd_sync_planner::undo::{ChangeKind, ChangedKey, UndoRefusal, classify_key};
+use etcd_sync_pair::cluster::changes::{changes_since, is_compacted};
+use etcd_sync_pair::cluster::space::{SpaceEstimate, growth_by};
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::saved::write::{SaveOutcome, exceeds_limits, save_for_run, space_for_saving};
 use futures_util::TryStreamExt;
 
-use crate::executor::space;
+use super::plan::{ChangeKind, ChangedKey, UndoRefusal, classify_key};
 use crate::output::refuse;
+use crate::switch::space;
 
 /// This cluster's history since its promotion.
 pub struct HistorySincePromotion<'a> {

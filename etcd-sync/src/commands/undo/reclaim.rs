@@ -9,25 +9,25 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::reclaim::Reclaim;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;
-use etcd_sync_inspect::roles::{FIRST_TIMEOUT, Observation, observe};
-use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::role_change::Committed;
-use etcd_sync_pair::link::snapshot::read_snapshot;
-use etcd_sync_planner::procedure::liveness::{Alive, Liveness, SERVES_NOTHING};
-use etcd_sync_planner::procedure::{Confirmation as Needed, decide};
-use etcd_sync_planner::reclaim::{Plan, ReclaimRefusal};
-use etcd_sync_planner::volumes::Cordons;
-use etcd_sync_state::snapshot::ClusterSnapshot;
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::direction::{FIRST_TIMEOUT, Observation, observe};
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::role_change::Committed;
+use etcd_sync_pair::record::snapshot::read_snapshot;
 
 use super::flags::ReclaimArgs;
+use super::plan::reclaim::{Plan, ReclaimRefusal};
 use super::report::ReclaimReport;
+use crate::checks::liveness::PrimaryProbe;
+use crate::checks::liveness::evidence::{Alive, Liveness, SERVES_NOTHING};
 use crate::commands::change::{self, Change};
-use crate::executor::procedure::liveness::PrimaryProbe;
-use crate::executor::procedure::partition::probe_workloads;
-use crate::executor::role::{BecomePrimary, DemotedPrimary};
-use crate::executor::volumes;
 use crate::flags::confirm::ConfirmArgs;
+use crate::kubernetes::volumes;
+use crate::kubernetes::volumes::plan::Cordons;
 use crate::output::{self, Confirmation, Ending, Outcome, Question, palette, refuse, show};
+use crate::switch::partition::probe_workloads;
+use crate::switch::plan::{Confirmation as Needed, decide};
+use crate::switch::role::{BecomePrimary, DemotedPrimary};
 
 /// Checks that the promoted cluster is down, states the loss, and changes the role after a confirmation. Exits with 3,
 /// because manual tasks remain.

@@ -1,13 +1,13 @@
 //! The reports of `undo`.
 
 use etcd_sync_core::link::role::Promotion;
-use etcd_sync_planner::procedure::ManualTask;
-use etcd_sync_planner::reclaim::Plan;
-use etcd_sync_planner::undo::{ChangedKey, PlanJson, plan_json};
 use serde::Serialize;
 use serde_json::Value;
 
+use super::plan::reclaim::Plan;
+use super::plan::{ChangedKey, PlanJson, plan_json};
 use super::steps::UndoStep;
+use crate::output::task::ManualTask;
 use crate::output::{Report, palette, to_json};
 
 #[derive(Default)]

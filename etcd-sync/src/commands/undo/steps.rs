@@ -7,10 +7,10 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::pods::PodList;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_planner::dns::list;
-use etcd_sync_planner::undo::ChangeKind;
+use etcd_sync_dns::plan::list;
 use serde::Serialize;
 
+use super::plan::ChangeKind;
 use super::{Promoted, Undo, dns};
 
 /// One change that `undo` makes.

@@ -4,9 +4,10 @@ use common_text::{UnixMs, ago, count};
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Checkpoint;
-use etcd_sync_planner::holds::listed;
-use etcd_sync_state::snapshot::ClusterSnapshot;
+use etcd_sync_model::snapshot::ClusterSnapshot;
 use serde::Serialize;
+
+use crate::output::guards::holds::listed;
 
 /// The reason why nothing is removed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -212,9 +213,10 @@ pub struct PlanJson<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use etcd_sync_core::revision::PrimaryRevision;
-    use etcd_sync_state::fixture::checkpoint;
+    use etcd_sync_model::fixture::checkpoint;
+
+    use super::*;
 
     fn plan(role: Role, others: &[&str]) -> Plan {
         Plan {

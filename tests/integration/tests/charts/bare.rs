@@ -6,11 +6,11 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 use common_runtime::config::parse_settings;
+use etcd_sync::tested::{Files, sources};
 use etcd_sync_harness::daemon::{Output, run_command_with};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::Api;
 use etcd_sync_harness::sites::{NAMESPACE, Sites};
-use etcd_sync_planner::config::{Files, sources};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

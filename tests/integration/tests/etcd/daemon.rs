@@ -61,7 +61,7 @@ async fn log_contains_messages_that_scripts_rely_on() -> Result<()> {
 
 /// The metrics that the program's source describes.
 fn described_metrics() -> BTreeSet<&'static str> {
-    let source = include_str!("../../../../etcd-sync/daemon/src/metrics.rs");
+    let source = include_str!("../../../../etcd-sync/crates/daemon/src/metrics.rs");
     let quoted = source.split('"').filter(|text| text.starts_with("etcd_sync_"));
     quoted.filter(|text| text.bytes().all(|byte| byte == b'_' || byte.is_ascii_lowercase())).collect()
 }

@@ -1,12 +1,12 @@
 //! The preflight names what would go wrong in a later switch: conflicts, and the refusals of a failover.
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_compare::conflicts::Kind;
 use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::daemon::{Daemon, Output};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
+use etcd_sync_model::compare::conflicts::Kind;
 use serde_json::{Value, json};
 
 const ZONE: &str = "topology.kubernetes.io/zone";

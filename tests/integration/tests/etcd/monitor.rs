@@ -18,7 +18,7 @@ use etcd_sync_harness::link::{Link, await_ready};
 use etcd_sync_harness::load::{Writer, WriterOptions, load};
 use etcd_sync_harness::soak::rounds;
 use etcd_sync_pair::Side;
-use etcd_sync_pair::link::snapshot::read_snapshot;
+use etcd_sync_pair::record::snapshot::read_snapshot;
 use serde_json::{Value, json};
 
 /// Longest wait for a comparison while members die.

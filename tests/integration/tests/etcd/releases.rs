@@ -1,4 +1,4 @@
-//! Rolling replacement of replicas with different state formats, and trace export. `etcd-sync/compat/tests` tests the
+//! Rolling replacement of replicas with different state formats, and trace export. `etcd-sync/crates/pair/tests` tests the
 //! real releases.
 
 use std::convert::Infallible;

@@ -9,7 +9,7 @@ use etcd_sync_harness::kube::{Api, AuditEvent, ControlPlane};
 use etcd_sync_harness::link::Link;
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::transcript::assert_fits;
-use etcd_sync_state::journal::{Run, State, Step};
+use etcd_sync_model::journal::{Run, State, Step};
 
 use crate::fixture::{COMMAND_TIMEOUT, Fixture, Sites};
 use crate::restart::{self, ES, WARLOCK, await_ready, pods, workload};

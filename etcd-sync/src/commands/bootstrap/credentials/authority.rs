@@ -7,18 +7,17 @@ use anyhow::{Context, Result, bail};
 use aws_lc_rs::digest::{SHA256, digest};
 use common_kube::Cluster;
 use etcd_sync_config::Config;
-use etcd_sync_kube_api::once::{PodOutcome, run_once};
-use etcd_sync_kube_api::secrets::{self, TlsPair};
-use etcd_sync_planner::credentials::{PodSettings, SIGNER, SIGNER_NAMESPACE, signer_pod};
 use futures_util::future::join_all;
 use rcgen::KeyPair;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use zeroize::Zeroizing;
 
-use super::{Identity, NewCredentials, connection};
+use super::once::{PodOutcome, run_once};
+use super::{Identity, NewCredentials, connection, sign};
+use crate::commands::bootstrap::manifests::{PodSettings, SIGNER, SIGNER_NAMESPACE, signer_pod};
 use crate::commands::bootstrap::print_warning;
-use crate::executor::sign;
+use crate::commands::bootstrap::secrets::{self, TlsPair};
 use crate::output::print;
 
 /// How long an etcd may take to accept a certificate.

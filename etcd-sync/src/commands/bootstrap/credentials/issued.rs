@@ -4,13 +4,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use common_kube::Cluster;
-use etcd_sync_kube_api::cert_manager;
-use etcd_sync_kube_api::secrets::{self, TlsPair};
-use etcd_sync_planner::credentials::{SecretNames, cert_manager_objects};
 use serde_json::Value;
 
-use super::put;
+use super::{cert_manager, put};
+use crate::commands::bootstrap::manifests::{SecretNames, cert_manager_objects};
 use crate::commands::bootstrap::print_warning;
+use crate::commands::bootstrap::secrets::{self, TlsPair};
 use crate::output::print;
 
 const ISSUE_TIMEOUT: Duration = Duration::from_secs(90);

@@ -2,7 +2,10 @@
 //! Secrets that users created are used unchanged.
 
 mod authority;
+pub mod cert_manager;
 mod issued;
+pub mod once;
+pub mod sign;
 mod token;
 
 use std::path::PathBuf;
@@ -13,20 +16,18 @@ use common_kube::{Cluster, Error as ClusterError};
 use common_runtime::clock::now_ms;
 use common_text::causes;
 use etcd_sync_config::{Config, Connection, ConnectionFiles, certificates};
-use etcd_sync_kube_api::cert_manager;
-use etcd_sync_kube_api::secrets::{self, StoredSecret, TlsPair, WriteOutcome};
-use etcd_sync_planner::bootstrap::Link;
-use etcd_sync_planner::credentials::{CredentialsError, SIGNER_NAMESPACE, SecretNames, needs_renewal};
-use etcd_sync_planner::procedure::Liveness;
 use rcgen::KeyPair;
 use zeroize::Zeroizing;
 
+use self::cert_manager::is_served;
+use super::manifests::{CredentialsError, SIGNER_NAMESPACE, SecretNames, needs_renewal};
+use super::plan::Link;
+use super::secrets::{self, StoredSecret, TlsPair, WriteOutcome};
+use crate::checks::liveness::evidence::Liveness;
+use crate::checks::liveness::{PRIMARY_TIMEOUT, probe_etcd};
 use crate::commands::bootstrap::flags::BootstrapArgs;
 use crate::commands::bootstrap::print_warning;
-use crate::executor::private_file;
-use crate::executor::procedure::PRIMARY_TIMEOUT;
-use crate::executor::procedure::liveness::probe_etcd;
-use crate::output::{print, refuse};
+use crate::output::{print, private_file, refuse};
 
 /// The PEM credentials of a client of the primary's etcd.
 struct Identity {
@@ -122,7 +123,7 @@ impl PendingCredentials {
         let standby =
             config.api_servers.standby_cluster().await?.context("no API server is configured for this cluster")?;
         if let Some(authority) = &created.authority
-            && cert_manager::is_served(&standby).await?
+            && is_served(&standby).await?
             && issued::issue(&standby, &names, authority).await?
         {
             return Ok(());

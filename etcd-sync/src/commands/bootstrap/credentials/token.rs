@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result};
 use common_runtime::input::{CONFIG_BYTES_MAX, read_bytes};
 use etcd_sync_config::Config;
-use etcd_sync_kube_api::secrets;
 
 use crate::commands::bootstrap::flags::BootstrapArgs;
+use crate::commands::bootstrap::secrets;
 use crate::output::print;
 
 /// The address that `ca.crt` belongs to. For another address, the chart lets the hook fetch the CA again.

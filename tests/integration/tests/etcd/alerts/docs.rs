@@ -42,7 +42,7 @@ async fn metrics_documentation_lists_every_metric_and_alert() -> Result<()> {
     Ok(())
 }
 
-/// Whether a metric is not deprecated. Deprecated ones are listed in etcd-sync/compat/README.md.
+/// Whether a metric is not deprecated. Deprecated ones are listed in etcd-sync/crates/pair/src/compat/README.md.
 fn is_current((_, metric): &(&String, &Metric)) -> bool {
     !metric.help.starts_with("Deprecated")
 }

@@ -5,9 +5,8 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_harness::daemon::run_command;
+use etcd_sync_model::journal::{Loss, State};
 use etcd_sync_pair::Side;
-use etcd_sync_planner::procedure::run_report;
-use etcd_sync_state::journal::{Loss, State};
 
 use super::*;
 
@@ -163,7 +162,7 @@ async fn failover_during_resync_needs_override() -> Result<()> {
     ensure!(!printed.contains("consistent with revision"), "{}", output.stdout);
     let runs = journal(&link).await?;
     let loss: Loss = runs[0].loss.clone().context("the loss is not recorded")?;
-    ensure!(loss.phase == Phase::Resync && !run_report::nothing_lost(&runs[0]), "{:?}", runs[0]);
+    ensure!(loss.phase == Phase::Resync && !runs[0].has_lost_nothing(), "{:?}", runs[0]);
     ensure!(runs[0].accepted.unchecked && runs[0].accepted.checks == ["synchronizer"], "{:?}", runs[0]);
     ensure!(runs[0].state == State::Completed && role(&link.standby, &link).await? == "primary");
 

@@ -5,9 +5,8 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_model::journal::State;
 use etcd_sync_pair::Side;
-use etcd_sync_planner::procedure::run_report;
-use etcd_sync_state::journal::State;
 
 use super::flags::DnsFixture;
 use super::*;
@@ -109,7 +108,7 @@ async fn switchover_to_full_standby_stops_and_resumes() -> Result<()> {
     ensure!(output.is_complete(), "{output:?}");
     ensure!(role(&link.standby, &link).await? == "primary");
     let runs = journal(&link).await?;
-    ensure!(runs.len() == 1 && runs[0].state == State::Completed && run_report::nothing_lost(&runs[0]), "{runs:?}");
+    ensure!(runs.len() == 1 && runs[0].state == State::Completed && runs[0].has_lost_nothing(), "{runs:?}");
     let shown = run(&link, "journal", folder.path(), &[&runs[0].id]).await?;
     ensure!(shown.stdout.contains("interrupted") && shown.stdout.contains("resumed"), "{shown:?}");
     drop(daemon);
@@ -205,7 +204,7 @@ async fn run_stops_without_standby_quorum_and_resumes() -> Result<()> {
     ensure!(output.is_complete(), "{output:?}");
     ensure!(role(&link.standby, &link).await? == "primary");
     let runs = journal(&link).await?;
-    ensure!(runs.len() == 1 && runs[0].state == State::Completed && run_report::nothing_lost(&runs[0]), "{runs:?}");
+    ensure!(runs.len() == 1 && runs[0].state == State::Completed && runs[0].has_lost_nothing(), "{runs:?}");
     drop(daemon);
     Ok(())
 }

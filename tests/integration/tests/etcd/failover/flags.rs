@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::bind::{Bind, Key, Zone};
 use etcd_sync_harness::ports;
-use etcd_sync_state::journal::State;
+use etcd_sync_model::journal::State;
 
 use super::*;
 

@@ -6,8 +6,8 @@ use std::net::Ipv4Addr;
 use anyhow::{Result, ensure};
 use etcd_sync_core::etcd::kv::Event;
 use etcd_sync_harness::bind::{Bind, Key, Zone};
-use etcd_sync_state::journal::Command::{Failover, Switchover};
-use etcd_sync_state::journal::{Command as Procedure, State, StepStatus};
+use etcd_sync_model::journal::Command::{self as Procedure, Failover, Switchover};
+use etcd_sync_model::journal::{State, StepStatus};
 
 use super::kill_point::{KillPoint, KillableSwitch};
 use super::*;

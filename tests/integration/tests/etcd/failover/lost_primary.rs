@@ -4,8 +4,8 @@ use anyhow::{Result, ensure};
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_harness::link::config_keys;
 use etcd_sync_harness::ports;
+use etcd_sync_model::journal::{Loss, State};
 use etcd_sync_pair::Side;
-use etcd_sync_state::journal::{Loss, State};
 
 use super::*;
 

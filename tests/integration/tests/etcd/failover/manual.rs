@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use etcd_sync_harness::docs::{page, run_block};
-use etcd_sync_state::journal::State;
+use etcd_sync_model::journal::State;
 
 use super::*;
 

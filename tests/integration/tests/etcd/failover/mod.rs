@@ -47,7 +47,7 @@ use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_harness::transcript::assert_fits;
-use etcd_sync_state::journal::{Run, Step};
+use etcd_sync_model::journal::{Run, Step};
 use serde_json::Value;
 
 /// Two equal clusters, with some data, and the daemon between them.

@@ -4,8 +4,8 @@ use anyhow::{Result, ensure};
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::run_command_with;
+use etcd_sync_model::journal::State;
 use etcd_sync_pair::Side;
-use etcd_sync_state::journal::State;
 
 use super::*;
 

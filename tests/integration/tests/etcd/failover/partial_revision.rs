@@ -9,9 +9,9 @@ use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_harness::daemon::run_command;
+use etcd_sync_model::journal::{Loss, State};
+use etcd_sync_model::saved::{DecodedLine, Decoder};
 use etcd_sync_pair::Side;
-use etcd_sync_state::journal::{Loss, State};
-use etcd_sync_state::saved::{DecodedLine, Decoder};
 use serde_json::Value;
 
 use super::copying::{LimitedUser, await_write_denied};

@@ -5,7 +5,7 @@ use common_text::UnixMs;
 use etcd_sync_core::link::reclaim::{RECLAIM, Reclaim};
 use etcd_sync_harness::docs::{arguments, commands, page};
 use etcd_sync_harness::etcd::Cluster;
-use etcd_sync_state::journal::State;
+use etcd_sync_model::journal::State;
 
 use super::*;
 

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use anyhow::{Result, ensure};
 use etcd_sync_harness::certs::Certs;
 use etcd_sync_harness::terminal::Terminal;
+use etcd_sync_model::journal::State;
 use etcd_sync_pair::Side;
-use etcd_sync_state::journal::State;
 
 use super::*;
 

@@ -6,8 +6,8 @@ use anyhow::{Result, ensure};
 use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::link::{await_ready, config_keys};
 use etcd_sync_harness::load::{Writer, WriterOptions};
+use etcd_sync_model::journal::{State, Step};
 use etcd_sync_pair::Side;
-use etcd_sync_state::journal::{State, Step};
 
 use super::*;
 

@@ -2,9 +2,9 @@
 
 use anyhow::{Result, ensure};
 use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_model::journal::State;
 use etcd_sync_pair::Side;
-use etcd_sync_pair::link::saved::all_saved;
-use etcd_sync_state::journal::State;
+use etcd_sync_pair::saved::all_saved;
 
 use super::*;
 

@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use etcd_sync_core::link::state::ROLE_STANDBY;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::link::await_ready;
-use etcd_sync_state::verdict::CheckRecord;
+use etcd_sync_model::verdict::CheckRecord;
 use serde_json::json;
 
 use super::*;

@@ -2,11 +2,11 @@
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
+use etcd_sync::tested::{PruneResult, deletion_txn};
 use etcd_sync_core::link::state::{ROLE_PRIMARY, ROLE_STANDBY};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
 use etcd_sync_harness::terminal::Terminal;
-use etcd_sync_planner::prune::{PruneResult, deletion_txn};
 
 use super::{SECRET, link, standby_contents};
 

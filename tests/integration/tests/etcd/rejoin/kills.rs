@@ -2,8 +2,6 @@
 
 use std::time::Instant;
 
-use etcd_sync_planner::procedure::run_report;
-
 use super::*;
 
 /// Sends SIGKILL at each stage in turn, and resumes the run.
@@ -58,7 +56,6 @@ async fn rejoin_killed_at_any_stage_loses_no_values() -> Result<()> {
     let run = only_run(&link).await?;
     ensure!(run.state == State::Completed && run.attempts.len() >= 3, "{run:?}");
     let outcomes = step_outcomes(&run);
-    println!("{:#}", serde_json::json!(run_report::json(&run)));
     let role = outcomes.iter().position(|one| *one == (Step::TakeRole, "done")).context("the role was taken")?;
     let before =
         outcomes[..role].iter().all(|(step, _)| [Step::FindDivergence, Step::Save, Step::TakeRole].contains(step));

@@ -33,9 +33,9 @@ use etcd_sync_harness::load::load;
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::saved_keys::read_saved_entries;
 use etcd_sync_harness::{data, tools};
+use etcd_sync_model::journal::{Command as Procedure, Outcome, Run, State, Step};
+use etcd_sync_model::role_change::RoleChange;
 use etcd_sync_pair::Side;
-use etcd_sync_state::journal::{Command as Procedure, Outcome, Run, State, Step};
-use etcd_sync_state::role_change::RoleChange;
 use nix::sys::signal::Signal;
 use serde_json::Value;
 

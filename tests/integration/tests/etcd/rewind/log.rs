@@ -14,7 +14,7 @@ use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::delete_all;
 use etcd_sync_harness::load::load;
 use etcd_sync_pair::Side;
-use etcd_sync_pair::link::undo_log::recorder_at;
+use etcd_sync_pair::undo_log::recorder_at;
 
 use super::*;
 

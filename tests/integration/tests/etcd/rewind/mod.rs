@@ -15,7 +15,7 @@ use etcd_sync_harness::daemon::{Daemon, Output, run_command, run_command_with};
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
-use etcd_sync_pair::link::undo_log::UNSTORED_REVISIONS_MAX;
+use etcd_sync_pair::undo_log::UNSTORED_REVISIONS_MAX;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 use serde_json::{Value, json};
 

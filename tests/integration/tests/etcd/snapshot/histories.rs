@@ -5,7 +5,7 @@ use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_harness::data::Random;
 use etcd_sync_harness::soak;
 use etcd_sync_harness::tools::EtcdVersion;
-use etcd_sync_snapshot_file::{Checksum, Snapshot};
+use etcd_sync_snapshot::file::{Checksum, Snapshot};
 
 use super::*;
 

@@ -6,7 +6,7 @@ use etcd_sync_core::etcd::kv::Event;
 use etcd_sync_harness::link::registry;
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::tools;
-use etcd_sync_state::journal::Command;
+use etcd_sync_model::journal::Command;
 
 use super::*;
 use crate::waiting::{claim, names, put, volume};

@@ -13,7 +13,7 @@ use etcd_sync_harness::compare::dump;
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::link::await_ready;
 use etcd_sync_harness::saved_keys::read_saved_entries;
-use etcd_sync_state::journal::State;
+use etcd_sync_model::journal::State;
 
 use super::*;
 

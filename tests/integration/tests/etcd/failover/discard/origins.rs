@@ -1,7 +1,7 @@
 //! Promotions of other origins: a switchover, unfinished runs, and a cluster with two links.
 
 use common_text::UnixMs;
-use etcd_sync_state::journal::{Command, Details, Outcome};
+use etcd_sync_model::journal::{Command, Details, Outcome};
 use serde_json::json;
 
 use super::*;

@@ -9,7 +9,7 @@ use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
 use etcd_sync_harness::terminal::Terminal;
-use etcd_sync_state::journal::{Outcome, Step, StepStatus};
+use etcd_sync_model::journal::{Outcome, Step, StepStatus};
 use tempfile::TempDir;
 
 use crate::failover::{command, journal, role};

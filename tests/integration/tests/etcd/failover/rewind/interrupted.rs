@@ -9,8 +9,8 @@ use etcd_sync_harness::load::load;
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::relay::{Relay, RelayOptions};
 use etcd_sync_harness::tools;
+use etcd_sync_model::journal::{REWIND_STEPS, State};
 use etcd_sync_pair::Side;
-use etcd_sync_state::journal::{REWIND_STEPS, State};
 
 use super::super::kill_point::{KillPoint, KillableSwitch};
 use super::*;

@@ -1,0 +1,432 @@
+//! Approval requests and approvals. Both are stored in the standby's etcd, so they survive restarts and leader changes.
+//! An approval is used once, for its request.
+
+mod evidence;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use bytes::Bytes;
+use common_text::UnixMs;
+use serde::{Deserialize, Serialize};
+
+use crate::etcd::cluster_id::ClusterId;
+
+pub use self::evidence::{BrakeTrigger, Evidence};
+use super::history::RaftMark;
+use super::state::BadRecord;
+use crate::object::object_key::ObjectKey;
+use crate::scope::Scope;
+
+pub const APPROVAL_TTL_MS: u64 = 60 * 60 * 1_000;
+
+/// Maximum number of groups. Further keys are counted in one unnamed group.
+pub const GROUPS_MAX: usize = 2_000;
+
+/// Maximum number of keys that a request names.
+pub const FIRST_KEYS_MAX: usize = 20;
+
+/// The kind of incident that needs an approval.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Topic {
+    /// The primary's cluster ID differs from the recorded one.
+    OtherPrimary,
+    /// The primary's history differs from the synchronized one.
+    OtherHistory,
+    /// The standby's own etcd was restored from a backup.
+    StandbyRestored,
+    /// The primary has no key in scope.
+    EmptyPrimary,
+    /// A copy would delete, or overwrite with older data, more than the limit. In a first sync, every replaced value counts.
+    Deletions,
+    /// The primary's history is unverified, and a copy would remove more than the standby can save.
+    Unproved,
+    /// A mass deletion on the primary engaged the brake.
+    Brake,
+}
+
+/// Wildcard for the namespace of a group. It is not a valid namespace name.
+pub const ALL_NAMESPACES: &str = "*";
+
+/// Objects of one resource in one namespace.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Group {
+    /// The resource with its API group, such as `deployments` or `widgets.example.com`; empty for keys of another form.
+    pub resource: String,
+    /// Empty for cluster-scoped objects. An approval may use [`ALL_NAMESPACES`].
+    pub namespace: String,
+}
+
+impl Group {
+    /// The group of a key in scope.
+    pub fn of(scope: &Scope, key: &[u8]) -> Self {
+        let parsed = scope.split(key).and_then(|(_, relative)| ObjectKey::parse(relative));
+        parsed.map_or_else(Group::default, |object| Group {
+            resource: object.resource_name(),
+            namespace: object.namespace.map(str::to_owned).unwrap_or_default(),
+        })
+    }
+}
+
+/// Formats as `deployments in team-a`.
+impl fmt::Display for Group {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (&self.resource[..], &self.namespace[..]) {
+            ("", _) => f.write_str("other keys"),
+            (resource, "") => f.write_str(resource),
+            (resource, namespace) => write!(f, "{resource} in {namespace}"),
+        }
+    }
+}
+
+/// The keys that the standby would lose.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Losses {
+    /// Keys that would be deleted.
+    pub deletions: u64,
+    /// Keys that would be overwritten with older data.
+    pub overwrites: u64,
+    /// Keys by group, deletions and overwrites together.
+    #[serde(with = "pairs")]
+    pub groups: BTreeMap<Group, u64>,
+    /// The first affected keys, escaped for display.
+    pub first: Vec<String>,
+}
+
+impl Losses {
+    pub fn count(&self) -> u64 {
+        self.deletions + self.overwrites
+    }
+
+    pub fn add_deletion(&mut self, scope: &Scope, key: &[u8]) {
+        self.deletions += 1;
+        self.add(scope, key);
+    }
+
+    /// Counts a key that would be overwritten with older data.
+    pub fn add_overwrite(&mut self, scope: &Scope, key: &[u8]) {
+        self.overwrites += 1;
+        self.add(scope, key);
+    }
+
+    pub fn add_all(&mut self, other: &Losses) {
+        self.deletions += other.deletions;
+        self.overwrites += other.overwrites;
+        other.groups.iter().for_each(|(group, &keys)| self.add_to(group.clone(), keys));
+        let room = FIRST_KEYS_MAX.saturating_sub(self.first.len());
+        self.first.extend(other.first.iter().take(room).cloned());
+    }
+
+    fn add(&mut self, scope: &Scope, key: &[u8]) {
+        self.add_to(Group::of(scope, key), 1);
+        if self.first.len() < FIRST_KEYS_MAX {
+            self.first.push(crate::etcd::kv::printable(key));
+        }
+    }
+
+    fn add_to(&mut self, mut group: Group, keys: u64) {
+        if self.groups.len() >= GROUPS_MAX && !self.groups.contains_key(&group) {
+            group = Group::default();
+        }
+        *self.groups.entry(group).or_default() += keys;
+    }
+
+    /// Describes the largest groups and the first keys.
+    pub fn summary(&self) -> String {
+        const GROUPS_SHOWN: usize = 5;
+        const KEYS_SHOWN: usize = 5;
+        let mut groups: Vec<(&Group, &u64)> = self.groups.iter().collect();
+        groups.sort_by_key(|(_, keys)| std::cmp::Reverse(**keys));
+        let shown = groups.iter().take(GROUPS_SHOWN).map(|(group, keys)| format!("{keys} {group}"));
+        let mut text = shown.collect::<Vec<_>>().join(", ");
+        if groups.len() > GROUPS_SHOWN {
+            text += &format!(" and {}", common_text::count((groups.len() - GROUPS_SHOWN) as u64, "more group"));
+        }
+        let first: Vec<&str> = self.first.iter().take(KEYS_SHOWN).map(String::as_str).collect();
+        if first.is_empty() { text } else { format!("{text}; first keys: {}", first.join(", ")) }
+    }
+}
+
+/// Serializes the groups as a list, because JSON object keys must be strings.
+mod pairs {
+    use std::collections::BTreeMap;
+
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::Group;
+
+    #[derive(Serialize, Deserialize)]
+    struct Row {
+        #[serde(flatten)]
+        group: Group,
+        keys: u64,
+    }
+
+    pub fn serialize<S: Serializer>(groups: &BTreeMap<Group, u64>, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(groups.iter().map(|(group, &keys)| Row { group: group.clone(), keys }))
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<Group, u64>, D::Error> {
+        let rows = Vec::<Row>::deserialize(deserializer)?;
+        Ok(rows.into_iter().map(|row| (row.group, row.keys)).collect())
+    }
+}
+
+/// A paused leader's request for an approval.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ApprovalRequest {
+    pub format: u32,
+    pub topic: Topic,
+    #[serde(flatten, with = "evidence")]
+    pub evidence: Evidence,
+    /// The primary's cluster id, as found.
+    pub primary: ClusterId,
+    /// The expected losses, if the leader has counted them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub losses: Option<Losses>,
+    /// Time of the request.
+    pub asked_ms: UnixMs,
+    /// The replica that made the request.
+    pub holder: String,
+}
+
+impl ApprovalRequest {
+    pub const FORMAT: u32 = 1;
+
+    /// Encodes the request. `etcd_sync_pair::compat::approvals` adapts the result for earlier releases.
+    pub fn encode(&self) -> Bytes {
+        serde_json::to_vec(self).expect("it has only plain fields").into()
+    }
+
+    pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
+        BadRecord::decode("pending approval", Self::FORMAT, value)
+    }
+}
+
+/// The operator's permission to continue replication.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Approval {
+    pub format: u32,
+    pub topic: Topic,
+    /// Copied from the request. An approval of the brake or of a different history needs an exact match.
+    #[serde(flatten, with = "evidence")]
+    pub evidence: Evidence,
+    /// The primary's cluster id.
+    pub primary: ClusterId,
+    /// The primary's Raft position at the time of the approval. A later restore invalidates the approval.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub primary_raft: Option<RaftMark>,
+    /// The groups in which deletions are approved. Their number is not limited, because a namespace is deleted in
+    /// batches, and more deletions can follow the approval.
+    pub groups: Vec<Group>,
+    /// The deletion guard also allows a copy that removes at most this many keys, in any groups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub losses_max: Option<u64>,
+    /// The link continues with a resync, so that the changes that engaged the brake are never applied.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub resync: bool,
+    /// Approvals that this one replaced and that are still valid. A session may need several approvals before it can
+    /// start.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier: Vec<EarlierApproval>,
+    /// Time of the approval.
+    pub given_ms: UnixMs,
+    /// The user, replica or flag that approved.
+    pub by: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct EarlierApproval {
+    pub topic: Topic,
+    #[serde(flatten, with = "evidence")]
+    pub evidence: Evidence,
+}
+
+impl Approval {
+    pub const FORMAT: u32 = 1;
+
+    /// Encodes the approval. `etcd_sync_pair::compat::approvals` adapts the result for earlier releases.
+    pub fn encode(&self) -> Bytes {
+        serde_json::to_vec(self).expect("it has only plain fields").into()
+    }
+
+    pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
+        BadRecord::decode("approval", Self::FORMAT, value)
+    }
+
+    /// Whether the approval is for this primary and has not expired. A clock that is behind does not invalidate it.
+    pub fn is_valid(&self, primary: ClusterId, now_ms: UnixMs) -> bool {
+        self.primary == primary && now_ms < self.given_ms + APPROVAL_TTL_MS
+    }
+
+    /// The approved evidence for a topic, including that of earlier approvals.
+    pub fn evidence_on(&self, topic: Topic) -> impl Iterator<Item = &Evidence> {
+        let own = std::iter::once((self.topic, &self.evidence));
+        let earlier = self.earlier.iter().map(|approved| (approved.topic, &approved.evidence));
+        own.chain(earlier).filter(move |(approved, _)| *approved == topic).map(|(_, evidence)| evidence)
+    }
+
+    /// Whether exactly this evidence was approved.
+    pub fn matches(&self, topic: Topic, evidence: &Evidence) -> bool {
+        self.evidence_on(topic).any(|approved| approved == evidence)
+    }
+
+    /// Whether the approval is for this request, and has not expired.
+    pub fn approves(&self, request: &ApprovalRequest, now_ms: UnixMs) -> bool {
+        self.is_valid(request.primary, now_ms)
+            && self.evidence_on(request.topic).any(|approved| approved.is_same_incident(&request.evidence))
+    }
+
+    /// Whether the loss of a key is covered.
+    pub fn covers(&self, scope: &Scope, key: &[u8]) -> bool {
+        let group = Group::of(scope, key);
+        let is_covered = |covered: &Group| {
+            covered.resource == group.resource
+                && (covered.namespace == group.namespace || covered.namespace == ALL_NAMESPACES)
+        };
+        self.groups.iter().any(is_covered)
+    }
+}
+
+/// Whether two requests are for the same incident. Their replica, time and counted losses may differ.
+pub fn is_same_request(one: &ApprovalRequest, other: &ApprovalRequest) -> bool {
+    // The primary's Raft position advances with every write. A second restore is still noticed, because the approval
+    // has the position at which its losses were counted.
+    let has_same_evidence = match (&one.evidence, &other.evidence) {
+        (Evidence::PrimaryRaft { .. }, Evidence::PrimaryRaft { .. }) => true,
+        (one, other) => one.is_same_incident(other),
+    };
+    one.topic == other.topic && has_same_evidence && one.primary == other.primary
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::link::history::Contradiction;
+    use crate::scope::ScopeConfig;
+
+    fn scope() -> Scope {
+        Scope::new(&ScopeConfig::default()).unwrap()
+    }
+
+    #[test]
+    fn request_without_evidence_data_decodes_to_its_text() {
+        let stored = br#"{"format":1,"topic":"brake","evidence":"old","primary":"c1","askedMs":1,"holder":"h"}"#;
+        assert_eq!(ApprovalRequest::decode(stored).unwrap().evidence, Evidence::Unrecognized { text: "old".into() });
+    }
+
+    #[test]
+    fn restored_standby_stays_approved_while_its_raft_log_grows() {
+        let request = |index: u64, from: &str| ApprovalRequest {
+            format: ApprovalRequest::FORMAT,
+            topic: Topic::StandbyRestored,
+            evidence: Evidence::StandbyRaft {
+                contradiction: Contradiction::IndexBack { now: index, seen: 649 },
+                from: from.into(),
+            },
+            primary: ClusterId(0xc1),
+            losses: None,
+            asked_ms: UnixMs(1),
+            holder: "h".into(),
+        };
+        let approval = Approval {
+            format: Approval::FORMAT,
+            losses_max: None,
+            resync: false,
+            topic: Topic::StandbyRestored,
+            evidence: request(8, "2026-01-02T00:00:00Z").evidence,
+            primary: ClusterId(0xc1),
+            primary_raft: None,
+            groups: vec![],
+            earlier: vec![],
+            given_ms: UnixMs(1),
+            by: "me".into(),
+        };
+        assert!(approval.approves(&request(13, "2026-01-02T00:00:00Z"), UnixMs(2)));
+        assert!(!approval.approves(&request(8, "2026-01-01T00:00:00Z"), UnixMs(2)));
+    }
+
+    #[test]
+    fn keys_are_grouped_by_resource_and_namespace() {
+        let group = |key: &str| {
+            let Group { resource, namespace } = Group::of(&scope(), key.as_bytes());
+            (resource, namespace)
+        };
+        let pair = |resource: &str, namespace: &str| (resource.to_owned(), namespace.to_owned());
+        assert_eq!(group("/registry/configmaps/apps/a"), pair("configmaps", "apps"));
+        assert_eq!(group("/registry/namespaces/apps"), pair("namespaces", ""));
+        assert_eq!(group("/registry/example.com/widgets/apps/a"), pair("widgets.example.com", "apps"));
+        assert_eq!(group("/elsewhere"), pair("", ""));
+    }
+
+    #[test]
+    fn approval_round_trips_and_covers_only_its_groups() {
+        let mut losses = Losses::default();
+        losses.add_deletion(&scope(), b"/registry/configmaps/apps/a");
+        losses.add_overwrite(&scope(), b"/registry/configmaps/apps/b");
+        let request = ApprovalRequest {
+            format: ApprovalRequest::FORMAT,
+            topic: Topic::Deletions,
+            evidence: Evidence::DeletionLimit,
+            primary: ClusterId(0xc1),
+            losses: Some(losses.clone()),
+            asked_ms: UnixMs(1),
+            holder: "h".into(),
+        };
+        assert_eq!(ApprovalRequest::decode(&request.encode()), Ok(request));
+        let approval = Approval {
+            format: Approval::FORMAT,
+            losses_max: None,
+            resync: false,
+            topic: Topic::Deletions,
+            evidence: Evidence::DeletionLimit,
+            primary: ClusterId(0xc1),
+            primary_raft: None,
+            groups: losses.groups.into_keys().collect(),
+            earlier: vec![],
+            given_ms: UnixMs(1),
+            by: "me".into(),
+        };
+        assert_eq!(Approval::decode(&approval.encode()), Ok(approval.clone()));
+        assert!(approval.covers(&scope(), b"/registry/configmaps/apps/c"));
+        assert!(!approval.covers(&scope(), b"/registry/configmaps/other/c"));
+        let group = Group { resource: "configmaps".into(), namespace: ALL_NAMESPACES.into() };
+        let broad_approval = Approval { groups: vec![group], ..approval.clone() };
+        assert!(broad_approval.covers(&scope(), b"/registry/configmaps/other/c"));
+        assert!(!broad_approval.covers(&scope(), b"/registry/secrets/other/c"));
+        assert!(
+            approval.is_valid(ClusterId(0xc1), UnixMs(APPROVAL_TTL_MS))
+                && !approval.is_valid(ClusterId(0xc2), UnixMs(2))
+        );
+        assert!(!approval.is_valid(ClusterId(0xc1), UnixMs(1 + APPROVAL_TTL_MS)));
+    }
+
+    #[test]
+    fn approval_includes_the_evidence_of_earlier_approvals() {
+        let other = Evidence::OtherCluster { recorded: ClusterId(0xc0), found: ClusterId(0xc1) };
+        let mut approval = Approval {
+            format: Approval::FORMAT,
+            losses_max: None,
+            resync: false,
+            topic: Topic::EmptyPrimary,
+            evidence: Evidence::EmptyPrimary,
+            primary: ClusterId(0xc1),
+            primary_raft: None,
+            groups: vec![],
+            earlier: vec![EarlierApproval { topic: Topic::OtherPrimary, evidence: other.clone() }],
+            given_ms: UnixMs(1),
+            by: "me".into(),
+        };
+        assert_eq!(Approval::decode(&approval.encode()), Ok(approval.clone()));
+        assert_eq!(approval.evidence_on(Topic::EmptyPrimary).collect::<Vec<_>>(), [&Evidence::EmptyPrimary]);
+        assert_eq!(approval.evidence_on(Topic::OtherPrimary).collect::<Vec<_>>(), [&other]);
+        assert_eq!(approval.evidence_on(Topic::OtherHistory).count(), 0);
+        approval.earlier.clear();
+        assert!(!String::from_utf8_lossy(&approval.encode()).contains("earlier"));
+    }
+}

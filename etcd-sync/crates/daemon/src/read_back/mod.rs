@@ -1,0 +1,171 @@
+//! Lists all copied objects through the standby's API server, after each copy and each key rotation. One unreadable
+//! value makes a whole resource fail, which could otherwise stay unnoticed until a switch.
+
+mod listing;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use common_etcd::Etcd;
+use etcd_sync_config::ApiServers;
+use etcd_sync_core::etcd::request::{Op, Txn};
+use etcd_sync_core::link::fence::Fence;
+use etcd_sync_core::link::read_back::{ReadBack, Unreadable};
+use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_model::findings::read_back::{REMEDY, unasked};
+use tokio::time::{Instant, sleep};
+use tracing::{debug, error, info, warn};
+
+use self::listing::Lister;
+use super::health::Health;
+
+/// Polling interval for the end of the copy and for new encryption keys.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Delay before a failed check is repeated.
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The time that the first value with a new key gets to reach the standby.
+const NEW_KEY_DELAY: Duration = Duration::from_secs(5);
+
+/// Runs the check during one session.
+pub(super) struct Reader {
+    pub standby: Etcd,
+    pub fence: Fence,
+    pub scope: Arc<Scope>,
+    pub api_servers: ApiServers,
+    pub keyring: Arc<Keyring>,
+    pub health: Arc<Health>,
+}
+
+impl Reader {
+    /// Waits until the session streams, then checks until everything is readable. Repeats for each new encryption key.
+    pub async fn run(self, begins_with_copy: bool) {
+        if begins_with_copy {
+            // The copy invalidates the stored result.
+            self.write(Op::Delete { key: self.fence.keys.read_back.clone() }).await;
+            self.health.set_unreadable(None);
+        }
+        while self.health.snapshot().phase != Some(Phase::Streaming) || self.health.snapshot().paused.is_some() {
+            sleep(POLL_INTERVAL).await;
+        }
+        let mut previous = self.stored_result().await;
+        // Plain etcd data has no API server to check.
+        if previous.is_none() && self.lister().directories().await.is_ok_and(|written| written.is_empty()) {
+            return;
+        }
+        let mut servers_read_at = Instant::now();
+        loop {
+            let keys = self.keys();
+            if let Some(passed) = previous.as_ref().filter(|previous| previous.has_passed(&keys)) {
+                self.health.set_unreadable(Some(0));
+                sleep(POLL_INTERVAL).await;
+                if servers_read_at.elapsed() < RETRY_INTERVAL {
+                    continue;
+                }
+                servers_read_at = Instant::now();
+                // A node that was down may return with an earlier configuration.
+                let pending = self.lister().pending_servers(&passed.passed_servers).await;
+                if pending.is_ok_and(|pending| pending.is_empty()) && passed.unasked_servers.is_empty() {
+                    continue;
+                }
+            } else if previous.as_ref().is_some_and(|previous| previous.has_passed(&previous.keys)) {
+                sleep(NEW_KEY_DELAY).await;
+            }
+            let found = self.check(previous.as_ref(), keys).await;
+            if self.api_servers.standby.is_none() && self.api_servers.standby_kubeconfig.is_none() {
+                return;
+            }
+            if !found.has_passed(&found.keys) {
+                sleep(RETRY_INTERVAL).await;
+            }
+            previous = Some(found);
+        }
+    }
+
+    /// Reads the stored result, and retries until the standby answers. Without it, an inconclusive check would erase
+    /// the resources that an earlier one found unreadable.
+    async fn stored_result(&self) -> Option<ReadBack> {
+        loop {
+            match self.standby.get(&self.fence.keys.read_back).await {
+                Ok((stored, _)) => return serde_json::from_slice(&stored?.value).ok(),
+                Err(error) => tracing::debug!(%error, "cannot read the result of the last read-back check"),
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Checks once, and logs and stores a changed result. `keys` are the encryption keys of the values copied so far.
+    async fn check(&self, previous: Option<&ReadBack>, keys: BTreeSet<String>) -> ReadBack {
+        let listed = match self.api_servers.standby_cluster().await {
+            Ok(Some(cluster)) => {
+                self.lister().list(&cluster, previous.filter(|previous| keys.is_subset(&previous.keys))).await
+            }
+            Ok(None) => Err("no API server of the standby is known: set --standby-api-server".to_owned()),
+            Err(error) => Err(error.to_string()),
+        };
+        let mut found =
+            listed.unwrap_or_else(|why| ReadBack { not_asked: Some(why), ..previous.cloned().unwrap_or_default() });
+        if found.not_asked.is_none() {
+            found.keys = previous.map(|previous| previous.keys.clone()).unwrap_or_default();
+            found.keys.extend(keys);
+        }
+        log_changes(&found, previous);
+        let is_known = found.not_asked.is_none() || !found.unreadable.is_empty();
+        self.health.set_unreadable(is_known.then_some(found.unreadable.len() as u64));
+        let is_new = |previous: &ReadBack| {
+            ReadBack { at_ms: previous.at_ms, objects: previous.objects, ..found.clone() } != *previous
+        };
+        if previous.is_none_or(is_new) {
+            let value = serde_json::to_vec(&found).unwrap_or_default().into();
+            self.write(Op::Put { key: self.fence.keys.read_back.clone(), value, lease: 0 }).await;
+        }
+        found
+    }
+
+    fn lister(&self) -> Lister<'_> {
+        Lister { standby: &self.standby, scope: &self.scope, keyring: &self.keyring }
+    }
+
+    fn keys(&self) -> BTreeSet<String> {
+        self.keyring.used().iter().map(ToString::to_string).collect()
+    }
+
+    /// Writes only if this replica is still the leader and the cluster is still a standby.
+    async fn write(&self, change: Op) {
+        let compares = self.fence.leads_standby();
+        if let Err(error) = self.standby.txn(Txn { compares, success: vec![change], failure: vec![] }).await {
+            debug!(%error, "cannot record the result of the read check on the standby's API server");
+        }
+    }
+}
+
+/// Logs the differences from the previous result.
+fn log_changes(found: &ReadBack, previous: Option<&ReadBack>) {
+    let was_logged = |kind: &Unreadable| previous.is_some_and(|previous| previous.unreadable.contains(kind));
+    for kind in found.unreadable.iter().filter(|kind| !was_logged(kind)) {
+        error!(
+            resource = kind.resource,
+            why = kind.why,
+            servers = (!kind.servers.is_empty()).then(|| kind.servers.join(",")),
+            "the standby's API server cannot read this resource: {REMEDY}"
+        );
+    }
+    match &found.not_asked {
+        Some(why) if previous.is_none_or(|previous| previous.not_asked.as_ref() != Some(why)) => {
+            info!(why, "could not check whether the standby's API server can read the copied objects");
+        }
+        None if !found.unasked_servers.is_empty()
+            && previous.is_none_or(|previous| previous.unasked_servers != found.unasked_servers) =>
+        {
+            warn!("{}", unasked(found).unwrap_or_default());
+        }
+        None if found.unreadable.is_empty() && found.unasked_servers.is_empty() => {
+            info!(objects = found.objects, "the standby's API server can read everything that was copied");
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,120 @@
+//! Writes repairs to the standby while no session runs.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use anyhow::{Context, Result};
+use bytes::Bytes;
+use common_runtime::clock::now_ms;
+use etcd_sync_core::link::fence::ensure_standby;
+use etcd_sync_core::link::foreign::{self, Damage};
+use etcd_sync_model::damage::{Damaged, repair_txn};
+use etcd_sync_model::recovery::families::Item;
+use etcd_sync_model::recovery::reverted::{partition_by_backup_capacity, record_edits_txn};
+use etcd_sync_pair::cluster::space::SpaceGuard;
+use etcd_sync_pair::damage::History;
+use etcd_sync_pair::saved::write::SavedStore;
+use etcd_sync_pair::write_back::{Fence, Outcome, Sent, Write, Writer};
+
+/// Repairs keys, and saves each edit in the transaction that reverts it. Edits that cannot be saved are left in place,
+/// recorded and returned. A key that has changed since it was read is skipped.
+pub async fn repair_keys(
+    history: &History<'_>,
+    store: &mut SavedStore,
+    space: Option<&SpaceGuard<'_>>,
+    damaged: Vec<Damaged>,
+) -> Result<Vec<Damaged>> {
+    if damaged.iter().any(|one| one.edit.is_some()) {
+        store.refresh(history.standby, history.keys).await?;
+    }
+    let (admitted, mut left) = partition_by_backup_capacity(store.values(), damaged);
+    left.extend(write(history, space, &admitted).await?);
+    let entry = |one: &Damaged| (one.before.key.clone(), Some(Damage { unsaved: true, ..damage(history, one) }));
+    record(history, &left.iter().map(entry).collect::<Vec<_>>()).await?;
+    Ok(left)
+}
+
+/// Builds the ledger entry for a newly damaged key.
+pub(super) fn damage(history: &History<'_>, one: &Damaged) -> Damage {
+    let keyring = &history.encryption.keyring;
+    let manager =
+        one.edit.as_ref().and_then(|edit| foreign::changing_manager(keyring, &one.before.key, &one.before.value, edit));
+    Damage { touch: one.damage_kind, since_ms: now_ms(), times: 0, contested: false, manager, unsaved: false }
+}
+
+/// Writes entries of the ledger of edited keys.
+pub(super) async fn record(history: &History<'_>, mut entries: &[(Bytes, Option<Damage>)]) -> Result<()> {
+    while !entries.is_empty() {
+        let (_, outcome) = history.standby.txn_batch(&mut entries, |batch| record_edits_txn(history.keys, batch)).await;
+        outcome.context("the edits that stay in place cannot be recorded")?;
+    }
+    Ok(())
+}
+
+/// Writes the earlier values. Returns the edits that the standby refuses to save because of their size.
+async fn write(history: &History<'_>, space: Option<&SpaceGuard<'_>>, damaged: &[Damaged]) -> Result<Vec<Damaged>> {
+    let History { standby, scope, encryption, .. } = *history;
+    let items: Vec<Item> = damaged.iter().map(|one| Item::new(scope, &encryption.keyring, &one.before)).collect();
+    let fence = Repair { history, damaged, skipped: Mutex::default() };
+    let writer = Writer { etcd: standby, scope, items: &items, fence: &fence, space };
+    writer.write(&Vec::from_iter(0..items.len())).await.context("some keys were not repaired")?;
+    let skipped = fence.skipped();
+    Ok(skipped.iter().filter(|(_, why)| **why == Skip::TooLarge).map(|(&index, _)| damaged[index].clone()).collect())
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Skip {
+    Changed,
+    TooLarge,
+}
+
+struct Repair<'a> {
+    history: &'a History<'a>,
+    damaged: &'a [Damaged],
+    skipped: Mutex<BTreeMap<usize, Skip>>,
+}
+
+impl Repair<'_> {
+    fn skipped(&self) -> MutexGuard<'_, BTreeMap<usize, Skip>> {
+        self.skipped.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Fence for Repair<'_> {
+    async fn prepare(&self, batch: &[usize]) -> Result<Vec<Write>> {
+        let write = |&index: &usize| {
+            let Damaged { before, current_revision, .. } = &self.damaged[index];
+            Write {
+                index,
+                key: before.key.clone(),
+                value: before.value.clone(),
+                expected: Some(current_revision.get()),
+            }
+        };
+        Ok(batch.iter().filter(|index| !self.skipped().contains_key(index)).map(write).collect())
+    }
+
+    async fn send<'a>(&self, writes: &mut &'a [Write]) -> Sent<'a> {
+        let History { standby, keys, scope, .. } = self.history;
+        let txn = |some: &[Write]| {
+            repair_txn(keys, scope.profiles(), &Vec::from_iter(some.iter().map(|write| &self.damaged[write.index])))
+        };
+        standby.txn_batch(writes, txn).await
+    }
+
+    async fn ensure_intact(&self) -> Result<()> {
+        let role = self.history.standby.get(&self.history.keys.role).await?.0;
+        Ok(ensure_standby(role.as_ref().map(|role| &role.value[..]))?)
+    }
+
+    fn record(&self, index: usize, outcome: Outcome) {
+        if let Outcome::Changed(_) = outcome {
+            self.skipped().insert(index, Skip::Changed);
+        }
+    }
+
+    fn skips_too_large(&self, index: usize) -> bool {
+        self.skipped().insert(index, Skip::TooLarge);
+        self.damaged[index].edit.is_some()
+    }
+}

@@ -1,0 +1,301 @@
+//! Prepares and runs one session of a leader.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use common_etcd::Error;
+use common_etcd::election::Leadership;
+use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::link::addresses::PrimaryAddresses;
+use etcd_sync_core::link::fence::{Fence, other_role};
+use etcd_sync_core::link::format;
+use etcd_sync_core::link::passive::Guards;
+use etcd_sync_core::link::pause_reason::PauseReason;
+use etcd_sync_core::link::paused::Pause;
+use etcd_sync_core::link::side::Sides;
+use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::scope::pods::{PodRules, RUN_NAMESPACES_MAX};
+use etcd_sync_pair::api_server::standby_served_versions;
+use etcd_sync_pair::cluster::workload_clusters;
+use etcd_sync_pair::copy::overwrites;
+use etcd_sync_pair::copy::skew::SkewReader;
+use etcd_sync_pair::copy::start::gather;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::site_names;
+use etcd_sync_session::{Ended, Overwrites, Session, SessionRefusal, Start, decide_start};
+use etcd_sync_undo_log::LogKeys;
+use futures_util::future::try_join;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use tracing::info;
+
+use super::addresses::follow_members;
+use super::condition::ConditionKey;
+use super::drive::{Driver, Outcome};
+use super::holds::Upcoming;
+use super::leased_keys::record_leased_keys;
+use super::probes::treats_kubernetes_as_plain_keys;
+use super::read_back::Reader;
+use super::repair::{InheritedWatch, Repair};
+use super::time::clocks;
+use super::upgrade::upgrade_record;
+use super::{Daemon, RETRY_FIRST, direction, role};
+
+impl Daemon {
+    /// Runs a session. Returns its outcome and the phase that it reached.
+    pub(super) async fn session(
+        &mut self,
+        leadership: &Leadership,
+        fence: &Fence,
+        force_copy: bool,
+        repair: &mut JoinSet<()>,
+    ) -> (Outcome, Option<Phase>) {
+        let session = match self.begin(leadership, fence, force_copy).await {
+            Ok(begun) => begun,
+            // Counting overwrites can take as long as a copy, so use a copy's retry interval.
+            Err(
+                outcome @ Outcome::Ended(Ended::Refused(
+                    SessionRefusal::Overwrites { .. } | SessionRefusal::LeasedKeys { .. },
+                )),
+            ) => {
+                return (outcome, Some(Phase::FirstSync));
+            }
+            Err(outcome) => return (outcome, None),
+        };
+        repair.shutdown().await;
+        self.health.begin_session();
+        let driver = Driver {
+            pair: &self.pair(),
+            leadership,
+            health: &self.health,
+            skew: &self.skew_reader(),
+            api_servers: &self.api_servers,
+            encryption_config: self.encryption_config.as_deref(),
+            condition: ConditionKey { standby: &self.standby, fence, holder: &self.run.holder },
+            notes: &self.notes,
+            quota: &self.quota,
+            undo_feed: self.session.undo_log.then_some(&self.undo_feed),
+        };
+        let reader = Reader {
+            standby: self.standby.clone(),
+            fence: fence.clone(),
+            scope: Arc::new(session.scope().clone()),
+            api_servers: self.api_servers.clone(),
+            keyring: Arc::clone(&self.encryption.keyring),
+            health: Arc::clone(&self.health),
+        };
+        // These tasks stop with the session.
+        let mut tasks = JoinSet::new();
+        tasks.spawn(reader.run(session.checkpoint().phase != Phase::Streaming));
+        let Pair { primary, standby, .. } = self.pair();
+        tasks.spawn(record_leased_keys(self.pair(), fence.clone(), Arc::clone(&self.scope)));
+        tasks.spawn(follow_members(primary, standby, fence.clone(), self.primary_addresses()));
+        let (outcome, phase, carried, inherited) = driver.run(session, &mut self.stop).await;
+        self.carry_over = carried;
+        if inherited.is_some() {
+            // Do not wait for the next session to fail, because that takes long if the primary is silent.
+            self.spawn_repair(repair, inherited, 2 * RETRY_FIRST);
+        }
+        (outcome, Some(phase))
+    }
+
+    /// Starts the repair task after `delay`. It stops when a session begins or the leadership ends.
+    pub(super) fn spawn_repair(&self, tasks: &mut JoinSet<()>, inherited: Option<InheritedWatch>, delay: Duration) {
+        let Pair { primary, standby, keys } = self.pair();
+        let repair = Repair {
+            primary,
+            standby,
+            keys,
+            scope: Arc::clone(&self.scope),
+            encryption: self.encryption.clone(),
+            quota: self.quota.clone(),
+        };
+        tasks.spawn(async move {
+            sleep(delay).await;
+            repair.run(inherited).await;
+        });
+    }
+
+    /// Reads both clusters, and starts a session if their state allows it.
+    async fn begin(&mut self, leadership: &Leadership, fence: &Fence, force_copy: bool) -> Result<Session, Outcome> {
+        // A client pins the first cluster ID that it sees. Use a new one, because the primary may have been rebuilt at
+        // the same address.
+        let primary = self.primary.renewed().map_err(Outcome::Failed)?;
+        self.primary = primary.clone();
+        self.renew_encryption().map_err(|error| Outcome::Paused(PauseReason::EncryptionConfig, error.to_string()))?;
+        self.renew_hold_keys(fence);
+        self.consume_accept_flags().await.map_err(Outcome::Failed)?;
+        upgrade_record(&self.standby, fence, &self.scope).await?;
+        // Check the role first, so that a promotion is detected even if the primary is down.
+        let get = |key| self.standby.get(key);
+        let head_key = LogKeys::new(&self.keys).head;
+        let (role, served, election, undo_head) =
+            tokio::join!(get(&self.keys.role), get(&self.keys.served), get(&fence.leader_key), get(&head_key));
+        match (role, served) {
+            (Ok((Some(role), _)), _) => {
+                if let Some(found) = other_role(Some(&role.value)) {
+                    return Err(Outcome::Ended(Ended::Refused(SessionRefusal::Promoted { found })));
+                }
+            }
+            (_, Ok((Some(mark), _))) => {
+                return Err(Outcome::Ended(Ended::Refused(SessionRefusal::ServedUsers { key: printable(&mark.key) })));
+            }
+            (_, Err(error)) => return Err(Outcome::Failed(error)),
+            _ => {}
+        }
+        // Check the election key here. A promotion deletes the key but not its lease, so an idle session would never
+        // notice that the leadership is lost.
+        if matches!(election, Ok((None, _))) {
+            return Err(Outcome::LeadershipLost);
+        }
+        if let Some((reason, why)) = self.quota.poll(&self.standby).await {
+            return Err(Outcome::Paused(reason, why));
+        }
+        let mut stop = self.stop.clone();
+        let sides = Sides { primary: &primary, standby: &self.standby };
+        let backlog_min = self.session.backlog_min;
+        let facts = gather(sides, &self.scope, fence.clone(), force_copy, &self.carry_over, backlog_min, clocks());
+        // A new link begins with a copy, so run its preflight concurrently to save round trips.
+        let early_preflight = async {
+            let is_new = self.standby.get(&self.keys.checkpoint).await?.0.is_none();
+            Ok(if is_new { self.run_preflight_checks(true).await.ok() } else { None })
+        };
+        let (mut start, read) = tokio::select! {
+            () = stop.requested() => return Err(Outcome::Stopped),
+            () = leadership.lost() => return Err(Outcome::LeadershipLost),
+            gathered = try_join(facts, early_preflight) => gathered.map_err(Outcome::Failed)?,
+        };
+        self.carry_over.primary_reading = start.history.primary.reading;
+        let recorded = start.checkpoint.as_deref().and_then(|value| Checkpoint::decode(value).ok());
+        if recorded.is_none() {
+            start.guards = initial_guards(start.guards, self.run.state_format);
+        }
+        let guards = start.guards.clone();
+        let pair = self.pair();
+        let read_platform = workload_clusters::read_pair(&pair, &self.scope, &self.encryption);
+        start.platform = tokio::select! {
+            () = stop.requested() => return Err(Outcome::Stopped),
+            objects = read_platform => objects.map_err(Outcome::Failed)?,
+        };
+        if self.is_reversed {
+            direction::check_reversed(&start)?;
+        }
+        // Fall back to the last known versions, because an API server is unavailable during its upgrade.
+        start.skew.served = self.served_versions.clone();
+        if self.session.accept_undecryptable {
+            start.skew.paused.0.retain(|_, pause| !matches!(pause, Pause::Unreadable { .. }));
+        }
+        let renewed = async {
+            self.skew_reader().recheck_pauses(&start.skew, standby_served_versions(&self.api_servers).await).await
+        };
+        start.skew = tokio::select! {
+            () = stop.requested() => return Err(Outcome::Stopped),
+            renewed = renewed => renewed.map_err(Outcome::Failed)?,
+        };
+        self.served_versions = start.skew.served.clone();
+        self.primary_cluster = start.primary_cluster;
+        start.overwrites = tokio::select! {
+            () = stop.requested() => return Err(Outcome::Stopped),
+            () = leadership.lost() => return Err(Outcome::LeadershipLost),
+            counted = self.count_overwrites(&start) => counted.map_err(Outcome::Failed)?,
+        };
+        let no_role = start.role.is_none();
+        let first = start.checkpoint.is_none();
+        let is_log_stored = undo_head.map_err(Outcome::Failed)?.0.is_some();
+        self.session.undo_log = self.has_undo_log(&start, is_log_stored).await.map_err(Outcome::Failed)?;
+        self.session.range_stream = primary.has_range_stream();
+        let session = Session::begin(self.session.clone(), Arc::clone(&self.scope), start)
+            .map_err(|refusal| Outcome::Ended(Ended::Refused(refusal)))?;
+        // A resuming session passed the preflight before its copy. Repeat it only if an API server has since begun to
+        // use either etcd.
+        if session.checkpoint().phase != Phase::Streaming
+            || treats_kubernetes_as_plain_keys(&self.pair(), &self.scope).await.map_err(Outcome::Failed)?
+        {
+            tokio::select! {
+                () = stop.requested() => return Err(Outcome::Stopped),
+                () = leadership.lost() => return Err(Outcome::LeadershipLost),
+                passed = self.preflight(read, first) => passed?,
+            }
+        }
+        if guards.pods.limited_to().is_some_and(|patterns| patterns.len() > RUN_NAMESPACES_MAX) {
+            let why = format!(
+                "the standby has pods of its own in more than {RUN_NAMESPACES_MAX} synchronized namespaces. Check that it \
+                 serves no users, and name the namespaces that must run with --run-namespace"
+            );
+            return Err(Outcome::Paused(PauseReason::PodsRunning, why));
+        }
+        let clusters = Sides { primary: &primary, standby: &self.standby };
+        let names = site_names::for_leader(&self.site_names, clusters, &self.keys, self.primary_connection.endpoints());
+        self.site_names = Box::pin(names).await.map_err(Outcome::Failed)?;
+        let addresses = self.primary_addresses();
+        tokio::select! {
+            () = stop.requested() => return Err(Outcome::Stopped),
+            () = leadership.lost() => return Err(Outcome::LeadershipLost),
+            taken = role::record_role_and_scope(&primary, &self.standby, fence, &self.scope, &addresses, no_role) => taken?,
+        }
+        if self.session.undo_log && !is_log_stored {
+            self.create_undo_log(fence).await.map_err(Outcome::Failed)?;
+        }
+        let phase = session.checkpoint().phase;
+        if phase != Phase::Streaming {
+            self.require_gate().await?;
+        }
+        let upcoming = Upcoming { guards, recorded: recorded.as_ref().map(Guards::of), phase };
+        tokio::select! {
+            () = stop.requested() => Err(Outcome::Stopped),
+            () = leadership.lost() => Err(Outcome::LeadershipLost),
+            prepared = Box::pin(self.prepare_guards(fence, &upcoming)) => prepared.map(|()| session),
+        }
+    }
+
+    /// Counts the values that a first sync would replace. This runs before the role key is written, so that a cluster
+    /// that was configured as the standby by mistake does not become one.
+    async fn count_overwrites(&self, start: &Start) -> Result<Overwrites, Error> {
+        if decide_start(start, &self.scope.fingerprint()).is_err() {
+            return Ok(Overwrites::default());
+        }
+        let counted = overwrites::count(&self.pair(), &self.scope, &self.encryption, start).await?;
+        let replaced = counted.replaced.keys;
+        let installer_objects = counted.installer_objects.keys;
+        if replaced + installer_objects > 0 {
+            info!(replaced, installer_objects, "counted the standby's values that the first sync would replace");
+        }
+        Ok(counted)
+    }
+
+    /// The configured addresses, without the members.
+    fn primary_addresses(&self) -> PrimaryAddresses {
+        PrimaryAddresses {
+            format: PrimaryAddresses::FORMAT,
+            primary: self.primary_cluster,
+            endpoints: self.primary_connection.endpoints().to_vec(),
+            api_server: self.api_servers.primary.as_ref().map(|server| server.url.clone()),
+            proxy: self.primary_connection.proxy().map(|proxy| proxy.url.to_string()),
+            members: Vec::new(),
+            is_balanced: false,
+            earlier: Vec::new(),
+            primary_name: self.site_names.primary.clone(),
+            standby_name: self.site_names.standby.clone(),
+        }
+    }
+
+    /// The clients of the last session.
+    pub(super) fn pair(&self) -> Pair {
+        Pair { primary: self.primary.clone(), standby: self.standby.clone(), keys: self.keys.clone() }
+    }
+
+    fn skew_reader(&self) -> SkewReader {
+        let scope = Arc::clone(&self.scope);
+        let encryption = self.encryption.clone();
+        SkewReader { pair: self.pair(), scope, encryption }
+    }
+}
+
+/// The guards of a new link, without those that `--state-format` rules out.
+fn initial_guards(wanted: Guards, state_format: u32) -> Guards {
+    match state_format {
+        ..format::HOLDS => Guards::default(),
+        format::HOLDS if wanted.pods.has_block() => Guards { pods: PodRules::default(), ..wanted },
+        _ => wanted,
+    }
+}

@@ -1,0 +1,19 @@
+//! Journaled runs: their steps, their records, and the rules for resuming an interrupted run.
+
+pub mod account;
+pub mod loss_report;
+mod outcome;
+mod plan;
+mod position;
+pub mod position_text;
+pub mod redact;
+mod run;
+mod step;
+mod volume_pods;
+
+pub use self::outcome::{Details, LateWrites, Outcome, Place, StepStatus};
+pub use self::plan::{Action, PlannedStep, Replanned, RewindTarget, SkipReason};
+pub use self::position::Loss;
+pub use self::run::{AcceptedRisks, Attempt, OutagePeriod, Run, State, StepRecord};
+pub use self::step::{Command, REWIND_STEPS, Step};
+pub use self::volume_pods::{Pod, PodOwner, VolumePods};

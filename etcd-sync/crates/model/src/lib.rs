@@ -1,0 +1,19 @@
+//! The state of a pair, its differences, and the rules of recovery. Code belongs here if it has no I/O, clock or async,
+//! and the daemon or the monitor needs it as well as a command. The record of replication is in
+//! [`etcd_sync_core::link`], and the plan of a single command is in that command's folder.
+
+pub mod compare;
+pub mod damage;
+pub mod direction;
+pub mod fact;
+pub mod findings;
+pub mod fixture;
+pub mod hook_record;
+pub mod journal;
+pub mod recovery;
+pub mod rewind;
+pub mod role_change;
+pub mod saved;
+pub mod situation;
+pub mod snapshot;
+pub mod verdict;

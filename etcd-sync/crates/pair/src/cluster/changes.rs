@@ -1,0 +1,162 @@
+//! Finds the keys that have changed in a cluster since a revision.
+
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
+use bytes::Bytes;
+use common_etcd::{Error, Etcd, WatchError, WatchMessage};
+use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
+use etcd_sync_core::scope::Scope;
+
+use super::history_size;
+use super::listing::Listing;
+
+/// The longest wait for a cluster's history.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A change of a key that is replicated. Keys with a lease are not.
+#[derive(Clone, Copy, Debug)]
+pub struct KeyChange<'a> {
+    /// A slice of a response, so copy it before keeping it long.
+    pub key: &'a Bytes,
+    pub is_deletion: bool,
+    /// For a deletion that a comparison has found, this is the later of the two revisions.
+    pub revision: Revision,
+}
+
+/// Passes the changes after a revision to `each`, until that breaks.
+///
+/// A short history is watched. Otherwise the keys at that revision are compared with the present ones, which gives only
+/// the last change of each key, and none of a key that was created and deleted.
+///
+/// # Errors
+/// The cluster cannot be read, or has compacted that revision (see [`is_compacted`]).
+pub async fn changes_since(
+    etcd: &Etcd,
+    scope: &Scope,
+    revision: Revision,
+    each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
+) -> Result<()> {
+    changes_in_ranges(etcd, scope, scope.ranges(), revision, each).await
+}
+
+/// Like [`changes_since`], but watches `ranges`. If the cluster's newest revision changed a key in `ranges`, the
+/// function returns without waiting for a progress notification.
+pub async fn changes_in_ranges(
+    etcd: &Etcd,
+    scope: &Scope,
+    ranges: &[KeyRange],
+    revision: Revision,
+    each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
+) -> Result<()> {
+    let head = head(etcd).await?;
+    if history_size::is_short(etcd, head - revision, None).await {
+        watch_in_time(etcd, scope, ranges, revision, head, each).await
+    } else {
+        Ok(Box::pin(compare(etcd, scope, revision, head, each)).await?)
+    }
+}
+
+/// Like [`changes_in_ranges`], but always watches. Use it only for a revision that was current seconds ago, or on a
+/// cluster that serves no users.
+pub async fn recent_changes(
+    etcd: &Etcd,
+    scope: &Scope,
+    ranges: &[KeyRange],
+    revision: Revision,
+    each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
+) -> Result<()> {
+    watch_in_time(etcd, scope, ranges, revision, head(etcd).await?, each).await
+}
+
+/// Whether an error of [`changes_since`] means that the cluster has compacted the revision.
+pub fn is_compacted(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(WatchError::Compacted { .. }))
+        || matches!(error.downcast_ref(), Some(Error::Compacted { .. }))
+}
+
+async fn head(etcd: &Etcd) -> Result<Revision> {
+    Ok(etcd.identity().await.with_context(|| format!("the {} cannot be read", etcd.labels().cluster))?.revision)
+}
+
+async fn watch_in_time(
+    etcd: &Etcd,
+    scope: &Scope,
+    ranges: &[KeyRange],
+    after: Revision,
+    head: Revision,
+    each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
+) -> Result<()> {
+    if head <= after {
+        return Ok(());
+    }
+    match tokio::time::timeout(TIMEOUT, watch(etcd, scope, ranges, after, head, each)).await {
+        Ok(watched) => Ok(watched?),
+        Err(_) => bail!("the {} did not deliver its last changes within {TIMEOUT:?}", etcd.labels().cluster),
+    }
+}
+
+async fn watch(
+    etcd: &Etcd,
+    scope: &Scope,
+    ranges: &[KeyRange],
+    after: Revision,
+    head: Revision,
+    mut each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
+) -> Result<(), WatchError> {
+    let mut watch = etcd.watch_ranges_with_previous(ranges, after + 1).await?;
+    loop {
+        let (events, previous, is_complete) = match watch.next().await? {
+            WatchMessage::Progress { revision } if revision >= head => return Ok(()),
+            WatchMessage::Progress { .. } => continue,
+            WatchMessage::Events { events, previous, complete } => (events, previous, complete),
+        };
+        for (index, event) in events.iter().enumerate().filter(|(_, event)| scope.in_scope(event.key())) {
+            let previous = previous.get(index).and_then(Option::as_ref);
+            let is_replicated = match event {
+                Event::Put(kv) => kv.lease == 0 || previous.is_some_and(|previous| previous.lease == 0),
+                // The previous value is missing only after a compaction.
+                Event::Delete { .. } => previous.is_none_or(|previous| previous.lease == 0),
+            };
+            let is_deletion = matches!(event, Event::Delete { .. });
+            let change = KeyChange { key: event.key(), is_deletion, revision: event.revision() };
+            if is_replicated && each(change).is_break() {
+                return Ok(());
+            }
+        }
+        if is_complete && events.last().is_some_and(|event| event.revision() >= head) {
+            return Ok(());
+        }
+    }
+}
+
+async fn compare(
+    etcd: &Etcd,
+    scope: &Scope,
+    after: Revision,
+    head: Revision,
+    mut each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
+) -> Result<(), Error> {
+    // Revision 0 would mean the newest one. No key has revision 1.
+    let mut earlier = Listing::new(etcd, scope, after.max(1));
+    let mut present = Listing::new(etcd, scope, head);
+    let (mut old, mut new) = tokio::try_join!(earlier.next(), present.next())?;
+    while let Some(key) = old.iter().chain(&new).map(|kv| &kv.key).min().cloned() {
+        let before = old.take_if(|kv| kv.key == key);
+        let now = new.take_if(|kv| kv.key == key);
+        let is_replicated = before.iter().chain(&now).any(|kv: &KeyValue| kv.lease == 0);
+        let revision = now.as_ref().map_or(head, |kv| kv.mod_revision);
+        let change = KeyChange { key: &key, is_deletion: now.is_none(), revision };
+        if is_replicated && revision > after && each(change).is_break() {
+            break;
+        }
+        if before.is_some() {
+            old = earlier.next().await?;
+        }
+        if now.is_some() {
+            new = present.next().await?;
+        }
+    }
+    Ok(())
+}

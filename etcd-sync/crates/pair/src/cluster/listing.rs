@@ -1,0 +1,74 @@
+//! Lists the keys in scope at one revision. Unlike a watch, these reads do not block the writes of other clients.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use common_etcd::{Error, Etcd, Pages};
+use etcd_sync_config::reads::pace::{ReadCost, ReadThrottle};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
+use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::scope::Scope;
+
+const KEYS_PAGE: i64 = 5_000;
+
+/// The most keys that [`leased_keys`] returns.
+const LEASED_KEYS_MAX: usize = 10_000;
+
+/// The keys whose names are in scope, in ascending order and without their values.
+pub struct Listing<'a> {
+    etcd: &'a Etcd,
+    /// `None` lists every key of the ranges.
+    scope: Option<&'a Scope>,
+    revision: Revision,
+    ranges: VecDeque<KeyRange>,
+    pages: Option<Pages<'a>>,
+    unread: VecDeque<KeyValue>,
+}
+
+impl<'a> Listing<'a> {
+    pub fn new(etcd: &'a Etcd, scope: &'a Scope, revision: Revision) -> Self {
+        let bulk = scope.bulk_out_of_scope();
+        let ranges = scope.ranges().iter().flat_map(|range| range.without(&bulk)).collect();
+        Listing::of_ranges(etcd, Some(scope), ranges, revision)
+    }
+
+    fn of_ranges(etcd: &'a Etcd, scope: Option<&'a Scope>, mut ranges: Vec<KeyRange>, revision: Revision) -> Self {
+        ranges.sort_by(|one, other| one.start.cmp(&other.start));
+        Listing { etcd, scope, revision, ranges: ranges.into(), pages: None, unread: VecDeque::new() }
+    }
+
+    /// Returns the next key, or `None` at the end. It is a slice of its page, so copy it before keeping it long.
+    pub async fn next(&mut self) -> Result<Option<KeyValue>, Error> {
+        loop {
+            if let Some(kv) = self.unread.pop_front() {
+                return Ok(Some(kv));
+            }
+            if let Some(pages) = &mut self.pages
+                && let Some(page) = pages.next().await?
+            {
+                ReadThrottle::shared().charge(ReadCost::local(&page.kvs)).await;
+                let is_listed = |kv: &KeyValue| self.scope.is_none_or(|scope| scope.in_scope(&kv.key));
+                self.unread.extend(page.kvs.into_iter().filter(is_listed));
+                continue;
+            }
+            let Some(range) = self.ranges.pop_front() else { return Ok(None) };
+            let request = ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision: self.revision };
+            self.pages = Some(self.etcd.pages(request));
+        }
+    }
+}
+
+/// Lists the keys in some ranges that have a lease now, except those that `scope` excludes from its own ranges.
+pub async fn leased_keys(etcd: &Etcd, scope: &Scope, ranges: Vec<KeyRange>) -> Result<Vec<Bytes>, Error> {
+    let is_excluded = |key: &[u8]| scope.ranges().iter().any(|range| range.contains(key)) && !scope.in_scope(key);
+    let mut listing = Listing::of_ranges(etcd, None, ranges, 0);
+    let mut leased = Vec::new();
+    while leased.len() < LEASED_KEYS_MAX
+        && let Some(kv) = listing.next().await?
+    {
+        if kv.lease != 0 && !is_excluded(&kv.key) {
+            leased.push(Bytes::copy_from_slice(&kv.key));
+        }
+    }
+    Ok(leased)
+}

@@ -1,0 +1,14 @@
+//! Reads of one cluster's data, history and space. They do not depend on its role.
+
+pub mod api_servers;
+pub mod changes;
+pub mod directories;
+pub mod headroom;
+pub mod history_size;
+pub mod listing;
+pub mod platform;
+pub mod prefixes;
+pub mod reconnect;
+pub mod sample;
+pub mod space;
+pub mod workload_clusters;

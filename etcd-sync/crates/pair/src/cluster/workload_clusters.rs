@@ -1,0 +1,47 @@
+//! Reads the [platform's objects](etcd_sync_core::scope::platform), to tell which belong to workload clusters.
+
+use common_etcd::{Error, Etcd};
+use common_kms::Encryption;
+use etcd_sync_core::etcd::kv::KeyRange;
+use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::platform::{PlatformObject, PlatformObjects};
+
+use crate::pair::Pair;
+
+/// The objects in one request.
+const PAGE: i64 = 200;
+
+/// Reads the primary's objects, and the keys that the standby keeps for itself. Sends no request without
+/// `--workload-clusters`.
+pub async fn read_pair(pair: &Pair, scope: &Scope, encryption: &Encryption) -> Result<PlatformObjects, Error> {
+    let primary = Box::pin(read_cluster(&pair.primary, scope, encryption)).await?;
+    Ok(primary.beside(&Box::pin(read_cluster(&pair.standby, scope, encryption)).await?))
+}
+
+/// Reads one cluster's objects. Sends no request without `--workload-clusters`.
+pub async fn read_cluster(etcd: &Etcd, scope: &Scope, encryption: &Encryption) -> Result<PlatformObjects, Error> {
+    if !scope.copies_workload_clusters() {
+        return Ok(PlatformObjects::default());
+    }
+    let ranges = [scope.cluster_api_ranges(), scope.platform_secret_ranges()].concat();
+    Ok(PlatformObjects::new(read_ranges(etcd, scope, encryption, ranges).await?))
+}
+
+/// Reads the platform's objects in `ranges`.
+pub async fn read_ranges(
+    etcd: &Etcd,
+    scope: &Scope,
+    encryption: &Encryption,
+    ranges: Vec<KeyRange>,
+) -> Result<Vec<PlatformObject>, Error> {
+    let mut objects = Vec::new();
+    for range in ranges {
+        let mut pages = etcd.pages(ReadRange { range, limit: PAGE, keys_only: false, revision: 0 });
+        while let Some(page) = pages.next().await? {
+            encryption.unwrap_keys(&page.kvs).await;
+            objects.extend(page.kvs.iter().filter_map(|kv| PlatformObject::read(scope, &encryption.keyring, kv)));
+        }
+    }
+    Ok(objects)
+}

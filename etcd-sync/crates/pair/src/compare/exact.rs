@@ -1,0 +1,353 @@
+//! The exact comparison over both clusters.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use common_etcd::Error;
+use common_kms::Encryption;
+use etcd_sync_config::reads::pace::ReadThrottle;
+use etcd_sync_core::link::drift::Drift;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::walk::{Chunk, Walk, WalkOptions};
+use etcd_sync_model::compare::check::{
+    Basis, ComparedAt, Comparison, Difference, IncrementalComparison, KeyComparison, LISTED_KEYS_MAX, Report, Suspect,
+};
+
+use super::classify::{KeyClassifier, KeyMetadata};
+use super::follow_error::{FollowError, inconclusive_if};
+use super::page_boundaries::PageBoundaries;
+use super::primary_changes::PrimaryChanges;
+use super::revision_pair::RevisionPair;
+use crate::pair::Pair;
+use crate::record::snapshot::read_snapshot;
+
+pub use super::check_error::CheckError;
+
+/// Maximum number of differences that are verified. Any others are only counted.
+const SUSPECTS_MAX: usize = LISTED_KEYS_MAX;
+
+/// Maximum number of differing, waiting or filtered keys that an incremental comparison tracks.
+pub const TRACKED_KEYS_MAX: usize = 30_000;
+
+pub struct CompareOptions<'a> {
+    pub scope: &'a Scope,
+    /// The keys that decrypt encrypted values.
+    pub encryption: &'a Encryption,
+    /// Compare values too.
+    pub deep: bool,
+    /// The time limit, which the caller enforces. Differences that are unverified shortly before it are only counted.
+    pub limit: Duration,
+    /// How long to wait for a comparable pair of revisions.
+    pub checkpoint_wait: Duration,
+    /// The read rate limit, if it is not [`ReadThrottle::shared`].
+    pub pace: Option<ReadThrottle<'a>>,
+    /// Receives the number of scanned keys of the primary, and the estimated total.
+    pub progress: &'a (dyn Fn(u64, u64) + Sync),
+}
+
+/// The state after a full comparison, from which a [`Follower`](super::follow::Follower) continues.
+pub struct Baseline {
+    pub incremental: IncrementalComparison,
+    pub revisions: RevisionPair,
+    pub metadata: KeyMetadata,
+    /// Whether all values were compared.
+    pub deep: bool,
+}
+
+impl Baseline {
+    /// The revision after which a follower must read the primary's history.
+    pub fn primary_revision(&self) -> PrimaryRevision {
+        self.revisions.primary
+    }
+}
+
+/// One comparison under way.
+struct ComparisonRun<'a> {
+    pair: &'a Pair,
+    options: &'a CompareOptions<'a>,
+    mismatched: &'a BTreeSet<Bytes>,
+    inspect: &'a (dyn Fn(&Chunk) + Sync),
+    /// When to stop checking differences.
+    check_until: Instant,
+    metadata: KeyMetadata,
+    revisions: RevisionPair,
+    revision_pairs: u32,
+    /// The primary's changes, if nothing replicates them.
+    primary_changes: Option<PrimaryChanges>,
+    /// There were too many suspected differences, so some are counted without verification.
+    has_overflowed: bool,
+}
+
+/// A suspected difference, and the number of the revision pair at which it was seen (0: never seen).
+type SeenSuspect = (Suspect, u32);
+
+impl Pair {
+    /// Compares the keys in scope at matching revisions (see [`Basis`]). Each difference is read again with its values,
+    /// because the content may put an object out of scope, and because the comparison may have moved to later
+    /// revisions.
+    pub async fn compare(&self, options: &CompareOptions<'_>) -> Result<Report, CheckError> {
+        Ok(self.compare_with_baseline(options, &mut PageBoundaries::default(), &BTreeSet::new()).await?.0)
+    }
+
+    /// Like [`Pair::compare`], and also returns a baseline for incremental comparisons. That requires a streaming
+    /// synchronizer and a single revision pair.
+    ///
+    /// `boundaries` comes from the previous comparison, and is updated. The values of the `mismatched` keys are always
+    /// compared.
+    pub async fn compare_with_baseline(
+        &self,
+        options: &CompareOptions<'_>,
+        boundaries: &mut PageBoundaries,
+        mismatched: &BTreeSet<Bytes>,
+    ) -> Result<(Report, Result<Baseline, FollowError>), CheckError> {
+        // Boxed, because an unoptimized build copies this large future on the stack of every caller.
+        Box::pin(self.compare_and_inspect(options, boundaries, mismatched, &|_| {})).await
+    }
+
+    /// Like [`Pair::compare_with_baseline`], and passes each chunk to `inspect` in key order. If the comparison restarts,
+    /// so do the chunks.
+    pub async fn compare_and_inspect(
+        &self,
+        options: &CompareOptions<'_>,
+        boundaries: &mut PageBoundaries,
+        mismatched: &BTreeSet<Bytes>,
+        inspect: &(dyn Fn(&Chunk) + Sync),
+    ) -> Result<(Report, Result<Baseline, FollowError>), CheckError> {
+        let began = Instant::now();
+        let check_until = began + options.limit * 3 / 4;
+        loop {
+            let (mut revisions, metadata) = self.choose_revisions(options).await?;
+            let mut primary_changes = None;
+            if revisions.basis == Basis::Head {
+                primary_changes = Box::pin(PrimaryChanges::watch(&self.primary, options.scope)).await;
+                // Read the revision again after the watch has started, so that the watch sees every later change.
+                revisions.head = PrimaryRevision(self.primary.identity().await?.revision);
+                revisions.primary = revisions.head;
+            }
+            let mut run = ComparisonRun {
+                pair: self,
+                options,
+                mismatched,
+                inspect,
+                check_until,
+                metadata,
+                revisions,
+                revision_pairs: 1,
+                primary_changes,
+                has_overflowed: false,
+            };
+            let mut incremental = IncrementalComparison::default();
+            let Some(comparison) = Box::pin(run.compare(&mut incremental, boundaries)).await? else { continue };
+            if run.is_stale().await? {
+                continue;
+            }
+            let ComparisonRun { revisions, revision_pairs: moments, metadata, .. } = run;
+            let report = comparison
+                .report(ComparedAt { revision_pairs: moments, ..revisions.compared_at(metadata.changed, began) });
+            let is_complete = report.unproved == 0 && incremental.tracked_keys().len() < TRACKED_KEYS_MAX;
+            let base = inconclusive_if(revisions.basis != Basis::Checkpoint, "no synchronizer was streaming")
+                .and(if moments > 1 { Err(FollowError::Interrupted) } else { Ok(()) })
+                .and(inconclusive_if(!is_complete, "too many keys differ, wait or are filtered"))
+                .map(|()| Baseline { incremental, revisions, metadata, deep: options.deep });
+            return Ok((report, base));
+        }
+    }
+
+    /// Chooses a revision pair and reads the standby's ledgers for it. Retries after a compaction.
+    async fn choose_revisions(&self, options: &CompareOptions<'_>) -> Result<(RevisionPair, KeyMetadata), CheckError> {
+        loop {
+            let revisions = self.comparable_revisions(options.scope, options.checkpoint_wait).await?;
+            match KeyMetadata::read(self, options.scope, &revisions).await {
+                Err(Error::Compacted { .. }) => {}
+                metadata => return Ok((revisions, metadata?)),
+            }
+        }
+    }
+}
+
+impl ComparisonRun<'_> {
+    /// Scans both clusters and verifies the differences. Returns `None` if the comparison must restart.
+    async fn compare(
+        &mut self,
+        incremental: &mut IncrementalComparison,
+        boundaries: &mut PageBoundaries,
+    ) -> Result<Option<Comparison>, CheckError> {
+        let CompareOptions { scope, deep, pace, progress, .. } = *self.options;
+        let mut comparison = Comparison::new(deep);
+        let keys_only = !deep;
+        let mut found = PageBoundaries::default();
+        let mut walk = Walk::new(
+            &boundaries.split(scope.ranges(), keys_only),
+            WalkOptions {
+                keys_only,
+                lead_revision: self.revisions.primary.get(),
+                follow_revision: self.revisions.standby.get(),
+                prefetch: true,
+                ..WalkOptions::new(Comparison::LEAD)
+            },
+        );
+        let mut suspects: Vec<SeenSuspect> = Vec::new();
+        loop {
+            comparison.applied_until(self.revisions.applied);
+            let each = |chunk: Chunk, (done, total)| {
+                (self.inspect)(&chunk);
+                found.add(&chunk.lead);
+                incremental.chunk(scope, &chunk, &self.metadata.waiting);
+                let orphans = self.metadata.namespaces.orphans(scope, &chunk.follow);
+                for suspect in comparison
+                    .chunk(chunk, scope, |kv| self.metadata.is_local(&self.revisions, kv), &self.metadata.waiting)
+                    .into_iter()
+                    .chain(orphans)
+                {
+                    if suspects.len() < SUSPECTS_MAX {
+                        suspects.push((suspect, self.revision_pairs))
+                    } else {
+                        comparison.add_unverified(&suspect, scope);
+                        self.has_overflowed = true;
+                    }
+                }
+                progress(done, boundaries.keys().max(total));
+            };
+            let is_done = tokio::select! {
+                walked = self.pair.walk(&mut walk, pace, each) => walked?,
+                // Interrupt the scan when a copy begins, so that the two do not compete for bandwidth.
+                () = self.pair.wait_for_copy() => false,
+            };
+            if is_done {
+                break;
+            }
+            if !self.advance_revisions().await? {
+                return Ok(None);
+            }
+            walk.rebase(self.revisions.primary.get(), self.revisions.standby.get());
+        }
+        *boundaries = found;
+        suspects.sort_by(|a, b| a.0.key.cmp(&b.0.key));
+        if !deep {
+            add_suspects(&mut suspects, self.mismatched.clone());
+        }
+        self.verify_suspects(&comparison, incremental, suspects).await
+    }
+
+    fn classifier(&self) -> KeyClassifier<'_> {
+        let CompareOptions { scope, encryption, deep, pace, .. } = *self.options;
+        let ComparisonRun { pair, revisions, metadata, .. } = self;
+        KeyClassifier { pair, scope, encryption, deep, pace, revisions, metadata }
+    }
+
+    /// Moves to a later revision pair. Returns `false` if the comparison must restart, because keys that were already
+    /// found equal may have changed without being noticed.
+    async fn advance_revisions(&mut self) -> Result<bool, CheckError> {
+        let (next, metadata) = self.pair.choose_revisions(self.options).await?;
+        let is_checkpoint_unchanged = next.checkpoint == self.revisions.checkpoint;
+        let can_continue = next.basis == self.revisions.basis
+            && next.paused_kinds == self.revisions.paused_kinds
+            && match next.basis {
+                Basis::Head => is_checkpoint_unchanged && self.primary_changes.is_some(),
+                Basis::Checkpoint | Basis::Promotion => is_checkpoint_unchanged || !self.has_overflowed,
+            };
+        self.revisions = next;
+        self.metadata = metadata;
+        self.revision_pairs += 1;
+        Ok(can_continue)
+    }
+
+    /// Verifies all suspected differences at one revision pair, which the report names. After a compaction, all are
+    /// verified again. Returns `None` if the comparison must restart.
+    async fn verify_suspects(
+        &mut self,
+        walked: &Comparison,
+        incremental: &mut IncrementalComparison,
+        mut suspects: Vec<SeenSuspect>,
+    ) -> Result<Option<Comparison>, CheckError> {
+        let kinds = self.classifier().kinds().await?;
+        loop {
+            self.metadata.kinds = kinds.clone();
+            let mut comparison = walked.clone();
+            match self.examine_at_revisions(&mut comparison, incremental, &suspects).await {
+                Ok(()) if self.revision_pairs == 1 => return Ok(Some(comparison)),
+                // Read the watch last, because it can take a second, during which the revisions may be compacted.
+                Ok(()) => match self.keys_changed_during_walk().await.map(|keys| add_suspects(&mut suspects, keys)) {
+                    None => return Ok(None),
+                    Some(0) => return Ok(Some(comparison)),
+                    Some(_) => {}
+                },
+                Err(Error::Compacted { .. }) => {
+                    if !self.advance_revisions().await? {
+                        return Ok(None);
+                    }
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+
+    async fn examine_at_revisions(
+        &self,
+        comparison: &mut Comparison,
+        incremental: &mut IncrementalComparison,
+        suspects: &[SeenSuspect],
+    ) -> Result<(), Error> {
+        let scope = self.options.scope;
+        for batch in suspects.chunks(self.classifier().keys_at_once()) {
+            let keys: Vec<&Bytes> = batch.iter().map(|(suspect, _)| &suspect.key).collect();
+            let mut reads = self.classifier().read(keys);
+            for (suspect, seen_at) in batch {
+                if Instant::now() >= self.check_until {
+                    if *seen_at == self.revision_pairs {
+                        comparison.add_unverified(suspect, scope)
+                    } else {
+                        comparison.add_outdated()
+                    }
+                    continue;
+                }
+                let may_differ =
+                    matches!(suspect.difference, Difference::Mismatched(_)) || self.mismatched.contains(&suspect.key);
+                let classifier = KeyClassifier { deep: self.options.deep || may_differ, ..self.classifier() };
+                let classified = classifier.next(&mut reads, &suspect.key).await?;
+                if incremental.tracked_keys().len() < TRACKED_KEYS_MAX {
+                    incremental.set(suspect.key.clone(), Some(classified.clone()));
+                }
+                match classified.verdict {
+                    KeyComparison::Same => {}
+                    KeyComparison::OutOfScope => comparison.out_of_scope(suspect, scope),
+                    KeyComparison::Differs(difference, checked) => {
+                        comparison.confirm(&Suspect { key: suspect.key.clone(), difference }, scope, checked)
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The keys that were equal at an earlier revision pair but may differ now. Returns `None` if they are unknown.
+    async fn keys_changed_during_walk(&mut self) -> Option<BTreeSet<Bytes>> {
+        let mut keys = match &mut self.primary_changes {
+            Some(changes) => changes.take_until(self.options.scope, self.revisions.primary).await?,
+            None => BTreeSet::new(),
+        };
+        keys.extend(self.metadata.differing_keys().cloned());
+        Some(keys)
+    }
+
+    /// Whether a synchronizer wrote during a comparison that assumed stopped replication.
+    async fn is_stale(&self) -> Result<bool, Error> {
+        if self.revisions.basis != Basis::Head {
+            return Ok(false);
+        }
+        let record = read_snapshot(&self.pair.standby, &self.pair.keys).await?;
+        Ok(StandbyRevision(record.checkpoint.mod_revision()) != self.revisions.checkpoint)
+    }
+}
+
+/// Adds the keys that are not in `suspects` yet, keeps it sorted, and returns how many were added.
+fn add_suspects(suspects: &mut Vec<SeenSuspect>, mut keys: BTreeSet<Bytes>) -> usize {
+    keys.retain(|key| suspects.binary_search_by(|(suspect, _)| suspect.key.cmp(key)).is_err());
+    let added = keys.len();
+    suspects
+        .extend(keys.into_iter().map(|key| (Suspect { key, difference: Difference::Mismatched(Drift::Unknown) }, 0)));
+    suspects.sort_by(|a, b| a.0.key.cmp(&b.0.key));
+    added
+}

@@ -1,0 +1,11 @@
+//! The facts on which a copy depends: how replication can start, what it would replace, and which kinds must wait.
+
+pub mod conversion;
+pub mod installers;
+pub mod live_kinds;
+pub mod names;
+pub mod overwrites;
+pub mod plan;
+pub mod rules;
+pub mod skew;
+pub mod start;

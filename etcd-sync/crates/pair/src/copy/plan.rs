@@ -1,0 +1,167 @@
+//! Prepares the plan of a copy. `etcd-sync plan` and the preflight both take their conflicts from it.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use common_etcd::Error;
+use common_kms::Encryption;
+use etcd_sync_config::Config;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, successor};
+use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::provenance::{Origin, OriginBounds};
+use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_core::revision::StandbyRevision;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::content::CRDS;
+use etcd_sync_core::walk::{Chunk, Walk, WalkOptions};
+use etcd_sync_model::compare::plan::Plan;
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use futures_util::future::try_join_all;
+use tokio::sync::Mutex;
+
+use super::live_kinds::live_kinds;
+use super::names;
+use super::skew::SkewReader;
+use crate::cluster::workload_clusters;
+use crate::guards::pods::wanted_guards;
+use crate::pair::Pair;
+use crate::record::ledgers::local_keys;
+
+/// Values in the first page of each range of the standby.
+const PAGE: i64 = 250;
+
+/// A plan, and the state of the link that it needs for each chunk.
+pub struct Planning<'a> {
+    pub plan: Plan,
+    /// The scope as a copy would apply it.
+    pub scope: Arc<Scope>,
+    encryption: &'a Encryption,
+    origin_bounds: Option<OriginBounds>,
+    local: HashSet<Bytes>,
+}
+
+/// The options of a walk for a plan. The standby is read after each page of the primary, at the newest revision.
+pub fn walk_options() -> WalkOptions {
+    WalkOptions { prefetch: true, ..WalkOptions::new(Side::Primary) }
+}
+
+impl<'a> Planning<'a> {
+    /// Reads what the plan must know before its first chunk: the ledger, the primary's CRDs and the primary's names. The plan
+    /// keeps `keys_max` keys of each group.
+    pub async fn start(
+        config: &Config,
+        pair: &Pair,
+        encryption: &'a Encryption,
+        record: &ClusterSnapshot,
+        keys_max: usize,
+    ) -> Result<Planning<'a>, Error> {
+        let sides = Sides { primary: &pair.primary, standby: &pair.standby };
+        let (mut planning, live, names) = tokio::try_join!(
+            Planning::without_primary(config, pair, encryption, record, keys_max),
+            live_kinds(sides, &pair.keys, &config.scope),
+            names::of_primary(config, pair)
+        )?;
+        planning.plan.set_primary_names(names);
+        planning.plan.set_platform(workload_clusters::read_pair(pair, &config.scope, encryption).await?);
+        planning.scope = Arc::new(planning.scope.keeping_live(&live));
+        let skew =
+            SkewReader { pair: pair.clone(), scope: Arc::clone(&planning.scope), encryption: encryption.clone() };
+        let mut walk = Walk::new(&planning.scope.ranges_below(CRDS), walk_options());
+        let mut definitions = pair.chunks(&mut walk);
+        while let Some(chunk) = definitions.next().await? {
+            encryption.unwrap_keys(&chunk.lead).await;
+            planning.plan.load_crds(&chunk, &planning.scope, |kv| decrypt(encryption, kv));
+            planning.plan.pause(skew.find_crds_to_pause(&chunk.lead).await?);
+        }
+        Ok(planning)
+    }
+
+    /// Like [`Planning::start`], but reads only the standby once it has a checkpoint.
+    pub async fn without_primary(
+        config: &Config,
+        pair: &Pair,
+        encryption: &'a Encryption,
+        record: &ClusterSnapshot,
+        keys_max: usize,
+    ) -> Result<Planning<'a>, Error> {
+        let checkpoint = record.checkpoint.known();
+        let bounds = checkpoint.as_ref().map(|checkpoint| record.origin_bounds(Some(checkpoint), &config.scope));
+        let mut plan = Plan::new(keys_max);
+        plan.pause(record.paused_kinds.clone());
+        let local = local_keys(&pair.standby, &pair.keys).await?;
+        let sides = Sides { primary: &pair.primary, standby: &pair.standby };
+        let guards = wanted_guards(sides, &config.scope, checkpoint.as_ref()).await?;
+        let is_passive = guards.mode.is_passive();
+        plan.set_stays_passive(is_passive && checkpoint.is_some_and(|checkpoint| checkpoint.mode.is_passive()));
+        Ok(Planning { plan, scope: Arc::new(guards.apply(&config.scope)), encryption, origin_bounds: bounds, local })
+    }
+
+    /// Adds a chunk of keys and values, in which `lead` is the primary. The caller must first unwrap any KMS data keys.
+    pub fn add_chunk(&mut self, chunk: Chunk) {
+        let Planning { plan, scope, encryption, origin_bounds: bounds, local } = self;
+        plan.chunk(chunk, scope, *bounds, |key| local.contains(key), |kv| decrypt(encryption, kv));
+    }
+
+    /// Plans `ranges` without reading the primary, by treating the standby's replicated and waiting values as the
+    /// primary's.
+    pub async fn add_copies(&mut self, pair: &Pair, ranges: Vec<KeyRange>) -> Result<(), Error> {
+        let encryption = self.encryption;
+        let planning = Mutex::new(self);
+        try_join_all(ranges.into_iter().map(|range| add_range(&planning, pair, encryption, range))).await.map(drop)
+    }
+
+    /// Adds live keys of the standby and the waiting values of the same range, both in key order.
+    fn add_standby(&mut self, range: &KeyRange, live: Vec<KeyValue>, waiting: Vec<KeyValue>) {
+        let is_copy = |kv: &&KeyValue| {
+            let origin = |bounds: OriginBounds| {
+                bounds.origin(
+                    self.local.contains(&kv.key),
+                    StandbyRevision(kv.create_revision),
+                    StandbyRevision(kv.mod_revision),
+                )
+            };
+            self.scope.in_scope(&kv.key)
+                && self.origin_bounds.is_some_and(|bounds| origin(bounds) != Origin::Local)
+                && waiting.binary_search_by(|entry| entry.key.cmp(&kv.key)).is_err()
+        };
+        let mut lead: Vec<KeyValue> = live.iter().filter(is_copy).cloned().collect();
+        lead.extend(waiting);
+        lead.sort_by(|a, b| a.key.cmp(&b.key));
+        let chunk = Chunk { range: range.clone(), lead, follow: live, lead_revision: 0, follow_revision: 0 };
+        self.plan.load_crds(&chunk, &self.scope, |kv| decrypt(self.encryption, kv));
+        self.add_chunk(chunk);
+    }
+}
+
+/// Adds the standby's live and waiting values in one range to the plan.
+async fn add_range(
+    planning: &Mutex<&mut Planning<'_>>,
+    Pair { standby, keys, .. }: &Pair,
+    encryption: &Encryption,
+    mut rest: KeyRange,
+) -> Result<(), Error> {
+    let request = |range| ReadRange { range, limit: PAGE, keys_only: false, revision: 0 };
+    let mut live_pages = standby.pages(request(rest.clone()));
+    while let Some(page) = live_pages.next().await? {
+        let end = page.rest(rest.clone()).map_or(rest.end.clone(), |next| next.start);
+        let range = KeyRange { start: std::mem::replace(&mut rest.start, end.clone()), end };
+        let mut live = page.kvs;
+        encryption.unwrap_keys(&live).await;
+        let entries = KeyRange { start: keys.waiting_entry(&range.start), end: keys.waiting_entry(&range.end) };
+        let mut waiting_pages = standby.pages(request(entries));
+        while let Some(page) = waiting_pages.next().await? {
+            let with_live_key = |kv: KeyValue| KeyValue { key: kv.key.slice(keys.waiting_prefix.len()..), ..kv };
+            let waiting: Vec<KeyValue> = page.kvs.into_iter().map(with_live_key).collect();
+            encryption.unwrap_keys(&waiting).await;
+            let next = waiting.last().filter(|_| page.more).map(|last| successor(&last.key));
+            let later = live.split_off(next.map_or(live.len(), |next| live.partition_point(|kv| kv.key < next)));
+            planning.lock().await.add_standby(&range, std::mem::replace(&mut live, later), waiting);
+        }
+    }
+    Ok(())
+}
+
+fn decrypt(encryption: &Encryption, kv: &KeyValue) -> Option<Bytes> {
+    encryption.keyring.decrypt(&kv.key, &kv.value).ok()
+}

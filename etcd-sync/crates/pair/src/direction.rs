@@ -1,0 +1,302 @@
+//! Reads the roles of both clusters once or continuously, to decide the direction of a link.
+
+use std::time::Duration;
+
+use common_etcd::{Error, Etcd, Options};
+use common_runtime::Shutdown;
+use etcd_sync_config::{Config, Connection, reload};
+use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::side::{Direction, Side, Sides};
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_model::direction::{ClusterRecord, OpenRun, Purpose, Roles, Stage, decide, without_follow_roles};
+use etcd_sync_model::journal::Command;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use tracing::info;
+use tracing::instrument::WithSubscriber;
+use tracing::subscriber::NoSubscriber;
+
+use crate::compat::records;
+use crate::record::site_names::with_stored_names;
+use crate::record::snapshot::read_snapshot;
+
+/// How often the roles are polled.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Time limit for the first answer of a cluster. It is short, because a dead primary delays every start by at least this much.
+pub const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Time limit of later readings, which must also succeed with a slow cluster.
+pub const LATER_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// One reading of both clusters.
+#[derive(Clone, Debug)]
+pub struct Observation {
+    /// The direction and stage of the link.
+    pub roles: Roles,
+    /// `None` if the cluster could not be read.
+    pub clusters: Sides<Option<ClusterRecord>>,
+    labels: Sides<String>,
+    errors: Sides<Option<String>>,
+}
+
+impl Observation {
+    /// Two lines that name the clusters and their roles.
+    pub fn text(&self) -> String {
+        self.roles.text(&self.labels)
+    }
+
+    /// The role of a cluster. `None` if it could not be read.
+    pub fn role(&self, side: Side) -> Option<&Role> {
+        self.clusters.get(side).as_ref().map(|cluster| &cluster.role)
+    }
+
+    /// The reason why a synchronizer waits, with the errors of the clusters that do not answer.
+    pub fn pause_text(&self) -> Option<String> {
+        let reason = self.roles.pause_text(&self.labels)?;
+        Some(self.errors().map_or_else(|| reason.clone(), |errors| format!("{reason}. {errors}")))
+    }
+
+    /// Whether a synchronized standby answers and its primary does not. The standby alone then settles the direction.
+    fn is_primary_outage(&self) -> bool {
+        let standby = self.clusters.get(self.roles.direction.target()).as_ref();
+        self.roles.stage == Stage::SourceUnreachable && standby.is_some_and(|standby| standby.has_checkpoint())
+    }
+
+    /// The errors of the clusters that do not answer. `None`: both answer.
+    pub fn errors(&self) -> Option<String> {
+        let errors = Side::BOTH.into_iter().filter_map(|side| {
+            Some(format!("Cannot read {}: {}", self.labels.get(side), self.errors.get(side).as_ref()?))
+        });
+        errors.reduce(|first, second| format!("{first}. {second}"))
+    }
+}
+
+/// Reads the roles once. `config` must still have its configured direction.
+///
+/// # Errors
+/// An endpoint or a file cannot be used. A cluster that does not answer is no error.
+pub async fn observe(config: &Config, limit: Duration) -> Result<Observation, Error> {
+    Ok(PairReader::new(config, Logging::Unchanged)?.read(limit).await)
+}
+
+/// Why the direction of a command is not known.
+#[derive(Debug, thiserror::Error)]
+pub enum DirectionError {
+    /// An endpoint or a file cannot be used.
+    #[error(transparent)]
+    Config(#[from] Error),
+    #[error(
+        "nothing was changed, because this command needs both clusters, and one cannot be read. Run it again when \
+         they answer. {0}"
+    )]
+    Unreadable(String),
+}
+
+/// Returns the direction in which a command must use `config`. Under `--follow-roles`, `config` already has it.
+pub async fn command_direction(config: &Config, purpose: Purpose) -> Result<Direction, DirectionError> {
+    if config.follow_roles {
+        return Ok(Direction::Configured);
+    }
+    let observed = observe(config, FIRST_TIMEOUT).await?;
+    if let Some(direction) = without_follow_roles(&observed.clusters, purpose) {
+        return Ok(direction);
+    }
+    let observed = observe(config, LATER_TIMEOUT).await?;
+    without_follow_roles(&observed.clusters, purpose)
+        .ok_or_else(|| DirectionError::Unreadable(observed.errors().unwrap_or_default()))
+}
+
+/// Swaps the clusters of `config` if the [direction of the command](command_direction) is the reverse.
+pub async fn directed(config: Config, purpose: Purpose) -> Result<Config, DirectionError> {
+    Ok(match command_direction(&config, purpose).await? {
+        Direction::Configured => config,
+        Direction::Reversed => config.reversed(),
+    })
+}
+
+/// The settings of a long-running program, for the direction that the link had at its start.
+pub struct DirectedConfig {
+    pub config: Config,
+    /// The shutdown signal. It also fires when the process must restart with new rules or in another direction.
+    pub stop: Shutdown,
+    /// The latest roles; `None` without `--follow-roles`.
+    pub roles: Option<watch::Receiver<Observation>>,
+    /// The roles at startup require the program to wait. It restarts when they change.
+    pub is_idle: bool,
+}
+
+/// Applies `--follow-roles`, if it is set. `select` maps the roles and the program's current direction to the direction
+/// that it should work in (`None`: idle). The process restarts in place when that result changes.
+pub async fn follow(
+    config: Config,
+    stop: Shutdown,
+    select: fn(Roles, Option<Direction>) -> Option<Direction>,
+) -> Result<DirectedConfig, Error> {
+    let config = Box::pin(with_stored_names(config)).await;
+    if !config.follow_roles {
+        return Ok(DirectedConfig { stop: reload::on_new_rules(&config, stop), config, roles: None, is_idle: false });
+    }
+    let mut observed = poll(&config, |roles| select(roles, None).is_none()).await?;
+    let first = observed.borrow().roles;
+    let current = select(first, None);
+    let config = config.with_direction(first.direction);
+    if current.is_some() {
+        let primary = full_label(&config.primary);
+        let standby = full_label(&config.standby);
+        info!(primary, standby, "following the roles of the clusters");
+    }
+    let roles = Some(observed.clone());
+    let stop = reload::on_change(&config, stop, async move {
+        // This cannot fail, because the sender outlives this receiver.
+        let _ = observed.wait_for(|now| select(now.roles, current) != current).await;
+        info!("the roles of the clusters have changed; restarting");
+    });
+    Ok(DirectedConfig { config, stop, roles, is_idle: current.is_none() })
+}
+
+/// Reads the roles now, and then again until the last receiver is dropped.
+async fn poll(config: &Config, is_idle: impl Fn(Roles) -> bool) -> Result<watch::Receiver<Observation>, Error> {
+    let mut reader = PairReader::new(config, Logging::Off)?;
+    let mut first = reader.read(FIRST_TIMEOUT).await;
+    // If only the later readings waited long enough for a slow cluster, each of them would restart the process.
+    if first.errors().is_some() && (is_idle(first.roles) || !first.is_primary_outage()) {
+        first = reader.read(LATER_TIMEOUT).await;
+    }
+    let (sender, receiver) = watch::channel(first);
+    tokio::spawn(async move {
+        while !sender.is_closed() {
+            sleep(INTERVAL).await;
+            sender.send_replace(reader.read(LATER_TIMEOUT).await);
+        }
+    });
+    Ok(receiver)
+}
+
+/// The name of a cluster, or else all its endpoints.
+fn full_label(cluster: &Connection) -> String {
+    cluster.name().map_or_else(|| cluster.endpoints().join(","), str::to_owned)
+}
+
+/// Whether the clients log while they read.
+#[derive(Clone, Copy)]
+enum Logging {
+    /// For commands, which log no failed endpoints anyway. A second subscriber would slow all their later requests.
+    Unchanged,
+    /// For polling, because every new client would repeat the error that the caller reports.
+    Off,
+}
+
+struct PairReader {
+    clusters: Sides<ClusterReader>,
+    labels: Sides<String>,
+    keys: StateKeys,
+}
+
+impl PairReader {
+    fn new(config: &Config, logging: Logging) -> Result<Self, Error> {
+        let primary = ClusterReader::new(&config.primary, logging)?;
+        let standby = ClusterReader::new(&config.standby, logging)?;
+        let labels = Sides { primary: &config.primary, standby: &config.standby }.map(full_label);
+        Ok(PairReader { clusters: Sides { primary, standby }, labels, keys: StateKeys::new(&config.link) })
+    }
+
+    async fn read(&mut self, limit: Duration) -> Observation {
+        let Sides { primary, standby } = &mut self.clusters;
+        let (primary, standby) = tokio::join!(primary.read(&self.keys, limit), standby.read(&self.keys, limit));
+        let errors = Sides { primary: primary.as_ref().err().cloned(), standby: standby.as_ref().err().cloned() };
+        let clusters = Sides { primary: primary.ok(), standby: standby.ok() };
+        Observation { roles: decide(&clusters), clusters, labels: self.labels.clone(), errors }
+    }
+}
+
+struct ClusterReader {
+    options: Options,
+    /// The client that answered last.
+    client: Option<Etcd>,
+    logging: Logging,
+}
+
+impl ClusterReader {
+    fn new(connection: &Connection, logging: Logging) -> Result<Self, Error> {
+        connection.etcd()?;
+        Ok(ClusterReader { options: connection.options(), client: None, logging })
+    }
+
+    /// Reads with the client that answered last. If that fails, tries all endpoints concurrently, so that one
+    /// unresponsive member does not block the read. These new clients also accept a cluster that was rebuilt behind the
+    /// same endpoints.
+    async fn read(&mut self, keys: &StateKeys, limit: Duration) -> Result<ClusterRecord, String> {
+        if let Some(client) = self.client.take()
+            && let Ok((client, record)) = read_in_time(client, keys.clone(), FIRST_TIMEOUT, self.logging).await
+        {
+            self.client = Some(client);
+            return Ok(record);
+        }
+        let mut reads = JoinSet::new();
+        for endpoint in &self.options.endpoints {
+            let client = Etcd::new(Options { endpoints: vec![endpoint.clone()], ..self.options.clone() });
+            reads.spawn(read_in_time(client.map_err(|error| error.to_string())?, keys.clone(), limit, self.logging));
+        }
+        let mut last_error = String::new();
+        while let Some(read) = reads.join_next().await {
+            match common_runtime::task::output(read).await {
+                Ok((client, record)) => {
+                    self.client = Some(client);
+                    return Ok(record);
+                }
+                Err(error) => last_error = error,
+            }
+        }
+        Err(last_error)
+    }
+}
+
+async fn read_in_time(
+    client: Etcd,
+    keys: StateKeys,
+    limit: Duration,
+    logging: Logging,
+) -> Result<(Etcd, ClusterRecord), String> {
+    let read = async {
+        let give_up = async {
+            sleep(limit).await;
+            if !client.has_answered() {
+                return limit;
+            }
+            // A cluster that has answered is slow, not dead. Its role may decide the direction.
+            sleep(LATER_TIMEOUT.saturating_sub(limit)).await;
+            LATER_TIMEOUT
+        };
+        tokio::select! {
+            record = read_record(&client, &keys) => Ok(record),
+            waited = give_up => Err(waited),
+        }
+    };
+    let read = match logging {
+        Logging::Unchanged => read.await,
+        Logging::Off => read.with_subscriber(NoSubscriber::new()).await,
+    };
+    match read {
+        Ok(Ok(record)) => Ok((client, record)),
+        Ok(Err(error)) => Err(error.to_string()),
+        Err(waited) => Err(format!("no answer within {waited:?}")),
+    }
+}
+
+async fn read_record(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterRecord, Error> {
+    let (identity, record) = tokio::try_join!(etcd.identity(), read_snapshot(etcd, keys))?;
+    let open_run = match &record.open_run {
+        Some(open) => {
+            let entry = etcd.get(&keys.journal_entry(&printable(&open.value))).await?.0;
+            Some(match entry.and_then(|entry| records::run(&entry.value).ok()).map(|run| run.command) {
+                None | Some(Command::Switchover | Command::Failover) => OpenRun::Other,
+                Some(_) => OpenRun::Copy,
+            })
+        }
+        None => None,
+    };
+    Ok(ClusterRecord { open_run, ..ClusterRecord::of(identity.cluster_id, &record) })
+}

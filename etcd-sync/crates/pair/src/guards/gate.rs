@@ -1,0 +1,159 @@
+//! Sets and removes the [gate](etcd_sync_core::link::gate) of a cluster.
+
+use bytes::Bytes;
+use common_etcd::{Error, Etcd};
+use common_kms::Encryption;
+use common_runtime::clock::now_ms;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
+use etcd_sync_core::etcd::request::{Compare, Op, ReadRange};
+use etcd_sync_core::link::fence::is_standby;
+use etcd_sync_core::link::gate::{Gate, Place};
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::StandbyRevision;
+use etcd_sync_core::scope::Scope;
+use futures_util::TryStreamExt;
+
+use super::guarded_write::commit;
+use super::holds::HoldError;
+use super::pods::PodBlock;
+use crate::cluster::platform;
+
+/// The number of ConfigMaps in each namespace that are searched for the newest.
+const SAMPLES_MAX: i64 = 50;
+/// How long running synchronizers leave the gate absent after the uninstall hook. Helm deletes their pods in that time.
+const UNINSTALL_SECONDS: i64 = 300;
+
+/// The gates of one link in one cluster.
+pub struct Gates<'a> {
+    etcd: &'a Etcd,
+    keys: &'a StateKeys,
+    encryption: &'a Encryption,
+    prefixes: Vec<String>,
+}
+
+impl<'a> Gates<'a> {
+    pub fn new(etcd: &'a Etcd, keys: &'a StateKeys, encryption: &'a Encryption, scope: &Scope) -> Self {
+        Gates { etcd, keys, encryption, prefixes: scope.kubernetes_prefixes().map(str::to_owned).collect() }
+    }
+
+    /// The gates of a link that has recorded these prefixes. Links cannot overlap, so they belong to no other link.
+    pub fn of_recorded(
+        etcd: &'a Etcd,
+        keys: &'a StateKeys,
+        encryption: &'a Encryption,
+        mut prefixes: Vec<String>,
+    ) -> Self {
+        // The record also has the plain prefixes. A Kubernetes prefix always ends with a slash.
+        prefixes.retain(|prefix| prefix.ends_with('/'));
+        Gates { etcd, keys, encryption, prefixes }
+    }
+
+    /// Whether the cluster has a gate, whoever has created it.
+    pub async fn exist(&self) -> Result<bool, Error> {
+        self.exist_from_before(StandbyRevision::MAX).await
+    }
+
+    /// Whether the cluster has a gate that was created before `revision`.
+    pub async fn exist_from_before(&self, revision: StandbyRevision) -> Result<bool, Error> {
+        Ok(self.removable().await?.iter().any(|gate| StandbyRevision(gate.create_revision) < revision))
+    }
+
+    /// Creates the missing gates while `guard` is true, also after an uninstall hook. Returns whether any was missing.
+    pub async fn set(&self, guard: &[Compare]) -> Result<bool, HoldError> {
+        self.create_missing(guard, Some(Op::Delete { key: self.keys.gate_removed.clone() })).await
+    }
+
+    /// Like [`Gates::set`] on a standby, but fails with [`HoldError::Fenced`] during an uninstallation.
+    pub async fn restore(&self) -> Result<bool, HoldError> {
+        self.create_missing(&[is_standby(self.keys), Compare::absent(self.keys.gate_removed.clone())], None).await
+    }
+
+    /// Deletes the gates while `guard` is true. Returns whether there were any.
+    pub async fn remove(&self, guard: &[Compare]) -> Result<bool, HoldError> {
+        let deletions = self.deletions().await?;
+        commit(self.etcd, guard, deletions).await
+    }
+
+    /// Deletes the gates, and any `block`, so that the running synchronizers do not restore them. Returns whether there
+    /// were gates.
+    pub async fn remove_for_uninstallation(&self, block: Option<&PodBlock<'_>>) -> Result<bool, HoldError> {
+        let mut ops = self.deletions().await?;
+        let had_gate = !ops.is_empty();
+        if let Some(block) = block {
+            ops.extend(block.deletions().await?);
+        }
+        if !ops.is_empty() {
+            let lease = self.etcd.expiring_lease(UNINSTALL_SECONDS).await?;
+            ops.push(Op::Put { key: self.keys.gate_removed.clone(), value: Bytes::new(), lease });
+        }
+        commit(self.etcd, &[], ops).await.map(|_| had_gate)
+    }
+
+    async fn create_missing(&self, guard: &[Compare], also: Option<Op>) -> Result<bool, HoldError> {
+        let mut puts = Vec::new();
+        for gate in self.missing().await? {
+            let sample = self.sample(gate).await?;
+            let value = gate.value(&self.encryption.keyring, sample.as_ref(), now_ms());
+            puts.push((gate.key(), value.ok_or(HoldError::UnencryptableGate)?));
+        }
+        if puts.is_empty() {
+            return Ok(false);
+        }
+        let compares: Vec<Compare> =
+            guard.iter().cloned().chain(puts.iter().map(|(key, _)| Compare::absent(key.clone()))).collect();
+        let ops = puts.into_iter().map(|(key, value)| Op::Put { key, value, lease: 0 }).chain(also);
+        match commit(self.etcd, &compares, ops.collect()).await {
+            // Another process was faster.
+            Err(HoldError::Fenced) if self.missing().await?.is_empty() => Ok(false),
+            result => result,
+        }
+    }
+
+    /// The gates that the cluster needs and lacks. A prefix without the Namespace has no API server that serves a gate.
+    async fn missing(&self) -> Result<Vec<Gate<'_>>, Error> {
+        let gates = Gate::all(&self.prefixes);
+        let found = self.get_all(gates.iter().flat_map(|gate| [gate.key(), gate.namespace_key()]).collect()).await?;
+        let mut missing = Vec::new();
+        for (gate, found) in gates.into_iter().zip(found.chunks(2)) {
+            if matches!(found, [None, Some(_)])
+                && (gate.place == Place::Public || platform::is_installed(self.etcd, &[gate.prefix]).await?)
+            {
+                missing.push(gate);
+            }
+        }
+        Ok(missing)
+    }
+
+    async fn removable(&self) -> Result<Vec<KeyValue>, Error> {
+        let gates = Gate::all(&self.prefixes);
+        let found = self.get_all(gates.iter().map(Gate::key).collect()).await?;
+        let mut removable = Vec::new();
+        for (gate, stored) in gates.iter().zip(found) {
+            self.encryption.unwrap_keys(stored.as_slice()).await;
+            removable.extend(stored.filter(|stored| gate.is_removable(&self.encryption.keyring, stored)));
+        }
+        Ok(removable)
+    }
+
+    async fn deletions(&self) -> Result<Vec<Op>, Error> {
+        Ok(self.removable().await?.into_iter().map(|gate| Op::Delete { key: gate.key }).collect())
+    }
+
+    /// The ConfigMap that the API server wrote last in its own namespaces.
+    async fn sample(&self, gate: Gate<'_>) -> Result<Option<KeyValue>, Error> {
+        let mut found = Vec::new();
+        for namespace in ["kube-public", "kube-system"] {
+            let range = KeyRange::prefix(format!("{}configmaps/{namespace}/", gate.prefix).as_bytes());
+            let request = ReadRange { range, limit: SAMPLES_MAX, keys_only: true, revision: 0 };
+            found.extend(self.etcd.read(request).await?.kvs);
+        }
+        let Some(newest) = found.into_iter().max_by_key(|kv| kv.mod_revision) else { return Ok(None) };
+        let (sample, _) = self.etcd.get(&newest.key).await?;
+        self.encryption.unwrap_keys(sample.as_slice()).await;
+        Ok(sample)
+    }
+
+    async fn get_all(&self, keys: Vec<Bytes>) -> Result<Vec<Option<KeyValue>>, Error> {
+        self.etcd.get_many(keys, 0).try_collect().await
+    }
+}

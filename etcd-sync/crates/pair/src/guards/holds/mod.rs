@@ -1,0 +1,239 @@
+//! Reads, renews and releases the [holds](etcd_sync_core::link::holds) of a link. The [`Keeper`] sets them.
+
+mod keeper;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::Bytes;
+use common_etcd::{Error, Etcd};
+use common_kms::Encryption;
+use common_runtime::clock::now_ms;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
+use etcd_sync_core::etcd::request::{Compare, ReadRange, Txn};
+use etcd_sync_core::link::holds::{self, Change, RENEWAL_INTERVAL_MS, Renewal, Slots, Unencryptable};
+use etcd_sync_core::link::pods::PodList;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::StandbyRevision;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::controllers::LEASES;
+use futures_util::TryStreamExt;
+use futures_util::future::try_join_all;
+
+pub use self::keeper::{Keeper, Pass};
+
+pub const RENEWAL_INTERVAL: Duration = Duration::from_millis(RENEWAL_INTERVAL_MS);
+/// Maximum number of Leases that are listed on one cluster.
+pub const LISTED_MAX: usize = 50_000;
+
+/// Keys in one page.
+const PAGE: i64 = 5_000;
+/// The number of the control plane's Leases that are searched for the newest.
+const SAMPLES_MAX: i64 = 50;
+/// Attempts at writes that conflict with those of other clients.
+const TRIES: usize = 5;
+
+/// The reason why the holds, the gate or the pods were not changed.
+#[derive(Debug, thiserror::Error)]
+pub enum HoldError {
+    #[error(transparent)]
+    Etcd(#[from] Error),
+    #[error(transparent)]
+    Unencryptable(#[from] Unencryptable),
+    #[error(
+        "the standby's ConfigMaps are encrypted with an unknown key. Set --encryption-config to the API servers' \
+         current file"
+    )]
+    UnencryptableGate,
+    #[error(
+        "the standby's pods cannot be blocked, because all its resources are encrypted with an unknown key. Set \
+         --encryption-config to the API servers' current file"
+    )]
+    UnencryptableBlock,
+    #[error(
+        "these nodes have not ended their pods: {}. No object begins to wait while {} may still run. Wait for a pod \
+         that is shutting down. If a node does not answer, power it off, and then delete its pods with `kubectl \
+         delete pod --force`. Stopping the API servers of this cluster also ends the wait",
+        .0.nodes_text(), .0
+    )]
+    PodsRunning(PodList),
+    #[error(
+        "the Pod {0} cannot be read, so it cannot be ended. Set --encryption-config to the API servers' current file, \
+         or delete the Pod with kubectl"
+    )]
+    UnreadablePod(String),
+    /// The guard has failed.
+    #[error("the role of this cluster or the leader of the link has changed")]
+    Fenced,
+    #[error("other clients keep changing the Leases")]
+    Contended,
+}
+
+/// The holds of one link in one cluster.
+#[derive(Clone, Copy)]
+pub struct Holds<'a> {
+    pub etcd: &'a Etcd,
+    pub keys: &'a StateKeys,
+    pub encryption: &'a Encryption,
+}
+
+/// The records and their Leases at one revision.
+struct Stored {
+    slots: Slots,
+    revision: Revision,
+    /// The Lease among `slots` that was written last.
+    newest: Option<KeyValue>,
+}
+
+impl Holds<'_> {
+    /// The keys of the holds that are in place. A record whose hold was deleted or taken does not count.
+    pub async fn list(&self) -> Result<Vec<Bytes>, Error> {
+        let slots = self.read().await?.slots;
+        let promoted_at = self.promoted_at(&slots).await?;
+        Ok(slots.into_iter().filter(|(_, slot)| slot.is_hold(promoted_at)).map(|(key, _)| key).collect())
+    }
+
+    /// The names of the holds that are in place, as `NAMESPACE/LEASE`.
+    pub async fn names(&self) -> Result<Vec<String>, Error> {
+        Ok(self.list().await?.iter().map(|key| holds::name(key)).collect())
+    }
+
+    /// Deletes all holds and their records while `guard` is true. Returns the number of holds.
+    pub async fn release(&self, guard: &[Compare]) -> Result<u64, HoldError> {
+        let mut count = None;
+        for _ in 0..TRIES {
+            let slots = self.read().await?.slots;
+            let promoted_at = self.promoted_at(&slots).await?;
+            let count = *count.get_or_insert(slots.values().filter(|slot| slot.is_hold(promoted_at)).count() as u64);
+            let changes = slots.iter().filter_map(|(key, slot)| holds::release(self.keys, key, slot, promoted_at));
+            if commit_changes(self.etcd, guard, &changes.collect::<Vec<_>>()).await? {
+                return Ok(count);
+            }
+        }
+        Err(HoldError::Contended)
+    }
+
+    /// Renews the holds that are in place, and restores none.
+    pub async fn renew(&self, scope: &Scope, guard: &[Compare]) -> Result<(), HoldError> {
+        let stored = self.read().await?;
+        let sample = self.sample(scope, &stored).await?;
+        let renewal = self.renewal(sample.as_ref());
+        let changes = stored.slots.iter().filter_map(|(key, slot)| holds::renew(key, slot, renewal).transpose());
+        commit_changes(self.etcd, guard, &changes.collect::<Result<Vec<_>, _>>()?).await.map(drop)
+    }
+
+    async fn read(&self) -> Result<Stored, Error> {
+        let mut stored = self.read_records().await?;
+        self.read_leases(&mut stored).await?;
+        Ok(stored)
+    }
+
+    /// The number of records is bounded, and each is small, so they fit in one response.
+    async fn read_records(&self) -> Result<Stored, Error> {
+        let prefix = &self.keys.holds_prefix;
+        let request = ReadRange { range: KeyRange::prefix(prefix), limit: 0, keys_only: false, revision: 0 };
+        let page = self.etcd.read(request).await?;
+        let mut slots = Slots::new();
+        for record in &page.kvs {
+            slots.entry(record.key.slice(prefix.len()..)).or_default().set_record(record);
+        }
+        Ok(Stored { slots, revision: page.revision, newest: None })
+    }
+
+    async fn read_leases(&self, stored: &mut Stored) -> Result<(), Error> {
+        let found = self.get_existing(stored.slots.keys().cloned().collect(), stored.revision).await?;
+        for lease in &found {
+            stored.slots.entry(lease.key.clone()).or_default().set_lease(&self.encryption.keyring, lease);
+        }
+        stored.newest = found.into_iter().max_by_key(|lease| lease.mod_revision);
+        Ok(())
+    }
+
+    /// The values of the keys that exist, ready to be decrypted.
+    async fn get_existing(&self, keys: Vec<Bytes>, revision: Revision) -> Result<Vec<KeyValue>, Error> {
+        let found: Vec<Option<KeyValue>> = self.etcd.get_many(keys, revision).try_collect().await?;
+        let found: Vec<KeyValue> = found.into_iter().flatten().collect();
+        self.encryption.unwrap_keys(&found).await;
+        Ok(found)
+    }
+
+    /// The revision at which the cluster stopped being a standby. It is read only if a Lease cannot be decrypted.
+    async fn promoted_at(&self, slots: &Slots) -> Result<Option<StandbyRevision>, Error> {
+        if slots.values().all(|slot| slot.lease.is_some() || slot.lease_revision == 0) {
+            return Ok(None);
+        }
+        let (role, _) = self.etcd.get(&self.keys.role).await?;
+        Ok(role
+            .filter(|role| Role::of_key(Some(role)) != Role::Standby)
+            .map(|role| role.mod_revision)
+            .map(StandbyRevision))
+    }
+
+    /// See [`Renewal::sample`]. A running control plane renews its Leases in `kube-system` every few seconds.
+    async fn sample(&self, scope: &Scope, stored: &Stored) -> Result<Option<KeyValue>, Error> {
+        if stored.slots.is_empty() {
+            return Ok(None);
+        }
+        let mut found = Vec::new();
+        for range in scope.ranges_below(&format!("{LEASES}kube-system/")) {
+            let request = ReadRange { range, limit: SAMPLES_MAX, keys_only: false, revision: 0 };
+            found.extend(self.etcd.read(request).await?.kvs);
+        }
+        found.retain(|lease| !stored.slots.contains_key(&lease.key));
+        let sample = found.into_iter().max_by_key(|lease| lease.mod_revision).or_else(|| stored.newest.clone());
+        self.encryption.unwrap_keys(sample.as_slice()).await;
+        Ok(sample)
+    }
+
+    fn renewal<'a>(&'a self, sample: Option<&'a KeyValue>) -> Renewal<'a> {
+        Renewal { keyring: &self.encryption.keyring, sample, now_ms: now_ms() }
+    }
+}
+
+/// Commits the changes in as few transactions as possible. Returns `false` if one has conflicted with another
+/// client's write, so that the caller must read again.
+async fn commit_changes(etcd: &Etcd, guard: &[Compare], mut changes: &[Change]) -> Result<bool, HoldError> {
+    let txn = |some: &[Change]| Txn {
+        compares: guard.iter().chain(some.iter().flat_map(|change| &change.compares)).cloned().collect(),
+        success: some.iter().flat_map(|change| &change.ops).cloned().collect(),
+        failure: Vec::new(),
+    };
+    let mut is_complete = true;
+    while !changes.is_empty() {
+        match etcd.txn_batch(&mut changes, txn).await.1 {
+            Ok(reply) => is_complete &= reply.succeeded,
+            Err(failure) => return Err(failure.error().clone().into()),
+        }
+    }
+    if !is_complete && !etcd.txn(txn(&[])).await.map_err(|failure| failure.error().clone())?.succeeded {
+        return Err(HoldError::Fenced);
+    }
+    Ok(is_complete)
+}
+
+/// Like [`commit_changes`], for changes that do not depend on each other. A conflict of one does not stop the others.
+pub async fn commit_each(etcd: &Etcd, guard: &[Compare], changes: Vec<Change>) -> Result<bool, HoldError> {
+    if commit_changes(etcd, guard, &changes).await? {
+        return Ok(true);
+    }
+    let singles = changes.chunks(1).map(|single| commit_changes(etcd, guard, single));
+    Ok(!try_join_all(singles.collect::<Vec<_>>()).await?.contains(&false))
+}
+
+/// Lists the keys of a cluster's Leases, without the heartbeats of nodes. Also returns a revision from which a watch
+/// misses no change.
+pub async fn leases(etcd: &Etcd, scope: &Scope) -> Result<(BTreeSet<Bytes>, Revision), Error> {
+    let mut keys = BTreeSet::new();
+    let mut revision = None;
+    for range in scope.lease_ranges() {
+        let mut pages = etcd.pages(ReadRange { range, limit: PAGE, keys_only: true, revision: 0 });
+        while keys.len() < LISTED_MAX
+            && let Some(page) = pages.next().await?
+        {
+            revision.get_or_insert(page.revision + 1);
+            keys.extend(page.kvs.iter().map(|lease| Bytes::copy_from_slice(&lease.key)));
+        }
+    }
+    Ok((keys, revision.unwrap_or(0)))
+}

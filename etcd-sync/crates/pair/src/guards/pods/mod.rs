@@ -1,0 +1,128 @@
+//! Finds, blocks, ends and starts the pods of a standby.
+
+mod block;
+mod ending;
+mod own;
+mod waking;
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use common_etcd::{Error, Etcd, Pages};
+use common_kms::Encryption;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
+use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::pods::{PodList, UnwantedPod, is_blocked};
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::content::NAMESPACES;
+use etcd_sync_core::scope::pods::PODS;
+use futures_util::TryStreamExt;
+
+use crate::pair::Pair;
+
+pub use self::block::PodBlock;
+pub use self::own::wanted_guards;
+
+/// Keys in one page.
+const KEYS_PAGE: i64 = 1_000;
+/// Values that are read at once.
+const VALUES_AT_ONCE: usize = 100;
+
+/// The pods of one cluster. `scope` has the rules that apply to them.
+#[derive(Clone, Copy)]
+pub struct Pods<'a> {
+    pub etcd: &'a Etcd,
+    pub scope: &'a Scope,
+    pub encryption: &'a Encryption,
+}
+
+/// The keys of a directory, a few at a time. It holds one page of keys, and no values.
+struct Batches<'a> {
+    pods: Pods<'a>,
+    ranges: std::vec::IntoIter<KeyRange>,
+    pages: Option<Pages<'a>>,
+    keys: std::vec::IntoIter<KeyValue>,
+    is_wanted: fn(&Scope, &[u8]) -> bool,
+}
+
+impl<'a> Pods<'a> {
+    /// Lists the pods that the block would refuse.
+    pub async fn unwanted(&self) -> Result<PodList, Error> {
+        let mut list = PodList::default();
+        let mut batches = self.batches(PODS, is_blocked);
+        while let Some(batch) = batches.next_unwanted().await? {
+            batch.iter().for_each(|pod| list.add(pod));
+        }
+        Ok(list)
+    }
+
+    fn batches(&self, directory: &str, is_wanted: fn(&Scope, &[u8]) -> bool) -> Batches<'a> {
+        let ranges = self.scope.ranges_below(directory).into_iter();
+        Batches { pods: *self, ranges, pages: None, keys: Vec::new().into_iter(), is_wanted }
+    }
+}
+
+impl Batches<'_> {
+    async fn next_key(&mut self) -> Result<Option<Bytes>, Error> {
+        loop {
+            if let Some(found) = self.keys.find(|found| (self.is_wanted)(self.pods.scope, &found.key)) {
+                return Ok(Some(found.key));
+            }
+            if let Some(pages) = &mut self.pages
+                && let Some(page) = pages.next().await?
+            {
+                self.keys = page.kvs.into_iter();
+                continue;
+            }
+            let Some(range) = self.ranges.next() else { return Ok(None) };
+            self.pages =
+                Some(self.pods.etcd.pages(ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision: 0 }));
+        }
+    }
+
+    /// The newest values of the next keys, ready to be decrypted.
+    async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, Error> {
+        let mut keys = Vec::new();
+        while keys.len() < VALUES_AT_ONCE
+            && let Some(key) = self.next_key().await?
+        {
+            keys.push(key);
+        }
+        if keys.is_empty() {
+            return Ok(None);
+        }
+        let found: Vec<Option<KeyValue>> = self.pods.etcd.get_many(keys, 0).try_collect().await?;
+        let found: Vec<KeyValue> = found.into_iter().flatten().collect();
+        self.pods.encryption.unwrap_keys(&found).await;
+        Ok(Some(found))
+    }
+
+    async fn next_unwanted(&mut self) -> Result<Option<Vec<UnwantedPod>>, Error> {
+        let keyring = &self.pods.encryption.keyring;
+        let batch = self.next().await?;
+        Ok(batch.map(|batch| batch.into_iter().filter_map(|stored| UnwantedPod::of(keyring, stored)).collect()))
+    }
+}
+
+/// The namespaces that either cluster has, each with its Kubernetes prefix.
+pub async fn namespaces_of_both(pair: &Pair, scope: &Scope) -> Result<Vec<(String, String)>, Error> {
+    let mut all = BTreeSet::new();
+    for prefix in scope.kubernetes_prefixes() {
+        let (primary, standby) =
+            tokio::try_join!(namespaces(&pair.primary, prefix), namespaces(&pair.standby, prefix))?;
+        all.extend(primary.into_iter().chain(standby).map(|name| (prefix.to_owned(), name)));
+    }
+    Ok(all.into_iter().collect())
+}
+
+/// The names of a cluster's namespaces below one Kubernetes prefix.
+async fn namespaces(etcd: &Etcd, prefix: &str) -> Result<Vec<String>, Error> {
+    let directory = format!("{prefix}{NAMESPACES}");
+    let range = KeyRange::prefix(directory.as_bytes());
+    let mut pages = etcd.pages(ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision: 0 });
+    let mut names = Vec::new();
+    while let Some(page) = pages.next().await? {
+        names.extend(page.kvs.iter().map(|namespace| printable(&namespace.key[directory.len()..])));
+    }
+    Ok(names)
+}

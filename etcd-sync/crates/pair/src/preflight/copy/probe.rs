@@ -1,0 +1,109 @@
+//! Creates and deletes a test Secret through the standby's API server. The stored value shows which encryption key that
+//! server uses.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use common_kube::{Cluster, Error};
+use etcd_sync_config::ApiServers;
+use etcd_sync_model::findings::Check;
+use k8s_openapi::api::core::v1::Secret;
+use kube::Api;
+use kube::api::{DeleteParams, ObjectMeta, PostParams};
+use tokio::time::{Instant, timeout};
+
+use super::CopyReport;
+use super::encryption::{Probe, decide, lacks_proof};
+use crate::preflight::options::Clients;
+use crate::preflight::sources::samples::{Sample, sample};
+
+/// The API request timeout, so that a hung server cannot block replication.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The minimum time between test Secrets. A paused link repeats the preflight every few seconds.
+const INTERVAL: Duration = Duration::from_secs(30);
+
+/// The Secret that shows what new values are encrypted with.
+const PROBE: &str = "etcd-sync-encryption-probe";
+
+/// Creates the test Secret, and caches the result.
+#[derive(Debug, Default)]
+pub struct Prober {
+    last: Option<(Instant, Result<Sample, String>)>,
+}
+
+impl Prober {
+    /// Repeats the encryption check with a test Secret, if the samples gave no proof.
+    pub async fn recheck_with_test_secret(&mut self, clients: Clients<'_>, report: &mut CopyReport) {
+        let input = &mut report.encryption;
+        if input.probe != Probe::Pending || !lacks_proof(input) {
+            return;
+        }
+        let result = match self.last.take().filter(|(at, _)| at.elapsed() < INTERVAL) {
+            Some(last) => last,
+            None => {
+                let result = timeout(TIMEOUT, probe(clients, &namespace(clients.api_servers))).await;
+                (Instant::now(), result.unwrap_or_else(|_| Err(format!("no answer within {TIMEOUT:?}"))))
+            }
+        };
+        match self.last.insert(result).1.clone() {
+            Ok(sample) => {
+                input.probe = Probe::Created;
+                input.standby_samples.push(sample);
+            }
+            Err(why) => input.probe = Probe::Failed(why),
+        }
+        report.findings.retain(|finding| finding.check != Check::Encryption);
+        report.findings.splice(..0, decide(input));
+    }
+}
+
+/// The pod's namespace. Outside a pod it is `kube-system`, which always exists and is never synchronized.
+fn namespace(servers: &ApiServers) -> String {
+    let token = servers.standby.as_ref().and_then(|server| server.token_file.as_ref());
+    let from_file = token.and_then(|token| std::fs::read_to_string(token.with_file_name("namespace")).ok());
+    from_file
+        .map(|name| name.trim().to_owned())
+        .filter(|name| !name.is_empty())
+        .unwrap_or_else(|| "kube-system".to_owned())
+}
+
+async fn probe(clients: Clients<'_>, namespace: &str) -> Result<Sample, String> {
+    let cluster = clients.api_servers.standby_cluster().await.map_err(|error| error.to_string())?;
+    let cluster = cluster.ok_or("the address of the standby's API server is not set")?;
+    let stored = with_probe(&cluster, namespace, read_stored(clients, namespace)).await;
+    stored.map_err(|error| error.to_string())?
+}
+
+/// Reads the test Secret from the standby's etcd.
+async fn read_stored(clients: Clients<'_>, namespace: &str) -> Result<Sample, String> {
+    for prefix in clients.scope.kubernetes_prefixes() {
+        let key = Bytes::from(format!("{prefix}secrets/{namespace}/{}", PROBE));
+        if let Some(kv) = clients.standby.get(&key).await.map_err(|error| error.to_string())?.0 {
+            clients.encryption.unwrap_keys(std::slice::from_ref(&kv)).await;
+            return sample(prefix, &kv, true, clients.encryption)
+                .ok_or_else(|| "the test Secret's key is not that of a Kubernetes object".to_owned());
+        }
+    }
+    Err("the test Secret did not appear in the standby's etcd, so this API server belongs to another cluster"
+        .to_owned())
+}
+
+/// Creates an empty Secret, awaits `inspect`, and deletes the Secret.
+async fn with_probe<T>(cluster: &Cluster, namespace: &str, inspect: impl Future<Output = T>) -> Result<T, Error> {
+    let api: Api<Secret> = Api::namespaced(cluster.client(), namespace);
+    let error_context = format!("create and delete the Secret {namespace}/{PROBE}");
+    let delete = async || match api.delete(PROBE, &DeleteParams::default()).await {
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
+        deleted => deleted.map(drop),
+    };
+    // Remove a leftover from an interrupted run.
+    cluster.request(&error_context, delete()).await?;
+    let metadata = ObjectMeta { name: Some(PROBE.to_owned()), ..ObjectMeta::default() };
+    cluster
+        .request(&error_context, api.create(&PostParams::default(), &Secret { metadata, ..Secret::default() }))
+        .await?;
+    let inspection = inspect.await;
+    cluster.request(&error_context, delete()).await?;
+    Ok(inspection)
+}

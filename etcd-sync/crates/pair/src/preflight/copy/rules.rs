@@ -1,0 +1,137 @@
+//! Checks that each rule and setting of the scope has an effect.
+
+use common_etcd::{Error, Etcd};
+use etcd_sync_core::etcd::kv::KeyRange;
+use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::content::{CRDS, NAMESPACES};
+use etcd_sync_model::findings::{Check, Finding, WarningId};
+use futures_util::future::try_join_all;
+
+use super::context::CopyContext;
+use crate::copy::rules::unmatched_rules;
+use crate::preflight::options::Clients;
+
+#[derive(Clone, Debug, Default)]
+pub struct Input {
+    /// The rules that match nothing on the primary. `None` if there are no rules, or they were not checked.
+    pub ineffective_rules: Option<Vec<String>>,
+    /// The other settings that have no effect, with their values.
+    pub ineffective_settings: Vec<(Setting, String)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Setting {
+    RulesFile,
+    PlainPrefix,
+    ExcludeNamespace,
+    Defer,
+}
+
+pub async fn gather(context: &CopyContext<'_>) -> Input {
+    let clients = context.clients;
+    let (ineffective_rules, ineffective_settings) = tokio::join!(
+        context.read(Check::Rules, Box::pin(find_ineffective_rules(clients))),
+        context.read(Check::Rules, Box::pin(find_ineffective_settings(clients.primary, clients.scope)))
+    );
+    Input { ineffective_rules, ineffective_settings }
+}
+
+pub fn decide(input: &Input) -> Vec<Finding> {
+    let rules = input.ineffective_rules.iter().flat_map(|idle| rule_findings(idle));
+    rules.chain(input.ineffective_settings.iter().map(setting_warning)).collect()
+}
+
+fn rule_findings(idle: &[String]) -> Vec<Finding> {
+    if idle.is_empty() {
+        return vec![Finding::pass(Check::Rules, "each --rule matches keys of the primary")];
+    }
+    let finding = |rule: &String| {
+        let fix = "check its names with kubectl get, and check whether an earlier rule matches first. If a key is \
+                   cluster-local, `etcd-sync plan --explain KEY` names the rule that includes it. Remove the rule if \
+                   you do not need it";
+        let warning = WarningId::UnusedRule.about(&[&rule]);
+        Finding::warn(Check::Rules, warning, format!("this rule matches nothing on the primary: {rule}"), fix)
+    };
+    idle.iter().map(finding).collect()
+}
+
+fn setting_warning((setting, value): &(Setting, String)) -> Finding {
+    let (id, flag, reason) = match setting {
+        Setting::RulesFile => (WarningId::UnusedRulesFile, "--rules-file", "the file does not exist"),
+        Setting::PlainPrefix => (WarningId::UnusedPlainPrefix, "--plain-prefix", "the primary has no key below it"),
+        Setting::ExcludeNamespace => {
+            (WarningId::UnusedExcludeNamespace, "--exclude-namespace", "the primary has no such namespace")
+        }
+        Setting::Defer => (WarningId::UnusedDefer, "--defer", "the primary has no such objects and no such CRD"),
+    };
+    let evidence = format!("{flag} {value} has no effect: {reason}");
+    Finding::warn(Check::Rules, id.about(&[value]), evidence, "correct the setting, or remove it")
+}
+
+async fn find_ineffective_rules(clients: Clients<'_>) -> Result<Option<Vec<String>>, Error> {
+    if clients.scope.rules().is_empty() {
+        return Ok(None);
+    }
+    unmatched_rules(clients.primary, clients.scope).await.map(Some)
+}
+
+async fn find_ineffective_settings(primary: &Etcd, scope: &Scope) -> Result<Vec<(Setting, String)>, Error> {
+    let absent = scope.absent_rules_file().map(|file| (Setting::RulesFile, file.to_owned()));
+    // A setting has no effect if none of its ranges has a key.
+    let mut settings = Vec::new();
+    for prefix in scope.plain_prefixes().filter(|_| !scope.is_wide()) {
+        let setting = (Setting::PlainPrefix, prefix.to_owned());
+        settings.push((setting, vec![KeyRange::prefix(prefix.as_bytes())]));
+    }
+    let exact_ranges = |key: String| -> Vec<KeyRange> {
+        scope.ranges_below(&key).into_iter().map(|range| KeyRange::single(range.start)).collect()
+    };
+    let checks_namespaces = scope.added_exclusions().next().is_some()
+        && (scope.kubernetes_prefixes().next().is_none() || has_any(primary, scope.ranges_below(NAMESPACES)).await?);
+    for name in scope.added_exclusions().filter(|_| checks_namespaces) {
+        let setting = (Setting::ExcludeNamespace, name.to_owned());
+        settings.push((setting, exact_ranges(format!("{NAMESPACES}{name}"))));
+    }
+    for directory in scope.deferred_directories() {
+        let resource = directory.trim_end_matches('/');
+        let name = resource.split_once('/').map_or(resource.to_owned(), |(group, plural)| format!("{plural}.{group}"));
+        if scope.profiles().name(resource.as_bytes()).is_none() {
+            let setting = (Setting::Defer, name.clone());
+            settings.push((setting, [scope.ranges_below(directory), exact_ranges(format!("{CRDS}{name}"))].concat()));
+        }
+    }
+    let (settings, searches): (Vec<_>, Vec<_>) =
+        settings.into_iter().map(|(setting, ranges)| (setting, has_any(primary, ranges))).unzip();
+    let found = try_join_all(searches).await?;
+    let idle = settings.into_iter().zip(found).filter(|(_, found)| !found).map(|(setting, _)| setting);
+    Ok(absent.into_iter().chain(idle).collect())
+}
+
+async fn has_any(etcd: &Etcd, ranges: Vec<KeyRange>) -> Result<bool, Error> {
+    for range in ranges {
+        if !etcd.read(ReadRange { range, limit: 1, keys_only: true, revision: 0 }).await?.kvs.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_sync_model::findings::Level;
+
+    use super::*;
+
+    #[test]
+    fn warns_only_about_scope_rules_that_match_no_keys() {
+        let levels = |idle: Option<&[&str]>| {
+            let ineffective_rules = idle.map(|rules| rules.iter().map(|rule| (*rule).to_owned()).collect());
+            let findings = decide(&Input { ineffective_rules, ..Input::default() });
+            findings.iter().map(|finding| finding.level).collect::<Vec<_>>()
+        };
+        assert_eq!(levels(None), []);
+        assert_eq!(levels(Some(&[])), [Level::Pass]);
+        assert_eq!(levels(Some(&["exclude a", "exclude b"])), [Level::Warn, Level::Warn]);
+    }
+}

@@ -1,0 +1,159 @@
+//! Sends writes in order, resolves failed transactions, and waits for the garbage collector.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, anyhow};
+use bytes::Bytes;
+use common_etcd::{Error, Etcd, WriteError};
+use common_runtime::retry;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_model::recovery::families::{GENERATION_DELAY, Item};
+use etcd_sync_model::recovery::order::{Stage, stages};
+use futures_util::stream::{self, StreamExt, TryStreamExt};
+use tokio::time::sleep;
+use tracing::warn;
+
+use super::fence::{Collected, Fence, Outcome, Write};
+use crate::cluster::space::{SpaceGuard, growth};
+
+/// The time that controllers get to finish deletions that they have begun. The garbage collector acts within two seconds.
+pub const SETTLE_TIME: Duration = Duration::from_secs(4);
+
+/// How often objects are written again after controllers have deleted them.
+pub const ROUNDS_MAX: u32 = 5;
+
+/// The attempts for a batch that makes no progress.
+const TRIES: u32 = 5;
+const PAUSE: Duration = Duration::from_millis(500);
+
+pub struct Writer<'a, F> {
+    pub etcd: &'a Etcd,
+    pub scope: &'a Scope,
+    pub items: &'a [Item],
+    pub fence: &'a F,
+    /// `None` for the synchronizer, which has its own guard.
+    pub space: Option<&'a SpaceGuard<'a>>,
+}
+
+impl<F: Fence> Writer<'_, F> {
+    /// Writes the items with these indexes: CRDs first, and owners before their dependents.
+    pub async fn write(&self, wanted: &[usize]) -> Result<()> {
+        for stage in stages(self.scope, self.items, wanted) {
+            if stage.needs_delay {
+                sleep(GENERATION_DELAY).await;
+            }
+            self.write_stage(&stage).await?;
+        }
+        Ok(())
+    }
+
+    /// Sends deletions, in the opposite order.
+    pub async fn delete(&self, wanted: &[usize]) -> Result<()> {
+        for stage in stages(self.scope, self.items, wanted).into_iter().rev() {
+            self.write_stage(&stage).await?;
+        }
+        Ok(())
+    }
+
+    async fn write_stage(&self, stage: &Stage) -> Result<()> {
+        let at_once = if stage.is_unordered { F::TRANSACTIONS_AT_ONCE } else { 1 };
+        let batches = stream::iter(stage.batches.clone()).map(|batch| self.write_batch(batch));
+        batches.buffer_unordered(at_once).try_collect().await
+    }
+
+    async fn write_batch(&self, mut pending: Vec<usize>) -> Result<()> {
+        let mut tries = 0;
+        let mut may_be_written = false;
+        loop {
+            let writes = self.fence.prepare(&pending).await?;
+            if let Some(space) = self.space {
+                space.admit(growth(writes.iter().map(|write| write.key.len() + write.value.len()))).await?;
+            }
+            tries = if writes.len() < pending.len() { 1 } else { tries + 1 };
+            let mut rest = &writes[..];
+            let Some((failed, error)) = self.send_all(&mut rest).await else { return Ok(()) };
+            // Without a compare, a transaction that arrives late could overwrite a later one.
+            let is_repeatable = tries < TRIES && failed.iter().all(|write| write.expected.is_some());
+            match error {
+                Some(WriteError::Unknown(_)) if is_repeatable => may_be_written = true,
+                Some(error) if is_repeatable && error.error().is_transient() => sleep(retry::jitter(PAUSE)).await,
+                Some(error) => return Err(error.into()),
+                None => {}
+            }
+            self.fence.ensure_intact().await?;
+            if !is_repeatable {
+                return Err(anyhow!("another client keeps changing the keys"));
+            }
+            pending = self.resolve(failed, may_be_written).await?;
+            pending.extend(rest.iter().map(|write| write.index));
+        }
+    }
+
+    /// Sends transactions until one fails. Returns its writes, with the error unless a compare has failed.
+    async fn send_all<'w>(&self, rest: &mut &'w [Write]) -> Option<(&'w [Write], Option<WriteError>)> {
+        while !rest.is_empty() {
+            match self.fence.send(rest).await {
+                (sent, Ok(reply)) if reply.succeeded => {
+                    sent.iter().for_each(|write| self.fence.record(write.index, Outcome::Written));
+                }
+                ([one], Err(WriteError::NotApplied(Error::RequestTooLarge { .. } | Error::TooManyOps { .. })))
+                    if self.fence.skips_too_large(one.index) => {}
+                (sent, reply) => return Some((sent, reply.err())),
+            }
+        }
+        None
+    }
+
+    /// Reads the keys of a failed transaction, and records those that have changed. Returns the items that are not written.
+    async fn resolve(&self, failed: &[Write], may_be_written: bool) -> Result<Vec<usize>> {
+        let keys: Vec<Bytes> = failed.iter().map(|write| write.key.clone()).collect();
+        let mut values = self.etcd.get_many(keys, 0);
+        let mut unwritten = Vec::new();
+        for write in failed {
+            let found = values.try_next().await?.flatten();
+            if may_be_written && found.as_ref().is_some_and(|kv| kv.value == write.value) {
+                self.fence.record(write.index, Outcome::Written);
+                continue;
+            }
+            if write.expected != Some(found.as_ref().map_or(0, |kv| kv.mod_revision)) {
+                self.fence.record(write.index, Outcome::Changed(found));
+            }
+            unwritten.push(write.index);
+        }
+        Ok(unwritten)
+    }
+}
+
+impl<F: Collected> Writer<'_, F> {
+    /// Watches the written dependents for a while, and writes those again that disappear. The garbage collector may
+    /// still treat their owner as deleted.
+    pub async fn settle(&self) -> Result<()> {
+        let mut stable_since = Instant::now();
+        let mut rounds = 0;
+        loop {
+            let dependents = self.fence.dependents();
+            if dependents.is_empty() || stable_since.elapsed() > SETTLE_TIME {
+                return Ok(());
+            }
+            sleep(PAUSE).await;
+            let mut values = self.etcd.get_many(dependents.iter().map(|&index| self.items[index].key.clone()), 0);
+            let mut collected = Vec::new();
+            for &index in &dependents {
+                match values.try_next().await?.flatten() {
+                    Some(found) => self.fence.on_found(index, &found),
+                    None => collected.push(index),
+                }
+            }
+            collected.iter().for_each(|&index| self.fence.on_collected(index, rounds == ROUNDS_MAX));
+            if !collected.is_empty() && rounds < ROUNDS_MAX {
+                warn!(
+                    keys = collected.len(),
+                    "restored keys were deleted, probably by the garbage collector: restoring them again"
+                );
+                self.write(&collected).await?;
+                stable_since = Instant::now();
+                rounds += 1;
+            }
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! Checks the validity of the configured certificates, and of those that the servers present.
+
+use std::path::Path;
+use std::time::Duration;
+
+use common_kube::{Access, ApiServer, Cluster, KubeconfigFile, ca_file};
+use common_runtime::clock::now_ms;
+use common_text::{UnixMs, age, date};
+use etcd_sync_config::Config;
+use etcd_sync_config::certificates::{Certificate, CertificateError, parse, parse_pem, read};
+use etcd_sync_core::link::side::Side;
+use etcd_sync_model::findings::{Check, Finding, WarningId};
+use etcd_sync_pair::preflight::sources::api_servers::ApiClients;
+
+use super::context::SwitchContext;
+use super::facts::Facts;
+use crate::checks::sources::connections::{CertificateFact, CertificateUse};
+
+pub async fn gather(context: &SwitchContext<'_>) -> Vec<CertificateFact> {
+    let presented = context.connections().await.certificates.clone();
+    [read_configured_certificates(context.options.config, &context.clusters, now_ms()), presented].concat()
+}
+
+pub fn decide(facts: &Facts, certificates: Vec<CertificateFact>) -> Vec<Finding> {
+    let check = Check::Certificates;
+    let now_s = i64::try_from(facts.now_ms.seconds()).unwrap_or(i64::MAX);
+    let mut findings: Vec<Finding> = certificates.iter().filter_map(|fact| validate(facts, fact, now_s)).collect();
+    // Failures come first, because they may cause the warnings.
+    findings.sort_by_key(|finding| std::cmp::Reverse(finding.level));
+    if !findings.is_empty() {
+        return findings;
+    }
+    let valid = certificates.iter().filter_map(|fact| Some((fact, fact.found.as_ref().ok()?)));
+    let next = valid.min_by_key(|(_, certificate)| certificate.not_after_s);
+    let valid = match certificates.len() {
+        1 => "the only certificate is valid. It".to_owned(),
+        all => format!("all {all} certificates are valid. The next one"),
+    };
+    let evidence = match next {
+        None => "no TLS is in use".to_owned(),
+        Some((fact, certificate)) => format!(
+            "{valid} expires on {} (in {}): {}",
+            date(certificate.not_after_s),
+            age(time_left(certificate, now_s)),
+            fact.origin
+        ),
+    };
+    vec![Finding::pass(check, evidence)]
+}
+
+/// Returns a finding if the certificate is unreadable, invalid or about to expire.
+fn validate(facts: &Facts, fact: &CertificateFact, now_s: i64) -> Option<Finding> {
+    let check = Check::Certificates;
+    let origin = &fact.origin;
+    let certificate = match &fact.found {
+        Ok(certificate) => certificate,
+        Err(why) => {
+            let fix = "check that it is a PEM file with certificates, or that the server uses TLS";
+            let warning = WarningId::UnreadableCertificate.about(&[&origin, &why]);
+            let evidence = format!("the certificate of {origin} cannot be read ({why})");
+            return Some(Finding::warn(check, warning, evidence, fix));
+        }
+    };
+    let subject = &certificate.subject;
+    let leftover = matches!(fact.usage, CertificateUse::Authority { others_valid: true });
+    let renew = "renew it before you switch, and install the new certificate wherever it is used";
+    if certificate.not_after_s < now_s {
+        let ago = age(Duration::from_secs((now_s - certificate.not_after_s).unsigned_abs()));
+        let evidence = format!("{origin} expired on {} ({ago} ago; {subject})", date(certificate.not_after_s));
+        return Some(if leftover {
+            Finding::warn(
+                check,
+                WarningId::ExpiredCa.about(&[&origin, &date(certificate.not_after_s), &ago, &subject]),
+                evidence,
+                "other certificates in that file are valid. Remove this one when no certificate in use is signed by \
+                 it",
+            )
+        } else {
+            Finding::fail(check, evidence, renew)
+        });
+    }
+    if certificate.not_before_s > now_s {
+        let evidence = format!("{origin} is not valid before {} ({subject})", date(certificate.not_before_s));
+        return Some(Finding::fail(
+            check,
+            evidence,
+            "check the clocks of this machine and of the machine that signed the certificate",
+        ));
+    }
+    let left = time_left(certificate, now_s);
+    (left < facts.limits.expiry).then(|| {
+        let evidence = format!("{origin} expires on {} (in {}; {subject})", date(certificate.not_after_s), age(left));
+        let warning = WarningId::ExpiresSoon.about(&[&origin, &date(certificate.not_after_s), &age(left), &subject]);
+        Finding::warn(check, warning, evidence, renew)
+    })
+}
+
+fn time_left(certificate: &Certificate, now_s: i64) -> Duration {
+    Duration::from_secs(certificate.not_after_s.saturating_sub(now_s).max(0).unsigned_abs())
+}
+
+/// Reads all certificates in the configured TLS files.
+fn read_configured_certificates(config: &Config, clusters: &ApiClients, now_ms: UnixMs) -> Vec<CertificateFact> {
+    let mut facts = Vec::new();
+    for (side, connection) in [(Side::Primary, &config.primary), (Side::Standby, &config.standby)] {
+        let files = connection.options().tls.unwrap_or_default();
+        if let Some(file) = &files.ca {
+            facts.extend(read_ca_bundle(&format!("--{side}-cacert"), file, now_ms));
+        }
+        if let Some(file) = &files.cert {
+            let found = |found| describe_certificate(&format!("--{side}-cert"), file, CertificateUse::Identity, found);
+            facts.extend(read(file).into_iter().map(found));
+        }
+    }
+    for (_, cluster) in clusters.each() {
+        match cluster.as_ref().ok().and_then(Option::as_ref).map(Cluster::access) {
+            Some(Access::Server(server)) => facts.extend(api_server_certificates(server, now_ms)),
+            Some(Access::Kubeconfig(kubeconfig)) => facts.extend(kubeconfig_certificates(kubeconfig, now_ms)),
+            None => {}
+        }
+    }
+    facts
+}
+
+fn api_server_certificates(server: &ApiServer, now_ms: UnixMs) -> Vec<CertificateFact> {
+    let flag = match server.flag {
+        Some("active-cluster-vip") => "--primary-api-cacert",
+        Some(_) => "--standby-api-cacert",
+        None => "the service account's",
+    };
+    ca_file(server).map(|file| read_ca_bundle(flag, &file, now_ms)).unwrap_or_default()
+}
+
+fn kubeconfig_certificates(kubeconfig: &KubeconfigFile, now_ms: UnixMs) -> Vec<CertificateFact> {
+    let flag = "--standby-kubeconfig";
+    let authorities = kubeconfig.authorities.iter().map(|der| parse(der)).collect();
+    let mut facts = describe_ca_bundle(flag, &kubeconfig.file, authorities, now_ms);
+    let client = kubeconfig.client.as_ref().map(|pem| match pem {
+        Ok(pem) => parse_pem(pem),
+        Err(error) => vec![Err(CertificateError::Encoding(error.to_string()))],
+    });
+    let identity = |found| describe_certificate(flag, &kubeconfig.file, CertificateUse::Identity, found);
+    facts.extend(client.into_iter().flatten().map(identity));
+    facts
+}
+
+fn read_ca_bundle(flag: &str, file: &Path, now_ms: UnixMs) -> Vec<CertificateFact> {
+    describe_ca_bundle(flag, file, read(file), now_ms)
+}
+
+/// Describes a CA bundle, in which an expired certificate may be left over from a renewal.
+fn describe_ca_bundle(
+    flag: &str,
+    file: &Path,
+    found: Vec<Result<Certificate, CertificateError>>,
+    now_ms: UnixMs,
+) -> Vec<CertificateFact> {
+    let now_s = (now_ms.seconds()) as i64;
+    let valid = |one: &Certificate| (one.not_before_s..=one.not_after_s).contains(&now_s);
+    let others_valid = found.iter().flatten().any(valid);
+    let usage = CertificateUse::Authority { others_valid };
+    found.into_iter().map(|found| describe_certificate(flag, file, usage, found)).collect()
+}
+
+fn describe_certificate(
+    flag: &str,
+    file: &Path,
+    usage: CertificateUse,
+    found: Result<Certificate, CertificateError>,
+) -> CertificateFact {
+    CertificateFact { origin: format!("{flag} {}", file.display()), usage, found }
+}

@@ -1,0 +1,136 @@
+//! Counts the user data on the primary that is not synchronized.
+
+mod by_content;
+
+use std::collections::BTreeMap;
+
+use common_etcd::{Error, Etcd};
+use common_kms::Encryption;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
+use etcd_sync_core::etcd::request::{Page, ReadRange};
+use etcd_sync_core::link::side::Side;
+use etcd_sync_core::scope::{Decision, Reason, STATE_ROOT, Scope};
+use etcd_sync_model::findings::filtered::{Cause, FilteredFact};
+use etcd_sync_model::findings::{Check, Finding, Level, WarningId};
+use etcd_sync_pair::cluster::directories::{directory_end, first_keys};
+use etcd_sync_pair::cluster::prefixes::COMPACTOR;
+use etcd_sync_pair::preflight::reads::{FactError, read_fact};
+use etcd_sync_pair::record::links::{from_same_primary, is_streaming, other_ranges};
+use futures_util::TryStreamExt;
+
+use self::by_content::Candidates;
+use super::context::SwitchContext;
+use super::facts::Facts;
+use crate::checks::options::SwitchOptions;
+
+/// Keys read at once.
+const PAGE: i64 = 10_000;
+/// Keys that Kubernetes creates in the namespace `default`.
+const DEFAULT_OBJECTS: [&[u8]; 2] = [b"namespaces/default", b"serviceaccounts/default/default"];
+/// Namespaces whose contents belong to one cluster.
+const KUBERNETES_NAMESPACES: [&str; 3] = ["kube-system", "kube-public", "kube-node-lease"];
+/// The number of directories outside the prefixes that get their own count. The keys of later directories are counted
+/// together.
+const DIRECTORIES_MAX: usize = 10;
+/// The maximum number of directories to search for. Keys in later directories are still counted.
+const DIRECTORIES_SEARCHED: usize = 200;
+
+pub async fn gather(context: &SwitchContext<'_>) -> Result<FilteredFact, FactError> {
+    let etcds = context.etcds().await;
+    let pair = &context.pair;
+    let SwitchOptions { config, encryption, readiness, .. } = context.options;
+    etcds.primary.as_ref().map_err(|_| FactError::Unreachable(Side::Primary))?;
+    etcds.standby.as_ref().map_err(|_| FactError::Unreachable(Side::Standby))?;
+    let count = async {
+        let other_link_ranges = other_ranges(&pair.standby, &pair.keys).await?;
+        let mut fact = count_filtered_keys(&pair.primary, &config.scope, encryption, &other_link_ranges).await?;
+        for (name, record) in from_same_primary(&pair.standby, &pair.keys).await? {
+            fact.other_links.insert(name, is_streaming(&record));
+        }
+        Ok::<_, Error>(fact)
+    };
+    read_fact(readiness.timeout, count).await
+}
+
+pub fn decide(facts: &Facts) -> Vec<Finding> {
+    let check = Check::Filtered;
+    match facts.filtered.as_ref().map(FilteredFact::findings) {
+        Ok(findings) if findings.is_empty() => {
+            vec![Finding::pass(check, "no user data is filtered by its key, its lease or your rules")]
+        }
+        Ok(findings) => findings,
+        Err(why) => {
+            let evidence = format!("it is not known which user data is not synchronized ({why})");
+            let warning = WarningId::NotCounted.about(&[&why]);
+            vec![facts.expected_in_failover(check, warning, Level::Warn, evidence, "run `etcd-sync plan`")]
+        }
+    }
+}
+
+/// Reads all keys in scope, and the values of the objects that a `label=` or `owner=` rule can match. `elsewhere` holds
+/// the ranges of other links.
+async fn count_filtered_keys(
+    primary: &Etcd,
+    scope: &Scope,
+    encryption: &Encryption,
+    elsewhere: &[KeyRange],
+) -> Result<FilteredFact, Error> {
+    let mut fact = FilteredFact::default();
+    let mut candidates = Candidates::new(scope);
+    let bulk = scope.bulk_out_of_scope();
+    for range in scope.ranges().iter().flat_map(|range| range.without(&bulk)) {
+        let mut pages = primary.pages(ReadRange { range, limit: PAGE, keys_only: true, revision: 0 });
+        while let Some(page) = pages.next().await? {
+            page.kvs
+                .iter()
+                .filter_map(|kv| cause(scope, kv))
+                .for_each(|cause| *fact.counts.entry(cause).or_default() += 1);
+            page.kvs.iter().for_each(|kv| candidates.add(kv));
+        }
+    }
+    fact.counts.extend(candidates.count(primary, encryption).await?);
+    let known =
+        [scope.ranges(), elsewhere, &[KeyRange::prefix(STATE_ROOT), KeyRange::single(COMPACTOR.into())]].concat();
+    match count_keys_by_directory(primary, KeyRange::all().without(&known)).await {
+        Ok(counts) => fact.counts.extend(counts),
+        Err(Error::PermissionDenied { .. }) => fact.is_outside_denied = true,
+        Err(error) => return Err(error),
+    }
+    Ok(fact)
+}
+
+/// Why a key is filtered, if it is user data.
+fn cause(scope: &Scope, kv: &KeyValue) -> Option<Cause> {
+    let Decision::Out(reason) = scope.decide_kv(kv) else { return None };
+    let is_system = || {
+        scope.is_cluster_local(&kv.key) || scope.split(&kv.key).is_some_and(|(_, key)| DEFAULT_OBJECTS.contains(&key))
+    };
+    match reason {
+        Reason::LeaseBound => Some(Cause::Lease),
+        Reason::ExcludedNamespace("default") if !is_system() => Some(Cause::DefaultNamespace),
+        Reason::ExcludedNamespace(name) if scope.added_exclusions().any(|added| added == name) && !is_system() => {
+            Some(Cause::Chosen(format!("--exclude-namespace {name}")))
+        }
+        Reason::ExcludedNamespace(name) if !KUBERNETES_NAMESPACES.contains(&name) && !is_system() => {
+            Some(Cause::PlatformNamespace(name.to_owned()))
+        }
+        Reason::Rule(_) | Reason::ExcludedKey => Some(Cause::Chosen("your rules".to_owned())),
+        _ => None,
+    }
+}
+
+/// Counts the keys in `ranges` by top-level directory, so that a review of one directory does not hide a new one.
+async fn count_keys_by_directory(primary: &Etcd, ranges: Vec<KeyRange>) -> Result<BTreeMap<Cause, u64>, Error> {
+    let firsts = first_keys(primary, ranges.clone(), |key| directory_end(key, 1), DIRECTORIES_SEARCHED).await?;
+    let mut parts: Vec<KeyRange> = Vec::new();
+    for range in ranges {
+        let room = DIRECTORIES_MAX.saturating_sub(parts.len());
+        let mut starts = firsts.iter().filter(|key| range.contains(key)).take(room + 1);
+        parts.extend(starts.next().map(|first| range.from(first.clone()).cut(starts)).unwrap_or_default());
+    }
+    let requests = parts.into_iter().map(|range| ReadRange { range, limit: 1, keys_only: true, revision: 0 });
+    let pages: Vec<Page> = primary.read_many(requests.collect()).try_collect().await?;
+    let count =
+        |page: &Page| Some((Cause::Outside { first: printable(&page.kvs.first()?.key) }, page.count.unsigned_abs()));
+    Ok(pages.iter().filter_map(count).collect())
+}

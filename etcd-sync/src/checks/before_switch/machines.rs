@@ -1,0 +1,173 @@
+//! Checks that every Machine is running, because a switch must not interrupt its creation or deletion. Without an API
+//! server, Machines can only be counted in etcd.
+
+use std::time::Duration;
+
+use common_etcd::{Error, Etcd};
+use common_text::{count, first};
+use etcd_sync_config::ApiServers;
+use etcd_sync_core::etcd::kv::KeyRange;
+use etcd_sync_core::link::side::Sides;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_model::findings::{Check, Finding, WarningId};
+use etcd_sync_pair::preflight::reads::within;
+use etcd_sync_pair::preflight::sources::api_servers::{ClientResult, PRIMARY_FLAG, STANDBY_FLAG};
+
+use super::context::SwitchContext;
+use super::facts::Facts;
+use crate::kubernetes::machines::machines as list;
+
+const LIMIT: Duration = Duration::from_secs(8);
+const COUNT_LIMIT: Duration = Duration::from_secs(5);
+/// The directory of Machines below an API server's prefix.
+const MACHINES_DIRECTORY: &str = "platform.tkestack.io/machines/";
+/// Maximum number of Machines listed in one finding.
+const NAMED_MAX: usize = 5;
+/// The `.status.phase` of a healthy Machine.
+const RUNNING: &str = "Running";
+
+/// The Machine objects of one cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MachinesFact {
+    /// The cluster does not serve the Machine resource.
+    None,
+    /// No API server is configured.
+    NoApiServer {
+        /// The flag that sets its address.
+        flag: &'static str,
+        /// The number of Machines in etcd. `None` if the count failed.
+        stored: Option<u64>,
+    },
+    Failed {
+        why: String,
+        /// The flag for the token, if no token is configured.
+        without_token: Option<&'static str>,
+    },
+    Found(Vec<Machine>),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Machine {
+    pub name: String,
+    /// Empty if the Machine has no phase.
+    pub phase: String,
+}
+
+pub async fn gather(context: &SwitchContext<'_>) -> Sides<MachinesFact> {
+    let clusters = &context.clusters;
+    let pair = &context.pair;
+    let config = context.options.config;
+    let (mut primary, mut standby) = tokio::join!(
+        read_machines(&clusters.primary, PRIMARY_FLAG, &pair.primary, &config.scope),
+        read_machines(&clusters.standby, STANDBY_FLAG, &pair.standby, &config.scope),
+    );
+    let ApiServers { primary: first, standby: second, standby_kubeconfig } = &config.api_servers;
+    // A kubeconfig has its own credentials, so no token flag is suggested for the standby then.
+    let second = second.as_ref().filter(|_| standby_kubeconfig.is_none());
+    for (fact, server, flag) in
+        [(&mut primary, first.as_ref(), "--primary-api-token-file"), (&mut standby, second, "--standby-api-token-file")]
+    {
+        if let MachinesFact::Failed { without_token, .. } = fact {
+            *without_token = server.filter(|server| server.token_file.is_none()).map(|_| flag);
+        }
+    }
+    Sides { primary, standby }
+}
+
+pub fn decide(facts: &Facts, machines: Sides<MachinesFact>) -> Vec<Finding> {
+    let check = Check::Machines;
+    let mut findings = Vec::new();
+    let mut running = 0;
+    for (side, fact) in machines.each() {
+        match fact {
+            MachinesFact::None | MachinesFact::NoApiServer { stored: Some(0), .. } => {}
+            MachinesFact::NoApiServer { flag, stored } => {
+                let kubernetes = *facts.kubernetes.get(side);
+                if stored.is_none() && !kubernetes {
+                    continue;
+                }
+                let many = stored.map_or_else(|| "Machines (if any)".into(), |number| count(number, "Machine"));
+                findings.push(Finding::warn(
+                    check,
+                    WarningId::MachinesNotChecked.about(&[&side, &many]),
+                    format!("the {side}'s {many} cannot be checked: the address of its API server is not set"),
+                    format!("set {flag}, with the token and the CA certificate for that server"),
+                ));
+            }
+            MachinesFact::Failed { why, without_token } => findings.push(Finding::warn(
+                check,
+                WarningId::UnreadableMachines.about(&[&side, &why]),
+                format!("the {side}'s Machines cannot be read ({why})"),
+                match without_token {
+                    Some(flag) => format!("set {flag}: no token is configured"),
+                    None => {
+                        "check that the configured token may run kubectl get machines.platform.tkestack.io".to_owned()
+                    }
+                },
+            )),
+            MachinesFact::Found(machines) => {
+                let not_running = machines.iter().filter(|machine| machine.phase != RUNNING);
+                let not_running: Vec<String> = not_running
+                    .map(|machine| {
+                        let phase = if machine.phase.is_empty() { "no phase" } else { &machine.phase };
+                        format!("{} ({phase})", machine.name)
+                    })
+                    .collect();
+                running += machines.len() - not_running.len();
+                if !not_running.is_empty() {
+                    let count = not_running.len() as u64;
+                    findings.push(Finding::fail(
+                        check,
+                        format!(
+                            "{} not running on the {side}: {}",
+                            if count == 1 { "1 Machine is".to_owned() } else { format!("{count} Machines are") },
+                            first(&not_running, count, NAMED_MAX)
+                        ),
+                        "wait until every Machine is running, or repair it. Check with kubectl get \
+                         machines.platform.tkestack.io",
+                    ));
+                }
+            }
+        }
+    }
+    if findings.is_empty() {
+        let evidence = match running {
+            0 => "there are no Machines".to_owned(),
+            _ => format!("all Machines are running ({running} on both clusters together)"),
+        };
+        findings.push(Finding::pass(check, evidence));
+    }
+    findings
+}
+
+async fn read_machines(cluster: &ClientResult, flag: &'static str, etcd: &Etcd, scope: &Scope) -> MachinesFact {
+    let cluster = match cluster {
+        Err(error) => return failed(format!("{error:#}")),
+        Ok(Some(cluster)) => cluster,
+        Ok(None) => {
+            let stored = within(COUNT_LIMIT, count_machines_in_etcd(etcd, scope)).await.ok();
+            return MachinesFact::NoApiServer { flag, stored };
+        }
+    };
+    match within(LIMIT, list(cluster)).await {
+        Ok(None) => MachinesFact::None,
+        Ok(Some(machines)) => {
+            let machines = machines.into_iter().map(|machine| Machine { name: machine.name, phase: machine.phase });
+            MachinesFact::Found(machines.collect())
+        }
+        Err(why) => failed(why),
+    }
+}
+
+fn failed(why: String) -> MachinesFact {
+    MachinesFact::Failed { why, without_token: None }
+}
+
+async fn count_machines_in_etcd(etcd: &Etcd, scope: &Scope) -> Result<u64, Error> {
+    let mut count = 0;
+    for prefix in scope.kubernetes_prefixes() {
+        let range = KeyRange::prefix(format!("{prefix}{MACHINES_DIRECTORY}").as_bytes());
+        count += etcd.count(&range).await?.0.max(0) as u64;
+    }
+    Ok(count)
+}

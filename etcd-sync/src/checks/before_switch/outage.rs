@@ -1,0 +1,62 @@
+//! Predicts a failover for a preflight that finds the primary down.
+
+use anyhow::Result;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_model::findings::{Check, Purpose};
+use etcd_sync_pair::damage::{History, Scanner};
+use etcd_sync_pair::preflight::reads::within;
+
+use super::context::SwitchContext;
+use super::readiness::Readiness;
+use super::run_checks;
+use crate::checks::options::SwitchOptions;
+use crate::checks::outage::Outage;
+use crate::checks::verdict::HistoryCheck;
+
+/// The inputs of the prediction that the preflight's own checks do not supply.
+pub struct OutageFact {
+    error: String,
+    /// The failover's checks, unless the preflight has run the same ones.
+    checks: Option<Box<Readiness>>,
+    history: HistoryCheck,
+}
+
+/// Returns `None` unless the operator's next step may be a failover.
+pub async fn gather(context: &SwitchContext<'_>) -> Result<Option<OutageFact>> {
+    let SwitchContext { options, pair, purpose, .. } = context;
+    if options.is_emergency || !matches!(purpose, Purpose::Standalone | Purpose::Failover) {
+        return Ok(None);
+    }
+    let etcds = context.etcds().await;
+    let (Err(error), Ok(standby)) = (&etcds.primary, &etcds.standby) else { return Ok(None) };
+    if standby.role != Role::Standby || standby.open_run.is_some() {
+        return Ok(None);
+    }
+    let checks = async {
+        if *purpose == Purpose::Failover {
+            return anyhow::Ok(None);
+        }
+        let options = SwitchOptions { standby: Some(&pair.standby), is_emergency: true, ..**options };
+        let failover = SwitchContext::new(&options, Purpose::Failover).await?.with_etcds(etcds.clone());
+        let (findings, facts) = Box::pin(run_checks(&failover)).await;
+        Ok(Some(Box::new(Readiness::new(failover, findings, facts))))
+    };
+    let SwitchOptions { config, encryption, .. } = options;
+    let mut scanner =
+        Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope: &config.scope, encryption });
+    let (checks, scan) = tokio::join!(checks, within(options.check_timeout(), Box::pin(scanner.scan_if_short())));
+    let history = match scan {
+        Ok(Some(scan)) => HistoryCheck::of(&scan.damaged, scan.is_complete),
+        Ok(None) => HistoryCheck::Unread("no synchronizer has examined it, and it is too long for a preflight".into()),
+        Err(why) => HistoryCheck::Unread(why),
+    };
+    Ok(Some(OutageFact { error: error.to_string(), checks: checks?, history }))
+}
+
+pub fn decide(preflight: &Readiness, fact: OutageFact) -> Outage {
+    let mut findings = fact.checks.as_deref().unwrap_or(preflight).failover_findings(&fact.history);
+    // The other findings cover the warnings of `failover`. `client-port` only guesses whether a synchronizer still
+    // reaches the primary, which the command observes.
+    findings.retain(|finding| !matches!(finding.check, Check::Failover | Check::ClientPort));
+    Outage { error: fact.error, findings, is_detailed: fact.checks.is_none() }
+}

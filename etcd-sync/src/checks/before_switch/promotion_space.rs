@@ -1,0 +1,45 @@
+//! Checks that the standby's etcd has enough space for the activation of the waiting objects.
+
+use etcd_sync_model::findings::{Check, Finding, WarningId};
+use etcd_sync_pair::cluster::space::{SpaceEstimate, SpaceGuard, mebibytes};
+use etcd_sync_pair::preflight::reads::within;
+use etcd_sync_pair::record::waiting::activation_growth;
+
+use super::context::SwitchContext;
+use super::facts::Facts;
+
+const FIX: &str = "raise --quota-backend-bytes of the standby's etcd, or free space there (etcdctl compact, then \
+                   etcdctl defrag)";
+
+/// Returns `None` if the growth is negligible, and the reason if the waiting objects cannot be read.
+pub async fn gather(context: &SwitchContext<'_>) -> Result<Option<SpaceEstimate>, String> {
+    let standby = &context.pair.standby;
+    let read = Box::pin(activation_growth(standby, &context.pair.keys));
+    let growth = within(context.options.check_timeout(), read).await?;
+    Ok(SpaceGuard::for_promotion(standby).estimate_unless_negligible(growth).await)
+}
+
+/// Returns nothing about a standby that does not answer, because other checks report that.
+pub fn decide(facts: &Facts, estimate: Result<Option<SpaceEstimate>, String>) -> Vec<Finding> {
+    let estimate = match estimate {
+        _ if facts.standby.is_err() => return Vec::new(),
+        Ok(None) => return Vec::new(),
+        Ok(Some(estimate)) => estimate,
+        Err(why) => {
+            let evidence = format!("the space that the promotion needs is not known: {why}");
+            let warning = WarningId::NoSpaceForPromotion.about(&[]);
+            return vec![Finding::warn(Check::Quota, warning, evidence, "run the check again")];
+        }
+    };
+    let usage = format!("the promotion {}", estimate.summary());
+    if estimate.fits() {
+        return vec![Finding::pass(Check::Quota, usage)];
+    }
+    let evidence = format!("{usage}. At the quota, etcd refuses all writes");
+    if let Some(database) = estimate.database.filter(|database| database.is_quota_assumed) {
+        let [used, quota, growth] = [database.in_use_bytes, database.quota_bytes, estimate.growth_bytes].map(mebibytes);
+        let warning = WarningId::NoSpaceForPromotion.about(&[&used, &quota, &growth]);
+        return vec![Finding::warn(Check::Quota, warning, evidence, FIX)];
+    }
+    vec![Finding::fail(Check::Quota, evidence, FIX)]
+}

@@ -1,0 +1,137 @@
+//! The result of the preflight before a switch, and its JSON form.
+
+use std::time::Duration;
+
+use common_text::UnixMs;
+use etcd_sync_core::revision::PrimaryRevision;
+use etcd_sync_model::compare::check::Report;
+use etcd_sync_model::findings::comparison::{Compared, Comparison, LastComparison};
+use etcd_sync_model::findings::filtered::FilteredFact;
+use etcd_sync_model::findings::{Check, Finding, Level, worst};
+use etcd_sync_model::journal::{Run, VolumePods};
+use etcd_sync_pair::compare::exact::Baseline;
+use etcd_sync_pair::compare::follow::FollowError;
+use serde::Serialize;
+
+use super::context::SwitchContext;
+use super::facts::Facts;
+use crate::checks::outage::Outage;
+use crate::checks::verdict::{HistoryCheck, add_failover_findings};
+
+pub struct Readiness {
+    /// Sorted by [`Check`].
+    pub findings: Vec<Finding>,
+    /// The whole comparison, when one could be made.
+    pub report: Option<Report>,
+    /// The baseline for updating the comparison incrementally.
+    pub base: Result<Baseline, FollowError>,
+    pub facts: Facts,
+    /// Set if `etcd-sync preflight` finds the primary down, and the standby may be promoted.
+    pub outage: Option<Outage>,
+    /// The primary's pods that use waiting volumes.
+    volume_pods: VolumePods,
+}
+
+impl Readiness {
+    pub(super) fn new(context: SwitchContext<'_>, findings: Vec<Finding>, facts: Facts) -> Readiness {
+        let volume_pods = context.primary_volume_pods();
+        let comparison = context.into_comparison().expect("the facts include the comparison");
+        Readiness { findings, report: comparison.report, base: comparison.base, facts, outage: None, volume_pods }
+    }
+
+    /// The findings, and every other reason why a failover would refuse because keys may be missing.
+    pub fn failover_findings(&self, history: &HistoryCheck) -> Vec<Finding> {
+        add_failover_findings(self.findings.clone(), &self.facts.compared, self.facts.contact_ms(), history)
+    }
+
+    /// Stores in a run the results that its final report needs.
+    pub fn record_in(&self, run: &mut Run) {
+        run.accepted.stale_clients = self.facts.stale_clients();
+        run.volume_pods = self.volume_pods.clone().truncated();
+        run.without_kubernetes = self.facts.is_plain;
+        // If the filtered keys could not be counted, report that even if the warning was reviewed.
+        let is_reported = |finding: &&Finding| {
+            let is_open = finding.level == Level::Warn || self.facts.filtered.is_err();
+            finding.check == Check::Filtered && is_open && !finding.is_expected_in_failover
+        };
+        run.filtered = self.findings.iter().filter(is_reported).map(|finding| finding.evidence.clone()).collect();
+        run.excluded = self.facts.filtered.iter().flat_map(FilteredFact::exceptions).collect();
+        run.excluded.retain(|exception| !run.filtered.contains(exception));
+    }
+
+    pub fn json(&self) -> ReadinessJson<'_> {
+        let facts = &self.facts;
+        let millis = |time: Duration| time.as_millis() as u64;
+        let (comparison, now) = match &facts.compared {
+            Compared::Now(comparison) => (Some(comparison), true),
+            Compared::Failed { last: LastComparison::Available(comparison), .. } => (Some(comparison), false),
+            Compared::Failed { .. } => (None, false),
+        };
+        ReadinessJson {
+            verdict: worst(&self.findings),
+            link: &facts.link,
+            at_ms: facts.now_ms,
+            comparison_took_ms: self.report.as_ref().map(|report| report.at.took_ms),
+            findings: &self.findings,
+            comparison: comparison.map(|comparison| comparison_json(comparison, now)),
+            lag: facts.lag.map(|lag| LagJson {
+                revisions: lag.revisions,
+                reached_ms: lag.caught_up_in.map(millis),
+                waited_ms: millis(lag.waited),
+            }),
+            primary_revision: facts.primary.as_ref().ok().map(|primary| primary.revision),
+            checkpoint_revision: facts.checkpoint().map(|checkpoint| checkpoint.revision),
+        }
+    }
+}
+
+fn comparison_json(comparison: &Comparison, now: bool) -> ComparisonJson<'_> {
+    ComparisonJson {
+        now,
+        ended_ms: comparison.ended_ms,
+        primary_revision: comparison.revision,
+        keys_compared: comparison.keys,
+        missed: comparison.missed,
+        surplus: comparison.surplus,
+        unproved: comparison.unproved,
+        local_missed_keys: &comparison.missed_keys,
+        local_surplus_keys: &comparison.surplus_keys,
+    }
+}
+
+/// The result of the checks in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReadinessJson<'a> {
+    verdict: Level,
+    link: &'a str,
+    at_ms: UnixMs,
+    comparison_took_ms: Option<u64>,
+    findings: &'a [Finding],
+    comparison: Option<ComparisonJson<'a>>,
+    lag: Option<LagJson>,
+    primary_revision: Option<PrimaryRevision>,
+    checkpoint_revision: Option<PrimaryRevision>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct LagJson {
+    revisions: u64,
+    reached_ms: Option<u64>,
+    waited_ms: u64,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ComparisonJson<'a> {
+    now: bool,
+    ended_ms: Option<UnixMs>,
+    primary_revision: PrimaryRevision,
+    keys_compared: u64,
+    missed: u64,
+    surplus: u64,
+    unproved: u64,
+    local_missed_keys: &'a [String],
+    local_surplus_keys: &'a [String],
+}

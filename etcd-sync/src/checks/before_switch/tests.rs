@@ -1,0 +1,762 @@
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use common_text::UnixMs;
+use common_text::style::Palette;
+use etcd_sync_config::certificates::{Certificate, CertificateError};
+use etcd_sync_core::etcd::accounts::Accounts;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
+use etcd_sync_core::etcd::members::Agreement;
+use etcd_sync_core::link::band::BAND;
+use etcd_sync_core::link::mode::StandbyMode;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
+use etcd_sync_dns::plan::{Answer, QueryResult, Records, ServerKind, Target};
+use etcd_sync_model::findings::comparison::{Compared, Comparison, LastComparison};
+use etcd_sync_model::findings::filtered::{Cause, FilteredFact};
+use etcd_sync_model::findings::{Check, Finding, Level, Purpose, worst};
+use etcd_sync_model::situation::Situation;
+use etcd_sync_pair::preflight::reads::{FactError, ReadFailure};
+use etcd_sync_pair::preflight::reviewed::apply_reviews;
+
+use super::api_servers::{self, ApiServerFact};
+use super::dns::{self, DnsFact};
+use super::facts::{Facts, LagFact};
+use super::failover::{self, FailoverFact};
+use super::headroom::{self, HistoryFact};
+use super::machines::{self, Machine, MachinesFact};
+use super::outside::{self, OutsideFact};
+use super::{
+    certificates, client_port, clocks, comparison, conflicts, filtered, lag, members, paused_kinds, revisions, role,
+    synchronizer, users,
+};
+use crate::checks::options::Limits;
+use crate::checks::sources::conflicts::ConflictsFact;
+use crate::checks::sources::connections::{CertificateFact, CertificateUse, ClockFact, PortFact};
+use crate::checks::sources::etcds::{PrimaryFact, StandbyFact};
+use crate::output::findings::text;
+
+const NOW_S: i64 = 1_800_000_000;
+
+/// The shared facts, and the input of each check that gathers its own.
+#[derive(Clone)]
+struct Scenario {
+    facts: Facts,
+    history: Option<HistoryFact>,
+    failover: Option<FailoverFact>,
+    members: Sides<Agreement>,
+    api_servers: Sides<ApiServerFact>,
+    certificates: Vec<CertificateFact>,
+    clocks: Vec<ClockFact>,
+    machines: Sides<MachinesFact>,
+    outside: Result<OutsideFact, String>,
+    conflicts: Result<ConflictsFact, ReadFailure>,
+    users: Sides<Result<Accounts, String>>,
+    dns: Option<DnsFact>,
+    ports: Vec<PortFact>,
+}
+
+fn decide_all(case: &Scenario) -> Vec<Finding> {
+    let facts = &case.facts;
+    let case = case.clone();
+    [
+        comparison::decide(facts),
+        synchronizer::decide(facts),
+        lag::decide(facts),
+        headroom::decide(facts, case.history),
+        role::decide(facts),
+        failover::decide(facts, case.failover),
+        revisions::decide(facts),
+        paused_kinds::decide(facts),
+        members::decide(facts, case.members),
+        api_servers::decide(facts, case.api_servers),
+        certificates::decide(facts, case.certificates),
+        clocks::decide(facts, case.clocks),
+        machines::decide(facts, case.machines),
+        outside::decide(facts, case.outside),
+        conflicts::decide(facts, case.conflicts),
+        filtered::decide(facts),
+        users::decide(facts, case.users),
+        dns::decide(facts, case.dns),
+        client_port::decide(facts, case.ports),
+    ]
+    .concat()
+}
+
+fn checkpoint(phase: Phase) -> Checkpoint {
+    Checkpoint {
+        primary: ClusterId(0xa1),
+        phase,
+        revision: PrimaryRevision(48_211),
+        epoch: StandbyRevision(7),
+        base: StandbyRevision(1),
+        at_ms: UnixMs(NOW_S as u64 * 1_000 - 1_500),
+        format: Checkpoint::FORMAT,
+        offset: 0,
+        writes: 1,
+        witness: None,
+        scope: String::new(),
+        seen: StandbyRevision(1),
+        own: Default::default(),
+        accepted_deletions: None,
+        installed_until: None,
+        is_only_installation: false,
+        base_format: None,
+        mode: StandbyMode::Acting,
+        pods: Default::default(),
+    }
+}
+
+fn certificate(place: &str, days: i64) -> CertificateFact {
+    CertificateFact {
+        origin: place.into(),
+        usage: CertificateUse::Identity,
+        found: Ok(Certificate { subject: "CN=etcd".into(), not_before_s: 0, not_after_s: NOW_S + days * 86_400 }),
+    }
+}
+
+fn answer(kind: ServerKind, address: &str, ttl_s: u32) -> Answer {
+    let addresses = BTreeSet::from([address.parse().unwrap()]);
+    // There is no IPv6 record, and that negative answer may be cached for a day.
+    let records = Records { addresses, ttls_s: [ttl_s, 86_400], ..Records::default() };
+    let server = if kind == ServerKind::Authoritative { "10.0.0.53:53" } else { "10.0.9.53:53" };
+    Answer { server: server.into(), kind, result: QueryResult::Records(records), is_optional: false }
+}
+
+/// A pair that passes every check.
+fn healthy_scenario() -> Scenario {
+    let ready = |url: &str| ApiServerFact::Answered { url: url.into(), unready: None };
+    let running = |name: &str| Machine { name: name.into(), phase: "Running".into() };
+    let port = |side, address: &str| PortFact { side, address: address.into(), connect_error: None };
+    let facts = Facts {
+        purpose: Purpose::Standalone,
+        limits: Limits {
+            lag: Duration::from_secs(10),
+            lag_revisions: 1_000,
+            headroom: Duration::from_secs(60),
+            expiry: Duration::from_secs(30 * 86_400),
+        },
+        now_ms: UnixMs(NOW_S as u64 * 1_000),
+        link: "default".into(),
+        situation: Situation::Replicating,
+        compared: Compared::Now(Comparison {
+            keys: 18_204,
+            revision: PrimaryRevision(48_211),
+            synchronizer: true,
+            ..Comparison::default()
+        }),
+        standby: Ok(StandbyFact {
+            cluster: ClusterId(0xb2),
+            revision: StandbyRevision(BAND + 51_940),
+            role: Role::Standby,
+            checkpoint: Ok(Some(checkpoint(Phase::Streaming))),
+            leader: Some(("etcd-sync-7d9f-x2k8p".into(), StandbyRevision(51_002))),
+            followers: vec!["etcd-sync-7d9f-m4q1z".into()],
+            paused: None,
+            unreadable: None,
+            unasked_servers: None,
+            paused_kinds: Default::default(),
+            primary_contact: None,
+            compared: None,
+            open_run: None,
+            receiving_links: vec![],
+            saved: 0,
+        }),
+        primary: Ok(PrimaryFact {
+            cluster: ClusterId(0xa1),
+            revision: PrimaryRevision(48_214),
+            role: Role::None,
+            standby_of: Vec::new(),
+            watch_denial: None,
+        }),
+        lag: Some(LagFact {
+            revisions: 3,
+            caught_up_in: Some(Duration::from_millis(420)),
+            waited: Duration::from_millis(420),
+        }),
+        kubernetes: Sides { primary: true, standby: true },
+        filtered: Ok(FilteredFact::default()),
+        is_plain: false,
+    };
+    Scenario {
+        facts,
+        history: Some(HistoryFact { is_compacted: false, revisions: 6_120, time: Some(Duration::from_secs(512)) }),
+        members: Sides { primary: Agreement::SingleMember, standby: Agreement::SingleMember },
+        api_servers: Sides { primary: ready("https://10.0.0.10:6443"), standby: ready("https://10.1.0.10:6443") },
+        certificates: vec![
+            certificate("--primary-cert /certs/client.crt", 200),
+            certificate("etcd https://e:2379", 90),
+        ],
+        clocks: vec![
+            ClockFact { server: "https://10.0.0.10:6443".into(), ahead_ms: 900, accuracy_ms: 520 },
+            ClockFact { server: "https://10.1.0.10:6443".into(), ahead_ms: -300, accuracy_ms: 520 },
+        ],
+        machines: Sides {
+            primary: MachinesFact::Found(vec![running("m1"), running("m2")]),
+            standby: MachinesFact::None,
+        },
+        outside: Ok(OutsideFact::default()),
+        conflicts: Ok(ConflictsFact::default()),
+        failover: None,
+        users: Sides { primary: Ok(Default::default()), standby: Ok(Default::default()) },
+        dns: Some(DnsFact {
+            target: Target {
+                name: "acp.example.com".into(),
+                addresses: BTreeSet::from(["10.1.0.10".parse().unwrap()]),
+                ttl_s: 60,
+            },
+            from: BTreeSet::from(["10.0.0.10".parse().unwrap()]),
+            answers: vec![
+                answer(ServerKind::Authoritative, "10.0.0.10", 60),
+                answer(ServerKind::Resolver, "10.0.0.10", 41),
+            ],
+            obstacles: Vec::new(),
+        }),
+        ports: vec![port(Side::Primary, "10.0.0.10:2379"), port(Side::Standby, "10.1.0.1:2379")],
+    }
+}
+
+/// The worst level of one check, and the texts of its findings at that level.
+fn worst_finding(case: &Scenario, check: Check) -> (Level, String) {
+    let findings: Vec<Finding> = decide_all(case).into_iter().filter(|finding| finding.check == check).collect();
+    assert!(!findings.is_empty(), "{check:?} has no finding");
+    let lacks_fix = |finding: &&Finding| finding.fix.is_none() != (finding.level == Level::Pass);
+    assert_eq!(findings.iter().find(lacks_fix), None, "exactly the warnings and failures have a remedy");
+    let level = worst(&findings);
+    let texts = findings.iter().filter(|finding| finding.level == level).map(Finding::text);
+    (level, texts.collect::<Vec<_>>().join(" | "))
+}
+
+#[track_caller]
+fn assert_found(case: &Scenario, check: Check, level: Level, parts: &[&str]) {
+    let (got, text) = worst_finding(case, check);
+    assert_eq!(got, level, "{text}");
+    for part in parts {
+        assert!(text.contains(part), "no {part:?} in: {text}");
+    }
+}
+
+fn with(change: impl FnOnce(&mut Scenario)) -> Scenario {
+    let mut case = healthy_scenario();
+    change(&mut case);
+    case
+}
+
+fn comparison_with_missing_keys(keys: &[&str], ended_ms: Option<u64>) -> Comparison {
+    Comparison {
+        keys: 100,
+        revision: PrimaryRevision(9),
+        synchronizer: true,
+        missed: keys.len() as u64,
+        missed_keys: keys.iter().map(|key| (*key).to_owned()).collect(),
+        ended_ms: ended_ms.map(UnixMs),
+        ..Comparison::default()
+    }
+}
+
+#[test]
+fn healthy_pair_passes_every_check() {
+    let findings = decide_all(&healthy_scenario());
+    assert_eq!(worst(&findings), Level::Pass, "{findings:#?}");
+    let expected = "\
+pass  check          no key is missing (18204 keys compared at the primary's
+                     revision 48211)
+pass  values         all values match the primary's, apart from status fields
+pass  synchronizer   etcd-sync-7d9f-x2k8p is the leader (epoch 51002) and is
+                     streaming; etcd-sync-7d9f-m4q1z is ready to take over
+pass  lag            the standby was 3 revisions behind, and caught up within
+                     0.4 s
+pass  headroom       the primary keeps 6120 revisions before the checkpoint (8m
+                     32s at the current write rate)
+pass  role           role: standby (link default), synchronized from this
+                     primary
+pass  revisions      clients can resume their watches after a switch (standby
+                     revision 1000000051940, primary 48214)
+pass  members        the primary has one member, the standby has one member
+pass  api-servers    ready: the primary's (https://10.0.0.10:6443), the
+                     standby's (https://10.1.0.10:6443)
+pass  certificates   all 2 certificates are valid. The next one expires on
+                     2027-04-15T08:00:00Z (in 90 days): etcd https://e:2379
+pass  clocks         the clocks of 2 servers agree with this machine's
+pass  machines       all Machines are running (2 on both clusters together)
+pass  outside        no live object is known to have effects outside the
+                     clusters
+pass  conflicts      no conflicts were found
+pass  filtered       no user data is filtered by its key, its lease or your
+                     rules
+pass  users          authentication is off in both etcds
+pass  dns            acp.example.com points at 10.0.0.10, with a TTL of 60 s
+pass  client-port    primary 10.0.0.10:2379: open, standby 10.1.0.1:2379: open
+
+Everything passed.
+";
+    assert_eq!(text(&findings, Palette::PLAIN), expected);
+}
+
+#[test]
+fn comparison_check_fails_on_missing_keys_and_points_out_machine_objects() {
+    let case = with(|case| {
+        case.facts.compared = Compared::Now(comparison_with_missing_keys(&["/registry/configmaps/apps/c7"], None))
+    });
+    assert_found(
+        &case,
+        Check::Comparison,
+        Level::Fail,
+        &["1 key of the primary is missing", "apps/c7", "Do not switch", "app=etcd-sync"],
+    );
+    assert!(!worst_finding(&case, Check::Comparison).1.contains("MACHINES"));
+    let machine = "/registry/platform.tkestack.io/machines/m1";
+    let case = with(|case| {
+        case.facts.compared =
+            Compared::Now(comparison_with_missing_keys(&["/a", "/b", "/c", "/d", "/e", machine], None))
+    });
+    assert_found(&case, Check::Comparison, Level::Fail, &["6 keys of", "/e and 1 more", "MACHINES ARE AMONG THEM"]);
+}
+
+#[test]
+fn comparison_check_warns_on_standby_only_keys_and_fails_on_unverified_differences() {
+    let surplus = Comparison { surplus: 1, surplus_keys: vec!["/x".into()], ..comparison_with_missing_keys(&[], None) };
+    let case = with(|case| case.facts.compared = Compared::Now(surplus));
+    assert_found(&case, Check::Comparison, Level::Warn, &["only the standby has 1 key: /x", "prune"]);
+    let case = with(|case| {
+        case.facts.compared = Compared::Now(Comparison { unproved: 3, ..comparison_with_missing_keys(&[], None) })
+    });
+    assert_found(&case, Check::Comparison, Level::Fail, &["3 differences were not examined"]);
+}
+
+#[test]
+fn failed_comparison_falls_back_to_the_monitors_result() {
+    let failed_comparison = |last| Compared::Failed { why: "no route to host".into(), last };
+    let ended = Some(NOW_S as u64 * 1_000 - 185_000);
+    for (purpose, level) in [(Purpose::Standalone, Level::Fail), (Purpose::Failover, Level::Warn)] {
+        let contact = PrimaryContact {
+            revision: PrimaryRevision(9),
+            at_ms: UnixMs(NOW_S as u64 * 1_000 - 165_000),
+            stalled: false,
+        };
+        let case = |last| {
+            with(|case| {
+                case.facts.compared = failed_comparison(last);
+                case.facts.purpose = purpose;
+                case.facts.standby.as_mut().unwrap().primary_contact = Some(contact.clone());
+            })
+        };
+        assert_found(
+            &case(LastComparison::NoMonitor),
+            Check::Comparison,
+            level,
+            &["no route to host", "--monitor URL"],
+        );
+        let unknown = case(LastComparison::Unavailable("it has none".into()));
+        assert_found(&unknown, Check::Comparison, level, &["has no result either (it has none)"]);
+        let known = case(LastComparison::Available(comparison_with_missing_keys(&[], ended)));
+        assert_found(
+            &known,
+            Check::Comparison,
+            level,
+            &["comparison, 20.0 s before the last contact with the primary: no key is missing (100"],
+        );
+        let known = case(LastComparison::Available(comparison_with_missing_keys(&["/lost"], ended)));
+        assert_found(
+            &known,
+            Check::Comparison,
+            Level::Fail,
+            &["1 key of the primary is missing on the standby: /lost"],
+        );
+    }
+}
+
+#[test]
+fn synchronizer_check_fails_unless_a_leader_streams() {
+    let standby = |change: fn(&mut StandbyFact)| with(|case| change(case.facts.standby.as_mut().unwrap()));
+    let check = Check::Synchronizer;
+    assert_found(&standby(|fact| fact.leader = None), check, Level::Fail, &["no synchronizer is running"]);
+    let paused = standby(|fact| fact.paused = Some("the primary is empty".into()));
+    assert_found(&paused, check, Level::Fail, &["replication is paused: the primary is empty", "etcd-sync status"]);
+    let copying = standby(|fact| fact.checkpoint = Ok(Some(checkpoint(Phase::Resync))));
+    assert_found(&copying, check, Level::Fail, &["resync is in progress"]);
+    assert_found(&standby(|fact| fact.checkpoint = Ok(None)), check, Level::Fail, &["the link default has never"]);
+    let without_followers = standby(|fact| fact.followers.clear());
+    assert_found(&without_followers, check, Level::Pass, &["no other replica"]);
+}
+
+#[test]
+fn lag_check_fails_unless_the_standby_catches_up_in_time() {
+    let lag = |revisions, reached: Option<u64>, waited: u64| {
+        let fact = LagFact {
+            revisions,
+            caught_up_in: reached.map(Duration::from_millis),
+            waited: Duration::from_millis(waited),
+        };
+        with(|case| case.facts.lag = Some(fact))
+    };
+    let check = Check::Lag;
+    let stuck = lag(5, None, 10_000);
+    assert_found(
+        &stuck,
+        check,
+        Level::Fail,
+        &["5 revisions behind, and did not catch up", "within 10.0 s", "--max-lag"],
+    );
+    assert_found(&lag(5, None, 0), check, Level::Fail, &["no synchronizer is running"]);
+    assert_found(&lag(5, Some(11_000), 11_000), check, Level::Fail, &["within 11.0 s"]);
+    assert_found(&lag(2_000, Some(900), 900), check, Level::Warn, &["2000 revisions", "many writes"]);
+    assert_found(&lag(0, Some(0), 0), check, Level::Pass, &["is caught up"]);
+    assert_found(&with(|case| case.facts.lag = None), check, Level::Fail, &["cannot be measured"]);
+}
+
+#[test]
+fn unreachable_primary_fails_except_before_a_failover() {
+    let silent = |purpose| {
+        with(|case| {
+            case.facts.purpose = purpose;
+            case.facts.primary = Err(FactError::Failed("no answer within 5s".into()));
+            case.facts.lag = None;
+            case.history = None;
+            let seen = PrimaryContact {
+                revision: PrimaryRevision(48_220),
+                at_ms: UnixMs(NOW_S as u64 * 1_000 - 60_000),
+                stalled: false,
+            };
+            case.facts.standby.as_mut().unwrap().primary_contact = Some(seen);
+        })
+    };
+    for check in [Check::Lag, Check::Role] {
+        assert_found(&silent(Purpose::Standalone), check, Level::Fail, &["no answer within 5s", "--primary-endpoints"]);
+        assert_found(&silent(Purpose::Failover), check, Level::Warn, &["no answer within 5s"]);
+    }
+    let known =
+        ["up to revision 48211 (checkpoint written 1.5 s ago). The primary was 9 revisions ahead of that 1m ago"];
+    assert_found(&silent(Purpose::Failover), Check::Lag, Level::Warn, &known);
+    assert_found(&silent(Purpose::Standalone), Check::Headroom, Level::Warn, &["the primary does not answer"]);
+}
+
+#[test]
+fn unreachable_standby_fails_even_before_a_failover() {
+    for purpose in [Purpose::Standalone, Purpose::Failover] {
+        let case =
+            with(|case| (case.facts.standby, case.facts.purpose) = (Err(FactError::Failed("refused".into())), purpose));
+        for check in [Check::Synchronizer, Check::Lag, Check::Role] {
+            assert_found(&case, check, Level::Fail, &["refused", "--standby-endpoints"]);
+        }
+    }
+}
+
+#[test]
+fn low_headroom_warns_and_a_compacted_checkpoint_fails() {
+    let history = |gone, time: u64| {
+        let fact = HistoryFact { is_compacted: gone, revisions: 40, time: Some(Duration::from_secs(time)) };
+        with(|case| case.history = Some(fact))
+    };
+    assert_found(&history(false, 59), Check::Headroom, Level::Warn, &["in 59.0 s (40 revisions)"]);
+    assert_found(&history(false, 60), Check::Headroom, Level::Pass, &["40 revisions"]);
+    assert_found(&history(true, 60), Check::Headroom, Level::Fail, &["compacted"]);
+}
+
+#[test]
+fn wrong_role_or_cluster_id_fails() {
+    let check = Check::Role;
+    let standby = |role: Role| with(|case| case.facts.standby.as_mut().unwrap().role = role);
+    for (role, part) in [
+        (Role::None, "has no role"),
+        (Role::Primary, "already promoted"),
+        (Role::Demoted { token: "r1".into() }, "marked as a demoted primary by run r1"),
+        (Role::Other("odd".into()), "\"odd\""),
+    ] {
+        assert_found(&standby(role), check, Level::Fail, &[part]);
+    }
+    let primary = |change: fn(&mut PrimaryFact)| with(|case| change(case.facts.primary.as_mut().unwrap()));
+    assert_found(&primary(|fact| fact.cluster = ClusterId(0xb2)), check, Level::Fail, &["the same etcd cluster"]);
+    assert_found(
+        &primary(|fact| fact.cluster = ClusterId(0xc3)),
+        check,
+        Level::Fail,
+        &["cluster c3", "from cluster a1"],
+    );
+    assert_found(
+        &primary(|fact| fact.standby_of = vec!["x".into()]),
+        check,
+        Level::Fail,
+        &["itself a standby (link x)"],
+    );
+    let expected = ["may not watch all synchronized prefixes", "of the prefix /a/"];
+    assert_found(
+        &primary(|fact| fact.watch_denial = Some("it denies a watch of the prefix /a/".into())),
+        check,
+        Level::Fail,
+        &expected,
+    );
+    let mut demoted = primary(|fact| fact.role = Role::Demoted { token: "r1".into() });
+    assert_found(&demoted, check, Level::Fail, &["marked as demoted by another run (r1)"]);
+    if let Ok(standby) = &mut demoted.facts.standby {
+        standby.open_run = Some("r1".into());
+    }
+    assert_eq!(worst_finding(&demoted, check).0, Level::Pass);
+    assert_eq!(worst_finding(&primary(|fact| fact.role = Role::Primary), check).0, Level::Pass);
+}
+
+#[test]
+fn broken_api_server_fails_on_the_standby_and_warns_on_the_primary() {
+    let failed = || ApiServerFact::Failed { why: "https://x: refused".into(), fix: "fix it".into() };
+    let check = Check::ApiServers;
+    assert_found(&with(|case| case.api_servers.standby = failed()), check, Level::Fail, &["the standby's", "refused"]);
+    assert_found(&with(|case| case.api_servers.primary = failed()), check, Level::Warn, &["the primary's", "Fix it"]);
+    let unready = ApiServerFact::Answered { url: "https://x".into(), unready: Some("500: etcd failed".into()) };
+    assert_found(&with(|case| case.api_servers.standby = unready), check, Level::Fail, &["not ready: 500", "/readyz"]);
+    let unconfigured = |kubernetes| {
+        with(|case| {
+            case.facts.kubernetes = Sides { primary: kubernetes, standby: kubernetes };
+            case.api_servers.primary = ApiServerFact::NotConfigured("--primary-api-server");
+            case.api_servers.standby = ApiServerFact::NotConfigured("--standby-api-server");
+        })
+    };
+    assert_found(&unconfigured(true), check, Level::Warn, &["--primary-api-server", "--standby-api-server"]);
+    assert_found(&unconfigured(false), check, Level::Pass, &["neither etcd holds Kubernetes"]);
+}
+
+#[test]
+fn expired_certificates_fail_and_expiring_ones_warn() {
+    let one =
+        |days, usage| with(|case| case.certificates = vec![CertificateFact { usage, ..certificate("--x f", days) }]);
+    let check = Check::Certificates;
+    let identity = CertificateUse::Identity;
+    assert_found(
+        &one(-2, identity),
+        check,
+        Level::Fail,
+        &["--x f expired on 2027-01-13T08:00:00Z (2 days ago", "CN=etcd"],
+    );
+    assert_found(&one(29, identity), check, Level::Warn, &["--x f expires on 2027-02-13", "in 29 days"]);
+    assert_found(&one(31, identity), check, Level::Pass, &["--x f"]);
+    let leftover = CertificateUse::Authority { others_valid: true };
+    assert_found(&one(-2, leftover), check, Level::Warn, &["Other certificates in that file are valid"]);
+    assert_found(&one(-2, CertificateUse::Authority { others_valid: false }), check, Level::Fail, &["Renew"]);
+    let early = with(|case| case.certificates[0].found.as_mut().unwrap().not_before_s = NOW_S + 60);
+    assert_found(&early, check, Level::Fail, &["not valid before"]);
+    let broken = with(|case| case.certificates[0].found = Err(CertificateError::Encoding("not PEM".into())));
+    assert_found(&broken, check, Level::Warn, &["not PEM"]);
+    assert_found(&with(|case| case.certificates.clear()), check, Level::Pass, &["no TLS"]);
+}
+
+#[test]
+fn clock_skew_counts_only_beyond_the_measurement_error() {
+    let clock = |ahead_ms, accuracy_ms| {
+        with(|case| case.clocks = vec![ClockFact { server: "etcd e".into(), ahead_ms, accuracy_ms }])
+    };
+    let check = Check::Clocks;
+    assert_found(&clock(2_400, 520), check, Level::Pass, &["the clock of etcd e agrees"]);
+    assert_found(&clock(2_600, 520), check, Level::Warn, &["etcd e is 2.6 s ahead of"]);
+    assert_found(&clock(-61_000, 500), check, Level::Fail, &["1m 1s behind", "NTP"]);
+    assert_found(&with(|case| case.clocks.clear()), check, Level::Pass, &["no other machine"]);
+}
+
+#[test]
+fn inconsistent_etcd_members_block_switchover_but_not_failover() {
+    let disagreement = || Agreement::Disagree { majority: vec!["a".into(), "b".into()], outliers: vec!["c".into()] };
+    let case = with(|case| case.members.standby = disagreement());
+    let (level, text) = worst_finding(&case, Check::Members);
+    assert_eq!(level, Level::Fail);
+    assert!(
+        text.contains("the standby's etcd") && text.contains("c differs") && text.contains("member remove"),
+        "{text}"
+    );
+    let case = with(|case| (case.members.standby, case.facts.purpose) = (disagreement(), Purpose::Failover));
+    assert_eq!(worst_finding(&case, Check::Members).0, Level::Warn);
+    // Members that cannot be queried cause no warning.
+    let case = with(|case| case.members.primary = Agreement::NotCompared("no right".into()));
+    assert_eq!(worst(&decide_all(&case)), Level::Pass);
+}
+
+#[test]
+fn preflight_lists_resources_with_external_effects_and_warns_about_unclassified_ones() {
+    let text_of = |outside: Result<OutsideFact, String>| {
+        let is_known = outside.as_ref().is_ok_and(|fact| fact.without_profile.is_empty());
+        let case = with(|case| case.outside = outside);
+        assert_eq!(worst(&decide_all(&case)), if is_known { Level::Pass } else { Level::Warn });
+        worst_finding(&case, Check::Outside).1
+    };
+    let counts = ["cronjobs.batch", "services of type LoadBalancer"].map(|name| (name.to_owned(), 3));
+    let expected_text = "cronjobs.batch (3), services of type LoadBalancer (3) are live, so a controller that runs and is not held can \
+         act on them. Hold it with --hold-controller, or do not let its namespace run";
+    assert_eq!(text_of(Ok(OutsideFact { acting: counts.into(), ..OutsideFact::default() })), expected_text);
+    assert!(text_of(Ok(OutsideFact::default())).starts_with("no live object"));
+    let unknown = OutsideFact { without_profile: vec!["widgets.example.com".into()], ..OutsideFact::default() };
+    assert!(text_of(Ok(unknown)).starts_with("widgets.example.com have no profile"));
+    assert!(text_of(Err("no answer".into())).contains("not known"));
+}
+
+#[test]
+fn machine_that_is_not_running_fails_the_check() {
+    let primary = |fact| with(|case| case.machines.primary = fact);
+    let check = Check::Machines;
+    let machine = |name: &str, phase: &str| Machine { name: name.into(), phase: phase.into() };
+    let with_unready_machine =
+        primary(MachinesFact::Found(vec![machine("m1", "Running"), machine("m2", "Initializing"), machine("m3", "")]));
+    assert_found(
+        &with_unready_machine,
+        check,
+        Level::Fail,
+        &["2 Machines are not running on the primary: m2 (Initializing), m3 (no phase)"],
+    );
+    let failed = |without_token| primary(MachinesFact::Failed { why: "403".into(), without_token });
+    assert_found(&failed(None), check, Level::Warn, &["cannot be read (403)", "the configured token"]);
+    let flag = "--primary-api-token-file";
+    assert_found(&failed(Some(flag)), check, Level::Warn, &["cannot be read (403)", "Set --primary-api-token-file:"]);
+    let unconfigured = |stored| primary(MachinesFact::NoApiServer { flag: "--primary-api-server", stored });
+    assert_found(&unconfigured(Some(2)), check, Level::Warn, &["the primary's 2 Machines", "--primary-api-server"]);
+    assert_found(&unconfigured(None), check, Level::Warn, &["Machines (if any) cannot be checked"]);
+    assert_found(&unconfigured(Some(0)), check, Level::Pass, &["there are no Machines"]);
+}
+
+#[test]
+fn domain_that_points_at_neither_cluster_fails() {
+    let answers = |answers: Vec<Answer>| with(|case| case.dns.as_mut().unwrap().answers = answers);
+    let check = Check::Dns;
+    let owner = ServerKind::Authoritative;
+    let resolver = ServerKind::Resolver;
+    let unrelated_answers = answers(vec![answer(owner, "10.9.9.9", 60)]);
+    assert_found(
+        &unrelated_answers,
+        check,
+        Level::Fail,
+        &["points at 10.9.9.9", "neither the primary's address (10.0.0.10)"],
+    );
+    assert_found(
+        &answers(vec![answer(owner, "10.1.0.10", 60)]),
+        check,
+        Level::Warn,
+        &["already points at the standby"],
+    );
+    assert_found(
+        &answers(vec![answer(owner, "10.0.0.10", 301)]),
+        check,
+        Level::Warn,
+        &["a TTL of 301 s", "Lower the TTL"],
+    );
+    let answering = |kind, result| Answer { result, ..answer(kind, "10.0.0.10", 1) };
+    let silent = |kind| answers(vec![answering(kind, QueryResult::Failed("refused".into()))]);
+    assert_found(&silent(owner), check, Level::Fail, &["authoritative server 10.0.0.53:53", "refused"]);
+    assert_found(&silent(resolver), check, Level::Warn, &["the resolver"]);
+    let nothing = answering(owner, QueryResult::Records(Records::default()));
+    assert_found(&answers(vec![nothing]), check, Level::Fail, &["has no address"]);
+    let alias =
+        answering(owner, QueryResult::Records(Records { alias: Some("b.example.com".into()), ..Records::default() }));
+    let with_alias = answers(vec![alias.clone(), answer(resolver, "10.0.0.10", 9)]);
+    assert_found(&with_alias, check, Level::Pass, &["points at 10.0.0.10"]);
+    assert_found(&answers(vec![alias]), check, Level::Warn, &["no name server"]);
+    assert_found(&answers(vec![]), check, Level::Warn, &["no name server"]);
+    assert_found(&with(|case| case.dns = None), check, Level::Pass, &["--domain"]);
+    let mut unconfigured = answers(vec![answer(owner, "10.9.9.9", 60)]);
+    unconfigured.dns.as_mut().unwrap().from.clear();
+    assert_eq!(worst_finding(&unconfigured, check).0, Level::Pass);
+}
+
+#[test]
+fn closed_client_port_fails_only_while_streaming() {
+    let closed = |change: fn(&mut Scenario)| {
+        with(|case| {
+            case.ports[0].connect_error = Some("refused".into());
+            change(case);
+        })
+    };
+    let check = Check::ClientPort;
+    assert_found(
+        &closed(|_| {}),
+        check,
+        Level::Fail,
+        &["primary 10.0.0.10:2379: closed", "a synchronizer streams from the primary, but"],
+    );
+    let stopped = closed(|case| case.facts.standby.as_mut().unwrap().leader = None);
+    assert_found(&stopped, check, Level::Pass, &["primary 10.0.0.10:2379: closed, standby 10.1.0.1:2379: open"]);
+}
+
+#[test]
+fn low_standby_revision_fails_only_a_switchover() {
+    let at = |purpose| {
+        with(|case| {
+            case.facts.purpose = purpose;
+            case.facts.standby.as_mut().unwrap().revision = StandbyRevision(51_940);
+        })
+    };
+    assert_found(&at(Purpose::Switchover), Check::Revisions, Level::Fail, &["must be restarted", "--accept revisions"]);
+    assert_found(&at(Purpose::Standalone), Check::Revisions, Level::Warn, &["`etcd-sync revisions`"]);
+    let mut gone = at(Purpose::Failover);
+    gone.facts.primary = Err(FactError::Failed("refused".into()));
+    assert_found(&gone, Check::Revisions, Level::Warn, &["primary 48211", "after the failover"]);
+    let mut plain = at(Purpose::Switchover);
+    plain.facts.kubernetes = Sides { primary: false, standby: false };
+    assert_eq!(worst_finding(&plain, Check::Revisions).0, Level::Pass);
+}
+
+#[test]
+fn preflight_warns_about_conditions_that_would_block_a_later_failover() {
+    let now_ms = NOW_S as u64 * 1_000;
+    let fresh = || comparison_with_missing_keys(&[], Some(now_ms - 60_000));
+    let ready = || FailoverFact { last: LastComparison::Available(fresh()), has_history: Ok(true), proxy: None };
+    let last = |last| FailoverFact { last, ..ready() };
+    let case = |fact| with(|case| case.failover = Some(fact));
+    assert_found(&case(ready()), Check::Failover, Level::Pass, &["no key is missing"]);
+    for (fact, parts) in [
+        (last(LastComparison::NoMonitor), ["no monitor has recorded", "etcd-sync-monitor"]),
+        (last(LastComparison::Unavailable("refused".into())), ["no result (refused)", "etcd-sync-monitor"]),
+        (
+            last(LastComparison::Available(comparison_with_missing_keys(&[], Some(now_ms - 901_000)))),
+            ["too old", "etcd-sync-monitor"],
+        ),
+        (last(LastComparison::Available(Comparison { unproved: 2, ..fresh() })), ["2 differences", "--check-timeout"]),
+        (
+            last(LastComparison::Available(Comparison { missed: 1, ..fresh() })),
+            ["lists 1 missing key", "next comparison"],
+        ),
+        (FailoverFact { has_history: Ok(false), ..ready() }, ["compacted history", "--accept-unchecked"]),
+        (FailoverFact { has_history: Err("denied".into()), ..ready() }, ["not known", "denied"]),
+        (FailoverFact { proxy: Some("http://hub".into()), ..ready() }, ["http://hub", "--despite-live-primary"]),
+    ] {
+        assert_found(&case(fact), Check::Failover, Level::Warn, &parts);
+    }
+    let mut open = case(ready());
+    open.facts.standby.as_mut().unwrap().open_run = Some("r1".into());
+    assert_found(&open, Check::Failover, Level::Warn, &["run r1 is not finished", "`etcd-sync status`"]);
+}
+
+#[test]
+fn reviewed_flag_suppresses_warnings_by_id_or_legacy_text() {
+    let case = with(|case| {
+        case.facts.compared = Compared::Now(Comparison {
+            surplus: 1,
+            surplus_keys: vec!["/x".into()],
+            ..comparison_with_missing_keys(&[], None)
+        });
+        case.facts.standby.as_mut().unwrap().saved = 2;
+        case.facts.filtered.as_mut().unwrap().counts = [(Cause::Lease, 20), (Cause::DefaultNamespace, 1)].into();
+        case.outside.as_mut().unwrap().without_profile = vec!["widgets.example.com".into()];
+        case.clocks = vec![ClockFact { server: "etcd e".into(), ahead_ms: 2_600, accuracy_ms: 0 }];
+        case.certificates = vec![certificate("--x f", 29)];
+        case.dns.as_mut().unwrap().answers = vec![answer(ServerKind::Resolver, "10.0.0.10", 301)];
+    });
+    let open_warnings = |entries: &[String]| {
+        let mut findings = decide_all(&case);
+        // Matching must not depend on the current wording.
+        findings.iter_mut().for_each(|finding| finding.evidence.clear());
+        apply_reviews(&mut findings, entries);
+        findings.into_iter().filter_map(|finding| Some(finding.warning?.id.name())).collect::<Vec<_>>()
+    };
+    for (check, id, text) in [
+        ("check", "surplus-keys", "only the standby has 1 key: /x"),
+        ("synchronizer", "saved-values", "the standby has saved 2 values that it deleted or overwrote"),
+        ("filtered", "leased-keys", "not synchronized: 20 keys with a lease"),
+        ("filtered", "default-namespace", "namespace default"),
+        ("outside", "no-profile", "widgets.example.com have no profile"),
+        ("clocks", "clock-skew", "the clock of etcd e is 2.6 s ahead of this machine's"),
+        ("certificates", "expires-soon", "--x f expires on 2027-02-13T08:00:00Z (in 29 days; CN=etcd)"),
+        ("dns", "long-ttl", "acp.example.com has a TTL of 301 s, according to the resolver 10.0.9.53:53"),
+    ] {
+        let mut others = open_warnings(&[]);
+        others.remove(others.iter().position(|open| *open == id).expect(id));
+        for selector in [id, text] {
+            assert_eq!(open_warnings(&[format!("{check}:{selector}")]), others, "{selector}");
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! Gathers the evidence that the primary is down. Everything that promotes without the primary uses [`PrimaryProbe`].
+
+mod credit;
+pub mod evidence;
+pub mod position;
+mod recorded;
+mod servers;
+
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use common_runtime::countdown::Countdown;
+use common_text::age;
+use etcd_sync_config::Config;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
+use etcd_sync_core::link::addresses::PrimaryAddresses;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::role::role;
+use futures_util::FutureExt;
+use tracing::instrument::WithSubscriber;
+use tracing::subscriber::NoSubscriber;
+
+use self::credit::{Credit, SilenceRead};
+use self::evidence::{Alive, Liveness};
+use self::position::{FinalPosition, await_final_position};
+use self::servers::probe_api_server;
+use super::responding_server;
+use crate::output::show;
+
+pub use self::recorded::{probe_addresses, probe_members, read_addresses};
+pub use self::servers::probe_etcd;
+
+/// The time limit of a request to a primary that may be down.
+pub const PRIMARY_TIMEOUT: Duration = Duration::from_secs(5);
+
+const WAITING: &str = "waiting for an answer for another";
+
+/// The pause between two probes.
+const PAUSE: Duration = Duration::from_secs(1);
+/// How often a pause checks whether a credit has arrived.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The time limit of [`PrimaryProbe::briefly`].
+const BRIEF_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time that etcd and the API server get to answer before the other servers are probed too.
+const OTHERS_DELAY: Duration = Duration::from_millis(250);
+
+/// Probes the primary at its configured addresses, and at those where it was last reached.
+pub struct PrimaryProbe<'a> {
+    config: &'a Config,
+    pair: &'a Pair,
+    recorded: Option<PrimaryAddresses>,
+}
+
+/// Probes the primary once. Fails if its recorded addresses cannot be read.
+pub async fn probe_primary(config: &Config, pair: &Pair) -> Result<Liveness> {
+    Ok(PrimaryProbe::new(config, pair).await?.once().await)
+}
+
+/// Probes the primary once for the leader. Returns its ID if the pair's standby has that role, and has reached the
+/// primary before, and if the primary's whole site is silent now.
+pub async fn silent_primary(config: &Config, pair: &Pair) -> Option<ClusterId> {
+    let (role, probe) = tokio::join!(role(&pair.standby), PrimaryProbe::new(config, pair));
+    let (Ok(Role::Standby), Ok(probe)) = (role, probe) else { return None };
+    let primary = probe.recorded.as_ref()?.primary;
+    (probe.once().await == Liveness::Unreachable).then_some(primary)
+}
+
+impl<'a> PrimaryProbe<'a> {
+    pub async fn new(config: &'a Config, pair: &'a Pair) -> Result<Self> {
+        Ok(PrimaryProbe { config, pair, recorded: read_addresses(pair).await? })
+    }
+
+    /// Watches the primary and the synchronizer for `time`. The silence that the leader has observed counts towards that
+    /// time. `check_first` gets the evidence of the first probe, and may refuse without the wait. Returns the evidence
+    /// that the primary is up, if any, and the standby's final position.
+    pub async fn watch(
+        &self,
+        time: Duration,
+        check_first: impl FnOnce(Option<Alive>) -> Result<()>,
+    ) -> Result<(Option<Alive>, FinalPosition)> {
+        let credit = Credit::default();
+        let collect_credit = async {
+            match &self.recorded {
+                Some(recorded) => credit.collect(self.config, self.pair, recorded.primary).await,
+                None => std::future::pending().await,
+            }
+        };
+        let probes = async {
+            let first = self.once().await;
+            check_first(first.clone().evidence(false))?;
+            Ok(self.repeat(first, "primary", time, &credit).await)
+        };
+        let watched = async { tokio::try_join!(probes, await_final_position(self.pair, || credit.total())) };
+        let (liveness, position) = tokio::select! {
+            watched = watched => watched?,
+            never = collect_credit => match never {},
+        };
+        Ok((liveness.evidence(position.receiving), position))
+    }
+
+    /// Whether the leader's record suggests that [`Self::watch`] will not have to wait for `time`.
+    pub async fn expects_full_credit(&self, time: Duration) -> bool {
+        let Some(recorded) = &self.recorded else { return false };
+        let read = SilenceRead::of(self.config, self.pair, recorded.primary).await;
+        read.and_then(|read| read.silence).is_some_and(|silence| silence >= time)
+    }
+
+    /// Continues the probe `first` for `time`, so that an election or a load balancer's failover is not mistaken for an
+    /// outage. Returns as soon as the primary serves. `name` is the probed cluster's name for the operator.
+    pub async fn repeat_for(&self, first: Liveness, name: &str, time: Duration) -> Liveness {
+        self.repeat(first, name, time, &Credit::default()).await
+    }
+
+    async fn repeat(&self, first: Liveness, name: &str, time: Duration, credit: &Credit) -> Liveness {
+        let is_settled = |liveness: &Liveness| match liveness {
+            Liveness::Serving(_) => true,
+            Liveness::Unreachable => credit.total() >= time,
+            Liveness::Responding(_) | Liveness::Unknown(_) => false,
+        };
+        if !matches!(first, Liveness::Serving(_)) {
+            show(&format!("Checking for {} that the {name} is down.\n", humantime::format_duration(time)));
+        }
+        let until = Instant::now() + time;
+        let mut next_probe = Instant::now() + PAUSE;
+        let mut liveness = first;
+        let countdown = Countdown::start(WAITING, time);
+        while !is_settled(&liveness) && next_probe < until {
+            if liveness == Liveness::Unreachable && !credit.total().is_zero() {
+                countdown.set(WAITING, time.saturating_sub(credit.total()));
+            }
+            if Instant::now() < next_probe {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            } else {
+                liveness = liveness.max(self.once().await);
+                next_probe = Instant::now() + PAUSE;
+            }
+        }
+        if liveness == Liveness::Unreachable && !credit.total().is_zero() {
+            show(&format!("The synchronizer has had no answer for {}. That time counts.\n", age(credit.total())));
+        }
+        liveness
+    }
+
+    pub async fn once(&self) -> Liveness {
+        self.run(Box::pin(self.probe_servers())).await
+    }
+
+    /// Looks for a server that has returned since a probe a moment ago. It does not wait for those that drop packets.
+    pub async fn briefly(&self) -> Liveness {
+        self.run(Box::pin(self.probe_etcd_and_api_server(BRIEF_TIMEOUT))).await
+    }
+
+    async fn run(&self, probe: impl Future<Output = Liveness>) -> Liveness {
+        // Failures are expected here, and logging them every second would bury the plan.
+        let liveness = probe.with_subscriber(NoSubscriber::new()).await;
+        match self.config.primary.proxy() {
+            Some(proxy) => liveness.through_proxy(&proxy.url.to_string()),
+            None => liveness,
+        }
+    }
+
+    /// Probes etcd and the API server. If neither responds, the other servers at their addresses count too.
+    async fn probe_servers(&self) -> Liveness {
+        let config = self.config;
+        let others = async {
+            let other = self.recorded.as_ref().and_then(|recorded| recorded::other_api_server(config, recorded));
+            responding_server(config, self.pair, other).await.map_or(Liveness::Unreachable, Liveness::Responding)
+        };
+        let others = Box::pin(others).shared();
+        // If packets are dropped, all probes wait for their time limits, so they must overlap.
+        let start_others = async {
+            tokio::time::sleep(OTHERS_DELAY).await;
+            others.clone().await;
+            std::future::pending().await
+        };
+        let liveness = tokio::select! {
+            liveness = self.probe_etcd_and_api_server(PRIMARY_TIMEOUT) => liveness,
+            never = start_others => never,
+        };
+        if liveness == Liveness::Unreachable { others.await } else { liveness }
+    }
+
+    async fn probe_etcd_and_api_server(&self, limit: Duration) -> Liveness {
+        let config = self.config;
+        let elsewhere = async {
+            match &self.recorded {
+                Some(recorded) => probe_addresses(config, recorded, limit).await,
+                None => Liveness::Unreachable,
+            }
+        };
+        let api_server = probe_api_server(config.api_servers.primary.as_ref(), limit);
+        let (etcd, api_server, elsewhere) = tokio::join!(probe_etcd(&config.primary, limit), api_server, elsewhere);
+        Liveness::strongest([etcd, api_server, elsewhere])
+    }
+}

@@ -1,0 +1,65 @@
+//! The inputs that callers give to the checks before a switch.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use common_etcd::Etcd;
+use common_kms::Encryption;
+use etcd_sync_config::Config;
+use etcd_sync_dns::Dns;
+
+/// The timeout for the reads of one check in a failover, and its minimum otherwise.
+pub const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The inputs of the preflight before a switch.
+pub struct SwitchOptions<'a> {
+    pub config: &'a Config,
+    /// An existing client of the standby, which is already connected to a working member.
+    pub standby: Option<&'a Etcd>,
+    pub encryption: &'a Encryption,
+    pub readiness: &'a ReadinessConfig,
+    /// `None` if `--domain` is not set.
+    pub dns: Option<&'a Dns>,
+    /// A failover is waiting for the result.
+    pub is_emergency: bool,
+}
+
+impl SwitchOptions<'_> {
+    /// The timeout for the reads of one check.
+    pub(crate) fn check_timeout(&self) -> Duration {
+        if self.is_emergency { CHECK_TIMEOUT } else { self.readiness.timeout.max(CHECK_TIMEOUT) }
+    }
+}
+
+/// The settings of the checks before a switch.
+#[derive(Clone, Debug)]
+pub struct ReadinessConfig {
+    pub limits: Limits,
+    pub monitor: Option<Monitor>,
+    /// The domain's addresses before the switch. If empty, the IP address of the primary's API server is used.
+    pub dns_from: Vec<IpAddr>,
+    pub allow_unproved_encryption: bool,
+    /// How long the comparison may take.
+    pub timeout: Duration,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Monitor {
+    /// The monitor's base URL, without a trailing slash.
+    pub url: String,
+    pub token_file: Option<PathBuf>,
+}
+
+/// Thresholds for warnings and failures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limits {
+    /// The time that the standby may take to catch up.
+    pub lag: Duration,
+    /// The largest lag that causes no warning.
+    pub lag_revisions: u64,
+    /// The minimum history headroom.
+    pub headroom: Duration,
+    /// A certificate that expires within this time causes a warning.
+    pub expiry: Duration,
+}

@@ -1,0 +1,78 @@
+//! The result of a preflight while the primary is down.
+
+use common_text::style::{Palette, Tone};
+use common_text::wrap;
+use etcd_sync_model::findings::{Finding, Level};
+use etcd_sync_model::journal::Command;
+use serde::Serialize;
+
+use super::liveness::evidence::Alive;
+use super::text::findings_text;
+use super::verdict::Verdict;
+use crate::output::findings::rows;
+
+/// The prediction of a failover, from the checks that it runs itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outage {
+    /// The error from reading the primary.
+    pub error: String,
+    pub findings: Vec<Finding>,
+    /// The operator asked for the failover's checks, so warnings are shown with their remedies.
+    pub is_detailed: bool,
+}
+
+impl Outage {
+    /// Says that the primary is down and whether a failover is ready, followed by the reasons. `alive` is the evidence
+    /// that the primary may still be up.
+    pub fn text(&self, alive: Option<&Alive>, palette: Palette) -> String {
+        let state = if alive.is_some() { "THE PRIMARY CANNOT BE READ" } else { "THE PRIMARY IS DOWN" };
+        let verdict = Verdict::of(&self.findings, &[]);
+        let failover = match (&verdict, alive) {
+            (_, Some(alive)) if alive.serves() => format!("A failover would refuse, because {alive}."),
+            (Verdict::Ready | Verdict::Unchecked, Some(alive)) => {
+                format!("A failover would need your confirmation, because {alive}.")
+            }
+            _ => format!("A failover is {}", verdict.text(palette)),
+        };
+        let mut text = wrap(&format!("{}. {failover}", palette.paint(Tone::Bad, state)), "", "");
+        text += &wrap(&format!("A switchover needs the primary: {}", self.error), "", "  ");
+        if self.is_detailed {
+            return text + &self.details(palette);
+        }
+        text += &findings_text(Command::Failover, &self.findings, &[], palette);
+        text + "Full report: `etcd-sync preflight --for failover`\n"
+    }
+
+    pub fn json(&self, alive: Option<&Alive>) -> OutageJson<'_> {
+        OutageJson {
+            verdict: Verdict::of(&self.findings, &[]).name(),
+            primary_error: &self.error,
+            primary_may_be_up: alive.is_some(),
+            findings: &self.findings,
+        }
+    }
+
+    /// Lists the warnings and failures with their remedies, and names the checks that passed.
+    fn details(&self, palette: Palette) -> String {
+        let relevant = self.findings.iter().filter(|finding| !finding.is_expected_in_failover).cloned();
+        let (passed, open): (Vec<Finding>, Vec<Finding>) = relevant.partition(|finding| finding.level == Level::Pass);
+        let is_clear = |finding: &&Finding| open.iter().all(|other| other.check != finding.check);
+        let mut names: Vec<&str> = passed.iter().filter(is_clear).map(|finding| finding.check.name()).collect();
+        names.dedup();
+        let mut text = rows(&open, palette);
+        if !names.is_empty() {
+            text += &wrap(&format!("Passed: {}.", names.join(", ")), "", "");
+        }
+        text
+    }
+}
+
+/// An [`Outage`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OutageJson<'a> {
+    verdict: &'a str,
+    primary_error: &'a str,
+    primary_may_be_up: bool,
+    findings: &'a [Finding],
+}

@@ -1,0 +1,302 @@
+//! Text and JSON output of `accept`.
+
+use std::time::Duration;
+
+use common_text::{age, ago, count, moment};
+use etcd_sync_core::link::approval::{APPROVAL_TTL_MS, ApprovalRequest, Evidence, GROUPS_MAX, Topic};
+use etcd_sync_model::recovery::losses::Loss;
+use etcd_sync_model::saved::Location;
+use serde::Serialize;
+
+use super::{Count, Plan};
+use crate::output::text::{or_dash, paragraph, remainder};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AcceptResult {
+    /// Where the values are saved, if there were any.
+    pub saved_in: Option<Location>,
+    /// Number of saved values.
+    pub saved: u64,
+    /// `None` if nothing was approved.
+    pub next: Option<AfterApproval>,
+}
+
+/// The state of the link after an approval.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AfterApproval {
+    Continues,
+    /// The link needs another approval.
+    NeedsApproval(Topic),
+    NoSynchronizer,
+    /// The synchronizer has not used the approval yet.
+    Waits,
+}
+
+/// The name of a topic, as it is in JSON.
+pub fn name(topic: Topic) -> &'static str {
+    match topic {
+        Topic::OtherPrimary => "other-primary",
+        Topic::OtherHistory => "other-history",
+        Topic::StandbyRestored => "standby-restored",
+        Topic::EmptyPrimary => "empty-primary",
+        Topic::Deletions => "deletions",
+        Topic::Unproved => "unproved",
+        Topic::Brake => "brake",
+    }
+}
+
+/// Describes a topic in one sentence, without a full stop.
+pub fn meaning(topic: Topic) -> &'static str {
+    match topic {
+        Topic::OtherPrimary => "the primary is not the cluster that this standby was synchronized from",
+        Topic::OtherHistory => {
+            "the primary's history has diverged from the history that this standby copied; the primary was probably \
+             restored from a backup"
+        }
+        Topic::StandbyRestored => "this standby's etcd, including the record of this link, was restored from a backup",
+        Topic::EmptyPrimary => "the primary has no keys in scope, or far fewer than this standby",
+        Topic::Deletions => "a copy would remove more data from this standby than the limit allows",
+        Topic::Unproved => {
+            "the primary may have been restored from a backup, and a resync would remove more data than the standby \
+             can save"
+        }
+        Topic::Brake => "the primary deleted more objects at once than the brake allows",
+    }
+}
+
+/// The warning to read before approving.
+fn warning(topic: Topic) -> Option<&'static str> {
+    match topic {
+        Topic::OtherPrimary | Topic::OtherHistory => Some(
+            "If this standby has the newer data, do not approve. `etcd-sync status` shows how to promote it \
+             instead.",
+        ),
+        Topic::StandbyRestored => Some(
+            "If this cluster was promoted after the backup was taken, do not approve. Uninstall this synchronizer \
+             instead.",
+        ),
+        Topic::EmptyPrimary => Some(
+            "Check --primary-endpoints and --prefix first. An empty primary usually means that one of them is wrong. \
+             An etcd without Kubernetes needs --all-keys or --plain-prefix.",
+        ),
+        Topic::Brake => Some(
+            "If the deletion on the primary was a mistake, do not approve. This standby still has the objects, and \
+             `etcd-sync status` shows how to keep them.",
+        ),
+        Topic::Deletions | Topic::Unproved => None,
+    }
+}
+
+impl Plan {
+    /// Renders the request and its losses, with at most `limit` keys and groups.
+    pub fn text(&self, limit: usize) -> String {
+        let request = &self.request;
+        let mut text = String::new();
+        let has_leases = matches!(request.evidence, Evidence::LeasedKeys { .. });
+        let cause = if has_leases { "an application is using this standby" } else { meaning(request.topic) };
+        let elapsed = ago(self.now_ms, request.asked_ms);
+        text += &paragraph(&format!("Link {} is paused: {}.", self.link, cause));
+        text += &paragraph(&format!("Evidence: {}.", request.evidence));
+        text += &paragraph(&format!(
+            "Approval requested by {} at {}, {elapsed}.",
+            request.holder,
+            moment(request.asked_ms)
+        ));
+        if let Some((at_ms, by)) = &self.approved {
+            text += &paragraph(&format!(
+                "Already approved by {by} {}. That approval is still valid.",
+                ago(self.now_ms, *at_ms)
+            ));
+        }
+        text.push('\n');
+        self.losses(&mut text, limit);
+        if has_leases {
+            text.push('\n');
+            text += &paragraph(
+                "That application will find the primary's keys, and may act on them. Do not approve while a Patroni \
+                 standby cluster with the primary's scope uses this etcd, because it would be promoted.",
+            );
+        }
+        if self.is_first_sync && self.total.replaced > 0 {
+            text.push('\n');
+            text += &paragraph(
+                "This is the link's first sync, and the standby already has data. The endpoints may be swapped: do not \
+                 approve if --standby-endpoints names the cluster that serves users.",
+            );
+        }
+        if let Some(advice) = warning(request.topic) {
+            text.push('\n');
+            text += &paragraph(advice);
+        }
+        text
+    }
+
+    fn losses(&self, text: &mut String, limit: usize) {
+        if !self.compared {
+            text.push_str("This approval deletes nothing. The next resync may need a separate approval.\n");
+            return;
+        }
+        let groups = self.all_groups().len();
+        if groups == 0 {
+            text.push_str("This standby would lose nothing.\n");
+            return;
+        }
+        let Count { deleted, replaced } = self.total;
+        text.push_str("Both clusters were compared just now. This standby would lose:\n");
+        text.push_str(&format!("  {} (deleted)\n", count(deleted, "key")));
+        text.push_str(&format!("  {} (replaced by the primary's)\n", count(replaced, "value")));
+        if self.undecided > 0 {
+            let undecided = self.undecided;
+            *text += &paragraph(&format!(
+                "Of the deleted keys, {undecided} may have been created on the standby. The resync checks the \
+                 standby's history and keeps such keys."
+            ));
+        }
+        text.push('\n');
+        self.table(text, limit);
+        if self.request.losses.is_some() {
+            *text += &paragraph("REPORTED: the synchronizer's count. It stops counting at the limit.");
+        }
+        if self.count() > 0 {
+            text.push_str("\nFirst keys:\n");
+            for (key, loss) in self.first.iter().take(limit) {
+                let verb = if *loss == Loss::Replaced { "replaced" } else { "deleted " };
+                text.push_str(&format!("  {verb}  {key}\n"));
+            }
+            *text += &remainder(self.count(), limit.min(self.first.len()));
+        }
+        text.push('\n');
+        *text += &paragraph(&format!(
+            "The approval can be used once, within {}. It applies to this primary's current history and to any \
+             number of keys in these resources and namespaces.",
+            age(Duration::from_millis(APPROVAL_TTL_MS))
+        ));
+        if groups > GROUPS_MAX {
+            *text += &paragraph(&format!(
+                "There are too many resource and namespace pairs ({groups}) to record, so the approval covers \
+                 these resources in all namespaces."
+            ));
+        }
+    }
+
+    fn table(&self, text: &mut String, limit: usize) {
+        let all = self.all_groups();
+        let mut rows: Vec<[String; 5]> =
+            vec![["DELETED", "REPLACED", "REPORTED", "RESOURCE", "NAMESPACE"].map(str::to_owned)];
+        for (group, (Count { deleted, replaced }, reported)) in all.iter().take(limit) {
+            let [deleted, replaced, reported] = [deleted, replaced, reported].map(u64::to_string);
+            rows.push([deleted, replaced, reported, or_dash(&group.resource), or_dash(&group.namespace)]);
+        }
+        let resource = rows.iter().map(|row| row[3].len()).max().unwrap_or(0);
+        for [deleted, replaced, reported, name, namespace] in &rows {
+            let reported = match self.request.losses {
+                Some(_) => format!("  {reported:>8}"),
+                None => String::new(),
+            };
+            text.push_str(&format!("  {deleted:>8}  {replaced:>8}{reported}  {name:resource$}  {namespace}\n"));
+        }
+        *text += &remainder(all.len() as u64, rows.len() - 1);
+    }
+
+    pub fn json(&self) -> PlanJson<'_> {
+        let all = self.all_groups();
+        let groups = all.into_iter().map(|(group, (Count { deleted, replaced }, reported))| {
+            let resource = group.resource.clone();
+            let namespace = group.namespace.clone();
+            GroupJson { resource, namespace, deleted, replaced, asked: reported }
+        });
+        let keys = self
+            .first
+            .iter()
+            .map(|(key, loss)| KeyJson { key, loss: if *loss == Loss::Replaced { "replaced" } else { "deleted" } });
+        PlanJson {
+            link: &self.link,
+            question: &self.request,
+            compared: self.compared,
+            deleted: self.total.deleted,
+            undecided: self.undecided,
+            replaced: self.total.replaced,
+            bytes: self.bytes,
+            groups: groups.collect::<Vec<_>>(),
+            keys: keys.collect::<Vec<_>>(),
+        }
+    }
+}
+
+impl AcceptResult {
+    pub fn text(&self) -> String {
+        let mut text = String::new();
+        if let Some(place) = self.saved_in.as_ref().map(Location::describe) {
+            text.push_str(&format!("Saved: {} in {place}\n", count(self.saved, "value")));
+        }
+        let message = match &self.next {
+            None => "Not approved.".to_owned(),
+            Some(AfterApproval::Continues) => "Approved. Replication continues: see `etcd-sync status`.".to_owned(),
+            Some(AfterApproval::NeedsApproval(topic)) => format!(
+                "Approved. The link is paused again, because {}. Run `etcd-sync accept` again.",
+                meaning(*topic)
+            ),
+            Some(AfterApproval::NoSynchronizer) => format!(
+                "Approved. No synchronizer is running. The next one uses the approval if it starts within {}.",
+                age(Duration::from_millis(APPROVAL_TTL_MS))
+            ),
+            Some(AfterApproval::Waits) => {
+                "Approved. The synchronizer has not continued yet: see `etcd-sync status`.".to_owned()
+            }
+        };
+        text += &paragraph(&message);
+        if let Some(place) = self.saved_in.as_ref().filter(|_| self.next.is_some()) {
+            text.push_str(&format!("To restore deleted keys: {}\n", place.restore_command()));
+        }
+        text
+    }
+
+    pub fn json(&self) -> ResultJson<'_> {
+        let next = self.next.as_ref().map(|next| match next {
+            AfterApproval::Continues => "continues",
+            AfterApproval::NeedsApproval(_) => "asks-again",
+            AfterApproval::NoSynchronizer => "no-synchronizer",
+            AfterApproval::Waits => "waits",
+        });
+        ResultJson { saved_in: self.saved_in.as_ref(), saved: self.saved, given: self.next.is_some(), next }
+    }
+}
+
+/// A [`Plan`] in a JSON document.
+#[derive(Serialize)]
+pub struct PlanJson<'a> {
+    link: &'a str,
+    question: &'a ApprovalRequest,
+    compared: bool,
+    deleted: u64,
+    undecided: u64,
+    replaced: u64,
+    bytes: u64,
+    groups: Vec<GroupJson>,
+    keys: Vec<KeyJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct GroupJson {
+    resource: String,
+    namespace: String,
+    deleted: u64,
+    replaced: u64,
+    asked: u64,
+}
+
+#[derive(Serialize)]
+struct KeyJson<'a> {
+    key: &'a str,
+    loss: &'a str,
+}
+
+/// An [`AcceptResult`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ResultJson<'a> {
+    saved_in: Option<&'a Location>,
+    saved: u64,
+    given: bool,
+    next: Option<&'a str>,
+}

@@ -1,0 +1,150 @@
+//! `etcd-sync activate`: activates the objects that still wait after a promotion.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use clap::Args;
+use etcd_sync_config::Config;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_pair::guards::gate::Gates;
+use etcd_sync_pair::guards::holds::Holds;
+use etcd_sync_pair::guards::pods::PodBlock;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::ledgers::waiting_keys;
+use etcd_sync_pair::record::role::role;
+use tracing::warn;
+
+use crate::checks::liveness::evidence::{Alive, Liveness, SERVES_NOTHING, Server};
+use crate::checks::liveness::{PrimaryProbe, position};
+use crate::flags::outage::OutageArgs;
+use crate::flags::output::OutputArgs;
+use crate::output::{Ending, Outcome, Report, refuse, to_json};
+use crate::switch::role::{Activated, BecomePrimary};
+
+#[derive(Clone, Debug, Args)]
+pub struct ActivateArgs {
+    /// Continue although the primary responds.
+    ///
+    /// WORDS is "it serves nothing". It is needed only if no switch of this link has promoted this cluster.
+    #[arg(long, value_name = "WORDS", value_parser = [SERVES_NOTHING], hide_possible_values = true)]
+    pub despite_live_primary: Option<String>,
+
+    #[command(flatten)]
+    pub outage: OutageArgs,
+
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+/// The proof that a primary whose role cannot be read is down.
+#[derive(Clone, Copy, Debug)]
+pub enum Proof {
+    /// One probe must not find it serving. The promotion had the full proof, or nothing will be activated.
+    OneProbe,
+    /// As in a failover, it must not respond for this time, unless the operator confirms that it serves nothing.
+    Needed { silent_for: Duration, serves_nothing: bool },
+}
+
+/// Activates the waiting objects. Exits with code 1 if any remain.
+pub async fn run(config: Config, options: ActivateArgs) -> Result<Ending> {
+    let etcd = config.standby.etcd()?;
+    let keys = StateKeys::new(&config.link);
+    let encryption = config.encryption()?;
+    let holds = Holds { etcd: &etcd, keys: &keys, encryption: &encryption }.list().await;
+    let is_held = !holds.context("the holds cannot be read")?.is_empty()
+        || PodBlock::new(&etcd, &config.scope).exists().await.context("the pod block cannot be read")?;
+    let has_gate = Gates::new(&etcd, &keys, &encryption, &config.scope).exist().await?;
+    let has_waiting = !waiting_keys(&etcd, &keys).await?.is_empty();
+    if promoting_link(&Pair::new(&config)?).await? == Some(PromotingLink::This) {
+        // A rejoin needs the old primary's etcd, and refuses until the guards are lifted. So that etcd may run then.
+        if !is_held && (has_waiting || !has_gate) {
+            refuse_if_primary_serves(&config, Proof::OneProbe).await?;
+        }
+    } else {
+        let will_activate = (is_held || has_waiting) && role(&etcd).await? == Role::Primary;
+        let serves_nothing = options.despite_live_primary.is_some();
+        let needed = Proof::Needed { silent_for: options.outage.silent_for, serves_nothing };
+        refuse_if_primary_serves(&config, if will_activate { needed } else { Proof::OneProbe }).await?;
+    }
+    let done = BecomePrimary { config: &config, etcd: &etcd, keys: &keys, encryption: &encryption }
+        .activate_and_finish()
+        .await?;
+    let outcome = Outcome::success_if(done.is_complete());
+    Ok(Ending::new(done, Ok(outcome)))
+}
+
+/// The link through which a cluster was promoted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PromotingLink {
+    This,
+    Other,
+}
+
+/// Reads which link has promoted the standby. `None` if no promotion is recorded.
+pub async fn promoting_link(pair: &Pair) -> Result<Option<PromotingLink>> {
+    let record = position::record(pair).await?;
+    let Some((promotion, checkpoint)) = record.promotion.get()?.zip(record.checkpoint.get()?) else { return Ok(None) };
+    Ok(Some(if promotion.primary == checkpoint.primary { PromotingLink::This } else { PromotingLink::Other }))
+}
+
+/// After a failover of another link, this link's primary may still run and manage the same volumes.
+pub async fn refuse_if_primary_serves(config: &Config, proof: Proof) -> Result<()> {
+    if matches!(role_of_primary(config, proof).await?, Some(Role::None | Role::Primary)) {
+        return refuse(format!(
+            "the primary of link {0} is still running and uses the volumes that are waiting here. Stop that primary \
+             first. To keep it running instead, remove this link and its waiting objects with `etcd-sync unlink {0}`",
+            config.link
+        ));
+    }
+    Ok(())
+}
+
+/// Reads the role of the link's primary. `None` if its etcd does not serve.
+async fn role_of_primary(config: &Config, proof: Proof) -> Result<Option<Role>> {
+    let pair = Pair::new(config)?;
+    let error = match role(&pair.primary).await {
+        Ok(role) => return Ok(Some(role)),
+        Err(error) => error,
+    };
+    let probe = PrimaryProbe::new(config, &pair).await?;
+    let mut liveness = probe.once().await;
+    if let Proof::Needed { silent_for, .. } = proof {
+        liveness = probe.repeat_for(liveness, "primary", silent_for).await;
+    }
+    match liveness {
+        Liveness::Serving(Server::RecordedEtcd(endpoint)) => {
+            let found = role(&config.primary.at(&endpoint).etcd()?).await;
+            found.map(Some).with_context(|| format!("the primary serves at {endpoint}, but its role cannot be read"))
+        }
+        Liveness::Serving(Server::Etcd) => {
+            role(&pair.primary).await.map(Some).context("the primary serves, but its role cannot be read")
+        }
+        Liveness::Unreachable => Ok(None),
+        Liveness::Serving(Server::Api(url)) => refuse(format!(
+            "{}. It may still use the volumes that are waiting here. Stop it first. If it is no longer the primary, make \
+             its etcd reachable, so that its role can be read",
+            Alive::Api(url)
+        )),
+        Liveness::Responding(_) | Liveness::Unknown(_) => match (proof, liveness.evidence(false)) {
+            (Proof::Needed { serves_nothing: false, .. }, Some(alive)) => refuse(format!(
+                "{alive}. It may still use the volumes that are waiting here. If it does not, run `etcd-sync activate \
+                 --despite-live-primary=\"{SERVES_NOTHING}\"`"
+            )),
+            _ => {
+                warn!(%error, "the primary responds, but it is not known whether it still uses the waiting volumes");
+                Ok(None)
+            }
+        },
+    }
+}
+
+impl Report for Activated {
+    fn text(&self) -> String {
+        format!("{self}\n{}", self.gate_text())
+    }
+
+    fn json(&self) -> serde_json::Value {
+        to_json(Activated::json(self))
+    }
+}

@@ -1,0 +1,300 @@
+//! Decides what happens to waiting objects, holds and the pod block before the synchronizer is uninstalled.
+
+use common_text::count;
+use etcd_sync_core::link::holds::RELEASE_COMMAND;
+use etcd_sync_core::link::pod_block::LIFT_COMMAND;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::state::Phase;
+
+use crate::checks::liveness::evidence::{Alive, SERVES_NOTHING};
+use crate::output::guards::holds::listed;
+use crate::switch::plan::{SwitchRefusal, decide};
+
+/// The link's state, as recorded in the standby.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WaitingState {
+    pub link: String,
+    /// The number of waiting objects.
+    pub objects: u64,
+    /// The names of the holds.
+    pub holds: Vec<String>,
+    /// The pod block keeps a workload from running.
+    pub blocks_pods: bool,
+    pub role: Role,
+    /// `None` if nothing was ever synchronized.
+    pub phase: Option<Phase>,
+    /// A failover is rewinding the standby, which must not take over until that is finished.
+    pub is_rewinding: bool,
+}
+
+/// The action to take before the uninstallation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Task {
+    Nothing(SkipReason),
+    Activate,
+    /// Promote the cluster first, if its primary is gone.
+    Promote,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SkipReason {
+    #[error("there are no waiting objects")]
+    NothingWaits,
+    /// This cluster cannot take over, because it has only a part of the data.
+    #[error(
+        "the first sync never finished, so this cluster cannot take over, and its objects and controllers keep waiting"
+    )]
+    FirstSync,
+    #[error("this cluster is neither a standby nor a primary, so its objects and controllers keep waiting")]
+    OtherRole,
+}
+
+/// The reason why the synchronizer must not be uninstalled now.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UninstallRefusal {
+    #[error(
+        "{} for the promotion of this standby, but {alive}. Nothing was changed. Choose one:\n  \
+         - To make this cluster the primary, run `etcd-sync switchover`{}, then uninstall again.\n  \
+         - To remove this link, stop the synchronizer (`kubectl scale deployment etcd-sync --replicas=0`), delete the \
+         waiting objects (`etcd-sync unlink {link}`), then uninstall again.{}\n  \
+         - To install again later, {SKIP_HOOK_HINT}.",
+        pending.text(), failover_hint(alive), pending.unlink_effect()
+    )]
+    Alive { link: String, pending: Pending, alive: Alive },
+    #[error(
+        "{} for the promotion of this standby. A promotion would also end the link {other}, which is still receiving \
+         from its primary. Nothing was changed. Stop this link's synchronizer and delete the waiting objects \
+         (`etcd-sync unlink {link}`), or {SKIP_HOOK_HINT}",
+        pending.text()
+    )]
+    OtherLink { link: String, pending: Pending, other: String },
+    #[error(
+        "{} for the promotion of this standby, but run {run} is not finished. Finish it, or abandon it with \
+         `etcd-sync journal --abandon`, then uninstall again",
+        pending.text()
+    )]
+    OpenRun { pending: Pending, run: String },
+    #[error(
+        "{} for the promotion of this standby, and nothing was changed: {unfit} to `etcd-sync failover`, then \
+         uninstall again. Alternatively, {SKIP_HOOK_HINT}",
+        pending.text()
+    )]
+    Unfit { pending: Pending, unfit: SwitchRefusal },
+    #[error(
+        "some objects could not be activated: {done}. Fix the cause, then uninstall again. Alternatively, {SKIP_HOOK_HINT}"
+    )]
+    NotActivated { done: String },
+}
+
+/// The instruction for uninstalling despite a refusal.
+pub const SKIP_HOOK_HINT: &str = "keep the waiting objects, the holds and the pod block: run `helm uninstall --no-hooks`, or set the chart value uninstall.activate=false";
+
+/// The Helm release whose hook is running.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HelmRelease {
+    pub name: String,
+    pub namespace: String,
+    /// The revision whose objects are deployed. The newest revision may be an upgrade that was refused.
+    pub deployed_revision: Option<String>,
+}
+
+impl HelmRelease {
+    /// The way out of Helm's state `uninstalling`, in which a failed hook leaves the release.
+    pub fn rollback_advice(&self) -> String {
+        let HelmRelease { name, namespace, deployed_revision } = self;
+        match deployed_revision {
+            Some(revision) => format!(
+                "Helm may refuse upgrades now. To keep the release with the values that it runs with:\n  \
+                 helm -n {namespace} rollback {name} {revision} --no-hooks\n\
+                 If that fails, take the newest revision that `helm history` shows as deployed or uninstalling.\n"
+            ),
+            None => format!(
+                "Helm may refuse upgrades now. If `helm -n {namespace} history {name}` shows a deployed revision, keep it:\n  \
+                 helm -n {namespace} rollback {name} REVISION --no-hooks\n\
+                 Otherwise remove the failed installation, which changes no data, and install again:\n  \
+                 helm -n {namespace} uninstall {name} --no-hooks\n"
+            ),
+        }
+    }
+}
+
+/// The objects and controllers that wait for the promotion.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Pending {
+    objects: u64,
+    holds: Vec<String>,
+    blocks_pods: bool,
+}
+
+impl Pending {
+    fn text(&self) -> String {
+        let Pending { objects, holds, blocks_pods } = self;
+        let mut parts = Vec::new();
+        if *objects > 0 {
+            parts.push(format!("{} (such as volumes and Jobs)", count(*objects, "object")));
+        }
+        if !holds.is_empty() {
+            parts.push(format!("{} ({})", count(holds.len() as u64, "controller"), listed(holds)));
+        }
+        if *blocks_pods {
+            parts.push("the pods of copied workloads".to_owned());
+        }
+        let verb = if objects + holds.len() as u64 == 1 && !blocks_pods { "waits" } else { "wait" };
+        format!("{} {verb}", parts.join(" and "))
+    }
+
+    fn unlink_effect(&self) -> &'static str {
+        match (self.blocks_pods, self.holds.is_empty()) {
+            (true, _) => " The copied programs then start, and act on the copies.",
+            (false, false) => " Those controllers then start to act on the copies.",
+            (false, true) => "",
+        }
+    }
+}
+
+/// Suggests a failover if the primary answers but may serve no users.
+fn failover_hint(alive: &Alive) -> String {
+    if alive.serves() {
+        String::new()
+    } else {
+        format!(
+            " (or, if the primary serves no users, `etcd-sync failover --despite-live-primary \
+                 \"{SERVES_NOTHING}\"`)"
+        )
+    }
+}
+
+impl WaitingState {
+    /// Chooses the action from the standby's state alone.
+    pub fn task(&self) -> Task {
+        match (&self.role, self.phase) {
+            _ if self.objects == 0 && !self.has_guards() => Task::Nothing(SkipReason::NothingWaits),
+            (Role::Primary, _) => Task::Activate,
+            (Role::Standby, None | Some(Phase::FirstSync)) => Task::Nothing(SkipReason::FirstSync),
+            (Role::Standby, Some(Phase::Resync | Phase::Streaming)) => Task::Promote,
+            (Role::None | Role::Demoted { .. } | Role::Other(_), _) => Task::Nothing(SkipReason::OtherRole),
+        }
+    }
+
+    /// Whether controllers are held or pods are blocked.
+    pub fn has_guards(&self) -> bool {
+        !self.holds.is_empty() || self.blocks_pods
+    }
+
+    /// The notice for an uninstallation that goes through without a promotion. Empty if there are no guards.
+    pub fn guards_left_text(&self) -> String {
+        let mut text = String::new();
+        if !self.holds.is_empty() {
+            text += &format!(
+                "The holds of these controllers stay: {}. Nothing renews their holds, so those built with client-go \
+                 before 0.27 start to act. To start all of them: {RELEASE_COMMAND}\n",
+                listed(&self.holds)
+            );
+        }
+        if self.blocks_pods {
+            text += &format!("The pod block stays, so copied workloads get no pods. To start them: {LIFT_COMMAND}\n");
+        }
+        text
+    }
+
+    fn pending(&self) -> Pending {
+        Pending { objects: self.objects, holds: self.holds.clone(), blocks_pods: self.blocks_pods }
+    }
+
+    /// Refuses if the primary is alive, or may be.
+    pub fn ensure_primary_down(&self, alive: Option<Alive>) -> Result<(), UninstallRefusal> {
+        let refusal = |alive| UninstallRefusal::Alive { link: self.link.clone(), pending: self.pending(), alive };
+        alive.map_or(Ok(()), |alive| Err(refusal(alive)))
+    }
+
+    /// Refuses the promotion during a copy or an unfinished run, or while another link still receives from its primary.
+    pub fn may_promote(
+        &self,
+        phase: Phase,
+        open_run: Option<String>,
+        other: Option<String>,
+    ) -> Result<(), UninstallRefusal> {
+        let pending = self.pending();
+        match (open_run, other) {
+            (Some(run), _) => Err(UninstallRefusal::OpenRun { pending, run }),
+            (None, Some(other)) => Err(UninstallRefusal::OtherLink { link: self.link.clone(), pending, other }),
+            (None, None) => {
+                decide::check_phase(phase, false).map_err(|unfit| UninstallRefusal::Unfit { pending, unfit })
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn waiting(objects: u64, role: Role, phase: Option<Phase>) -> WaitingState {
+        WaitingState {
+            link: "prod".into(),
+            objects,
+            holds: Vec::new(),
+            blocks_pods: false,
+            role,
+            phase,
+            is_rewinding: false,
+        }
+    }
+
+    #[test]
+    fn uninstall_promotes_only_a_synced_standby_with_deferred_objects() {
+        let demoted = || Role::Demoted { token: "r1".into() };
+        for (objects, role, phase, task) in [
+            (0, Role::Standby, Some(Phase::Streaming), Task::Nothing(SkipReason::NothingWaits)),
+            (0, Role::None, None, Task::Nothing(SkipReason::NothingWaits)),
+            (0, Role::Primary, Some(Phase::Streaming), Task::Nothing(SkipReason::NothingWaits)),
+            (2, Role::Primary, Some(Phase::Streaming), Task::Activate),
+            (2, Role::Primary, None, Task::Activate),
+            (2, Role::Standby, Some(Phase::Streaming), Task::Promote),
+            (2, Role::Standby, Some(Phase::Resync), Task::Promote),
+            (2, Role::Standby, Some(Phase::FirstSync), Task::Nothing(SkipReason::FirstSync)),
+            (2, demoted(), Some(Phase::Streaming), Task::Nothing(SkipReason::OtherRole)),
+        ] {
+            assert_eq!(waiting(objects, role.clone(), phase).task(), task, "{objects} {role:?} {phase:?}");
+        }
+    }
+
+    #[test]
+    fn holds_alone_need_a_promotion_and_are_named_if_they_stay() {
+        let held = |phase| WaitingState { holds: vec!["shop/operator".into()], ..waiting(0, Role::Standby, phase) };
+        assert_eq!(held(Some(Phase::Streaming)).task(), Task::Promote);
+        let text = held(Some(Phase::Streaming)).ensure_primary_down(Some(Alive::Etcd)).unwrap_err().to_string();
+        assert!(text.starts_with("1 controller (shop/operator) waits") && text.contains("start to act"), "{text}");
+        assert_eq!(held(None).task(), Task::Nothing(SkipReason::FirstSync));
+        assert!(held(None).guards_left_text().contains("controllers stay: shop/operator"));
+    }
+
+    #[test]
+    fn refusal_for_a_live_primary_lists_three_options() {
+        let waiting = waiting(2, Role::Standby, Some(Phase::Streaming));
+        assert_eq!(waiting.ensure_primary_down(None), Ok(()));
+        for alive in [Alive::Etcd, Alive::Receiving, Alive::Unknown("x".into()), Alive::Responding("x".into())] {
+            let serves = alive.serves();
+            let text = waiting.ensure_primary_down(Some(alive)).unwrap_err().to_string();
+            for option in ["`etcd-sync switchover`", "`etcd-sync unlink prod`", "uninstall.activate=false"] {
+                assert!(text.contains(option), "{option}: {text}");
+            }
+            assert!(text.starts_with("2 objects (such as volumes and Jobs) wait for"), "{text}");
+            assert_eq!(text.contains("--despite-live-primary"), !serves, "{text}");
+        }
+    }
+
+    #[test]
+    fn promotion_is_refused_during_unfinished_run_resync_or_other_active_link() {
+        let one = waiting(1, Role::Standby, Some(Phase::Streaming));
+        assert_eq!(one.may_promote(Phase::Streaming, None, None), Ok(()));
+        for (refused, expected) in [
+            (one.may_promote(Phase::Streaming, Some("r1".into()), Some("other".into())), "run r1 is not finished"),
+            (one.may_promote(Phase::Streaming, None, Some("other".into())), "end the link other"),
+            (one.may_promote(Phase::Resync, None, None), "--accept-unchecked to `etcd-sync failover`"),
+        ] {
+            let text = refused.unwrap_err().to_string();
+            assert!(text.starts_with("1 object (such as volumes and Jobs) waits") && text.contains(expected), "{text}");
+        }
+    }
+}

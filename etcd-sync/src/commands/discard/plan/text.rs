@@ -1,0 +1,136 @@
+//! The plan and the result of a discard, as text.
+
+use common_text::style::{Palette, Tone};
+use common_text::{ago, count, wrap};
+use etcd_sync_dns::plan::list;
+use etcd_sync_model::compare::check::CappedList;
+use etcd_sync_model::journal::{Run, Step, StepStatus};
+
+use super::{Plan, WritesSincePromotion};
+use crate::commands::rejoin::plan::{Change, FinalComparison, ListedKey, Note, Outcome};
+use crate::output::text::promotion_command;
+
+/// The indentation of the values in the heading.
+const INDENT: &str = "           ";
+
+impl Plan {
+    /// The plan, with at most `limit` keys of each list.
+    pub fn text(&self, limit: usize, palette: Palette) -> String {
+        let differences = &self.differences;
+        let [discarded, kept] = differences.labels();
+        let promotion = &differences.promotion;
+        let how = promotion_command(promotion.how);
+        let promoted = format!("{} ({how}, run {})", ago(differences.now_ms, promotion.at_ms), promotion.run);
+        let mut text = format!("DISCARD of link {}: the promoted cluster becomes the standby.\n", differences.link);
+        text += &wrap(&format!("{discarded}: its own data is DROPPED"), "Discarded  ", INDENT);
+        text += &wrap(&format!("{kept}: its data is not changed"), "Kept       ", INDENT);
+        text += &wrap(&promoted, "Promoted   ", INDENT);
+        text += "\nWrites since the promotion (evidence only, because controllers write too):\n";
+        text += &wrap(&self.discarded_cluster_writes.text(), "  discarded  ", "             ");
+        text += &wrap(&self.original_primary_writes.text(), "  kept       ", "             ");
+        text += "\n";
+        text +=
+            &format_key_list("Written on the discarded cluster since the promotion", &differences.unreplicated, limit);
+        text += &format_key_list("Deleted there, and to be copied again", &differences.deleted_here, limit);
+        text += &format_key_list("Older keys that the kept cluster no longer has", &differences.only_here, limit);
+        text += "\nPlan for the discarded cluster's keys:\n";
+        text += &differences.counts_text("kept cluster", "local before the promotion, or filtered by content");
+        text += "\n";
+        for (run, command) in &self.abandoned_runs {
+            text += &wrap(&format!("The unfinished {} (run {run}) will be abandoned.", command.name()), "", "");
+        }
+        if !self.other_links.is_empty() {
+            let links = self.other_links.join(", ");
+            let note = format!("The role changes only after you have run this command for these links too: {links}.");
+            text += &wrap(&note, "", "");
+        }
+        let warning = format!(
+            "{}: if users work on {discarded}, this drops their data. In that case, cancel and run `etcd-sync \
+             rejoin`, which drops the writes of {kept} instead.",
+            palette.paint(Tone::Warning, "WARNING")
+        );
+        text + &wrap(&warning, "", "")
+    }
+}
+
+impl WritesSincePromotion {
+    fn text(&self) -> String {
+        match &self.latest_key {
+            Some(key) => format!("{}, most recently {key}", count(self.keys, "key")),
+            None => "none that the other cluster lacks".to_owned(),
+        }
+    }
+}
+
+/// The reminder to point the domain back, if the `promotion` run may have changed it.
+pub fn dns_reminder(promotion: &Run) -> Option<String> {
+    let step = promotion.last(Step::DnsSwitch)?;
+    if step.status() == Some(StepStatus::Skipped) {
+        return None;
+    }
+    let command = match promotion.previous_addresses() {
+        Some(addresses) => format!("`etcd-sync dns switch --dns-address {}`", list(&addresses).replace(' ', "")),
+        None => "`etcd-sync dns switch` with the primary's --dns-address".to_owned(),
+    };
+    Some(format!(
+        "Run {} pointed the domain at the discarded cluster, and this command does not change it. If it still points \
+         there, run {command}.",
+        promotion.id
+    ))
+}
+
+/// The last lines of a discard: the status and the next step. `failed` is whether the command ends with an error.
+pub fn status_text(done: &Outcome, discarded: &str, run: Option<&Run>, failed: bool) -> String {
+    let id = run.map(|run| format!(" (run {})", run.id)).unwrap_or_default();
+    let restart = if done.synchronizer {
+        "Start the standby's API servers, if you stopped any. Its synchronizer is running."
+    } else {
+        "Start the standby's API servers, if you stopped any. It receives changes only while its synchronizer \
+             runs, so start that too, with the same configuration as before."
+    };
+    let (status, next) = match &done.final_comparison {
+        Some(FinalComparison::Complete { revision, compared }) if !failed => {
+            let (ended, first) =
+                if done.is_good() { ("is complete", "") } else { ("ended with a warning", "Read the warning above. ") };
+            let status = format!(
+                "The discard {ended}{id}. {discarded} is the standby again, and matches revision {revision} of the \
+                 primary ({}).",
+                count(*compared, "key")
+            );
+            (status, format!("{first}{restart}"))
+        }
+        Some(FinalComparison::Differs { missed, mismatched, .. }) if !failed => {
+            let status = format!(
+                "The discard ended with differences{id}. {discarded} is the standby again, with {} missing and {} \
+                 different.",
+                count(*missed, "key"),
+                count(*mismatched, "value")
+            );
+            (status, format!("Run `etcd-sync check --deep` to list them. {restart}"))
+        }
+        _ => {
+            let at = run.and_then(Run::next).map(|step| format!(" at {}", step.name())).unwrap_or_default();
+            let role =
+                if done.role_changed { format!(" {discarded} already has the standby role.") } else { String::new() };
+            (format!("The discard stopped{at}{id}.{role}"), "Fix the cause, then run the same command again.".into())
+        }
+    };
+    wrap(&status, "", "") + &wrap(&next, "Next: ", "      ")
+}
+
+fn format_key_list(heading: &str, lines: &CappedList<ListedKey>, limit: usize) -> String {
+    let mut text = format!("{heading}: {}\n", lines.count);
+    let shown = &lines.first[..limit.min(lines.first.len())];
+    for ListedKey { key, note, .. } in shown {
+        let verb = match note {
+            Note::Written { change: Change::Created, .. } => "created  ",
+            Note::Written { change: Change::Changed, .. } => "changed  ",
+            Note::Deleted | Note::Only { .. } => "",
+        };
+        text += &format!("  {verb}{key}\n");
+    }
+    match lines.count - shown.len() as u64 {
+        0 => text,
+        more => text + &format!("  … and {more} more (increase --limit)\n"),
+    }
+}

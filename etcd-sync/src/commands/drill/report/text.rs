@@ -1,0 +1,118 @@
+//! Renders a drill as text, Markdown or JSON.
+
+use std::time::Duration;
+
+use common_text::style::{Palette, Tone};
+use common_text::{count, moment, span, wrap};
+use etcd_sync_model::findings::Level;
+use serde::Serialize;
+
+use super::{Drill, DrillResult, Part, Trial};
+
+/// Returns the trials that did not pass.
+fn warnings_and_failures(part: &Part) -> impl Iterator<Item = &Trial> {
+    part.trials.iter().filter(|trial| trial.level != Level::Pass)
+}
+
+fn summary(part: &Part) -> String {
+    if let Some(reason) = &part.skipped {
+        return format!("{}: {reason}", if part.applies { "not rehearsed" } else { "does not apply" });
+    }
+    let count_at_level = |level| part.trials.iter().filter(|trial| trial.level == level).count() as u64;
+    let mut words = vec![format!("{} passed", count_at_level(Level::Pass))];
+    for (level, word) in [(Level::Warn, "warned"), (Level::Fail, "FAILED")] {
+        words.extend(Some(count_at_level(level)).filter(|number| *number > 0).map(|number| format!("{number} {word}")));
+    }
+    words.join(", ")
+}
+
+impl Drill {
+    fn headline(&self, palette: Palette) -> String {
+        let label = match self.verdict() {
+            DrillResult::Ready => palette.paint(Tone::Good, "READY"),
+            DrillResult::ReadyInPart => palette.paint(Tone::Warning, "READY IN PART"),
+            DrillResult::NotReady => palette.paint(Tone::Bad, "NOT READY"),
+        };
+        let not_rehearsed = match self.not_rehearsed() {
+            0 => String::new(),
+            not_rehearsed => {
+                format!("; {not_rehearsed} of {} not rehearsed", count(self.applicable_parts().count() as u64, "part"))
+            }
+        };
+        format!("{label}: score {} of 100{not_rehearsed}", self.score())
+    }
+
+    /// The report for a terminal of 80 columns.
+    pub fn text(&self, palette: Palette) -> String {
+        let Drill { link, by, at_ms, .. } = self;
+        let mut text = format!("DRILL of link {link}, {} by {by}\n{}\n\n", moment(*at_ms), self.headline(palette));
+        for part in &self.parts {
+            let first = format!("  {:11} {:>7}  ", part.name.name(), span_ms(part.took_ms));
+            text += &wrap(&summary(part), &first, &" ".repeat(first.len()));
+            for trial in warnings_and_failures(part) {
+                let line = format!("{}: {}", trial.name, trial.details);
+                let label = format!("    {} ", palette.paint(trial.level.tone(), trial.level.name()));
+                text += &wrap(&line, &label, "         ");
+            }
+        }
+        text += &format!("\nNothing that serves users was changed. It took {}.\n", span_ms(self.took_ms()));
+        text
+    }
+
+    pub fn markdown(&self) -> String {
+        let Drill { link, by, at_ms, .. } = self;
+        let mut text = format!(
+            "# Drill of link {link}\n\n{}, by {by}.\n\n**{}**\n\n",
+            moment(*at_ms),
+            self.headline(Palette::PLAIN)
+        );
+        text += "| part | time | result |\n|---|---|---|\n";
+        for part in &self.parts {
+            text += &format!("| {} | {} | {} |\n", part.name.name(), span_ms(part.took_ms), cell(&summary(part)));
+        }
+        text += &format!("\nNothing that serves users was changed. It took {}.\n", span_ms(self.took_ms()));
+        for part in self.parts.iter().filter(|part| !part.trials.is_empty()) {
+            text += &format!("\n## {}\n\n| | check | details |\n|---|---|---|\n", part.name.name());
+            for Trial { name, level, details } in &part.trials {
+                text += &format!("| {} | {} | {} |\n", level.name(), cell(name), cell(details));
+            }
+        }
+        for (command, plan) in [("switchover", &self.plan), ("failover", &self.failover_plan)] {
+            text += &format!("\n## What a {command} would do\n\n");
+            plan.iter().enumerate().for_each(|(index, step)| text += &format!("{}. {step}\n", index + 1));
+        }
+        text
+    }
+
+    pub fn json(&self) -> DrillJson<'_> {
+        DrillJson {
+            verdict: self.verdict(),
+            ready: self.ready(),
+            parts_not_rehearsed: self.not_rehearsed(),
+            score: self.score(),
+            took_milliseconds: self.took_ms(),
+            drill: self,
+        }
+    }
+}
+
+fn span_ms(ms: u64) -> String {
+    span(Duration::from_millis(ms))
+}
+
+/// Escapes text for a cell of a Markdown table.
+fn cell(text: &str) -> String {
+    text.replace('|', "\\|").replace('\n', " ")
+}
+
+/// The JSON document of `drill`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DrillJson<'a> {
+    verdict: DrillResult,
+    ready: bool,
+    parts_not_rehearsed: usize,
+    score: u64,
+    took_milliseconds: u64,
+    drill: &'a Drill,
+}

@@ -1,0 +1,219 @@
+//! Renders `etcd-sync plan`: the outcome for every key, and the conflicts.
+
+pub mod explain;
+mod overwrites;
+mod profiles;
+
+use common_text::wrap;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_model::compare::conflicts::Report;
+use etcd_sync_model::compare::plan::{Outcome, Plan};
+use etcd_sync_model::compare::profiled::ProfileFindings;
+use etcd_sync_model::findings::{Finding, Level};
+use serde::Serialize;
+
+use self::overwrites::FirstSyncJson;
+
+pub use self::overwrites::FirstSync;
+
+/// Renders the plan. `phase` is `None` if the link has never run.
+pub fn text(
+    plan: &Plan,
+    scope: &Scope,
+    conflicts: &Report,
+    first_sync: &FirstSync,
+    paused: bool,
+    phase: Option<&str>,
+    findings: &[Finding],
+) -> String {
+    let table =
+        as_table(plan, conflicts, first_sync) + &profiles::text(&plan.profiled(), scope.pod_rules().has_block());
+    excluded(scope) + &preflight_table(findings) + &first_line(paused, phase) + &table + &rules_table(plan, scope)
+}
+
+/// Renders the plan as JSON. `paused` is the reason why replication is paused.
+pub fn json<'a>(
+    plan: &'a Plan,
+    scope: &'a Scope,
+    conflicts: &'a Report,
+    first_sync: &'a FirstSync,
+    paused: Option<&'a str>,
+    phase: Option<&'a str>,
+    findings: &'a [Finding],
+) -> PlanJson<'a> {
+    let rules = plan.rules(scope).map(|(rule, keys)| RuleJson { rule, keys });
+    let groups = plan.groups().map(|(outcome, reason, group)| GroupJson {
+        outcome,
+        reason,
+        count: group.count,
+        keys: &group.keys,
+    });
+    PlanJson {
+        paused: paused.map(|paused| paused.split_whitespace().collect::<Vec<_>>().join(" ")),
+        phase,
+        preflight: findings,
+        creates: plan.count(Outcome::Create),
+        overwrites: plan.count(Outcome::Overwrite),
+        first_sync: first_sync.json(),
+        deletes: plan.count(Outcome::Delete),
+        excluded_namespaces: scope.excluded_namespaces(),
+        rules: rules.collect::<Vec<_>>(),
+        groups: groups.collect::<Vec<_>>(),
+        conflicts: &conflicts.groups,
+        profiles: plan.profiled(),
+        not_looked_into: &conflicts.not_looked_into,
+    }
+}
+
+/// Lists the excluded namespaces. `default` comes first, because users are most likely to have applications there.
+fn excluded(scope: &Scope) -> String {
+    if scope.kubernetes_prefixes().next().is_none() {
+        return String::new();
+    }
+    let all = scope.excluded_namespaces();
+    let default = all.iter().filter(|name| *name == "default");
+    let names: Vec<&str> = default.chain(all.iter().filter(|name| *name != "default")).map(String::as_str).collect();
+    let text = format!(
+        "These namespaces are not synchronized, because each cluster has its own: {}. Use --include-namespace to \
+         include one, or --rule to include single objects.",
+        names.join(", ")
+    );
+    wrap(&text, "", "") + "\n"
+}
+
+fn rules_table(plan: &Plan, scope: &Scope) -> String {
+    if scope.rules().is_empty() {
+        return String::new();
+    }
+    let row = |(rule, keys): (&str, u64)| {
+        let idle = if keys == 0 { "  MATCHES NOTHING" } else { "" };
+        format!("{keys:>9}  {rule}{idle}\n")
+    };
+    let rows: String = plan.rules(scope).map(row).collect();
+    let hint = if plan.rules(scope).zip(scope.rules()).any(|((_, keys), rule)| keys == 0 && rule.includes()) {
+        "If a cluster-local key stays filtered, --explain KEY names the rule that includes it.\n"
+    } else {
+        ""
+    };
+    format!("\nRules, with the number of the primary's keys that each one matches first:\n{rows}{hint}")
+}
+
+fn preflight_table(findings: &[Finding]) -> String {
+    let mut text = "Preflight\n".to_owned();
+    for finding in findings {
+        text.push_str(&format!("  {}  {:13}  {}\n", finding.level.name(), finding.check.name(), finding.evidence));
+        if let Some(fix) = &finding.fix {
+            text.push_str(&format!("{:23}{fix}\n", ""));
+        }
+    }
+    if findings.iter().any(|finding| finding.level == Level::Fail) {
+        text.push_str("Nothing is written until the failed checks pass.\n");
+    }
+    text.push('\n');
+    text
+}
+
+/// Explains which kind of copy the counts describe.
+fn first_line(paused: bool, phase: Option<&str>) -> String {
+    match (paused, phase) {
+        (true, _) => "Replication is paused. This plan shows what a copy would do otherwise.\n".to_owned(),
+        (false, None) => "This link has never run. This plan shows its first sync.\n".to_owned(),
+        (false, Some(phase)) => format!("Link phase: {phase}. This plan shows what a full resync would do now.\n"),
+    }
+}
+
+fn as_table(plan: &Plan, conflicts: &Report, first_sync: &FirstSync) -> String {
+    let mut text = String::new();
+    for (outcome, reason, group) in plan.groups() {
+        let reason = if reason.is_empty() { String::new() } else { format!("  ({reason})") };
+        text.push_str(&format!("{:>9}  {}{reason}\n", group.count, outcome.name()));
+        for key in &group.keys {
+            text.push_str(&format!("             {key}\n"));
+        }
+        let more = group.count - group.keys.len() as u64;
+        if more > 0 && !group.keys.is_empty() {
+            text.push_str(&format!("             … and {more} more (--limit 0 shows all)\n"));
+        }
+    }
+    text.push_str(&first_sync.text());
+    if conflicts.groups.is_empty() && !first_sync.replaces_data() {
+        text.push_str("\nNo conflicts found.\n");
+    }
+    conflicts_table(&mut text, conflicts);
+    text
+}
+
+fn conflicts_table(text: &mut String, conflicts: &Report) {
+    if !conflicts.groups.is_empty() {
+        text.push_str("\nConflicts:\n");
+    }
+    for group in &conflicts.groups {
+        text.push_str(&format!("{:>9}  {}\n", group.count, group.kind.name()));
+        text.push_str(&format!("             {}\n             {}\n", group.will_happen, group.what_to_do));
+        for example in &group.examples {
+            let detail = if example.detail.is_empty() { String::new() } else { format!("  ({})", example.detail) };
+            text.push_str(&format!("             {}{detail}\n", example.key));
+            for key in &example.standby_keys {
+                text.push_str(&format!("               standby: {key}\n"));
+            }
+        }
+        let more = group.count - group.examples.len() as u64;
+        if more > 0 && !group.examples.is_empty() {
+            text.push_str(&format!("             … and {more} more (--limit 0 shows more)\n"));
+        }
+    }
+    for gap in &conflicts.not_looked_into {
+        text.push_str(&format!("Note: {gap}\n"));
+    }
+}
+
+/// A [`Plan`] in a JSON document.
+#[derive(Serialize)]
+pub struct PlanJson<'a> {
+    paused: Option<String>,
+    phase: Option<&'a str>,
+    preflight: &'a [Finding],
+    creates: u64,
+    overwrites: u64,
+    first_sync: FirstSyncJson,
+    deletes: u64,
+    excluded_namespaces: &'a [String],
+    rules: Vec<RuleJson<'a>>,
+    groups: Vec<GroupJson<'a>>,
+    conflicts: &'a [etcd_sync_model::compare::conflicts::Group],
+    profiles: ProfileFindings,
+    not_looked_into: &'a [String],
+}
+
+#[derive(Serialize)]
+struct RuleJson<'a> {
+    rule: &'a str,
+    keys: u64,
+}
+
+#[derive(Serialize)]
+struct GroupJson<'a> {
+    outcome: Outcome,
+    reason: &'a str,
+    count: u64,
+    keys: &'a [String],
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_sync_core::scope::ScopeConfig;
+
+    use super::*;
+
+    #[test]
+    fn excluded_namespaces_start_with_default_and_are_omitted_for_plain_etcd() {
+        let notice = |config: &ScopeConfig| excluded(&Scope::new(config).unwrap());
+        let all = notice(&ScopeConfig::default());
+        assert!(all.replace('\n', " ").contains("has its own: default, cert-manager,"), "{all}");
+        let included = ScopeConfig { included_namespaces: vec!["default".into()], ..ScopeConfig::default() };
+        assert!(!notice(&included).contains("default"));
+        let plain_config =
+            ScopeConfig { prefixes: vec![], plain_prefixes: vec!["/app/".into()], ..ScopeConfig::default() };
+        assert_eq!(notice(&plain_config), "");
+    }
+}

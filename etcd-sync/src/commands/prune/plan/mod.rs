@@ -1,0 +1,253 @@
+//! Plans `prune`: selects surplus keys, finds the side effects, and builds the delete transactions.
+
+mod report;
+mod select;
+#[cfg(test)]
+mod tests;
+
+use bytes::Bytes;
+use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
+use etcd_sync_core::etcd::request::{Compare, Op, Txn, TxnReply};
+use etcd_sync_core::link::fence::{NotStandby, ensure_standby, is_standby};
+use etcd_sync_core::link::state::{Phase, StateKeys};
+use etcd_sync_core::object::Header;
+use etcd_sync_core::object::object_key::{namespace_of, resource_of};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
+use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_model::compare::check::SurplusReason;
+use etcd_sync_session::families::generations;
+use serde::Serialize;
+
+pub use report::{Outcome, OutcomeJson, PlanJson};
+pub use select::{Origin, Selection};
+
+/// A surplus key and its metadata, without its value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Candidate {
+    pub key: Bytes,
+    /// The reason why only the standby has the key.
+    pub reason: SurplusReason,
+    /// The key is deleted only if it still has this revision.
+    pub mod_revision: Revision,
+    /// The size of the key and its value.
+    pub size_bytes: usize,
+    /// `None` if the value is not an object, or cannot be decrypted or decoded.
+    pub metadata: Option<ObjectMetadata>,
+}
+
+/// The fields of an object's header that a prune needs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ObjectMetadata {
+    pub kind: String,
+    pub uid: String,
+    /// The creation time, in Unix seconds.
+    pub created: Option<i64>,
+    /// UIDs of its owners.
+    pub owners: Vec<String>,
+    pub has_finalizers: bool,
+}
+
+impl Candidate {
+    pub fn new(kv: &KeyValue, reason: SurplusReason, header: Option<&Header>) -> Self {
+        let metadata = header.map(|header| ObjectMetadata {
+            kind: header.kind.clone(),
+            uid: header.uid.clone(),
+            created: header.created,
+            owners: content::owners(header).into_iter().map(|owner| owner.uid).collect(),
+            has_finalizers: !header.finalizers.is_empty(),
+        });
+        // Copy the key, because a slice would keep the whole response in memory.
+        Candidate {
+            key: Bytes::copy_from_slice(&kv.key),
+            reason,
+            mod_revision: kv.mod_revision,
+            size_bytes: kv.key.len() + kv.value.len(),
+            metadata,
+        }
+    }
+
+    fn age_s(&self, now_s: i64) -> Option<u64> {
+        let created = self.metadata.as_ref()?.created?;
+        Some(u64::try_from(now_s - created).unwrap_or(0))
+    }
+}
+
+/// The comparison on which a plan is based.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlannedAt {
+    pub link: String,
+    pub primary_revision: PrimaryRevision,
+    pub standby_revision: StandbyRevision,
+    /// The total number of surplus keys, including those that the comparison did not list.
+    pub surplus: u64,
+    /// Now, in Unix seconds.
+    pub now_s: i64,
+}
+
+/// The keys to delete, and the side effects.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    pub at: PlannedAt,
+    /// The keys to delete, owners before dependents.
+    pub selected: Vec<Row>,
+    /// The number of matching keys that are skipped because their age is unknown.
+    pub age_unknown: u64,
+    /// Keys given with `--key` that are not surplus.
+    pub not_surplus: Vec<String>,
+    pub warnings: Vec<Warning>,
+}
+
+/// One key to delete.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Row {
+    pub candidate: Candidate,
+    /// The object's kind, or its resource if the value cannot be decoded. Empty for plain keys.
+    pub kind: String,
+    /// Empty if the key has no namespace.
+    pub namespace: String,
+}
+
+/// A side effect of the deletion.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Warning {
+    pub kind: WarningKind,
+    /// The affected keys, each with a detail for display.
+    pub keys: Vec<(String, String)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum WarningKind {
+    /// An owner whose dependents the garbage collector will delete.
+    Owner,
+    /// A namespace whose content stays.
+    Namespace,
+    /// A CRD whose custom resources stay.
+    Definition,
+    /// A claim whose volume may be destroyed.
+    Claim,
+    /// An object whose finalizers will not run.
+    Finalizers,
+}
+
+impl Plan {
+    /// Applies `selection` to the surplus keys.
+    pub fn new(candidates: Vec<Candidate>, selection: &Selection, scope: &Scope, at: PlannedAt) -> Plan {
+        let not_surplus = selection.unmatched_keys(&candidates);
+        let mut selected = Vec::new();
+        let mut others = Vec::new();
+        let mut age_unknown = 0;
+        for candidate in candidates {
+            // Never delete a filtered key, unless its namespace was deleted.
+            let is_prunable = scope.in_scope(&candidate.key) || candidate.reason == SurplusReason::Orphan;
+            let fits = is_prunable && selection.matches(scope, &candidate);
+            let old = selection.is_old(&candidate, at.now_s);
+            age_unknown += u64::from(fits && old.is_none());
+            if fits && old == Some(true) { selected.push(candidate) } else { others.push(candidate) }
+        }
+        let ownership = |candidate: &Candidate| match &candidate.metadata {
+            Some(metadata) => (metadata.uid.clone(), metadata.owners.clone()),
+            None => (String::new(), Vec::new()),
+        };
+        let ownership: Vec<_> = selected.iter().map(ownership).collect();
+        let generation = generations(&ownership);
+        let warnings = report::warnings(scope, &selected, &others);
+        let mut rows: Vec<(u32, Row)> =
+            generation.into_iter().zip(selected.into_iter().map(|candidate| Row::new(scope, candidate))).collect();
+        // Owners come before their dependents. The sort is stable, so the keys at each ownership depth stay in key
+        // order.
+        rows.sort_by_key(|(generation, _)| *generation);
+        let selected = rows.into_iter().map(|(_, row)| row).collect();
+        Plan { at, selected, age_unknown, not_surplus, warnings }
+    }
+
+    pub fn count(&self) -> u64 {
+        self.selected.len() as u64
+    }
+}
+
+/// Builds the transaction that deletes a key and its ledger entry, if the key is unchanged since it was saved.
+pub fn deletion_txn(keys: &StateKeys, key: &Bytes, mod_revision: Revision) -> Txn {
+    Txn {
+        compares: vec![is_standby(keys), Compare::ModRevision { key: key.clone(), revision: mod_revision }],
+        success: vec![Op::Delete { key: key.clone() }, Op::Delete { key: keys.local_entry(key) }],
+        failure: vec![Op::Get { key: keys.role.clone() }, Op::Get { key: key.clone() }],
+    }
+}
+
+/// The result of pruning one key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum PruneResult {
+    Deleted,
+    /// Another client deleted the key first.
+    Gone,
+    /// The key is kept, because it changed after the plan was made.
+    Changed,
+    /// The key is kept, because the primary has it now.
+    OnPrimary,
+}
+
+impl PruneResult {
+    /// Interprets the reply to [`deletion_txn`]. Fails if the cluster is no longer a standby.
+    pub fn from_reply(reply: &TxnReply) -> Result<PruneResult, NotStandby> {
+        if reply.succeeded {
+            return Ok(PruneResult::Deleted);
+        }
+        let get = |index: usize| reply.gets.get(index).and_then(Option::as_ref);
+        ensure_standby(get(0).map(|role| &role.value[..]))?;
+        Ok(if get(1).is_some() { PruneResult::Changed } else { PruneResult::Gone })
+    }
+}
+
+/// The reason why nothing is pruned.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PruneRefusal {
+    #[error("link {link} has never synchronized into this standby: check --standby-endpoints and --link")]
+    NeverSynchronized { link: String },
+    #[error(transparent)]
+    Role(#[from] NotStandby),
+    #[error(
+        "nothing was deleted, because surplus keys cannot be identified reliably while replication is paused. A \
+         running `etcd-sync run` continues as soon as the cause is fixed. Cause: {why}"
+    )]
+    Paused { why: String },
+    #[error(
+        "the first sync is not complete, so the surplus keys are not known yet; wait until `etcd-sync status` shows \
+         streaming"
+    )]
+    FirstSync,
+    #[error("{count} keys exceed --deletion-limit {limit}: review the plan, then pass --accept-deletions {count}")]
+    TooMany { count: u64, limit: u64 },
+}
+
+/// Checks that the cluster is a standby whose first sync is complete, and that replication is not paused.
+pub fn may_prune(
+    link: &str,
+    role: Option<&[u8]>,
+    paused: Option<&str>,
+    phase: Option<Phase>,
+) -> Result<(), PruneRefusal> {
+    let Some(phase) = phase else { return Err(PruneRefusal::NeverSynchronized { link: link.to_owned() }) };
+    ensure_standby(role)?;
+    match paused {
+        Some(why) => Err(PruneRefusal::Paused { why: why.to_owned() }),
+        None if phase == Phase::FirstSync => Err(PruneRefusal::FirstSync),
+        None => Ok(()),
+    }
+}
+
+/// Checks the deletion limit. `accepted` is the value of `--accept-deletions`.
+pub fn may_delete(count: u64, limit: u64, accepted: Option<u64>) -> Result<(), PruneRefusal> {
+    if count > limit.max(accepted.unwrap_or(0)) { Err(PruneRefusal::TooMany { count, limit }) } else { Ok(()) }
+}
+
+impl Row {
+    fn new(scope: &Scope, candidate: Candidate) -> Row {
+        let relative = scope.split(&candidate.key).map(|(_, relative)| relative);
+        let resource = relative.and_then(resource_of).map(printable).unwrap_or_default();
+        let namespace = relative.and_then(namespace_of).map(printable).unwrap_or_default();
+        let kind = candidate.metadata.as_ref().map_or(resource, |metadata| metadata.kind.clone());
+        Row { candidate, kind, namespace }
+    }
+}

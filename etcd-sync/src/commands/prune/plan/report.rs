@@ -1,0 +1,330 @@
+//! Renders the plan and the result of a prune as text and JSON.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use common_text::{count, short_age, wide_table};
+use etcd_sync_core::etcd::kv::{Revision, printable};
+use etcd_sync_core::object::object_key::{ObjectKey, namespace_of};
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::content::{CRDS, NAMESPACES};
+use etcd_sync_model::compare::check::{LISTED_KEYS_MAX, SurplusReason};
+use etcd_sync_model::saved::Location;
+use serde::Serialize;
+
+use super::{Candidate, Plan, PruneResult, Row, Warning, WarningKind};
+use crate::output::text::{or_dash, remainder};
+
+/// The key prefix of PersistentVolumeClaims, relative to the Kubernetes prefix.
+const CLAIMS: &str = "persistentvolumeclaims/";
+
+/// Finds the side effects of deleting `selected`. `others` are the surplus keys that remain.
+pub(super) fn warnings(scope: &Scope, selected: &[Candidate], others: &[Candidate]) -> Vec<Warning> {
+    let mut found: BTreeMap<WarningKind, Vec<(String, String)>> = BTreeMap::new();
+    let mut owned = HashMap::<&str, u64>::new();
+    let mut owned_left = HashMap::<&str, u64>::new();
+    for (candidates, counts) in [(selected, &mut owned), (others, &mut owned_left)] {
+        for metadata in candidates.iter().filter_map(|candidate| candidate.metadata.as_ref()) {
+            metadata.owners.iter().for_each(|owner| *counts.entry(owner).or_default() += 1);
+        }
+    }
+    let inside = |key: &Candidate| -> Option<Vec<u8>> {
+        scope.split(&key.key).and_then(|(_, relative)| namespace_of(relative)).map(<[u8]>::to_vec)
+    };
+    let mut left_in = HashMap::<Vec<u8>, u64>::new();
+    others.iter().filter_map(inside).for_each(|namespace| *left_in.entry(namespace).or_default() += 1);
+    for Candidate { key, metadata, .. } in selected {
+        let mut warn = |kind, detail: String| found.entry(kind).or_default().push((printable(key), detail));
+        if let Some(metadata) = metadata {
+            let count = |counts: &HashMap<&str, u64>| counts.get(&metadata.uid[..]).copied().unwrap_or(0);
+            let with = count(&owned);
+            let without = count(&owned_left);
+            if !metadata.uid.is_empty() && with + without > 0 {
+                warn(WarningKind::Owner, owns(with, without));
+            }
+            if metadata.has_finalizers {
+                warn(WarningKind::Finalizers, metadata.kind.clone());
+            }
+        }
+        let Some((_, relative)) = scope.split(key) else { continue };
+        if let Some(namespace) = relative.strip_prefix(NAMESPACES.as_bytes()) {
+            let left = left_in.get(namespace).copied().unwrap_or(0);
+            warn(WarningKind::Namespace, format!("contains {}", count(left, "unselected surplus key")));
+        }
+        if relative.starts_with(CLAIMS.as_bytes()) {
+            warn(WarningKind::Claim, "the data on its volume is not saved".to_owned());
+        }
+        if relative.starts_with(CRDS.as_bytes())
+            && let Some(name) = ObjectKey::parse(relative).map(|object| object.name)
+        {
+            warn(WarningKind::Definition, name.to_owned());
+        }
+    }
+    found.into_iter().map(|(kind, keys)| Warning { kind, keys }).collect()
+}
+
+fn owns(with: u64, without: u64) -> String {
+    match without {
+        0 => format!("owns {with} of the selected keys"),
+        _ => {
+            format!(
+                "owns {with} of the selected keys, and {} that will not be saved",
+                count(without, "unselected surplus key")
+            )
+        }
+    }
+}
+
+impl WarningKind {
+    pub fn text(self) -> &'static str {
+        match self {
+            WarningKind::Owner => {
+                "Owners: after they are deleted, the standby's garbage collector deletes all their dependents, \
+                 selected or not"
+            }
+            WarningKind::Namespace => {
+                "Namespaces: deleting only the Namespace key leaves its contents in etcd forever, including objects \
+                 that are out of scope. Use `kubectl delete namespace` on the standby to delete both"
+            }
+            WarningKind::Definition => {
+                "CRDs: deleting only the CRD key leaves its custom resources in etcd, where the API server cannot \
+                 reach them. Use `kubectl delete crd` on the standby to delete both"
+            }
+            WarningKind::Claim => {
+                "Volumes: when a claim is deleted, the standby's controller releases its volume, and destroys it if \
+                 the reclaim policy is Delete. `etcd-sync restore` cannot undo that"
+            }
+            WarningKind::Finalizers => {
+                "Finalizers: they do not run when a key is deleted directly in etcd, so external resources are not \
+                 cleaned up. Use `kubectl delete` on the standby to run them"
+            }
+        }
+    }
+}
+
+fn origin(reason: SurplusReason) -> &'static str {
+    match reason {
+        SurplusReason::Local => "local",
+        SurplusReason::Leftover => "leftover",
+        SurplusReason::Orphan => "orphan",
+    }
+}
+
+impl Plan {
+    /// Renders the plan with at most `limit` keys.
+    pub fn text(&self, limit: usize) -> String {
+        let count = self.selected.len();
+        let surplus = self.at.surplus;
+        let total = common_text::count(surplus, "surplus key");
+        let verb = if count == 1 { "is" } else { "are" };
+        let mut text = format!("{count} of {total} of link {} {verb} selected", self.at.link);
+        text.push_str(match count {
+            0 => ".\n",
+            _ => ", to be saved and deleted from the standby:\n",
+        });
+        let shown = &self.selected[..limit.min(count)];
+        table(&mut text, shown, self.at.now_s);
+        text += &remainder(count as u64, shown.len());
+        let is_shown = |reason: SurplusReason| shown.iter().any(|row| row.candidate.reason == reason);
+        if is_shown(SurplusReason::Local) {
+            text.push_str("local: created on the standby, not by the synchronizer.\n");
+        }
+        if is_shown(SurplusReason::Leftover) {
+            text.push_str("leftover: replicated earlier and since deleted on the primary, or of unknown origin.\n");
+        }
+        if is_shown(SurplusReason::Orphan) {
+            text.push_str(
+                "orphan: created on the standby, in a namespace that was deleted. It is saved, but `restore` does not \
+                 restore pods or Leases.\n",
+            );
+        }
+        if surplus > LISTED_KEYS_MAX as u64 {
+            text.push_str(&format!(
+                "Only the first {LISTED_KEYS_MAX} surplus keys were read. Run prune again for the rest.\n"
+            ));
+        }
+        if self.age_unknown > 0 {
+            let count = self.age_unknown;
+            text.push_str(&format!(
+                "Not selected, because their age is unknown: {count} (omit --older-than to select them)\n"
+            ));
+        }
+        for key in &self.not_surplus {
+            text.push_str(&format!("Not surplus, so not selected: {key}\n"));
+        }
+        for Warning { kind, keys } in &self.warnings {
+            text.push_str(&format!("Warning: {}.\n", kind.text()));
+            let shown = limit.min(keys.len());
+            keys[..shown].iter().for_each(|(key, detail)| text.push_str(&format!("  {key}  ({detail})\n")));
+            text += &remainder(keys.len() as u64, shown);
+        }
+        text
+    }
+
+    /// Renders the plan with all keys.
+    pub fn json(&self) -> PlanJson<'_> {
+        let keys = self.selected.iter().map(|Row { candidate, kind, namespace }| CandidateJson {
+            key: printable(&candidate.key),
+            origin: origin(candidate.reason),
+            kind,
+            namespace,
+            age_seconds: candidate.age_s(self.at.now_s),
+            mod_revision: candidate.mod_revision,
+        });
+        let warnings = self.warnings.iter().map(|Warning { kind, keys }| {
+            let keys = keys.iter().map(|(key, detail)| WarnedKeyJson { key, detail });
+            WarningJson { kind, text: kind.text(), keys: keys.collect::<Vec<_>>() }
+        });
+        PlanJson {
+            link: &self.at.link,
+            primary_revision: self.at.primary_revision,
+            standby_revision: self.at.standby_revision,
+            surplus: self.at.surplus,
+            selected: self.selected.len(),
+            age_unknown: self.age_unknown,
+            not_surplus: &self.not_surplus,
+            keys: keys.collect::<Vec<_>>(),
+            warnings: warnings.collect::<Vec<_>>(),
+        }
+    }
+}
+
+fn table(text: &mut String, rows: &[Row], now_s: i64) {
+    if rows.is_empty() {
+        return;
+    }
+    let line = |row: &Row| {
+        let Row { candidate, kind, namespace } = row;
+        let reason = origin(candidate.reason).to_owned();
+        let age = candidate.age_s(now_s).map(Duration::from_secs).map_or_else(|| "unknown".to_owned(), short_age);
+        [reason, or_dash(kind), or_dash(namespace), age, printable(&candidate.key)]
+    };
+    let head = ["ORIGIN", "KIND", "NAMESPACE", "AGE", "KEY"].map(str::to_owned);
+    let lines: Vec<[String; 5]> = std::iter::once(head).chain(rows.iter().map(line)).collect();
+    text.extend(wide_table(&lines).lines().map(|line| format!("  {line}\n")));
+}
+
+/// The results for all keys of a plan.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Outcome {
+    counts: BTreeMap<PruneResult, u64>,
+    /// The keys that stay, with the reason.
+    stayed: Vec<(String, PruneResult)>,
+}
+
+impl Outcome {
+    pub fn add(&mut self, key: &[u8], result: PruneResult) {
+        *self.counts.entry(result).or_default() += 1;
+        if matches!(result, PruneResult::Changed | PruneResult::OnPrimary) {
+            self.stayed.push((printable(key), result));
+        }
+    }
+
+    pub fn count(&self, result: PruneResult) -> u64 {
+        self.counts.get(&result).copied().unwrap_or(0)
+    }
+
+    /// Whether every key of the plan is gone.
+    pub fn is_complete(&self) -> bool {
+        self.stayed.is_empty()
+    }
+
+    /// Renders the result. `file` is `None` if nothing was saved.
+    pub fn text(&self, file: Option<&Location>) -> String {
+        let saved = file.map(|file| format!(" (saved in {})", file.describe())).unwrap_or_default();
+        let mut text = format!("Deleted: {}{saved}\n", self.count(PruneResult::Deleted));
+        if self.count(PruneResult::Gone) > 0 {
+            text.push_str(&format!(
+                "Already deleted by the garbage collector or another client: {}\n",
+                self.count(PruneResult::Gone)
+            ));
+        }
+        if !self.stayed.is_empty() {
+            text.push_str(&format!("Not deleted: {}\n", self.stayed.len()));
+        }
+        for (key, result) in &self.stayed {
+            text.push_str(&format!("  {key}  ({})\n", result.text()));
+        }
+        if let Some(file) = file {
+            text.push_str(&format!("To restore them: {}\n", file.restore_command()));
+        }
+        text
+    }
+
+    pub fn json<'a>(&'a self, file: Option<&'a Location>) -> OutcomeJson<'a> {
+        let stayed = self.stayed.iter().map(|(key, result)| NotDeletedJson { key, reason: result });
+        OutcomeJson {
+            saved_in: file,
+            deleted: self.count(PruneResult::Deleted),
+            gone: self.count(PruneResult::Gone),
+            not_deleted: stayed.collect::<Vec<_>>(),
+        }
+    }
+}
+
+impl PruneResult {
+    fn text(self) -> &'static str {
+        match self {
+            PruneResult::Deleted => "deleted",
+            PruneResult::Gone => "already deleted",
+            PruneResult::Changed => "changed since the plan: check it, and prune again if it is still to be deleted",
+            PruneResult::OnPrimary => "the primary has it now: it is no longer surplus",
+        }
+    }
+}
+
+/// A [`Plan`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PlanJson<'a> {
+    link: &'a str,
+    primary_revision: PrimaryRevision,
+    standby_revision: StandbyRevision,
+    surplus: u64,
+    selected: usize,
+    age_unknown: u64,
+    not_surplus: &'a [String],
+    keys: Vec<CandidateJson<'a>>,
+    warnings: Vec<WarningJson<'a>>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct CandidateJson<'a> {
+    key: String,
+    origin: &'a str,
+    kind: &'a str,
+    namespace: &'a str,
+    age_seconds: Option<u64>,
+    mod_revision: Revision,
+}
+
+#[derive(Serialize)]
+struct WarnedKeyJson<'a> {
+    key: &'a str,
+    detail: &'a str,
+}
+
+#[derive(Serialize)]
+struct WarningJson<'a> {
+    kind: &'a WarningKind,
+    text: &'a str,
+    keys: Vec<WarnedKeyJson<'a>>,
+}
+
+/// An [`Outcome`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OutcomeJson<'a> {
+    saved_in: Option<&'a Location>,
+    deleted: u64,
+    gone: u64,
+    not_deleted: Vec<NotDeletedJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct NotDeletedJson<'a> {
+    key: &'a str,
+    reason: &'a PruneResult,
+}

@@ -1,0 +1,183 @@
+//! `etcd-sync repair`: reverts other clients' changes on the standby from its own history, while the primary is down.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use etcd_sync_config::Config;
+use etcd_sync_core::link::fence::ensure_standby;
+use etcd_sync_core::link::reverted::RevertedEdits;
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_daemon::repair_keys;
+use etcd_sync_model::damage::{Damaged, DamagedJson, json, text};
+use etcd_sync_pair::cluster::space::{SpaceEstimate, SpaceGuard, growth, growth_by};
+use etcd_sync_pair::damage::{DamageScan, History, damaged};
+use etcd_sync_pair::record::role::keys_for_writes;
+use etcd_sync_pair::record::snapshot::read_snapshot;
+use etcd_sync_pair::saved::reverted::reverted_edits;
+use etcd_sync_pair::saved::write::SavedStore;
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::commands::change::{self, Change};
+use crate::flags::confirm::ConfirmArgs;
+use crate::output::reverted::{self, RevertedEditsJson};
+use crate::output::{Ending, Outcome, Question, Report, refuse, to_json};
+use crate::switch::space;
+
+/// Printed if a compaction may hide further damage.
+const COMPACTION_NOTE: &str = "Earlier deletions by other clients are NOT KNOWN: etcd compacted part of this\n\
+     standby's history before it was checked.\n";
+
+const UNFINISHED: &str = "the repair did not finish; run the command again to continue";
+
+const KEYS_SHOWN: usize = 50;
+/// The delay before checking again, because the garbage collector and the namespace controller finish work that they
+/// have begun.
+const SETTLE_TIME: Duration = Duration::from_secs(4);
+const ROUNDS_MAX: u32 = 5;
+
+/// Repairs the damaged keys. Exits with code 1 if refused, or if any remain damaged.
+pub async fn run(config: Config, options: ConfirmArgs) -> Result<Ending> {
+    let etcd = config.standby.etcd()?;
+    let encryption = config.encryption()?;
+    let keys = keys_for_writes(&etcd, &StateKeys::new(&config.link)).await;
+    let keys = keys.context("the standby's record cannot be read")?;
+    let history = History { standby: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption };
+    change::run(&Repair { history, label: config.standby.label() }, options).await
+}
+
+struct Repair<'a> {
+    history: History<'a>,
+    /// The standby, as messages call it.
+    label: String,
+}
+
+struct Facts {
+    scan: DamageScan,
+    space: Option<SpaceEstimate>,
+}
+
+impl Change for Repair<'_> {
+    type Facts = Facts;
+    type Plan = RepairReport;
+
+    async fn read(&self) -> Result<Facts> {
+        let record = read_snapshot(self.history.standby, self.history.keys).await;
+        ensure_standby(record.context("the standby's record cannot be read")?.role_value()).or_else(refuse)?;
+        let scan = self.scan().await?;
+        let space = self.space().estimate_unless_negligible(repair_growth(&scan.damaged)).await;
+        Ok(Facts { scan, space })
+    }
+
+    fn decide(&self, Facts { scan, space }: &Facts) -> Result<RepairReport> {
+        Ok(RepairReport { found: scan.damaged.clone(), is_complete: scan.is_complete, space: *space, repaired: None })
+    }
+
+    fn plan_text(&self, report: &RepairReport) -> String {
+        let note = if report.is_complete { "" } else { COMPACTION_NOTE };
+        text(&report.found, KEYS_SHOWN) + note + &space::text(report.space.as_ref())
+    }
+
+    async fn question(&self, _: &mut Self::Facts, report: &RepairReport) -> Result<Option<Question>> {
+        space::check(report.space.as_ref())?;
+        let question = Question::for_keys(report.found.len() as u64, "repair them");
+        let loss = "The changes that other clients made to these keys are reverted.";
+        Ok((!report.found.is_empty()).then(|| question.changing(&self.label, loss)))
+    }
+
+    async fn execute(&self, Facts { scan, .. }: Facts, report: &mut RepairReport) -> Result<Outcome> {
+        let History { standby, keys, scope, .. } = self.history;
+        let mut left = scan.damaged;
+        let space = self.space();
+        let mut store = SavedStore::default();
+        for _ in 0..ROUNDS_MAX {
+            let (containers, rest): (Vec<Damaged>, Vec<Damaged>) =
+                left.into_iter().partition(|one| one.is_container(scope));
+            let mut unsaved = Vec::new();
+            for some in [containers, rest] {
+                let outcome = repair_keys(&self.history, &mut store, Some(&space), some).await;
+                unsaved.extend(outcome.context(UNFINISHED)?);
+            }
+            tokio::time::sleep(SETTLE_TIME).await;
+            left = self.scan().await?.damaged;
+            if left.iter().all(|one| unsaved.contains(one)) {
+                break;
+            }
+        }
+        let edits = reverted_edits(standby, keys).await.context("the saved values cannot be read")?;
+        let outcome = Outcome::success_if(report.is_complete && left.is_empty());
+        report.repaired = Some(Repaired { left, edits });
+        Ok(outcome)
+    }
+
+    fn outcome_of_plan(&self, report: &RepairReport) -> Result<Outcome> {
+        Ok(Outcome::success_if(report.is_complete && report.found.is_empty()))
+    }
+}
+
+impl Repair<'_> {
+    /// A repair precedes a failover, and so has the same reserve.
+    fn space(&self) -> SpaceGuard<'_> {
+        SpaceGuard::for_promotion(self.history.standby).keeping_history()
+    }
+
+    async fn scan(&self) -> Result<DamageScan> {
+        let History { standby, keys, scope, encryption } = self.history;
+        damaged(standby, keys, scope, encryption).await
+    }
+}
+
+fn repair_growth(damaged: &[Damaged]) -> u64 {
+    let saved_edits = damaged.iter().filter_map(|one| Some(one.before.key.len() + one.edit.as_ref()?.len()));
+    growth_by(damaged.iter().map(|one| &one.before)) + growth(saved_edits)
+}
+
+struct RepairReport {
+    found: Vec<Damaged>,
+    /// Whether the standby's whole history was checked.
+    is_complete: bool,
+    space: Option<SpaceEstimate>,
+    repaired: Option<Repaired>,
+}
+
+struct Repaired {
+    /// The keys that are still damaged.
+    left: Vec<Damaged>,
+    edits: RevertedEdits,
+}
+
+impl Report for RepairReport {
+    fn text(&self) -> String {
+        let Some(Repaired { left, edits }) = &self.repaired else { return String::new() };
+        let mut report = if left.is_empty() {
+            "All keys were repaired.\n".to_owned()
+        } else {
+            format!("Some keys were not repaired. {}", text(left, KEYS_SHOWN))
+        };
+        for (name, row) in reverted::rows(edits) {
+            report += &common_text::wrap(&format!("{name}: {row}."), "", "  ");
+        }
+        report
+    }
+
+    fn json(&self) -> Value {
+        let left = self.repaired.as_ref().map_or(&self.found, |repaired| &repaired.left);
+        to_json(RepairJson {
+            damaged: json(&self.found),
+            left: json(left),
+            history_known: self.is_complete,
+            reverted_edits: self.repaired.as_ref().map(|repaired| reverted::json(&repaired.edits)),
+        })
+    }
+}
+
+/// The JSON document of `repair`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct RepairJson<'a> {
+    damaged: Vec<DamagedJson<'a>>,
+    left: Vec<DamagedJson<'a>>,
+    history_known: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reverted_edits: Option<RevertedEditsJson>,
+}

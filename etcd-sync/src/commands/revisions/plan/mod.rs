@@ -1,0 +1,96 @@
+//! Plans how to raise the standby's revision above the primary's.
+
+mod script;
+mod steps;
+
+use common_text::{UnixMs, wrap};
+use etcd_sync_core::etcd::request::{Op, Txn};
+use etcd_sync_core::link::band::BandMark;
+use etcd_sync_core::link::fence::is_standby;
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
+use serde::Serialize;
+
+use crate::checks::revisions::Revisions;
+
+pub use self::script::{SCRIPT_NAME, Script, ScriptOutput};
+pub use self::steps::{Layout, Member, Step, steps};
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RevisionsRefusal {
+    /// A member has not joined yet.
+    #[error(
+        "the member {0} of the standby's etcd is a learner, or has never started. Let it join or remove it, then run \
+         this command again"
+    )]
+    Joining(String),
+    #[error("this cluster is not a standby, so its revision cannot be raised")]
+    NotAStandby,
+}
+
+impl Revisions {
+    /// Builds the marker that tells the standby's synchronizers to expect a restore with a higher revision.
+    pub fn mark(&self, now_ms: UnixMs) -> BandMark {
+        BandMark { format: BandMark::FORMAT, revision: self.standby, bump: self.bump(), at_ms: now_ms }
+    }
+
+    /// Renders the report. `marked` is whether the restore was announced.
+    pub fn text(&self, steps: &[Step], marked: bool, script: Option<&ScriptOutput>) -> String {
+        let mut text = format!("Revisions: {}.\n", self.line());
+        if self.watches_can_resume() {
+            return text;
+        }
+        text += "\n";
+        text += &wrap(
+            "Raise the standby's revision once, on its etcd hosts. The steps below restore its own data with higher \
+             revisions. The standby is down during these steps. Users of the primary are not affected, and the \
+             synchronizer resumes automatically. The data directory and the service name in these commands are \
+             assumed from --layout: check them first.",
+            "",
+            "",
+        );
+        if marked {
+            text += "The synchronizer expects this restore within the next hour.\n";
+        }
+        if let Some(script) = script {
+            let members = steps.iter().map(|step| step.on.len()).max().unwrap_or(0);
+            text +=
+                &format!("\n{}\nOr run these steps, which do not check the cluster:\n", script.instructions(members));
+        }
+        for (index, step) in steps.iter().enumerate() {
+            text += "\n";
+            text += &wrap(&format!("{}: {}", step.place(), step.what), &format!("  {}  ", index + 1), "     ");
+            step.commands.iter().for_each(|command| text += &format!("       {command}\n"));
+        }
+        text
+    }
+
+    pub fn json<'a>(&self, steps: &'a [Step], marked: bool) -> RevisionsJson<'a> {
+        let steps: &[Step] = if self.watches_can_resume() { &[] } else { steps };
+        RevisionsJson {
+            primary_revision: self.primary,
+            standby_revision: self.standby,
+            clients_survive: self.watches_can_resume(),
+            marked,
+            steps,
+        }
+    }
+}
+
+/// Builds the transaction that writes the restore marker for these links, if the cluster is a standby.
+pub fn announce_restore_txn(keys: &[StateKeys], mark: &BandMark) -> Txn {
+    let put = |keys: &StateKeys| Op::Put { key: keys.revision_bump_marker.clone(), value: mark.encode(), lease: 0 };
+    let compares = keys.first().map(is_standby).into_iter().collect();
+    Txn { compares, success: keys.iter().map(put).collect(), failure: vec![] }
+}
+
+/// [`Revisions`] in a JSON document.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RevisionsJson<'a> {
+    primary_revision: PrimaryRevision,
+    standby_revision: StandbyRevision,
+    clients_survive: bool,
+    marked: bool,
+    steps: &'a [Step],
+}

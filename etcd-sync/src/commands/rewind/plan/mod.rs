@@ -1,0 +1,9 @@
+//! Plans a return to an earlier moment: `rewind list`, the sources of `rewind restore`, and the rewind of `failover --to`.
+
+pub mod bursts;
+pub mod inventory;
+pub mod list;
+pub mod saved;
+#[cfg(test)]
+mod tests;
+pub mod view;

@@ -1,0 +1,14 @@
+//! `etcd-sync run`: starts the synchronizer.
+
+use anyhow::Result;
+use etcd_sync_config::Config;
+use etcd_sync_daemon::flags::RunConfig;
+
+use crate::checks::liveness::silent_primary;
+use crate::output::Outcome;
+
+/// Synchronizes until stopped.
+pub async fn run(config: Config, run: RunConfig) -> Result<Outcome> {
+    etcd_sync_daemon::run(config, run, silent_primary).await?;
+    Ok(Outcome::Success)
+}

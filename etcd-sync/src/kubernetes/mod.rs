@@ -1,0 +1,13 @@
+//! The commands' knowledge of Kubernetes objects, and their calls to API servers. Clients, discovery and paging are in
+//! [`common_kube`].
+
+pub mod access;
+pub mod flags;
+pub mod lookup;
+pub mod machines;
+pub mod restart;
+pub mod volumes;
+pub mod webhooks;
+mod workloads;
+
+pub use workloads::workloads;

@@ -1,0 +1,110 @@
+//! Keeps one writer for each volume.
+//!
+//! Stopping an API server stops no pod, so the pods of both clusters can use a volume after a switch. The operator
+//! prevents that with cordons and pod deletions, because those are not replicated.
+
+mod cordons;
+#[cfg(test)]
+mod tests;
+mod text;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use etcd_sync_core::etcd::kv::{KeyValue, printable};
+use etcd_sync_core::object::Header;
+use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::scope::content;
+use etcd_sync_model::journal::{Pod, PodOwner, VolumePods};
+use etcd_sync_model::recovery::fields::{Fields, Path};
+
+pub use self::cordons::{Cordons, NODES};
+pub use self::text::{
+    deleted_pods_task, new_standby_task, primary_summary, standby_remedy, standby_summary, still_listed_text,
+    stop_instructions,
+};
+pub(crate) use self::text::{fencing_task, unstopped_task};
+
+/// The directory of Pods, relative to the Kubernetes prefix.
+const PODS: &str = "pods/";
+
+const VOLUMES: Path = Path("/spec/volumes", &[2, 1]);
+const NODE_NAME: Path = Path("/spec/nodeName", &[2, 10]);
+const PHASE: Path = Path("/status/phase", &[3, 1]);
+const VOLUME_NAME: Path = Path("/name", &[1]);
+const CLAIM_NAME: Path = Path("/persistentVolumeClaim/claimName", &[2, 10, 1]);
+const EPHEMERAL: Path = Path("/ephemeral", &[2, 29]);
+
+/// The claims to which a set of volumes is bound.
+#[derive(Debug, Default)]
+pub struct Claims {
+    by_namespace: BTreeMap<String, BTreeSet<String>>,
+    /// A volume could not be decoded, so it may be bound to any claim.
+    includes_all: bool,
+}
+
+impl Claims {
+    /// Adds the claim of a PersistentVolume, which must have its live key.
+    pub fn add_volume(&mut self, keyring: &Keyring, volume: &KeyValue) {
+        let Some(header) = content::header(keyring, volume) else {
+            self.includes_all = true;
+            return;
+        };
+        if let Some((namespace, name)) = header.bound_to.split_once('/') {
+            self.by_namespace.entry(namespace.to_owned()).or_default().insert(name.to_owned());
+        }
+    }
+
+    /// The directories of all pods that may use these claims, relative to the Kubernetes prefix.
+    pub fn pod_directories(&self) -> Vec<String> {
+        if self.includes_all {
+            return vec![PODS.to_owned()];
+        }
+        self.by_namespace.keys().map(|namespace| format!("{PODS}{namespace}/")).collect()
+    }
+
+    fn contains(&self, namespace: &str, claim: &str) -> bool {
+        self.includes_all || self.by_namespace.get(namespace).is_some_and(|claims| claims.contains(claim))
+    }
+}
+
+/// Adds a stored pod if it may use one of the claims now. A terminating pod counts, because it still runs.
+pub fn add_pod(found: &mut VolumePods, keyring: &Keyring, claims: &Claims, stored: &KeyValue) {
+    let Some((header, fields)) = content::header(keyring, stored).zip(Fields::of(keyring, stored)) else {
+        found.incomplete = true;
+        return;
+    };
+    let node = fields.text(NODE_NAME);
+    let phase = fields.text(PHASE);
+    if node.is_empty() || phase == "Succeeded" || phase == "Failed" {
+        return;
+    }
+    let volumes = fields.all(VOLUMES);
+    let mut used_claims = volumes.iter().filter_map(|volume| claim_name(&header.name, volume));
+    if used_claims.any(|claim| claims.contains(&header.namespace, &claim)) {
+        found.pods.push(Pod {
+            namespace: printable(header.namespace.as_bytes()),
+            name: printable(header.name.as_bytes()),
+            node: printable(node.as_bytes()),
+            owner: owner_of(&header),
+            started: phase != "Pending",
+        });
+    }
+}
+
+fn owner_of(pod: &Header) -> PodOwner {
+    if pod.owners.is_empty() {
+        PodOwner::None
+    } else if pod.owners.iter().any(|owner| owner.kind == "DaemonSet") {
+        PodOwner::DaemonSet
+    } else {
+        PodOwner::Workload
+    }
+}
+
+/// The claim of an entry in a pod's `spec.volumes`. The claim of an ephemeral volume is named after the pod.
+fn claim_name(pod: &str, volume: &Fields) -> Option<String> {
+    if !volume.all(EPHEMERAL).is_empty() {
+        return Some(format!("{pod}-{}", volume.text(VOLUME_NAME)));
+    }
+    Some(volume.text(CLAIM_NAME)).filter(|name| !name.is_empty())
+}

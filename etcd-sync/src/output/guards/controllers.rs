@@ -1,0 +1,97 @@
+//! Reports which controllers can act from the standby, for `plan` and `preflight`.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use common_text::{count, wrap};
+use etcd_sync_core::link::holds::{HOLDS_MAX, name};
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::controllers::Controller;
+use etcd_sync_model::findings::{Check, Finding, WarningId};
+use serde::Serialize;
+
+use super::holds::listed;
+use super::pods::Running;
+
+/// The primary's Leases as `NAMESPACE/LEASE`, by their treatment on the standby.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Controllers {
+    pub passive_standby: bool,
+    pub with_hold: Vec<String>,
+    /// Leases that a passive standby would hold, and that this one does not.
+    pub without_hold: Vec<String>,
+    pub run_by_setting: Vec<String>,
+    pub run_by_profile: Vec<String>,
+    pub in_excluded_namespaces: Vec<String>,
+    /// `None` unless the standby is passive.
+    pub pods: Option<Running>,
+}
+
+impl Controllers {
+    /// Classifies the primary's Leases. `holds` are those in place, or `None` to describe the state after the next copy.
+    /// Each of `namespaces` is given with its Kubernetes prefix.
+    pub fn new(
+        scope: &Scope,
+        namespaces: &[(String, String)],
+        leases: &BTreeSet<Bytes>,
+        holds: Option<&BTreeSet<Bytes>>,
+    ) -> Controllers {
+        let mut found = Controllers { passive_standby: scope.is_passive(), ..Controllers::default() };
+        for key in leases {
+            let has_room = found.with_hold.len() < HOLDS_MAX;
+            let has_hold = scope.is_passive() && holds.map_or(has_room, |holds| holds.contains(key));
+            let list = match scope.controller(key) {
+                Controller::Held if has_hold => &mut found.with_hold,
+                Controller::Held => &mut found.without_hold,
+                Controller::RunBySetting => &mut found.run_by_setting,
+                Controller::RunByProfile => &mut found.run_by_profile,
+                Controller::InExcludedNamespace => &mut found.in_excluded_namespaces,
+                Controller::NeverHeld => continue,
+            };
+            list.push(name(key));
+        }
+        let not_held = [&found.without_hold[..], &found.run_by_setting, &found.run_by_profile].concat();
+        found.pods = scope.is_passive().then(|| Running::new(scope, namespaces, &found.with_hold, &not_held));
+        found
+    }
+
+    /// The section of the plan, or an empty string if there is nothing to say.
+    pub fn text(&self) -> String {
+        let lines: String = self.findings().iter().map(|finding| wrap(&finding.text(), "  - ", "    ")).collect();
+        if lines.is_empty() { lines } else { format!("\nControllers:\n{lines}") }
+    }
+
+    /// The findings of the check `outside`. Only a guard that should exist and does not is a warning.
+    pub fn findings(&self) -> Vec<Finding> {
+        let pass = |text: String| Finding::pass(Check::Outside, text);
+        let running = |names: &[String], why: &str| {
+            (!names.is_empty()).then(|| pass(format!("these controllers are not held, {why}: {}", listed(names))))
+        };
+        if !self.passive_standby {
+            let why = "because the standby is not passive (--passive-standby holds them)";
+            return running(&self.without_hold, why).into_iter().collect();
+        }
+        let missing = (!self.without_hold.is_empty()).then(|| {
+            let evidence = format!("these controllers have no hold, so they can act: {}", listed(&self.without_hold));
+            let fix = format!(
+                "start the synchronizer, or look for the cause in its log. If there are more than {HOLDS_MAX} Leases, \
+                 delete unused ones on the primary, or name those that are no elections with --run-controller"
+            );
+            Finding::warn(Check::Outside, WarningId::MissingHold.about(&[]), evidence, fix)
+        });
+        let summary = pass(format!("the standby holds {}", count(self.with_hold.len() as u64, "controller")));
+        let others = [
+            running(&self.run_by_setting, "because --run-controller names them"),
+            running(
+                &self.run_by_profile,
+                "because the standby needs them (--hold-controller with the exact name holds one)",
+            ),
+            running(
+                &self.in_excluded_namespaces,
+                "because their namespaces are excluded (--hold-controller holds them)",
+            ),
+        ];
+        let pods = self.pods.iter().map(Running::finding);
+        pods.chain(missing).chain([summary]).chain(others.into_iter().flatten()).collect()
+    }
+}

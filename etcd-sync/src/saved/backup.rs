@@ -1,0 +1,269 @@
+//! The one destination of the values that a command saves before it deletes or replaces them: a file, stdout or, in a
+//! pod, etcd, because a pod's files do not last.
+
+use std::io::IsTerminal;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use anyhow::{Context, Result};
+use common_etcd::Etcd;
+use common_text::wrap;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
+use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::request::Compare;
+use etcd_sync_core::link::saved::Reason;
+use etcd_sync_model::saved::{FORMAT, FileHeader, Location, SavedBy, file_name, run_name};
+use etcd_sync_pair::cluster::space::{NEGLIGIBLE_GROWTH_BYTES, NoSpace, growth_by};
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::saved::write::{exceeds_limits, save_for_run, space_for_saving};
+use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
+
+use super::file::{SavedFile, SavedFileWriter};
+use crate::flags::output::FileOrStdout;
+use crate::output::{announce_values_on_stdout, refuse, show};
+
+/// The maximum number of files from interrupted attempts.
+const FILES_MAX: u32 = 99;
+
+const LEAVE_THE_POD: &str = "a file in this pod would be lost with the pod. Pass `--backup -` and redirect stdout to a \
+    file, with `kubectl exec` but without -t. Or pass --backup FILE on a persistent volume";
+
+/// The reason why values cannot be saved.
+#[derive(Debug, thiserror::Error)]
+enum BackupRefusal {
+    #[error("there are too many values to save in etcd, and {LEAVE_THE_POD}")]
+    TooMany,
+    #[error("the replaced values may not fit into etcd without using its quota reserve, and {LEAVE_THE_POD}")]
+    NoRoom,
+    /// The values may contain secrets.
+    #[error("`--backup -` would show the saved values on the terminal: redirect stdout to a file")]
+    Terminal,
+    #[error("the file {} exists. Pass another --backup", .0.display())]
+    FileExists(PathBuf),
+    #[error(
+        "values that clients write during this command are saved in the working directory, where no file can be \
+         created ({0}). Run the command in a writable directory"
+    )]
+    NoLaterFile(std::io::Error),
+}
+
+/// The destination of one run of a command.
+#[derive(Clone, Debug)]
+pub struct Backup {
+    what: SavedBy,
+    link: String,
+    /// The time of saving, in RFC 3339.
+    at: String,
+    medium: Medium,
+    /// The chosen or the default file. Values for etcd pass through it, unless they are in memory.
+    path: PathBuf,
+    in_pod: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Medium {
+    File,
+    Stdout,
+    Etcd,
+}
+
+impl Backup {
+    /// `chosen` is the value of `--backup`.
+    pub fn new(what: SavedBy, link: &str, chosen: Option<FileOrStdout>, in_pod: bool) -> Backup {
+        let at = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
+        let default_path = PathBuf::from(file_name(what, link, &at));
+        let (medium, path) = match chosen {
+            Some(FileOrStdout::File(path)) => (Medium::File, path),
+            Some(FileOrStdout::Stdout) => (Medium::Stdout, default_path),
+            None => (Medium::default_for(in_pod), default_path),
+        };
+        Backup { what, link: link.to_owned(), at, medium, path, in_pod }
+    }
+
+    /// Refuses to write values to a terminal.
+    pub fn check_terminal(&self) -> Result<()> {
+        let is_shown = self.medium == Medium::Stdout && std::io::stdout().is_terminal();
+        if is_shown { refuse(BackupRefusal::Terminal) } else { Ok(()) }
+    }
+
+    /// Adds the space that the values need in etcd to the plan, and refuses if they do not fit. `growth` is their
+    /// [`growth_by`].
+    pub async fn show_and_check_space(&self, pair: &Pair, growth: u64) -> Result<()> {
+        if self.medium != Medium::Etcd || growth <= NEGLIGIBLE_GROWTH_BYTES {
+            return Ok(());
+        }
+        let estimate = space_for_saving(pair).await?.estimate(growth).await;
+        show(&wrap(&format!("Saving the values {}.", estimate.summary()), "", ""));
+        estimate.check().or_else(|_| refuse(BackupRefusal::NoRoom))
+    }
+
+    /// The final place of the values.
+    pub fn location(&self) -> Location {
+        match self.medium {
+            Medium::File => Location::File(self.path.display().to_string()),
+            Medium::Stdout => Location::Stdout,
+            Medium::Etcd => Location::Etcd,
+        }
+    }
+
+    /// The file, if the values stay in one.
+    pub fn file(&self) -> Option<&Path> {
+        (self.medium == Medium::File).then_some(&self.path)
+    }
+
+    /// Appends a number to the file's name if an interrupted attempt has left that file.
+    pub fn with_unused_file(self) -> Backup {
+        let numbered = (2..=FILES_MAX).map(|number| self.path_with(&format!(".{number}")));
+        let unused = std::iter::once(self.path.clone()).chain(numbered).find(|path| !path.exists());
+        Backup { path: unused.unwrap_or(self.path), ..self }
+    }
+
+    /// The destination of values that are saved after these: the first free name of `FILE.later`, `FILE.later2` and so
+    /// on. Stdout has room for one file, so it is followed by the default destination.
+    pub fn for_later_values(&self) -> Result<Backup> {
+        let suffixes =
+            std::iter::once(".later".to_owned()).chain((2..=FILES_MAX).map(|number| format!(".later{number}")));
+        let path = suffixes.map(|suffix| self.path_with(&suffix)).find(|path| !path.exists());
+        let path =
+            path.with_context(|| format!("{FILES_MAX} files named {}.later* already exist", self.path.display()))?;
+        let medium = if self.medium == Medium::Stdout { Medium::default_for(self.in_pod) } else { self.medium };
+        Ok(Backup { medium, path, ..self.clone() })
+    }
+
+    /// Refuses if the values go to stdout, and later ones could not be saved. A file proves that by its own creation.
+    pub fn check_later_values(&self) -> Result<()> {
+        if self.medium != Medium::Stdout {
+            return Ok(());
+        }
+        let path = self.for_later_values()?.path;
+        let probe = std::fs::File::create_new(&path).and_then(|_| std::fs::remove_file(&path));
+        probe.or_else(|error| refuse(BackupRefusal::NoLaterFile(error)))
+    }
+
+    /// Starts to save about `keys` values that `cluster` has at `revision` or later.
+    pub fn begin(&self, cluster: ClusterId, revision: Revision, keys: u64) -> Result<SavedFileWriter> {
+        let head = FileHeader {
+            etcd_sync_saved_keys: FORMAT,
+            what: self.what,
+            link: self.link.clone(),
+            cluster: cluster.to_owned(),
+            revision,
+            at: self.at.clone(),
+            keys,
+        };
+        match self.medium {
+            Medium::Stdout => SavedFileWriter::to_stdout(&head),
+            Medium::File | Medium::Etcd => SavedFileWriter::create(&self.path, &head),
+        }
+    }
+
+    /// Like [`Backup::begin`], at the current revision of `source`.
+    pub async fn begin_for(&self, source: &Etcd, keys: u64) -> Result<SavedFileWriter> {
+        let identity = source.identity().await.context("the cluster whose values are saved cannot be read")?;
+        self.begin(identity.cluster_id, identity.revision, keys)
+    }
+
+    /// Completes the backup, and returns its place, or `None` if it has no value. Writes to the standby of `pair` are
+    /// conditional on `role`.
+    pub async fn finish(&self, writer: SavedFileWriter, pair: &Pair, role: &Compare) -> Result<Option<Location>> {
+        let is_empty = writer.keys() == 0;
+        // An unfinished file removes itself, but stdout must get its last line.
+        if !is_empty || self.medium == Medium::Stdout {
+            writer.finish()?;
+        }
+        if is_empty {
+            return Ok(None);
+        }
+        self.store(pair, role).await.map(Some)
+    }
+
+    /// Moves the values of a finished file to their final place, and returns it.
+    pub async fn store(&self, pair: &Pair, role: &Compare) -> Result<Location> {
+        match self.medium {
+            Medium::File => {}
+            Medium::Stdout => announce_values_on_stdout(),
+            Medium::Etcd => self.move_into_etcd(pair, role).await?,
+        }
+        Ok(self.location())
+    }
+
+    /// The place of values that [`Backup::store`] has failed to move.
+    pub fn unstored_location(&self) -> Location {
+        Location::File(self.path.display().to_string())
+    }
+
+    /// Refuses if [`Backup::save_all`] could not save the values. There can be as many as the cluster has keys, so etcd
+    /// limits them by its quota. `other_growth` is the space that the rest of the command needs.
+    pub async fn check_room(&self, pair: &Pair, values: &[&KeyValue], other_growth: u64) -> Result<()> {
+        if let Some(path) = self.file().filter(|path| path.exists()) {
+            return refuse(BackupRefusal::FileExists(path.to_owned()));
+        }
+        self.check_terminal()?;
+        if self.medium != Medium::Etcd || values.is_empty() {
+            return Ok(());
+        }
+        let growth = growth_by(values.iter().copied()) + other_growth;
+        let Some(estimate) = space_for_saving(pair).await?.estimate_unless_negligible(growth).await else {
+            return Ok(());
+        };
+        // A user without the root role may not read the size. The limits for all saved values apply then.
+        let is_limited = estimate.database.is_some() || !exceeds_limits(values.iter().copied());
+        let fits = is_limited && estimate.check().is_ok();
+        if fits { Ok(()) } else { refuse(BackupRefusal::NoRoom) }
+    }
+
+    /// Saves values of the cluster `source` that have passed [`Backup::check_room`].
+    pub async fn save_all(
+        &self,
+        pair: &Pair,
+        source: &Etcd,
+        values: &[&KeyValue],
+        reason: Reason,
+        role: &Compare,
+    ) -> Result<Location> {
+        if self.medium == Medium::Etcd {
+            self.save_in_etcd(pair, role, &Vec::from_iter(values.iter().map(|kv| (*kv, reason)))).await?;
+            return Ok(Location::Etcd);
+        }
+        let mut writer = self.begin_for(source, values.len() as u64).await?;
+        values.iter().try_for_each(|kv| writer.add(kv, reason))?;
+        writer.finish()?;
+        self.store(pair, role).await
+    }
+
+    async fn move_into_etcd(&self, pair: &Pair, role: &Compare) -> Result<()> {
+        let mut values = Vec::new();
+        let mut bytes = 0;
+        let mut fits = true;
+        SavedFile::open(&self.path, async |kv, reason, _| {
+            bytes += kv.value.len() as u64;
+            fits &= (values.len() as u64) < SAVED_KEYS_MAX && bytes <= SAVED_BYTES_MAX;
+            values.extend(fits.then(|| (kv, reason.unwrap_or(Reason::Unknown))));
+        })
+        .await?;
+        if !fits {
+            return refuse(BackupRefusal::TooMany);
+        }
+        self.save_in_etcd(pair, role, &Vec::from_iter(values.iter().map(|(kv, reason)| (kv, *reason)))).await?;
+        std::fs::remove_file(&self.path).with_context(|| format!("{} cannot be removed", self.path.display()))
+    }
+
+    async fn save_in_etcd(&self, pair: &Pair, role: &Compare, values: &[(&KeyValue, Reason)]) -> Result<()> {
+        match save_for_run(pair, role, &run_name(&self.path.to_string_lossy()), values).await {
+            Err(error) if error.is::<NoSpace>() => refuse(BackupRefusal::NoRoom),
+            saved => saved?.ensure_done(),
+        }
+    }
+
+    fn path_with(&self, suffix: &str) -> PathBuf {
+        let mut name = self.path.clone().into_os_string();
+        name.push(suffix);
+        name.into()
+    }
+}
+
+impl Medium {
+    fn default_for(in_pod: bool) -> Medium {
+        if in_pod { Medium::Etcd } else { Medium::File }
+    }
+}

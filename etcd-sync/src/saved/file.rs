@@ -1,0 +1,283 @@
+//! Reads and writes files of saved keys. A file is private, and is synced to disk before any key is deleted.
+
+use std::fs::{File, OpenOptions};
+use std::io::{BufRead, BufReader, BufWriter, ErrorKind, Read, Seek, SeekFrom, Write};
+use std::os::fd::AsFd;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use anyhow::{Context, Result, bail};
+use common_runtime::progress::Progress;
+use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::link::saved::Reason;
+use etcd_sync_model::saved::{self, DecodedLine, Decoder, Encoder, FileHeader};
+
+/// Only the owner may read values.
+const MODE: u32 = 0o600;
+
+/// The maximum line length in bytes, far above etcd's default 1.5 MiB value limit in base64.
+const LINE_MAX: u64 = 16 << 20;
+
+/// The maximum file size in bytes, far above any etcd database.
+const FILE_MAX: u64 = 256 << 30;
+
+/// Writes a file of saved keys. An unfinished file is removed on drop, unless [`SavedFileWriter::keep_on_drop`] was
+/// called.
+#[derive(Debug)]
+pub struct SavedFileWriter {
+    /// `None` for stdout.
+    path: Option<PathBuf>,
+    file: BufWriter<File>,
+    encoder: Encoder,
+    finished: bool,
+    keep_on_drop: bool,
+}
+
+impl SavedFileWriter {
+    /// Creates the file, which must not exist.
+    pub fn create(path: &Path, head: &FileHeader) -> Result<SavedFileWriter> {
+        let failed = || format!("cannot create the file {} (--backup FILE): nothing was deleted", path.display());
+        let file = match OpenOptions::new().write(true).create_new(true).mode(MODE).open(path) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                bail!("{}. The file exists: move it away, or name another one", failed())
+            }
+            opened => opened.with_context(failed)?,
+        };
+        SavedFileWriter::begin(Some(path.to_owned()), file, head)
+    }
+
+    /// Writes to stdout, which nothing else may use meanwhile. The data cannot be synced to disk.
+    pub fn to_stdout(head: &FileHeader) -> Result<SavedFileWriter> {
+        let stdout = std::io::stdout().as_fd().try_clone_to_owned().context("cannot write to stdout")?;
+        SavedFileWriter::begin(None, File::from(stdout), head)
+    }
+
+    fn begin(path: Option<PathBuf>, file: File, head: &FileHeader) -> Result<SavedFileWriter> {
+        let (encoder, line) = Encoder::begin(head);
+        let mut saving =
+            SavedFileWriter { path, file: BufWriter::new(file), encoder, finished: false, keep_on_drop: false };
+        saving.write(&line)?;
+        Ok(saving)
+    }
+
+    /// Keeps the file even after an error, because it may hold the only copy of its values.
+    pub fn keep_on_drop(mut self) -> SavedFileWriter {
+        self.keep_on_drop = true;
+        self
+    }
+
+    pub fn add(&mut self, kv: &KeyValue, reason: Reason) -> Result<()> {
+        let line = self.encoder.key(kv, reason);
+        self.write(&line)
+    }
+
+    /// The number of values so far.
+    pub fn keys(&self) -> u64 {
+        self.encoder.keys()
+    }
+
+    /// Passes the saved values to the kernel, so that they survive the end of this process.
+    pub fn flush(&mut self) -> Result<()> {
+        self.file.flush().with_context(|| self.write_error_context())
+    }
+
+    /// Writes the saved values to disk.
+    pub fn sync(&mut self) -> Result<()> {
+        self.flush()?;
+        self.file.get_ref().sync_data().with_context(|| self.write_error_context())
+    }
+
+    /// Writes the trailer, and syncs the file and its directory.
+    pub fn finish(mut self) -> Result<()> {
+        self.end()
+    }
+
+    fn end(&mut self) -> Result<()> {
+        let line = self.encoder.clone().end();
+        self.write(&line)?;
+        self.flush()?;
+        if let Some(path) = &self.path {
+            self.file.get_ref().sync_all().with_context(|| self.write_error_context())?;
+            let folder = match path.parent() {
+                Some(folder) if folder != Path::new("") => folder,
+                _ => Path::new("."),
+            };
+            File::open(folder).and_then(|folder| folder.sync_all()).with_context(|| self.write_error_context())?;
+        }
+        self.finished = true;
+        Ok(())
+    }
+
+    fn write(&mut self, line: &[u8]) -> Result<()> {
+        self.file.write_all(line).with_context(|| self.write_error_context())
+    }
+
+    fn write_error_context(&self) -> String {
+        match (&self.path, self.keep_on_drop) {
+            (None, _) => "cannot write the saved values to stdout: nothing was deleted".to_owned(),
+            (Some(path), true) => format!("cannot write the file {}: check the free disk space", path.display()),
+            (Some(path), false) => {
+                format!("cannot write the file {} (--backup FILE): nothing was deleted", path.display())
+            }
+        }
+    }
+}
+
+impl Drop for SavedFileWriter {
+    fn drop(&mut self) {
+        if self.finished {
+            return;
+        }
+        if self.keep_on_drop {
+            // If this fails, the file is reported as truncated, but its lines can still be recovered by hand.
+            let _ = self.end();
+        } else if let Some(path) = &self.path {
+            // Removing the file is safe, because no key has been deleted yet.
+            let _ = std::fs::remove_file(path);
+        }
+    }
+}
+
+/// The byte range of one key's line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LineSpan {
+    start: u64,
+    length: u64,
+}
+
+/// A file whose checksum was verified.
+#[derive(Debug)]
+pub struct SavedFile {
+    path: PathBuf,
+    file: File,
+}
+
+impl SavedFile {
+    /// Reads and verifies a file, and passes every key, its reason and its position to `each`. The caller must not act
+    /// on them before this returns, because the checksum is at the end.
+    pub async fn open(
+        path: &Path,
+        mut each: impl AsyncFnMut(KeyValue, Option<Reason>, LineSpan),
+    ) -> Result<(SavedFile, FileHeader)> {
+        let file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
+        if file.metadata().is_ok_and(|data| data.len() > FILE_MAX) {
+            bail!("{} is larger than {} GiB: check that this is the right file", path.display(), FILE_MAX >> 30);
+        }
+        let mode = file.metadata().map(|data| data.permissions().mode()).unwrap_or(MODE);
+        if mode & 0o077 != 0 {
+            let mode = format!("{:04o}", mode & 0o7777);
+            tracing::warn!(file = %path.display(), mode, "other users can read this file: run chmod 0600");
+        }
+        let unusable = || format!("{} cannot be used", path.display());
+        let mut decoder = Decoder::default();
+        let mut head = None;
+        let mut start = 0;
+        let mut reader = BufReader::new(&file);
+        let mut line = Vec::new();
+        let mut progress = Progress::new("reading the saved keys");
+        let mut shown = Instant::now();
+        let mut keys = 0;
+        loop {
+            line.clear();
+            let read = reader.by_ref().take(LINE_MAX).read_until(b'\n', &mut line);
+            let length = read.with_context(|| format!("cannot read {}", path.display()))? as u64;
+            if length == 0 {
+                break;
+            }
+            match decoder.line(&line).with_context(unusable)? {
+                DecodedLine::Head(found) => head = Some(found),
+                DecodedLine::Key(kv, reason) => {
+                    each(kv, reason, LineSpan { start, length }).await;
+                    keys += 1;
+                }
+                DecodedLine::Blank | DecodedLine::End => {}
+            }
+            if shown.elapsed() >= progress.interval() {
+                progress.update(keys, head.as_ref().map_or(0, |head: &FileHeader| head.keys));
+                shown = Instant::now();
+            }
+            start += length;
+        }
+        progress.finish();
+        decoder.finish().with_context(unusable)?;
+        let head = head.with_context(unusable)?;
+        Ok((SavedFile { path: path.to_owned(), file }, head))
+    }
+
+    /// Reads one key again.
+    pub fn read(&self, place: LineSpan) -> Result<KeyValue> {
+        let mut line = vec![0; usize::try_from(place.length)?];
+        let mut file = &self.file;
+        file.seek(SeekFrom::Start(place.start)).and_then(|_| file.read_exact(&mut line))?;
+        match saved::key(&line) {
+            Some((kv, _)) => Ok(kv),
+            None => bail!("{} was changed while it was read", self.path.display()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use etcd_sync_core::etcd::cluster_id::ClusterId;
+    use etcd_sync_model::saved::{FORMAT, SavedBy};
+
+    use super::*;
+
+    fn head() -> FileHeader {
+        FileHeader {
+            etcd_sync_saved_keys: FORMAT,
+            what: SavedBy::Prune,
+            link: "default".into(),
+            cluster: ClusterId(0xc1),
+            revision: 1,
+            at: "2026-01-02T03:04:05Z".into(),
+            keys: 2,
+        }
+    }
+
+    fn kv(key: &'static str) -> KeyValue {
+        let value = Bytes::from_static(b"value");
+        KeyValue { key: Bytes::from_static(key.as_bytes()), value, create_revision: 1, mod_revision: 2, lease: 0 }
+    }
+
+    #[tokio::test]
+    async fn saved_keys_can_be_read_by_position() -> Result<()> {
+        let folder = tempfile::tempdir()?;
+        let path = folder.path().join("saved");
+        let mut saving = SavedFileWriter::create(&path, &head())?;
+        saving.add(&kv("/a"), Reason::Pruned)?;
+        saving.add(&kv("/b"), Reason::Pruned)?;
+        saving.finish()?;
+        assert_eq!(std::fs::metadata(&path)?.permissions().mode() & 0o7777, 0o600);
+        assert!(SavedFileWriter::create(&path, &head()).is_err(), "a file was overwritten");
+        let mut places = Vec::new();
+        let (saved, found) = SavedFile::open(&path, async |kv, _, place| places.push((kv, place))).await?;
+        assert_eq!((found, places.len()), (head(), 2));
+        for (kv, place) in places {
+            assert_eq!(saved.read(place)?, kv);
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn unfinished_file_is_removed() -> Result<()> {
+        let folder = tempfile::tempdir()?;
+        let path = folder.path().join("saved");
+        SavedFileWriter::create(&path, &head())?.add(&kv("/a"), Reason::Pruned)?;
+        assert!(!path.exists());
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn dropping_writer_with_keep_on_drop_leaves_a_complete_readable_file() -> Result<()> {
+        let folder = tempfile::tempdir()?;
+        let path = folder.path().join("saved");
+        SavedFileWriter::create(&path, &head())?.keep_on_drop().add(&kv("/a"), Reason::Pruned)?;
+        let mut keys = Vec::new();
+        SavedFile::open(&path, async |kv, _, _| keys.push(kv)).await?;
+        assert_eq!(keys, [kv("/a")]);
+        Ok(())
+    }
+}

@@ -1,0 +1,6 @@
+//! The values that commands save before they delete or replace them, in files or in etcd.
+
+pub mod backup;
+pub mod entries;
+pub mod file;
+pub mod precedence;

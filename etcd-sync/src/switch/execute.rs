@@ -1,0 +1,273 @@
+//! Executes the steps of a journaled run in order.
+
+use std::path::Path;
+
+use anyhow::{Error, Result, bail};
+use common_runtime::interrupt;
+use common_runtime::traces::SPANS;
+use common_text::{UnixMs, causes, wrap};
+use etcd_sync_core::link::site_names::SiteNames;
+use etcd_sync_model::journal::{Command, Details, Outcome, PlannedStep, Run, State, Step, loss_report};
+use etcd_sync_pair::pair::Pair;
+use tracing::{Instrument, info_span, warn};
+
+use super::journal::{Journal, new_id};
+use super::lock::RunLock;
+use super::plan::{SwitchRefusal, has_urgent_tasks, leased_keys_warning, run_report};
+use super::report::{JournalCopy, SwitchReport};
+use super::{Context, space};
+use crate::output::{self, Ending, OnRefusal, Question, is_refusal, palette, refuse, show};
+use crate::write_back::undo_log::expire_if_promoted;
+
+/// The steps of one command.
+pub trait Steps {
+    /// Checks that the run may still start or continue. Called with the run lock taken.
+    async fn check_preconditions(&mut self) -> Result<()>;
+
+    /// Returns the outcome of a step that an earlier attempt executed but could not record.
+    async fn recover_outcome(&mut self, step: Step, journal: &mut Journal) -> Result<Option<Outcome>>;
+
+    /// Executes a step, idempotently. An error stops the run, like [`Outcome::failed`].
+    async fn execute(&mut self, step: Step, journal: &mut Journal) -> Result<Outcome>;
+
+    /// Stops the background work of the steps. Called once after every attempt, with the run lock taken.
+    async fn close(&mut self) -> Result<()> {
+        Ok(())
+    }
+}
+
+/// Executes the runs of one command.
+pub struct Executor<'a> {
+    pub command: Command,
+    pub link: &'a str,
+    /// Both clusters. The journal is in the standby.
+    pub pair: &'a Pair,
+    pub names: SiteNames,
+    /// The user and host that run the command.
+    pub by: &'a str,
+    /// The start of the command.
+    pub started_ms: UnixMs,
+    /// The directory for a copy of the journal.
+    pub journal_folder: Option<&'a Path>,
+}
+
+/// A run that is about to start or resume.
+pub struct PreparedRun {
+    /// `None` for a new run.
+    journal: Option<Journal>,
+    /// The run, with the current attempt's plan.
+    pub run: Run,
+}
+
+/// A run after an attempt.
+pub struct AttemptResult {
+    pub run: Run,
+    /// The error that stopped the run, if any.
+    pub error: Option<Error>,
+}
+
+impl PreparedRun {
+    /// The effect of a refusal, which depends on whether an earlier attempt may have changed something.
+    pub fn refusal_effect(&self) -> &'static str {
+        if self.journal.is_none() { "nothing was changed" } else { "nothing more was changed" }
+    }
+}
+
+impl Executor<'_> {
+    /// Reads the unfinished run, if there is one. Refuses the run of another command.
+    pub async fn open(&self) -> Result<Option<Journal>> {
+        let Pair { standby, keys, .. } = self.pair;
+        let Some(journal) = Journal::open(standby, keys, self.journal_folder).await? else { return Ok(None) };
+        let Run { id, command, .. } = journal.run();
+        if *command == self.command {
+            return Ok(Some(journal));
+        }
+        let holder = RunLock::holder(standby, keys).await?;
+        refuse(SwitchRefusal::OtherCommand { run: id.clone(), command: *command, holder })
+    }
+
+    /// Prepares to resume the open run, or to start a new one. Writes nothing.
+    ///
+    /// # Errors
+    /// A refusal, if the plan changes a step that precedes the role change.
+    pub fn prepare(&self, open: Option<Journal>, plan: Vec<PlannedStep>) -> Result<PreparedRun> {
+        let Some(journal) = open else {
+            let SiteNames { primary: primary_name, standby: standby_name } = self.names.clone();
+            let run = Run { primary_name, standby_name, ..Run::new(new_id(), self.command, self.link, plan) };
+            return Ok(PreparedRun { journal: None, run });
+        };
+        let mut run = journal.run().clone();
+        if let Err(step) = run.replan(&plan) {
+            return refuse(SwitchRefusal::FlagsChanged { run: run.id, step });
+        }
+        Ok(PreparedRun { journal: Some(journal), run })
+    }
+
+    /// Takes the run lock and executes the remaining steps, until one fails.
+    ///
+    /// # Errors
+    /// The run is refused, the journal cannot be written, or another command took over the run.
+    pub async fn execute(&self, prepared: PreparedRun, steps: &mut impl Steps) -> Result<AttemptResult> {
+        let run_lock = RunLock::acquire(&self.pair.standby, &self.pair.keys, self.by).await?;
+        let work = async {
+            steps.check_preconditions().await?;
+            self.attempt(prepared, steps).instrument(info_span!(target: SPANS, "procedure")).await
+        };
+        let attempted = run_lock.while_locked(work).await;
+        let closed = steps.close().await;
+        run_lock.release().await;
+        match (attempted, closed) {
+            (Ok(AttemptResult { run, error: None }), Err(error)) => Ok(AttemptResult { run, error: Some(error) }),
+            (attempted, Err(error)) => {
+                warn!(error = format!("{error:#}"), "cleanup after the run failed");
+                attempted
+            }
+            (attempted, Ok(())) => attempted,
+        }
+    }
+
+    async fn attempt(
+        &self,
+        PreparedRun { journal, mut run }: PreparedRun,
+        steps: &mut impl Steps,
+    ) -> Result<AttemptResult> {
+        run.attempt(self.by, self.started_ms);
+        let mut journal = match journal {
+            Some(mut journal) => {
+                journal.update(|written| *written = run).await?;
+                journal
+            }
+            None => Journal::begin(&self.pair.standby, &self.pair.keys, self.journal_folder, run).await?,
+        };
+        show("\n");
+        let earlier_steps = journal.run().steps.len();
+        for step in self.command.steps() {
+            if !journal.run().outcome(*step).is_some_and(Outcome::is_finished)
+                && let Some(outcome) = steps.recover_outcome(*step, &mut journal).await?
+            {
+                journal.start_step(*step).await?;
+                self.finish_step(&mut journal, outcome).await?;
+            }
+        }
+        let mut error = None;
+        while let Some(step) = journal.run().next() {
+            interrupt::set_note(run_report::interruption_text(journal.run(), step));
+            journal.start_step(step).await?;
+            let span = info_span!(target: SPANS, "step", otel.name = step.name());
+            let outcome = steps.execute(step, &mut journal).instrument(span).await.unwrap_or_else(|failure| {
+                let details = if is_refusal(&failure) { Details::Refused } else { Details::MessageOnly };
+                let outcome = Outcome::failed(details, causes(failure.as_ref()));
+                error = Some(failure);
+                outcome
+            });
+            let failed = !outcome.is_finished();
+            match self.finish_step(&mut journal, outcome).await {
+                Ok(()) => {}
+                // The step's own error matters more than the journal's.
+                Err(journal_error) if failed => {
+                    warn!(
+                        error = format!("{journal_error:#}"),
+                        "the end of step {} could not be written to the journal",
+                        step.name()
+                    );
+                    error.get_or_insert(journal_error);
+                }
+                Err(journal_error) => return Err(journal_error),
+            }
+            if failed {
+                break;
+            }
+        }
+        show(&run_report::skipped_text(journal.run(), earlier_steps));
+        Ok(AttemptResult { run: journal.run().clone(), error })
+    }
+
+    async fn finish_step(&self, journal: &mut Journal, outcome: Outcome) -> Result<()> {
+        let record = journal.finish_step(outcome).await?;
+        show(&run_report::progress_text(journal.run(), &record, palette()));
+        Ok(())
+    }
+
+    /// Finds the copy of a run's journal.
+    pub fn journal_copy(&self, run: &Run) -> JournalCopy {
+        let path = self.journal_folder.map(|folder| super::journal::copy_path(folder, run));
+        JournalCopy(path.filter(|path| path.exists()))
+    }
+}
+
+/// Prepares to start or resume a switch, and prints the history of a resumed one.
+pub async fn prepare_switch(
+    context: &Context<'_>,
+    executor: &Executor<'_>,
+    plan: Vec<PlannedStep>,
+) -> Result<PreparedRun> {
+    let mut open = executor.open().await?;
+    if let Some(error) = &context.platform_error {
+        bail!("the standby cannot be read, so nothing was changed. Run the command again: {error}");
+    }
+    if let Some(journal) = &mut open {
+        etcd_sync_pair::compat::plans::upgrade(&mut journal.run, &plan, context.has_platform);
+    }
+    let mut prepared = executor.prepare(open, plan)?;
+    if prepared.journal.is_some() {
+        show(&format!("{}\n", run_report::history_text(&prepared.run, palette())));
+    }
+    prepared.run.without_platform = !context.has_platform;
+    Ok(prepared)
+}
+
+/// Prints the plan of a switch, asks the operator to type the command's name, and executes the steps.
+pub async fn confirm_and_execute(
+    context: &Context<'_>,
+    executor: &Executor<'_>,
+    prepared: PreparedRun,
+    steps: &mut impl Steps,
+) -> Result<Ending> {
+    let confirm = context.procedure.confirm;
+    // Without a prompt, the steps of a failover follow at once, and would repeat the plan.
+    if confirm.dry_run || !confirm.yes || prepared.run.command != Command::Failover {
+        show(&run_report::plan_text(&prepared.run));
+        if prepared.run.command == Command::Failover
+            && let Some(warning) = leased_keys_warning(&prepared.run)
+        {
+            show(&wrap(&warning, "NOTE: ", "      "));
+        }
+        // A rewind has shown its own estimate. The preflight has reported a failed read.
+        if prepared.run.rewind_target().is_none()
+            && let Ok(estimate) = space::estimate_promotion(&context.pair, 0).await
+        {
+            show(&space::text(estimate.as_ref()));
+        }
+    }
+    if confirm.dry_run {
+        return Ok(Ending::new(SwitchReport::DryRun(prepared.run), Ok(output::Outcome::Success)));
+    }
+    let effect = prepared.refusal_effect();
+    if let Err(refusal) = confirm.ask_question(&question(context, &prepared.run))?.or_refuse().on_refusal(effect) {
+        return Ok(Ending::new(SwitchReport::Unconfirmed(prepared.run), Err(refusal)));
+    }
+    let AttemptResult { run, .. } = executor.execute(prepared, steps).await.on_refusal(effect)?;
+    if run.is_finished(Step::Promote) {
+        let finish_waking = async {
+            if run.is_finished(Step::Activate) {
+                context.finish_waking().await;
+            }
+        };
+        tokio::join!(finish_waking, expire_if_promoted(context.config, &context.pair.standby));
+    }
+    let outcome = match run.state {
+        State::Completed if has_urgent_tasks(&run) => output::Outcome::ActionRequired,
+        State::Completed => output::Outcome::Success,
+        State::Open | State::Abandoned | State::Undone => output::Outcome::Differences,
+    };
+    let copy = executor.journal_copy(&run);
+    Ok(Ending::new(SwitchReport::Attempted { run, copy }, Ok(outcome)))
+}
+
+fn question(context: &Context<'_>, run: &Run) -> Question {
+    let labels = context.config.labels();
+    let is_demoted = run.plan.iter().any(|planned| planned.step == Step::StopWriters && !planned.is_skipped());
+    let stop = if is_demoted { format!(", and stops the writes to {}", labels.primary) } else { String::new() };
+    let change = format!("This promotes {}{stop}.", labels.standby);
+    Question::for_word(run.command.name()).after(&format!("{change} {}", loss_report::reminder(&run.account())))
+}

@@ -1,0 +1,117 @@
+//! Reads the state of the standby that a switch depends on.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use axum::http::Request;
+use bytes::Bytes;
+use common_etcd::{Error, Etcd};
+use etcd_sync_core::etcd::kv::{KeyRange, printable};
+use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::object::object_key::namespace_of;
+use etcd_sync_core::scope::content::{self, Decoded, NAMESPACES, decode};
+use etcd_sync_pair::record::links::others;
+use etcd_sync_pair::record::role::migrate;
+use serde_json::Value;
+use tokio::time::timeout;
+
+use super::Context;
+use super::plan::{Orphans, SwitchRefusal, decide};
+use super::role::ensure_links_are_readable;
+use crate::output::refuse;
+
+/// The time limit for finding out which cluster an API server belongs to.
+const API_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The page size of the search for owners. It is halved if a response is too large.
+const PAGE: i64 = 500;
+
+/// Refuses to promote a cluster that is not a standby, or has a link whose state is unknown.
+pub async fn check_role(context: &Context<'_>) -> Result<()> {
+    let record = context.record().await?;
+    let promoted_by = record.promotion.known().map(|promotion| promotion.run);
+    let role = record.role();
+    if role == Role::Primary && !context.procedure.confirm.dry_run {
+        // Migrate before refusing. An earlier release promoted one link at a time, so its replicas may still write on
+        // the other links, and the migration stops them.
+        migrate(&context.pair.standby).await?;
+    }
+    decide::check_role(&role, promoted_by.as_deref()).or_else(refuse)?;
+    // The command's own checkpoint is reported where it is first needed.
+    let others = others(&context.pair.standby, &context.pair.keys).await;
+    ensure_links_are_readable(&others.context("the links of this cluster cannot be read")?)
+}
+
+/// Refuses a switchover whose "standby" API server belongs to the primary, as in a pod of the primary. The switchover
+/// would stop that server. An API server that does not answer is left to the preflight.
+pub async fn check_api_server(context: &Context<'_>) -> Result<()> {
+    let (Ok(cluster), Some(prefix)) = (&context.standby, context.scope.kubernetes_prefixes().next()) else {
+        return Ok(());
+    };
+    let request = Request::get("/api/v1/namespaces?fieldSelector=metadata.name%3Dkube-system").body(Vec::new())?;
+    let Ok(Ok(listed)) = timeout(API_TIMEOUT, cluster.client().request::<Value>(request)).await else { return Ok(()) };
+    let key = content::kube_system_key(prefix);
+    let is_served_from = async |etcd: &Etcd| {
+        let (namespace, _) = timeout(API_TIMEOUT, etcd.get(&key)).await??;
+        let header = namespace.and_then(|namespace| content::header(&context.encryption.keyring, &namespace));
+        anyhow::Ok(header.is_some_and(|header| listed["items"][0]["metadata"]["uid"] == *header.uid))
+    };
+    match is_served_from(&context.pair.primary).await {
+        Ok(true) => refuse(SwitchRefusal::UsesPrimaryApiServer),
+        Ok(false) => Ok(()),
+        // The preflight reports a primary that is down.
+        Err(_) if is_served_from(&context.pair.standby).await? => Ok(()),
+        Err(error) => Err(error.context("cannot check whether the standby's API server belongs to the primary")),
+    }
+}
+
+/// Finds the keys that the standby's controllers will delete because their owners are missing, or their owners or
+/// namespace are in `deleted`. Also returns the number of values that cannot be decrypted.
+pub async fn find_orphans(context: &Context<'_>, deleted: &HashSet<Bytes>) -> Result<(Vec<Box<str>>, u64)> {
+    let Context { pair, scope, encryption, .. } = context;
+    let mut orphans = Orphans::default();
+    let mut unreadable = 0;
+    let mut contained = Vec::new();
+    let is_contained = |key: &Bytes| {
+        let Some((prefix, relative)) = scope.split(key) else { return false };
+        let container = namespace_of(relative).map(|name| [prefix.as_bytes(), NAMESPACES.as_bytes(), name].concat());
+        container.is_some_and(|container| deleted.contains(&container[..]))
+    };
+    // Read at one revision, so that owners and dependents are consistent.
+    let revision = pair.standby.identity().await.context("the standby cannot be read")?.revision;
+    for prefix in scope.kubernetes_prefixes() {
+        let mut range = KeyRange::prefix(prefix.as_bytes());
+        let mut limit = PAGE;
+        loop {
+            let request = ReadRange { range: range.clone(), limit, keys_only: false, revision };
+            let page = match pair.standby.read(request).await {
+                Err(Error::MessageTooLarge { .. }) if limit > 1 => {
+                    limit /= 2;
+                    continue;
+                }
+                page => page.context("the standby's objects cannot be read")?,
+            };
+            encryption.unwrap_keys(&page.kvs).await;
+            for kv in &page.kvs {
+                if deleted.contains(&kv.key) {
+                    continue;
+                }
+                if is_contained(&kv.key) {
+                    contained.extend(scope.in_scope(&kv.key).then(|| printable(&kv.key).into_boxed_str()));
+                    continue;
+                }
+                match decode(&encryption.keyring, kv) {
+                    Decoded { header: Some(header), .. } => orphans.add(&printable(&kv.key), &header),
+                    Decoded { undecryptable, .. } => unreadable += u64::from(undecryptable),
+                }
+            }
+            let Some(rest) = page.rest(range) else { break };
+            range = rest;
+        }
+    }
+    contained.extend(orphans.into_keys());
+    contained.sort();
+    Ok((contained, unreadable))
+}

@@ -1,0 +1,178 @@
+//! Changes of roles: journaled runs, and the steps of a switchover and a failover.
+
+pub mod account;
+mod execute;
+pub mod facts;
+pub mod flags;
+pub mod idle;
+pub mod incremental;
+pub mod journal;
+pub mod lock;
+pub mod partition;
+pub mod plan;
+pub mod preflight;
+mod report;
+pub mod role;
+pub mod space;
+pub mod steps;
+
+use std::cell::Cell;
+use std::time::Instant;
+
+use anyhow::Result;
+use common_kms::Encryption;
+use common_kube::Cluster;
+use common_runtime::clock::now_ms;
+use common_text::UnixMs;
+use etcd_sync_config::Config;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_dns::Dns;
+use etcd_sync_model::journal::{Command, SkipReason};
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::cluster::platform;
+use etcd_sync_pair::pair::Pair;
+use tokio::task::JoinHandle;
+use tracing::warn;
+
+use self::flags::ProcedureConfig;
+use self::role::{BecomePrimary, DemotedPrimary};
+use crate::checks::liveness::position;
+use crate::kubernetes::lookup::plan::PodRef;
+
+pub use execute::{AttemptResult, Executor, PreparedRun, Steps, confirm_and_execute, prepare_switch};
+pub use report::{JournalCopy, run_json};
+
+/// The configuration and the clients that the steps of a switch share.
+pub struct Context<'a> {
+    pub config: &'a Config,
+    pub procedure: &'a ProcedureConfig,
+    pub scope: &'a Scope,
+    pub pair: Pair,
+    pub encryption: Encryption,
+    pub dns: Result<Dns, SkipReason>,
+    /// The client of the standby's API server.
+    pub standby: Result<Cluster, SkipReason>,
+    /// The moment at which a failover's checks have found the primary silent.
+    pub primary_silent_at: Cell<Option<Instant>>,
+    /// Alauda Container Platform is installed on the standby, or a flag for it is set.
+    pub has_platform: bool,
+    /// The transient error that left `has_platform` unknown. No run may be planned then.
+    platform_error: Option<String>,
+    /// The task that wakes the workloads, while the steps after the activation run.
+    waking: Cell<Option<JoinHandle<()>>>,
+    /// The start of the command.
+    started_ms: UnixMs,
+}
+
+impl<'a> Context<'a> {
+    /// Creates the clients. Fails if any flag, or a file that it names, is unusable.
+    pub async fn new(config: &'a Config, procedure: &'a ProcedureConfig) -> Result<Self> {
+        Self::load(config, procedure, false).await
+    }
+
+    /// Like [`Self::new`], but requires only the etcd clients. Steps whose client is unusable are left to the operator.
+    pub async fn for_failover(config: &'a Config, procedure: &'a ProcedureConfig) -> Result<Self> {
+        Self::load(config, procedure, true).await
+    }
+
+    async fn load(config: &'a Config, procedure: &'a ProcedureConfig, is_failover: bool) -> Result<Self> {
+        let started_ms = now_ms();
+        let standby = config.api_servers.standby_cluster().await;
+        let standby = optional_client(standby, SkipReason::NoApiServer, is_failover)?;
+        let dns = optional_client(Dns::new(&procedure.dns), SkipReason::NoDomain, is_failover)?;
+        let pair = Pair::new(config)?;
+        let encryption = match config.encryption() {
+            Err(error) if is_failover => {
+                warn!(%error, "encrypted values cannot be decrypted, so their owners cannot be checked");
+                Encryption::load(None)?
+            }
+            loaded => loaded?,
+        };
+        let installed = match procedure.before_elasticsearch_command {
+            Some(_) => Ok(true),
+            None => platform::is_installed(&pair.standby, &Vec::from_iter(config.scope.kubernetes_prefixes())).await,
+        };
+        // A drill continues after an error, and a missing permission must not block a failover.
+        let platform_error = installed.as_ref().err().filter(|error| error.is_transient()).map(ToString::to_string);
+        let has_platform = installed.unwrap_or(true);
+        Ok(Context {
+            config,
+            procedure,
+            scope: &config.scope,
+            pair,
+            encryption,
+            dns,
+            standby,
+            primary_silent_at: Cell::default(),
+            has_platform,
+            platform_error,
+            waking: Cell::default(),
+            started_ms,
+        })
+    }
+
+    /// The pod for DNS lookups: the one in `--lookup-pod`, or else the platform's.
+    pub fn lookup_pod(&self) -> Option<&PodRef> {
+        let restart = &self.procedure.restart;
+        (self.has_platform || restart.has_custom_lookup_pod()).then_some(&restart.lookup_pod)
+    }
+
+    /// The label selectors of the pods to restart on the standby.
+    pub fn restart_labels(&self) -> &[String] {
+        let restart = &self.procedure.restart;
+        if self.has_platform || restart.has_custom_labels() { &restart.labels } else { &[] }
+    }
+
+    pub fn executor(&self, command: Command) -> Executor<'_> {
+        Executor {
+            command,
+            link: &self.config.link,
+            pair: &self.pair,
+            names: self.config.names(),
+            by: &self.procedure.by,
+            started_ms: self.started_ms,
+            journal_folder: self.procedure.journal_folder.as_deref(),
+        }
+    }
+
+    pub async fn record(&self) -> Result<ClusterSnapshot> {
+        position::record(&self.pair).await
+    }
+}
+
+/// Returns a client, or the reason to skip the steps that need it.
+fn optional_client<T>(
+    client: Result<Option<T>, impl Into<anyhow::Error>>,
+    if_unset: SkipReason,
+    skip_on_error: bool,
+) -> Result<Result<T, SkipReason>> {
+    match client {
+        Ok(client) => Ok(client.ok_or(if_unset)),
+        Err(error) if skip_on_error => Ok(Err(SkipReason::Unusable(error.into().to_string()))),
+        Err(error) => Err(error.into()),
+    }
+}
+
+impl Context<'_> {
+    /// The operation that makes the standby the primary.
+    pub fn become_primary(&self) -> BecomePrimary<'_> {
+        BecomePrimary::new(self.config, &self.pair, &self.encryption)
+    }
+
+    pub fn demoted_primary(&self) -> DemotedPrimary<'_> {
+        DemotedPrimary { config: self.config, pair: &self.pair, encryption: &self.encryption }
+    }
+
+    /// Begins to wake the workloads of the promoted cluster.
+    fn start_waking(&self) {
+        self.waking.set(Some(tokio::spawn(self.become_primary().waking(false))));
+    }
+
+    /// Waits for that task. After an activation by an earlier attempt, it wakes the workloads itself.
+    async fn finish_waking(&self) {
+        match self.waking.take() {
+            Some(task) => common_runtime::task::output(task.await).await,
+            None => self.become_primary().waking(false).await,
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! The manual tasks that remain after a switch.
+
+use common_text::style::Palette;
+use etcd_sync_model::journal::{Action, Command, Outcome, Run, State, Step, StepStatus};
+use serde::Deserialize;
+
+use super::RestartNote;
+use crate::kubernetes::restart::plan::{COMBINED_SELECTOR, ELASTICSEARCH};
+use crate::kubernetes::volumes::plan::{fencing_task, unstopped_task};
+use crate::output::task::ManualTask;
+
+/// The script that the platform requires before each restart of Elasticsearch.
+const SCRIPT: &str = "ensure-asm-template.sh";
+
+/// Stops the API server of a control plane node by moving its static pod manifest.
+pub const STOP_API_SERVER: &str =
+    "mkdir -p /etc/kubernetes/stopped && mv /etc/kubernetes/manifests/kube-apiserver.yaml /etc/kubernetes/stopped/";
+
+/// The manual tasks, urgent ones first. Empty until the run is complete.
+pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
+    if run.state != State::Completed || !run.command.is_switch() {
+        return Vec::new();
+    }
+    let mut tasks = Vec::from_iter(unstopped_task(&run.unstopped_pods));
+    tasks.extend(leased_keys_warning(run).map(ManualTask::urgent));
+
+    let is_not_planned = |step| run.plan.iter().any(|planned| planned.step == step && planned.is_skipped());
+    let warned = |step| match run.outcome(step) {
+        Some(Outcome { status: StepStatus::Warned, message, .. }) => Some(message.as_str()),
+        _ => None,
+    };
+    if is_not_planned(Step::DnsSwitch) {
+        tasks.push(ManualTask::urgent(redirection(run)));
+    }
+    for description in [Step::DnsVerify, Step::DnsInside].into_iter().filter_map(warned) {
+        tasks.push(ManualTask::urgent(format!("Check DNS: {description}")));
+    }
+    if is_not_planned(Step::RestartServices) && !run.without_platform {
+        let description = format!(
+            "Restart the services that cache old state. If Elasticsearch is installed, run {SCRIPT} first. Then \
+             run:"
+        );
+        tasks.push(
+            ManualTask::urgent(description)
+                .with_command(format!("kubectl -n cpaas-system delete pod -l '{COMBINED_SELECTOR}'")),
+        );
+    }
+    if run.accepted.stale_clients {
+        let description = "Restart the external clients that watch this cluster. Otherwise they miss changes and report \
+             no error.";
+        tasks.push(if run.without_kubernetes {
+            ManualTask::urgent("Restart clients that watch keys, or they will silently miss changes.")
+        } else if run.without_platform {
+            ManualTask::urgent(description)
+        } else {
+            ManualTask::urgent(format!("{description} In each workload cluster, run:"))
+                .with_command("kubectl -n cpaas-system rollout restart deployments")
+        });
+    }
+    for description in [Step::RestartServices, Step::Activate].into_iter().filter_map(warned) {
+        tasks.push(ManualTask::urgent(description));
+    }
+    let restarted = run.note(Step::RestartServices).and_then(|note| RestartNote::deserialize(note).ok());
+    if restarted.is_some_and(|restarted| restarted.has_elasticsearch() && restarted.prepared.is_none()) {
+        let description = format!(
+            "Run the platform's {SCRIPT}. Do not skip it (--before-elasticsearch-command can run it next time). \
+             Then restart Elasticsearch again:"
+        );
+        tasks.push(
+            ManualTask::later(description)
+                .with_command(format!("kubectl -n cpaas-system delete pod -l {ELASTICSEARCH}")),
+        );
+    }
+    if !run.without_platform {
+        tasks.push(ManualTask::later("Clear the browser cache, then open the platform's page."));
+    }
+    let old = run.primary_name.as_deref().unwrap_or("the old primary");
+    let new = run.standby_name.as_deref().unwrap_or("this cluster");
+    if run.command == Command::Failover {
+        tasks.push(ManualTask::later(format!("If users stayed on {old}, run `etcd-sync status`, not `rejoin`.")));
+    }
+    if run.status(Step::StopWriters) != Some(StepStatus::Done) {
+        tasks.extend(fencing_task(&run.volume_pods));
+    }
+    tasks.push(if run.without_kubernetes {
+        ManualTask::later(format!("Keep clients from writing to {old}."))
+    } else {
+        ManualTask::later(format!(
+            "When {old} is available, stop its API servers before anyone uses it. On each of its control plane nodes, \
+             run:"
+        ))
+        .with_command(STOP_API_SERVER)
+    });
+    tasks.push(ManualTask::later(format!("Then run `etcd-sync rejoin` here. Until then, {new} has no standby.")));
+    if !run.without_platform {
+        tasks.push(ManualTask::later(
+            "If the old primary will never return, stop forwarding port 2379 on the virtual IPs. Otherwise keep \
+             it: `rejoin` and the synchronizer need it.",
+        ));
+    }
+    tasks
+}
+
+/// Names the locks that the new primary lacks, and the order in which their application can move safely.
+pub fn leased_keys_warning(run: &Run) -> Option<String> {
+    let keys = Some(&run.leased_keys).filter(|keys| !keys.is_empty())?;
+    let found = if run.status(Step::StopWriters) == Some(StepStatus::Done) {
+        "An application may still hold the leases of these keys on the old primary"
+    } else {
+        "These keys were last seen with a lease on the old primary"
+    };
+    Some(format!(
+        "{found}: {keys}. They are locks that no longer exist here, so the first node to arrive can take them. Stop or \
+         pause all nodes of that application before you move it. Otherwise, move its leader first."
+    ))
+}
+
+/// Asks the operator to send users to the promoted cluster, and gives its address.
+fn redirection(run: &Run) -> String {
+    let endpoints = run.plan.iter().find_map(|planned| match &planned.action {
+        Action::Promote { endpoints } if !endpoints.is_empty() => Some(endpoints.join(", ")),
+        _ => None,
+    });
+    let users = if run.without_platform { "your domain or your clients" } else { "the platform's domain" };
+    let old = run.primary_name.as_deref().unwrap_or("the old primary");
+    let new = run.standby_name.as_deref().unwrap_or("this cluster");
+    match endpoints {
+        Some(endpoints) if run.without_kubernetes => format!("Point your clients at {new}: {endpoints}"),
+        // Kubernetes clients use the API server, whose address the run does not know.
+        Some(endpoints) => format!("Point {users} at {new}, whose etcd is {endpoints}. Users still reach {old}."),
+        None => format!("Point {users} at {new}. Users still reach {old}."),
+    }
+}
+
+pub fn has_urgent_tasks(run: &Run) -> bool {
+    manual_tasks(run).iter().any(|task| task.urgent)
+}
+
+pub fn manual_tasks_text(run: &Run, palette: Palette) -> String {
+    ManualTask::text(&manual_tasks(run), palette)
+}

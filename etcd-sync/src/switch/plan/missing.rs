@@ -1,0 +1,103 @@
+//! The keys that the standby lacks before a failover, and the objects that would be deleted as a result.
+
+use std::collections::HashSet;
+
+use common_text::style::{Palette, Tone};
+use common_text::{UnixMs, count, moment, wrap};
+use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_model::damage::Damaged;
+use etcd_sync_model::findings::comparison::{Comparison, MACHINES};
+use serde::Serialize;
+
+/// The most keys that each list shows.
+const SHOWN_MAX: usize = 20;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MissingKeys {
+    /// The number of keys that only the primary has.
+    pub missed: u64,
+    /// The first missing keys.
+    pub missed_keys: Vec<String>,
+    /// The time of the comparison. `None` if this command made it.
+    pub seen_ms: Option<UnixMs>,
+    /// The standby's keys whose owners are missing, in key order.
+    pub doomed: Vec<Box<str>>,
+    /// The number of values that cannot be decrypted, so that their owners are unknown.
+    pub unreadable: u64,
+}
+
+impl MissingKeys {
+    /// Combines a comparison's missed keys with those that other clients deleted on the standby. A rewind gives the
+    /// `settled` keys their values. The result has no `doomed` keys yet, because finding them reads the whole standby.
+    pub fn of(comparison: Option<&Comparison>, damaged: &[Damaged], settled: &HashSet<String>) -> MissingKeys {
+        let mut missed = comparison.map_or(0, |comparison| comparison.missed);
+        let mut missed_keys = comparison.map(|comparison| comparison.missed_keys.clone()).unwrap_or_default();
+        missed -= missed_keys.extract_if(.., |key| settled.contains(key)).count() as u64;
+
+        let deleted = damaged.iter().filter(|one| one.is_lost()).map(|one| printable(&one.before.key));
+        let lost: Vec<String> = deleted.filter(|key| !missed_keys.contains(key)).collect();
+        // The comparison lists only some of its missed keys. The lost keys may be among the others, so avoid counting
+        // them twice.
+        let unnamed = missed.saturating_sub(missed_keys.len() as u64);
+        missed += (lost.len() as u64).saturating_sub(unnamed);
+        missed_keys.extend(lost);
+
+        let seen_ms = comparison.and_then(|comparison| comparison.ended_ms);
+        MissingKeys { missed, missed_keys, seen_ms, doomed: Vec::new(), unreadable: 0 }
+    }
+
+    /// Whether any missing or orphaned object is a Machine.
+    pub fn has_machines(&self) -> bool {
+        let keys = self.missed_keys.iter().map(String::as_str).chain(self.doomed.iter().map(|key| &**key));
+        keys.into_iter().any(|key| key.contains(MACHINES))
+    }
+
+    /// Lists the missing and orphaned keys, with advice.
+    pub fn text(&self, palette: Palette) -> String {
+        let [missed, destroyed] = ["MISSED", "DESTROYED"].map(|word| palette.paint(Tone::Bad, word));
+        let time_text =
+            self.seen_ms.map_or_else(|| "now".to_owned(), |at| format!("at the last check, {}", moment(at)));
+        let mut text =
+            wrap(&format!("{missed} on this standby ({time_text}): {}", count(self.missed, "key")), "", "  ");
+        text += &list(&self.missed_keys.iter().map(String::as_str).collect::<Vec<_>>(), self.missed);
+        text += &match self.doomed.len() {
+            0 if self.unreadable > 0 => String::new(),
+            0 => wrap("No object on the standby was found to depend on a missing owner.", "", ""),
+            doomed => {
+                let keys: Vec<&str> = self.doomed.iter().map(|key| &**key).collect();
+                let message = format!(
+                    "{destroyed} by the standby's controllers, because the owner or namespace is missing or being \
+                     deleted: {}",
+                    count(doomed as u64, "key")
+                );
+                wrap(&message, "", "  ") + &list(&keys, doomed as u64)
+            }
+        };
+        if self.unreadable > 0 {
+            let message = format!(
+                "{} on the standby cannot be decrypted, so this list is incomplete. Pass the API servers' encryption \
+                 configuration with --encryption-config.",
+                count(self.unreadable, "value")
+            );
+            text += &wrap(&message, "NOT KNOWN: ", "  ");
+        }
+        if self.has_machines() {
+            let message = "These include Machine objects. A failover DESTROYS VIRTUAL MACHINES.";
+            text += &wrap(message, &(palette.paint(Tone::Warning, "WARNING") + ": "), "         ");
+        }
+        let advice = "Run `etcd-sync repair` first: it recovers missing keys from the standby's own history. Keys that \
+                     it does not list exist only on the primary. If you cannot recover them and accept the loss, run:";
+        text += &wrap(advice, "", "");
+        text + &format!("  etcd-sync failover … --accept-missing {}\n", self.missed)
+    }
+}
+
+fn list(keys: &[&str], all: u64) -> String {
+    let shown = keys.len().min(SHOWN_MAX);
+    let mut text: String = keys[..shown].iter().map(|key| format!("  {key}\n")).collect();
+    if all > shown as u64 {
+        text += &format!("  … and {} more\n", all - shown as u64);
+    }
+    text
+}

@@ -1,0 +1,22 @@
+//! The decisions and reports of a switchover and a failover. Their stored runs are in [`etcd_sync_model::journal`].
+
+pub mod decide;
+mod manual_tasks;
+mod missing;
+mod orphans;
+mod partition;
+mod refusal;
+mod restarting;
+pub mod rewind_record;
+pub mod rewind_text;
+pub mod run_report;
+#[cfg(test)]
+mod tests;
+
+pub use decide::Confirmation;
+pub use manual_tasks::{STOP_API_SERVER, has_urgent_tasks, leased_keys_warning, manual_tasks, manual_tasks_text};
+pub use missing::MissingKeys;
+pub use orphans::Orphans;
+pub use partition::WorkloadReachability;
+pub use refusal::{MissingKeysRefusal, SwitchRefusal};
+pub use restarting::RestartNote;

@@ -1,0 +1,193 @@
+//! The reasons for refusing to start or continue a run.
+
+use common_text::{count, first};
+use etcd_sync_core::link::state::BadRecord;
+use etcd_sync_model::journal::{Command, Step};
+
+use super::MissingKeys;
+use crate::checks::liveness::evidence::{Alive, LOSE_ITS_WRITES, SERVES_NOTHING};
+use crate::checks::unchecked::UncheckedReason;
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SwitchRefusal {
+    #[error(
+        "a promotion applies to all links, and the state of the link {link} is unknown: {problem}. If that link is no \
+         longer used, remove it with `etcd-sync unlink {link}`"
+    )]
+    UnreadableLink { link: String, problem: BadRecord },
+    /// The switchover would stop the API server that the command itself uses, so it would fail halfway, while neither
+    /// cluster serves users.
+    #[error(
+        "this command uses the API server of the primary, which the switchover stops. Run it on the standby cluster"
+    )]
+    UsesPrimaryApiServer,
+    #[error(
+        "the primary's etcd is reached through kube-vip, which gives up its address when the API servers stop. The \
+         members' own addresses do not answer ({}). Open them for this command and the synchronizer. If the \
+         endpoint is not kube-vip's address, pass --accept client-port",
+        members.join(", ")
+    )]
+    OnlyThroughKubeVip { members: Vec<String> },
+    #[error(
+        "the old primary is no longer marked as demoted by this run, so it may serve users again, as after `undo \
+         --reclaim`. End this run with `etcd-sync journal --abandon`"
+    )]
+    NoLongerDemoted,
+    #[error("this standby was never synchronized. Check --standby-endpoints and --link")]
+    NeverSynchronized,
+    #[error("this cluster is already the primary{}", by_run(run))]
+    IsPrimary {
+        /// The run of the recorded promotion.
+        run: Option<String>,
+    },
+    #[error(
+        "this cluster is a demoted primary (run {run}), not a standby. Check --primary-endpoints and \
+         --standby-endpoints"
+    )]
+    IsDemoted { run: String },
+    #[error("this cluster has the unknown role \"{found}\". Find out who wrote it")]
+    UnknownRole { found: String },
+    #[error(
+        "the first sync never finished, so the standby has only part of the primary's data. No flag overrides this. \
+         Recover the primary, or restore a backup of its etcd"
+    )]
+    FirstSync,
+    #[error(
+        "a resync was in progress, so the standby is not consistent with any single revision of the primary, and \
+         keys may be missing. If you have no other option, pass --accept-unchecked"
+    )]
+    Resync,
+    #[error(
+        "{alive}. A failover would lose its new writes. Use `etcd-sync switchover`, or stop the primary. To continue \
+         anyway, pass --despite-live-primary \"{LOSE_ITS_WRITES}\""
+    )]
+    Alive { alive: Alive },
+    /// The primary responds, and `--yes` rules out a prompt.
+    #[error("{alive}. If it serves no users, pass --despite-live-primary \"{SERVES_NOTHING}\"")]
+    PerhapsAlive { alive: Alive },
+    /// The operator did not confirm that the responding primary serves no users.
+    #[error("{alive}; {why}")]
+    PerhapsAliveDeclined { alive: Alive, why: String },
+    #[error(
+        "the primary responds again; {alive}. Stop the primary, or abandon this run with `etcd-sync journal --abandon`"
+    )]
+    AliveAgain { alive: Alive },
+    #[error(
+        "another client deleted {} on this standby after the plan was shown ({}). Run `etcd-sync repair`, then run \
+         this command again",
+        count(keys.len() as u64, "key"),
+        first(keys, keys.len() as u64, 5)
+    )]
+    DeletedAfterPlan { keys: Vec<String> },
+    #[error("{unknown}. To continue anyway, pass --accept-unchecked")]
+    Unchecked { unknown: UncheckedReason },
+    /// The operator did not confirm a failover without a comparison.
+    #[error("{unknown}; {why}")]
+    UncheckedDeclined { unknown: UncheckedReason, why: String },
+    #[error("keys missing: {}{why}", missing.missed)]
+    Missed { missing: Box<MissingKeys>, why: MissingKeysRefusal },
+    #[error("--accept names an unknown check, {name}. The checks are {known}")]
+    UnknownCheck { name: String, known: String },
+    #[error(
+        "the preflight failed ({}). Fix the cause first{}",
+        failed.join(", "),
+        accept(failed, *acceptable)
+    )]
+    Preflight {
+        /// The names of the checks.
+        failed: Vec<&'static str>,
+        /// Whether `--accept` can override all failed checks.
+        acceptable: bool,
+    },
+    /// The comparison found missing keys or differing values.
+    #[error("the preflight failed (check): {finding}")]
+    Comparison { finding: String },
+    /// Another command's run is not finished.
+    #[error("{}", other_command(run, *command, holder.as_deref()))]
+    OtherCommand {
+        run: String,
+        command: Command,
+        /// The user and host that hold the run lock.
+        holder: Option<String>,
+    },
+    #[error(
+        "run {run} is not finished, and it was started with other flags for its step {}. Use the same flags \
+         (`etcd-sync journal {run}` shows the run), or abandon it with `etcd-sync journal --abandon`",
+        step.name()
+    )]
+    FlagsChanged {
+        run: String,
+        /// The first step whose plan differs.
+        step: Step,
+    },
+    #[error(
+        "the synchronizer started a resync, so the standby is not consistent with any single revision of the \
+         primary. Run this command again when `etcd-sync status` shows streaming"
+    )]
+    ResyncStarted,
+    #[error(
+        "a failover is rewinding link {link} of this standby, so its data matches no revision of the primary. Finish that \
+         run with `etcd-sync failover --link {link}`, or abandon it with `etcd-sync journal --abandon --link {link}`"
+    )]
+    Rewinding { link: String },
+    #[error(
+        "the rewind of this run was given up, and replication has resumed. Abandon the run with `etcd-sync journal --abandon`"
+    )]
+    RewindReleased,
+    #[error(
+        "{key} must stay because it may stand for a real resource, but it cannot be decrypted to find its owners. Pass \
+         --encryption-config"
+    )]
+    UndecryptableKept { key: String },
+    #[error("--accept-destroyed is {accepted}, but the rewind would destroy {}", count(*real, "object"))]
+    OtherDestroyed { accepted: u64, real: u64 },
+    /// The primary accepted a write after the comparison.
+    #[error("the primary accepted another write ({what}). Stop its API servers")]
+    WrittenAfterComparison {
+        /// The key and its revision.
+        what: String,
+    },
+    #[error(
+        "{key} was deleted on the standby after the comparison. Wait until the synchronizer has repaired it, then \
+         run this command again"
+    )]
+    DeletedAfterComparison { key: String },
+}
+
+/// The reason why the missing keys do not count as accepted.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MissingKeysRefusal {
+    /// `--accept-missing` is not set.
+    #[error("")]
+    NotAccepted,
+    /// The value of `--accept-missing`, which differs from the number of missing keys.
+    #[error(", but --accept-missing is {0}")]
+    OtherNumber(u64),
+    /// `--accept check` does not cover missing keys.
+    #[error(". --accept does not cover missing keys; pass --accept-missing {0}")]
+    NotCovered(u64),
+    /// The operator declined at the prompt.
+    #[error("; {0}")]
+    Declined(String),
+}
+
+fn by_run(run: &Option<String>) -> String {
+    run.as_ref().map(|run| format!(" (run {run})")).unwrap_or_default()
+}
+
+fn accept(failed: &[&str], acceptable: bool) -> String {
+    if acceptable { format!(". To accept the risk, pass --accept {}", failed.join(",")) } else { String::new() }
+}
+
+fn other_command(run: &str, command: Command, holder: Option<&str>) -> String {
+    let run = format!("run {run} of `etcd-sync {}`", command.name());
+    match holder {
+        Some(who) => {
+            format!("{who} is executing {run}, or was a few seconds ago. Wait for that command, or stop it first")
+        }
+        None => format!(
+            "{run} is not finished. Run that command again to finish it, or abandon it with `etcd-sync journal \
+             --abandon`"
+        ),
+    }
+}

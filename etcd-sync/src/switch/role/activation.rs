@@ -1,0 +1,360 @@
+//! Activates the waiting objects of a promoted cluster. An interrupted activation can safely
+//! be repeated.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use anyhow::{Context as _, Result, bail};
+use bytes::Bytes;
+use common_etcd::{Error, Etcd, WriteError};
+use common_kms::Encryption;
+use common_text::count;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
+use etcd_sync_core::etcd::request::{ReadRange, TxnReply};
+use etcd_sync_core::link::paused::Paused;
+use etcd_sync_core::link::state::{ROLE_PRIMARY, StateKeys};
+use etcd_sync_core::link::waiting::{WaitUntil, kind_of, volume_of};
+use etcd_sync_core::object::Header;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::content::{self, Kinds};
+use etcd_sync_model::journal::Details;
+use etcd_sync_model::recovery::families::{GENERATION_DELAY, Item, order};
+use etcd_sync_pair::cluster::space::{SpaceGuard, growth_by};
+use futures_util::stream::{self, StreamExt, TryStreamExt};
+use serde::Serialize;
+use tokio::time::sleep;
+
+use super::removable::is_in_place;
+use crate::output::guards::gate;
+use etcd_sync_model::recovery::activation::{
+    ActivationDecision, Blocker, activation_txn, decide, is_bound_elsewhere, required_claim,
+};
+
+/// Values read at once.
+const PAGE: i64 = 250;
+const READS_AT_ONCE: usize = 250;
+/// The attempts for objects that change concurrently.
+const TRIES: usize = 5;
+/// The maximum number of keys listed for each reason.
+const NAMED_MAX: usize = 5;
+
+const NOT_ACTIVATED: &str = "cannot activate the waiting objects (none are lost; run the command again)";
+
+/// The guards that a promotion has lifted.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Released {
+    pub holds: u64,
+    pub had_gate: bool,
+    pub had_pod_block: bool,
+}
+
+/// The result of an activation.
+#[derive(Debug, Default)]
+pub struct Activated {
+    activated: u64,
+    dropped: u64,
+    pub(super) released: Released,
+    kept: BTreeMap<Blocker, (u64, Vec<String>)>,
+}
+
+impl Activated {
+    /// Whether no object is still waiting.
+    pub fn is_complete(&self) -> bool {
+        self.kept.is_empty()
+    }
+
+    /// Whether there were no waiting objects, no holds and no pod block.
+    pub fn is_empty(&self) -> bool {
+        self.is_complete() && !self.released.had_pod_block && self.activated + self.dropped + self.released.holds == 0
+    }
+
+    pub fn details(&self, other_links: Vec<String>) -> Details {
+        let waiting = self.kept.values().map(|(count, _)| count).sum();
+        Details::Activated {
+            activated: self.activated,
+            discarded: self.dropped,
+            waiting,
+            released: self.released.holds,
+            other_links,
+        }
+    }
+
+    pub fn json(&self) -> ActivatedJson<'_> {
+        let waiting = self.kept.iter();
+        let waiting =
+            waiting.map(|(blocker, (count, keys))| WaitingJson { reason: blocker.to_string(), count: *count, keys });
+        ActivatedJson {
+            activated: self.activated,
+            discarded: self.dropped,
+            waiting: waiting.collect::<Vec<_>>(),
+            released_holds: self.released.holds,
+            removed_gate: self.released.had_gate,
+            lifted_pod_block: self.released.had_pod_block,
+        }
+    }
+
+    /// The line about the gate. Empty if there was none.
+    pub fn gate_text(&self) -> &'static str {
+        if self.released.had_gate { gate::REMOVED } else { "" }
+    }
+
+    fn count(&mut self, kv: &KeyValue, decision: ActivationDecision) {
+        match decision {
+            ActivationDecision::Activate => self.activated += 1,
+            ActivationDecision::Discard => self.dropped += 1,
+            ActivationDecision::KeepWaiting(blocker) => {
+                let (count, keys) = self.kept.entry(blocker).or_default();
+                *count += 1;
+                if keys.len() < NAMED_MAX {
+                    keys.push(printable(&kv.key));
+                }
+            }
+        }
+    }
+}
+
+impl fmt::Display for Activated {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} activated", count(self.activated, "object"))?;
+        if self.dropped > 0 {
+            write!(f, "; {} discarded (already present in this cluster)", count(self.dropped, "object"))?;
+        }
+        if self.released.holds > 0 {
+            write!(f, "; {} released", count(self.released.holds, "hold"))?;
+        }
+        if self.released.had_pod_block {
+            write!(f, "; pods unblocked")?;
+        }
+        for (blocker, (number, keys)) in &self.kept {
+            let more = if *number > keys.len() as u64 { ", …" } else { "" };
+            write!(f, "; {} still waiting ({blocker}): {}{more}", count(*number, "object"), keys.join(", "))?;
+        }
+        Ok(())
+    }
+}
+
+pub(super) struct Activation<'a> {
+    pub etcd: &'a Etcd,
+    pub keys: &'a StateKeys,
+    pub scope: &'a Scope,
+    pub encryption: &'a Encryption,
+    pub space: SpaceGuard<'a>,
+}
+
+impl Activation<'_> {
+    /// Activates claims, then volumes, then deferred objects, dependents and finished Jobs. Fails unless the cluster is
+    /// a primary.
+    pub async fn run(&self) -> Result<Activated> {
+        let mut done = Activated::default();
+        let mut remaining = Vec::new();
+        for volumes in [false, true] {
+            let range = KeyRange::prefix(&self.keys.waiting_prefix);
+            let mut pages = self.etcd.pages(ReadRange { range, limit: PAGE, keys_only: false, revision: 0 });
+            while let Some(page) = pages.next().await.context("cannot read the waiting objects")? {
+                let page = self.with_live_keys(page.kvs).await;
+                let of_storage = |kv: &KeyValue| {
+                    kind_of(self.scope, &kv.key)
+                        .is_some_and(|kind| matches!(kind.until, WaitUntil::Promotion | WaitUntil::Bound))
+                };
+                let (kinds, others): (Vec<_>, Vec<_>) = page.into_iter().partition(of_storage);
+                let now = kinds.into_iter().filter(|kv| self.is_volume(kv) == volumes).collect();
+                self.move_all(now, &mut done).await?;
+                if volumes {
+                    remaining.extend(others);
+                }
+            }
+        }
+        self.move_by_generation(remaining, &mut done).await?;
+        Ok(done)
+    }
+
+    /// Activates objects one ownership level at a time, because the garbage collector must see owners before their
+    /// dependents.
+    async fn move_by_generation(&self, waiting: Vec<KeyValue>, done: &mut Activated) -> Result<()> {
+        let items: Vec<Item> = waiting.iter().map(|kv| Item::new(self.scope, &self.encryption.keyring, kv)).collect();
+        let all: Vec<usize> = (0..waiting.len()).collect();
+        let paused = self.live(&self.keys.paused_kinds).await?.and_then(|kv| serde_json::from_slice(&kv.value).ok());
+        let paused: Paused = paused.unwrap_or_default();
+        for generation in order(&items, &all).into_iter().filter(|generation| !generation.is_empty()) {
+            sleep(GENERATION_DELAY).await;
+            let mut now = Vec::new();
+            let paused = &paused;
+            let checks = stream::iter(generation.into_iter().flatten()).map(|index| {
+                let kv = &waiting[index];
+                async move {
+                    let header = paused
+                        .has_unreadable_resource()
+                        .then(|| content::header(&self.encryption.keyring, kv))
+                        .flatten();
+                    let Some(header) = header else { return Ok((kv, false)) };
+                    anyhow::Ok((kv, self.lacks_owners(paused, kv, &header).await?))
+                }
+            });
+            for (kv, lacks_owners) in checks.buffered(READS_AT_ONCE).try_collect::<Vec<_>>().await? {
+                if lacks_owners {
+                    done.count(kv, ActivationDecision::KeepWaiting(Blocker::OwnerWithheld))
+                } else {
+                    now.push(kv.clone())
+                }
+            }
+            self.move_all(now, done).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether an object has owners, and each was withheld or is still waiting.
+    async fn lacks_owners(&self, paused: &Paused, kv: &KeyValue, header: &Header) -> Result<bool> {
+        let owners = content::owners(header);
+        for owner in &owners {
+            let mut is_lacking = false;
+            for key in Kinds::default().keys_of(self.scope, owner, &kv.key) {
+                let live = self.live(&key).await?.and_then(|live| content::header(&self.encryption.keyring, &live));
+                if live.is_some_and(|live| live.uid == owner.uid) {
+                    return Ok(false);
+                }
+                is_lacking |= paused.withholds_key(self.scope, &key)
+                    || self.live(&self.keys.waiting_entry(&key)).await?.is_some();
+            }
+            if !is_lacking {
+                return Ok(false);
+            }
+        }
+        Ok(!owners.is_empty())
+    }
+
+    fn is_volume(&self, kv: &KeyValue) -> bool {
+        kind_of(self.scope, &kv.key).is_some_and(|kind| kind.until == WaitUntil::Promotion)
+    }
+
+    /// The reason to keep an object waiting if its key has a different live value. `None` drops the object.
+    fn conflict_reason(&self, kv: &KeyValue) -> Option<Blocker> {
+        match kind_of(self.scope, &kv.key)?.until {
+            WaitUntil::Promotion => Some(Blocker::VolumeNameTaken),
+            WaitUntil::Deferred | WaitUntil::BackendRuns => Some(Blocker::ObjectNameTaken),
+            WaitUntil::Bound => None,
+        }
+    }
+
+    /// Converts waiting entries to their live keys, and unwraps their data keys.
+    async fn with_live_keys(&self, entries: Vec<KeyValue>) -> Vec<KeyValue> {
+        let with_live_key = |kv: KeyValue| KeyValue { key: kv.key.slice(self.keys.waiting_prefix.len()..), ..kv };
+        let entries: Vec<KeyValue> = entries.into_iter().map(with_live_key).collect();
+        self.encryption.unwrap_keys(&entries).await;
+        entries
+    }
+
+    async fn move_all(&self, mut waiting: Vec<KeyValue>, done: &mut Activated) -> Result<()> {
+        for _ in 0..TRIES {
+            let decided = stream::iter(waiting).map(|kv| self.decide(kv)).buffered(READS_AT_ONCE);
+            let decided: Vec<(KeyValue, ActivationDecision)> = decided.try_collect().await?;
+            let (kept, moved): (Vec<_>, Vec<_>) =
+                decided.into_iter().partition(|(_, decision)| matches!(decision, ActivationDecision::KeepWaiting(_)));
+            kept.iter().for_each(|(kv, decision)| done.count(kv, *decision));
+            waiting = Vec::new();
+            let growth = growth_by(moved.iter().map(|(kv, _)| kv));
+            self.space.admit(growth).await.context(NOT_ACTIVATED)?;
+            let mut rest = &moved[..];
+            while !rest.is_empty() {
+                let (some, outcome) = self.etcd.txn_batch(&mut rest, |some| activation_txn(self.keys, some)).await;
+                let is_unknown = matches!(outcome, Err(WriteError::Unknown(_)));
+                let is_confirmed = is_committed(outcome)?;
+                let left = if is_confirmed { Vec::new() } else { self.still_waiting(some).await? };
+                // If the reply was lost, the entries show whether the transaction was applied.
+                if is_confirmed || is_unknown && left.is_empty() {
+                    some.iter().for_each(|(kv, decision)| done.count(kv, *decision));
+                }
+                waiting.extend(left);
+            }
+            if waiting.is_empty() {
+                return Ok(());
+            }
+        }
+        bail!("the waiting objects keep changing during activation; run the command again")
+    }
+
+    async fn decide(&self, kv: KeyValue) -> Result<(KeyValue, ActivationDecision)> {
+        let keyring = &self.encryption.keyring;
+        // An earlier release stored this value before a profile made its resource local.
+        if self.scope.is_local_add_on(&kv.key) {
+            return Ok((kv, ActivationDecision::Discard));
+        }
+        let live = self.live(&kv.key).await?;
+        let decision = match required_claim(self.scope, keyring, &kv) {
+            Err(blocker) => ActivationDecision::KeepWaiting(blocker),
+            Ok(None) if live.as_ref().is_some_and(|live| is_in_place(self.scope, keyring, &kv, live)) => {
+                ActivationDecision::Discard
+            }
+            // Keep the claim waiting, because it would bind to this cluster's own volume of the same name.
+            Ok(None) if live.is_none() && self.has_volume_conflict(&kv).await? => {
+                ActivationDecision::KeepWaiting(Blocker::VolumeNameTaken)
+            }
+            Ok(None) => decide(keyring, &kv, self.conflict_reason(&kv), live.as_ref(), None),
+            Ok(Some((key, needed))) => {
+                let claim = self.live(&key).await?;
+                decide(keyring, &kv, Some(Blocker::VolumeNameTaken), live.as_ref(), Some((&needed, claim.as_ref())))
+            }
+        };
+        Ok((kv, decision))
+    }
+
+    async fn has_volume_conflict(&self, claim: &KeyValue) -> Result<bool> {
+        let keyring = &self.encryption.keyring;
+        let header = content::header(keyring, claim);
+        let Some(volume) = header.and_then(|header| volume_of(self.scope, &claim.key, &header)) else {
+            return Ok(false);
+        };
+        let live = self.live(&volume).await?;
+        Ok(live.is_some_and(|volume| is_bound_elsewhere(self.scope, keyring, &volume, &claim.key)))
+    }
+
+    async fn live(&self, key: &Bytes) -> Result<Option<KeyValue>> {
+        let (found, _) = self.etcd.get(key).await.context("cannot read the live objects")?;
+        Ok(found)
+    }
+
+    /// Reads the current waiting entries after a failed transaction.
+    async fn still_waiting(&self, some: &[(KeyValue, ActivationDecision)]) -> Result<Vec<KeyValue>> {
+        let entries: Vec<Bytes> = some.iter().map(|(kv, _)| self.keys.waiting_entry(&kv.key)).collect();
+        let found: Vec<_> =
+            self.etcd.get_many(entries, 0).try_collect().await.context("cannot read the waiting objects")?;
+        Ok(self.with_live_keys(found.into_iter().flatten().collect()).await)
+    }
+}
+
+/// Returns `false` if a compare failed or the outcome is unknown.
+fn is_committed(outcome: Result<TxnReply, WriteError>) -> Result<bool> {
+    let reply = match outcome {
+        Ok(reply) => reply,
+        // A retry cannot help if etcd is out of space.
+        Err(WriteError::Unknown(error)) if error.is_transient() && !matches!(error, Error::NoSpace { .. }) => {
+            return Ok(false);
+        }
+        Err(failure) => {
+            return Err(anyhow::Error::new(failure)).context(NOT_ACTIVATED);
+        }
+    };
+    let role = reply.gets.first().and_then(Option::as_ref).map(|kv| &kv.value[..]);
+    if !reply.succeeded && role != Some(ROLE_PRIMARY) {
+        bail!("this cluster is not the primary; waiting objects can be activated only after the promotion");
+    }
+    Ok(reply.succeeded)
+}
+
+/// The JSON document of `activate`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ActivatedJson<'a> {
+    activated: u64,
+    discarded: u64,
+    waiting: Vec<WaitingJson<'a>>,
+    released_holds: u64,
+    removed_gate: bool,
+    lifted_pod_block: bool,
+}
+
+#[derive(Serialize)]
+struct WaitingJson<'a> {
+    reason: String,
+    count: u64,
+    keys: &'a [String],
+}

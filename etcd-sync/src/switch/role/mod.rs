@@ -1,0 +1,30 @@
+//! The two operations that change whether a cluster acts: [`BecomePrimary`] and [`BecomeStandby`]. Each changes the role
+//! with the one guarded commit, and sets or lifts the pod block, the holds and the gate.
+
+mod activation;
+mod demoted;
+mod primary;
+pub mod removable;
+mod standby;
+
+use std::time::Duration;
+
+use common_runtime::retry::{self, Retryable};
+use etcd_sync_pair::guards::holds::HoldError;
+
+pub use self::activation::Activated;
+pub use self::demoted::DemotedPrimary;
+pub use self::primary::{BecomePrimary, PromotionRequest, ensure_links_are_readable, existing_promotion_outcome};
+pub use self::standby::{BecomeStandby, ending_pods};
+
+const RETRIES: usize = 3;
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// Changes a guard, and tries again after a transient failure.
+pub async fn with_retries<T, F>(change: impl FnMut() -> F) -> Result<T, HoldError>
+where
+    F: Future<Output = Result<T, HoldError>>,
+{
+    let is_transient = |error: &HoldError| matches!(error, HoldError::Etcd(error) if error.is_transient());
+    change.retry(retry::constant(RETRY_DELAY).with_max_times(RETRIES)).when(is_transient).await
+}

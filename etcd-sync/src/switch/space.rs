@@ -1,0 +1,25 @@
+//! The part of a plan that says how much space a command needs.
+
+use anyhow::{Context, Result};
+use common_text::wrap;
+use etcd_sync_pair::cluster::space::{SpaceEstimate, SpaceGuard};
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::waiting::activation_growth;
+
+use crate::output::refuse;
+
+/// The plan's paragraph. Empty if the growth is negligible.
+pub fn text(estimate: Option<&SpaceEstimate>) -> String {
+    estimate.map(|estimate| wrap(&estimate.text(), "", "")).unwrap_or_default()
+}
+
+/// Refuses a plan that does not fit.
+pub fn check(estimate: Option<&SpaceEstimate>) -> Result<()> {
+    estimate.map_or(Ok(()), SpaceEstimate::check).or_else(refuse)
+}
+
+/// Estimates a promotion of the standby, after writes that need `earlier_growth`. Returns `None` if that is negligible.
+pub async fn estimate_promotion(pair: &Pair, earlier_growth: u64) -> Result<Option<SpaceEstimate>> {
+    let growth = activation_growth(&pair.standby, &pair.keys).await.context("the waiting objects cannot be read")?;
+    Ok(SpaceGuard::for_promotion(&pair.standby).estimate_unless_negligible(earlier_growth + growth).await)
+}

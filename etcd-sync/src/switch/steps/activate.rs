@@ -1,0 +1,55 @@
+//! The step `activate`: activates the waiting objects, and lets the pods and the controllers start.
+
+use anyhow::{Context as _, Result};
+use common_kms::Encryption;
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_model::journal::Outcome;
+use etcd_sync_pair::guards::gate::Gates;
+use etcd_sync_pair::guards::holds::Holds;
+use etcd_sync_pair::guards::pods::PodBlock;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::ledgers::waiting_keys;
+use etcd_sync_pair::record::links::others;
+
+use crate::switch::Context;
+
+pub async fn activate(context: &Context<'_>) -> Result<Outcome> {
+    let Context { pair, encryption, .. } = context;
+    let done = context.become_primary().activate().await?;
+    context.start_waking();
+    let left =
+        other_links_to_activate(pair, encryption).await.context("the waiting objects of other links cannot be read")?;
+    let details = done.details(left.clone());
+    if !left.is_empty() {
+        let links = left.join(", ");
+        let message = format!(
+            "{done}; other links also have waiting objects or holds ({links}). For each link, run `etcd-sync activate` with \
+             its --link and scope"
+        );
+        return Ok(Outcome::warned(details, message));
+    }
+    Ok(if done.is_empty() {
+        Outcome::skipped(details, "no waiting objects")
+    } else if done.is_complete() {
+        Outcome::done(details, done.to_string())
+    } else {
+        Outcome::warned(details, done.to_string())
+    })
+}
+
+/// The cluster's other links that have waiting objects or guards. A promotion applies to all links.
+async fn other_links_to_activate(pair: &Pair, encryption: &Encryption) -> Result<Vec<String>> {
+    let mut left = Vec::new();
+    for link in others(&pair.standby, &pair.keys).await? {
+        let keys = &StateKeys::new(&link.name);
+        let holds = Holds { etcd: &pair.standby, keys, encryption };
+        let prefixes = link.prefix_list().unwrap_or_default();
+        let block = PodBlock::of_recorded(&pair.standby, &prefixes);
+        let gates = Gates::of_recorded(&pair.standby, keys, encryption, prefixes);
+        let is_held = !holds.list().await?.is_empty() || gates.exist().await? || block.exists().await?;
+        if is_held || !waiting_keys(&pair.standby, keys).await?.is_empty() {
+            left.push(link.name);
+        }
+    }
+    Ok(left)
+}

@@ -1,0 +1,222 @@
+//! Sets and clears the primary's demotion mark, and the guards that go with it.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use common_etcd::{Error, Etcd, WriteError};
+use common_runtime::retry::{self, Retryable};
+use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::link::passive::Guards;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_model::journal::{Action, Details, Outcome, SkipReason};
+use etcd_sync_model::role_change::RoleChange;
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::role_change::commit;
+use etcd_sync_pair::record::snapshot::read_snapshot;
+use tracing::warn;
+
+use crate::switch::flags::WriterFlags;
+use crate::switch::journal::Journal;
+use crate::switch::role::DemotedPrimary;
+
+const TRIES: usize = 5;
+
+const READ_RETRIES: usize = 2;
+const READ_PAUSE: Duration = Duration::from_millis(200);
+
+/// A mark that an earlier release put on the primary, with the command that removes it.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "an earlier release marked the primary as demoted, and this release cannot clear that mark. Run `{0}` on the \
+     primary"
+)]
+pub struct EarlierMark(String);
+
+/// Plans the step. Without `flags`, the plan shows the defaults.
+pub fn plan(context: &super::Context<'_>, flags: Option<&WriterFlags>) -> Result<Action, SkipReason> {
+    if flags.is_none_or(|flags| flags.mark_primary_demoted) {
+        Ok(Action::Demote { endpoints: context.config.primary.endpoints().to_vec() })
+    } else {
+        Err(SkipReason::DemotionDisabled)
+    }
+}
+
+/// Executes the step, unless it is turned off.
+pub async fn demote(context: &super::Context<'_>, flags: &WriterFlags, journal: &Journal) -> Result<Outcome> {
+    if flags.mark_primary_demoted {
+        mark_primary_demoted(&context.pair, journal).await
+    } else {
+        Ok(SkipReason::DemotionDisabled.into())
+    }
+}
+
+/// Marks the primary as demoted by this run. Never replaces another run's mark.
+async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<Outcome> {
+    let token = journal.run().id.clone();
+    let primary = &pair.primary;
+    let keys = &pair.keys;
+    let mut found = read(pair).await?;
+    let mut tries = 0;
+    loop {
+        match found.role() {
+            Role::Demoted { token: other } if other == token => {
+                return Ok(Outcome::done(Details::Demoted, "the primary is marked as demoted"));
+            }
+            Role::Demoted { token: other } => {
+                let message = format!(
+                    "run {other} marked the primary as demoted. Finish that run. If it was abandoned, `etcd-sync \
+                     journal --abandon` clears its mark"
+                );
+                return Ok(Outcome::failed(Details::OtherRun { run: other }, message));
+            }
+            Role::Standby => {
+                let message =
+                    "the primary is itself a standby of this link. Check --primary-endpoints and --standby-endpoints";
+                return Ok(Outcome::failed(Details::UnexpectedRole, message));
+            }
+            Role::Other(other) => {
+                let message = format!("the primary has the unknown role \"{other}\"");
+                return Ok(Outcome::failed(Details::UnexpectedRole, message));
+            }
+            Role::None | Role::Primary if tries == TRIES => {
+                let message = "another client keeps changing the primary's role";
+                return Ok(Outcome::failed(Details::RetriesExhausted, message));
+            }
+            Role::None | Role::Primary => {}
+        }
+        tries += 1;
+        // Check separately that the run is still open. The mark's transaction cannot do that, because it runs on the
+        // primary and the journal is in the standby.
+        let open = pair.standby.get(&pair.keys.open_run).await.context("the journal cannot be read")?.0;
+        if open.is_none_or(|open| open.value != token) {
+            return Ok(Outcome::failed(Details::Abandoned, "this run was abandoned"));
+        }
+        match write(primary, &found, &RoleChange::demote(keys, &token)).await? {
+            WriteResult::Sent => {}
+            WriteResult::Forbidden => {
+                let message = format!(
+                    "the primary's user may not write the role key. Grant it readwrite {} (docs/security.md), or \
+                     pass --mark-primary-demoted=false",
+                    printable(&keys.role)
+                );
+                return Ok(Outcome::failed(Details::PermissionDenied, message));
+            }
+            // A primary that is out of space must not block the switchover. etcd still applies the first write that
+            // exceeds its quota, so read the role to see whether the mark was written.
+            WriteResult::Full if read(pair).await?.role_entry == found.role_entry => {
+                let message =
+                    "the primary is not marked: its etcd is out of space (alarm NOSPACE) and accepts no writes";
+                return Ok(Outcome::warned(Details::NoSpace, message));
+            }
+            WriteResult::Full => {}
+        }
+        found = read(pair).await?;
+    }
+}
+
+/// The guards that the primary gets with its demotion. It has none on a link that is not passive.
+pub async fn guards_of_demoted(context: &super::Context<'_>) -> Result<Guards> {
+    let checkpoint = context.record().await?.checkpoint.get()?;
+    let passive = checkpoint.filter(|checkpoint| checkpoint.mode.is_passive());
+    Ok(passive.map_or_else(Guards::default, |checkpoint| Guards::of(&checkpoint).restarting()))
+}
+
+/// Guards the primary, if this run has demoted it. Call it just before the promotion, so that a switch that fails
+/// earlier ends no pod. A failure does not stop the switch, because users are waiting and the rejoin sets the guards too.
+pub(super) async fn guard_demoted(context: &super::Context<'_>, run: &str) {
+    let guard = async {
+        let guards = guards_of_demoted(context).await?;
+        if !guards.mode.is_passive() {
+            return Ok(());
+        }
+        let found = read(&context.pair).await?;
+        match found.role() {
+            Role::Demoted { token } if token == run => context.demoted_primary().guard(&found, &guards).await,
+            _ => Ok(()),
+        }
+    };
+    if let Err(error) = Box::pin(guard).await {
+        warn!(
+            error = format!("{error:#}"),
+            "programs on the old primary can act if its API servers start. Keep them stopped until `etcd-sync rejoin`"
+        );
+    }
+}
+
+/// Lifts the guards and clears the demotion mark of the run `token`. Returns the resulting role.
+pub async fn clear_demoted(demoted: DemotedPrimary<'_>, token: &str) -> Result<Role> {
+    let (role, was_blocked) = clear_without_waking(demoted, token).await?;
+    if was_blocked {
+        demoted.wake_workloads().await;
+    }
+    Ok(role)
+}
+
+/// Like [`clear_demoted`], but leaves the waking to the caller. Also returns whether pods were blocked.
+pub async fn clear_without_waking(demoted: DemotedPrimary<'_>, token: &str) -> Result<(Role, bool)> {
+    let pair = demoted.pair;
+    let mut was_blocked = false;
+    let primary = &pair.primary;
+    let keys = &pair.keys;
+    for _ in 0..TRIES {
+        let found = read(pair).await?;
+        match (&found.role_entry, found.role()) {
+            (Some(mark), Role::Demoted { token: other }) if other == token => {
+                if mark.key != keys.role {
+                    let (verb, value) = if found.promotion.exists() { ("put", " primary") } else { ("del", "") };
+                    return Err(EarlierMark(format!("etcdctl {verb} {}{value}", printable(&mark.key))).into());
+                }
+                was_blocked |= Box::pin(demoted.lift_guards(&found)).await?;
+                match write(primary, &found, &RoleChange::clear_demotion(keys, &found)).await? {
+                    WriteResult::Sent => {}
+                    WriteResult::Forbidden => anyhow::bail!(
+                        "the primary's user may not write the role key. Grant it readwrite {} (docs/security.md)",
+                        printable(&keys.role)
+                    ),
+                    WriteResult::Full => {
+                        anyhow::bail!("the primary's etcd is out of space (alarm NOSPACE). Free space there first")
+                    }
+                }
+            }
+            (_, role) => return Ok((role, was_blocked)),
+        }
+    }
+    anyhow::bail!("another client keeps changing the primary's role")
+}
+
+/// The run that marked the primary as demoted.
+pub async fn demoted_by(pair: &Pair) -> Result<Option<String>> {
+    match read(pair).await?.role() {
+        Role::Demoted { token } => Ok(Some(token)),
+        _ => Ok(None),
+    }
+}
+
+/// Reads the primary's role. Retries a brief failure, because this read also confirms a write that was just made.
+async fn read(pair: &Pair) -> Result<ClusterSnapshot> {
+    let stored = (|| read_snapshot(&pair.primary, &pair.keys))
+        .retry(retry::constant(READ_PAUSE).with_max_times(READ_RETRIES))
+        .when(|error| matches!(error, Error::Broken { .. } | Error::LostQuorum { .. }))
+        .await;
+    stored.context("the primary's role cannot be read")
+}
+
+enum WriteResult {
+    /// The write may have been applied. The caller reads the key to find out.
+    Sent,
+    /// The user lacks the permission.
+    Forbidden,
+    /// etcd is out of space, but may have applied the write.
+    Full,
+}
+
+async fn write(etcd: &Etcd, decided: &ClusterSnapshot, change: &RoleChange) -> Result<WriteResult> {
+    match commit(etcd, decided, change).await {
+        Err(WriteError::Unknown(Error::NoSpace { .. })) => Ok(WriteResult::Full),
+        Ok(_) | Err(WriteError::Unknown(_)) => Ok(WriteResult::Sent),
+        Err(WriteError::NotApplied(Error::PermissionDenied { .. })) => Ok(WriteResult::Forbidden),
+        Err(WriteError::NotApplied(error)) if error.is_transient() => Ok(WriteResult::Sent),
+        Err(WriteError::NotApplied(error)) => Err(error).context("the primary's role cannot be written"),
+    }
+}

@@ -1,0 +1,138 @@
+//! The steps of a switchover and a failover. Each is planned by [`plan`] and executed by [`SwitchSteps`].
+
+mod activate;
+mod compare;
+mod demote;
+mod dns;
+mod drain;
+mod leases;
+mod port;
+mod promote;
+mod restart;
+mod rewind;
+mod since;
+mod takeover;
+mod volume_pods;
+mod writers;
+
+use std::collections::BTreeSet;
+use std::mem;
+
+use anyhow::{Result, bail};
+use etcd_sync_model::findings::Finding;
+use etcd_sync_model::journal::{Action, Command, Outcome, PlannedStep, Step};
+use etcd_sync_model::rejoin_steps;
+use etcd_sync_pair::damage::Scanner;
+
+use super::facts::check_role;
+use super::flags::SwitchoverFlags;
+use super::incremental::IncrementalComparison;
+use super::journal::Journal;
+use super::plan::decide;
+use super::{Context, Steps};
+
+pub use demote::{EarlierMark, clear_demoted, clear_without_waking, demoted_by, guards_of_demoted};
+pub use dns::await_lookup_in_pod;
+pub use promote::is_promoted;
+pub use rewind::{Planned, Released, RewindSteps, release_rewind};
+
+/// The state of one attempt of a switch.
+pub struct SwitchSteps<'a> {
+    pub context: &'a Context<'a>,
+    /// The preflight's findings. `None` if an earlier attempt has promoted the standby.
+    pub findings: Option<Vec<Finding>>,
+    pub kind: SwitchKind<'a>,
+}
+
+pub enum SwitchKind<'a> {
+    Switchover {
+        flags: &'a SwitchoverFlags,
+        /// The other links that were streaming at the preflight.
+        streaming: BTreeSet<String>,
+        incremental: Box<IncrementalComparison>,
+    },
+    Failover {
+        scanner: Box<Scanner<'a>>,
+    },
+    Rewind(Box<RewindSteps<'a>>),
+}
+
+/// Plans a switch. `flags` is `None` for a failover, and for a drill, which shows the defaults.
+pub fn plan(context: &Context<'_>, command: Command, flags: Option<&SwitchoverFlags>) -> Vec<PlannedStep> {
+    let planned = command.steps().iter().filter_map(|&step| {
+        let action = match step {
+            Step::Preflight => Ok(Action::Preflight),
+            Step::RestartFirst | Step::RestartServices => restart::plan(context, step),
+            Step::MarkPrimaryDemoted => demote::plan(context, flags.map(|flags| &flags.writers)),
+            Step::StopWriters => Ok(writers::plan(flags.map(|flags| &flags.writers))),
+            Step::Drain => Ok(Action::Drain),
+            Step::Compare => Ok(Action::Compare),
+            Step::Promote => Ok(Action::Promote { endpoints: context.config.standby.endpoints().to_vec() }),
+            Step::Activate => Ok(Action::Activate),
+            Step::ClientPort => Ok(Action::CheckClientPort),
+            Step::DnsSwitch => dns::plan_switch(context),
+            Step::DnsVerify => dns::plan_verify(context),
+            Step::DnsInside => dns::plan_inside(context),
+            Step::StopReplication | Step::SaveNewer | Step::Rewind | rejoin_steps!() => return None,
+        };
+        Some(PlannedStep { step, action: action.unwrap_or_else(Action::from) })
+    });
+    planned.collect()
+}
+
+impl Steps for SwitchSteps<'_> {
+    // Another command may have changed the roles during the prompt.
+    async fn check_preconditions(&mut self) -> Result<()> {
+        if self.findings.is_none() { Ok(()) } else { check_role(self.context).await }
+    }
+
+    async fn recover_outcome(&mut self, step: Step, journal: &mut Journal) -> Result<Option<Outcome>> {
+        if step == Step::Promote { promote::promoted_already(self.context, journal).await } else { Ok(None) }
+    }
+
+    async fn execute(&mut self, step: Step, journal: &mut Journal) -> Result<Outcome> {
+        use SwitchKind::{Failover, Rewind, Switchover};
+        let context = self.context;
+        let outcome = match (step, &mut self.kind) {
+            (Step::Preflight, _) => decide::preflight_outcome(self.findings.as_deref()),
+            (Step::RestartFirst | Step::RestartServices, _) => {
+                restart::restart_services(context, step, journal).await?
+            }
+            (Step::MarkPrimaryDemoted, Switchover { flags, .. }) => {
+                demote::demote(context, &flags.writers, journal).await?
+            }
+            (Step::StopWriters, Switchover { flags, .. }) => {
+                writers::stop_writers(context, &flags.writers, journal).await?
+            }
+            (Step::MarkPrimaryDemoted | Step::StopWriters, Rewind(rewind)) => {
+                rewind.stop_primary(context, step, journal).await?
+            }
+            (Step::StopReplication, Rewind(rewind)) => rewind.stop_replication(context, journal).await?,
+            (Step::SaveNewer, Rewind(rewind)) => rewind.save_newer(context, journal).await?,
+            (Step::Rewind, Rewind(rewind)) => rewind.rewind(context, journal).await?,
+            (Step::Promote, Rewind(rewind)) => rewind.promote(context, journal).await?,
+            (Step::Drain, Switchover { flags, streaming, .. }) => {
+                drain::drain(context, streaming, flags.drain_timeout).await?
+            }
+            (Step::Compare, Switchover { flags, incremental, .. }) => {
+                compare::compare(context, flags.accept_mismatched, *mem::take(incremental), journal).await?
+            }
+            (Step::Promote, Switchover { .. }) => promote::promote_for_switchover(context, journal).await?,
+            (Step::Promote, Failover { scanner }) => promote::promote_for_failover(context, scanner, journal).await?,
+            (Step::Activate, _) => activate::activate(context).await?,
+            (Step::ClientPort, _) => port::client_port(context).await,
+            (Step::DnsSwitch, _) => dns::dns_switch(context, journal).await?,
+            (Step::DnsVerify, _) => dns::dns_verify(context).await?,
+            (Step::DnsInside, _) => dns::dns_inside(context).await?,
+            (Step::MarkPrimaryDemoted | Step::StopWriters | Step::Drain | Step::Compare, Failover { .. })
+            | (Step::Drain | Step::Compare, Rewind(_))
+            | (Step::StopReplication | Step::SaveNewer | Step::Rewind, Switchover { .. } | Failover { .. })
+            | (rejoin_steps!(), _) => bail!("{} is not a step of this command", step.name()),
+        };
+        // The confirmation and the restart can take minutes, during which the incremental comparison may fail.
+        if let (Step::Preflight | Step::RestartFirst, Switchover { flags, incremental, .. }) = (step, &mut self.kind) {
+            return Ok(compare::refresh_comparison(context, flags.accept_mismatched, incremental, outcome).await);
+        }
+        Ok(outcome)
+    }
+}

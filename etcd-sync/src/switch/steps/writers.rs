@@ -1,0 +1,109 @@
+//! The step `stop-writers` of a switchover, and of a rewind whose primary is up.
+
+use anyhow::Result;
+use common_runtime::shell;
+use common_text::wrap;
+use etcd_sync_core::etcd::kv::KeyRange;
+use etcd_sync_model::journal::redact::redacted_command;
+use etcd_sync_model::journal::{Action, Details, Outcome};
+use etcd_sync_pair::record::links::{Link, others, ranges_of_all_links};
+use tokio::time::Instant;
+use tracing::info;
+
+use super::leases::{HeldLeases, Leases};
+use super::volume_pods::SharedVolumes;
+use crate::output::task::command_text;
+use crate::output::{Confirmation, instruct};
+use crate::switch::Context;
+use crate::switch::flags::WriterFlags;
+use crate::switch::idle::{IDLE_TIME, IdleResult, Stop, await_idle};
+use crate::switch::journal::Journal;
+use crate::switch::plan::STOP_API_SERVER;
+
+/// Plans the step. Without `flags`, the plan shows the defaults.
+pub fn plan(flags: Option<&WriterFlags>) -> Action {
+    Action::StopWriters { command: flags.and_then(|flags| flags.stop_writers_command.as_deref()).map(redacted_command) }
+}
+
+/// Runs `--stop-writers-command` or asks the operator to stop the writers, then waits until the primary is idle.
+pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &mut Journal) -> Result<Outcome> {
+    let WriterFlags { stop_writers_command: command, writers_timeout, .. } = flags;
+    let volumes = Box::pin(SharedVolumes::read(context)).await?;
+    if let Confirmation::No(reason) = Box::pin(volumes.ask_to_stop_pods(command.is_some())).await? {
+        return Ok(Outcome::failed(Details::NotConfirmed, reason.to_string()));
+    }
+    let ranges = ranges_of_all_links(&context.pair.standby, &context.pair.keys, context.scope).await?;
+    let others = others(&context.pair.standby, &context.pair.keys).await?;
+    let other_links_prefixes: Vec<String> = others.iter().filter_map(Link::prefix_list).flatten().collect();
+    let prefixes: Vec<&str> =
+        context.scope.kubernetes_prefixes().chain(other_links_prefixes.iter().map(String::as_str)).collect();
+    let kubernetes: Vec<KeyRange> = prefixes.iter().map(|prefix| KeyRange::prefix(prefix.as_bytes())).collect();
+    let plain_ranges = ranges.iter().flat_map(|range| range.without(&kubernetes)).collect();
+    let leases = Leases::find(&context.pair.primary, context.scope, plain_ranges).await?;
+    let stop = match command {
+        Some(_) => Stop::ByCommand,
+        None => Stop::by_hand(&context.pair.primary, &ranges, &prefixes).await?,
+    };
+    match command {
+        // Run it in every attempt, because the writers may have been started again.
+        Some(command) => {
+            let variables = [("ETCD_SYNC_RUN", journal.run().id.clone())];
+            if let Err(reason) = shell::run(command, "stop-writers-command", &[], &variables, *writers_timeout).await {
+                let command = redacted_command(command);
+                let message = format!("{command} {reason}. Fix it, or stop the API servers by hand");
+                return Ok(Outcome::failed(Details::CommandFailed, message));
+            }
+        }
+        None => {
+            let text = "Stop all writes to the primary's etcd now. On each of its control plane nodes, run:";
+            let rest = "An API server may take 30 seconds to stop. Alternatively, block the client port of the primary's \
+                 etcd for everything except this command and the synchronizer.";
+            let indented = |text| wrap(text, "     ", "     ");
+            let text = if journal.run().without_kubernetes {
+                indented("Now stop every application that writes synchronized keys to the primary.")
+            } else {
+                indented(text) + &command_text(STOP_API_SERVER, "       ") + &indented(rest)
+            };
+            instruct(&text);
+            let prompt = "Type stopped when you have done that: ";
+            if let Confirmation::No(reason) = context.procedure.confirm.ask(prompt, "stopped")? {
+                return Ok(Outcome::failed(Details::NotConfirmed, reason.to_string()));
+            }
+        }
+    }
+    let api = context.config.api_servers.primary.as_ref();
+    // This wait comes first, so that the next one covers the last writes of an application that stops meanwhile.
+    let is_unattended = context.procedure.confirm.yes;
+    let HeldLeases { keys, is_renewed } =
+        Box::pin(leases.await_abandoned(Instant::now() + *writers_timeout, is_unattended)).await?;
+    if is_renewed && !is_unattended {
+        let message = format!(
+            "an application still renews the leases of these keys: {keys}. Stop it. To switch while it runs, pass --yes"
+        );
+        return Ok(Outcome::failed(Details::NotIdle, message));
+    }
+    if keys != journal.run().leased_keys {
+        journal.update(|run| run.leased_keys = keys).await?;
+    }
+    info!("waiting until the primary has had no writes for up to {} s", IDLE_TIME.as_secs());
+    let quiet = await_idle(&context.pair.primary, &ranges, api, &prefixes, stop, *writers_timeout, |last| {
+        info!("the primary still receives writes, so the wait starts again: {last}")
+    })
+    .await?;
+    let revision = match quiet {
+        IdleResult::Idle(revision) => revision,
+        IdleResult::TimedOut(timed_out) => {
+            return Ok(Outcome::failed(Details::NotIdle, timed_out.text(*writers_timeout)));
+        }
+    };
+    Ok(match Box::pin(volumes.confirm_pods_stopped(journal)).await? {
+        Confirmation::Yes => {
+            let message = format!("writes stopped at revision {revision}");
+            Outcome::done(Details::WritesStopped { revision }, message)
+        }
+        Confirmation::No(reason) => {
+            let message = format!("pods may still use the volumes: {reason}");
+            Outcome::failed(Details::NotConfirmed, message)
+        }
+    })
+}

@@ -1,0 +1,380 @@
+//! Decides about one key from its own values.
+
+use bytes::Bytes;
+use common_text::UnixMs;
+use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::link::drift::Drift;
+use etcd_sync_core::link::paused::Paused;
+use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::object::{Header, job};
+use etcd_sync_core::revision::PrimaryRevision;
+use etcd_sync_core::scope::content::{self, Kinds};
+use etcd_sync_core::scope::{Decision, Reason, Scope};
+use etcd_sync_model::recovery::adjust::Adjustment;
+use etcd_sync_model::recovery::relations::{self, Group};
+use etcd_sync_model::recovery::{object, real};
+use serde::Serialize;
+
+use crate::write_back::Selection;
+use crate::write_back::decodable::is_undecodable;
+use crate::write_back::hazard::{self, Hazard};
+
+/// A value that a source offers for a key.
+#[derive(Clone, Debug, Default)]
+pub struct Candidate {
+    pub key: Bytes,
+    /// `None` if the value is not known.
+    pub earlier: Option<Bytes>,
+    /// The primary's value now.
+    pub current: Option<KeyValue>,
+    /// The value just before the key's deletion, if the source knows it.
+    pub last: Option<Bytes>,
+    pub at_until: AtUntil,
+    /// See [`etcd_sync_undo_log::EarlierValue::is_uncertain`].
+    pub is_uncertain: bool,
+    pub origin: Origin,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Origin {
+    /// The primary itself has deleted or replaced the value.
+    #[default]
+    Primary,
+    /// A saved value that a failover or a rewind has lost. No controller has seen its deletion.
+    LostWrite,
+    /// A saved value that is not known to be a lost write.
+    OtherValue,
+    /// A value of any age, and of any key.
+    Snapshot(SnapshotValue),
+}
+
+/// The facts about a value from a snapshot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SnapshotValue {
+    pub has_lease: bool,
+    /// The object must not return even to the cluster that had it.
+    pub is_transient: bool,
+    /// The snapshot is of another cluster, which may still use its disks and machines.
+    pub is_of_running_cluster: bool,
+    /// The value has the encryption that the live cluster's configuration prescribes, instead of its own.
+    pub is_encrypted_again: bool,
+    pub adjustment: Option<Adjustment>,
+}
+
+/// The state of a key at the moment of `--until`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum AtUntil {
+    /// The key has not changed since.
+    #[default]
+    AsNow,
+    /// The key has not changed, unless the primary has written it after this revision.
+    UnknownAfter(PrimaryRevision),
+    AbsentOrUnknown,
+    Value(Bytes),
+}
+
+/// The operator's choices, and the link's settings.
+#[derive(Clone, Copy)]
+pub struct Options<'a> {
+    pub scope: &'a Scope,
+    pub keyring: &'a Keyring,
+    pub selection: &'a Selection,
+    pub revert_edits: bool,
+    /// The standby's values of these kinds may be older than the earlier moment.
+    pub paused: &'a Paused,
+    pub now_ms: UnixMs,
+}
+
+/// The planned action or the result for a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum State {
+    ToRestore,
+    ToRevert,
+    Restored,
+    Reverted,
+    /// The object was edited, and `--revert-edits` is not set.
+    Edited,
+    /// The saved value is no lost write, and nothing is selected.
+    NotLost,
+    /// The Job has ended, and its TTL has passed.
+    Expired,
+    /// A snapshot's object is transient, or is maintained by the cluster itself.
+    #[serde(rename = "cluster-local")]
+    Transient,
+    /// A snapshot's key has a lease, so it would never expire.
+    Leased,
+    /// A snapshot's object is an old revision or run of a workload that still exists.
+    Pruned,
+    /// The operator has declined this object's section.
+    Declined,
+    /// The object was already being deleted at the earlier moment.
+    WasTerminating,
+    EarlierValueUnknown,
+    /// Reverting the edit would destroy a load balancer, or release a volume.
+    Destructive,
+    /// The primary has another object of this name.
+    Recreated,
+    Terminating,
+    OwnerGone,
+    ContainerGone,
+    ClaimGone,
+    AddressInUse,
+    PausedKind,
+    ChangedAfterPlan,
+    /// The key was restored, and then deleted again.
+    Vanished,
+    /// The key has changed again after `--until`.
+    ChangedLater,
+    OutOfScope,
+    /// A snapshot's object must stay in the cluster that had it.
+    ClusterLocal,
+    /// A snapshot's object is in an excluded namespace that the selection does not name.
+    ExcludedNamespace,
+    /// A snapshot's value is no valid object.
+    Undecodable,
+    /// The object stands for a disk, a machine or a load balancer of another cluster.
+    OtherCluster,
+    #[serde(untagged)]
+    Unsafe(Hazard),
+}
+
+/// A group of objects that needs its own confirmation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Section {
+    /// Credentials and bindings, which may have been revoked on purpose.
+    Credentials,
+    /// Jobs that had not finished, and CronJobs that have run since.
+    Jobs,
+    /// Saved values that are not known to be lost writes.
+    OtherValues,
+    /// A snapshot's objects in a version that the API servers may be unable to decode.
+    UnprovedVersions,
+}
+
+#[derive(Clone, Debug)]
+pub struct Item {
+    /// The earlier value.
+    pub earlier: KeyValue,
+    pub current: Option<KeyValue>,
+    pub state: State,
+    /// The confirmations that the key needs.
+    pub sections: Vec<Section>,
+    /// The key of the object that explains the state.
+    pub because_of: Option<Bytes>,
+    pub(super) header: Option<Header>,
+    pub(super) memberships: Vec<Group>,
+    pub(super) is_uncertain: bool,
+    /// The object is a claim whose volume the primary no longer has.
+    pub(super) lacks_volume: bool,
+    /// Deleting the present object would destroy its contents, or a real resource.
+    pub(super) is_irreplaceable: bool,
+    /// The earlier value brings back a deleted object or an uninstalled release.
+    pub(super) revives: bool,
+    pub(super) snapshot: Option<SnapshotValue>,
+}
+
+impl Item {
+    /// Returns `None` if there is nothing to restore.
+    pub(super) fn new(options: Options<'_>, candidate: Candidate) -> Option<Item> {
+        let Options { scope, keyring, .. } = options;
+        let key = &candidate.key;
+        let earlier = object::key_value(key, &candidate.earlier.clone().unwrap_or_default());
+        let snapshot = if let Origin::Snapshot(value) = candidate.origin { Some(value) } else { None };
+        if snapshot.is_none() && content::is_filtered(scope, &Kinds::for_copies(), keyring, &earlier) {
+            return None;
+        }
+        let header = object::header(scope, keyring, key, &earlier.value);
+        let current = candidate.current.as_ref();
+        let now = current.and_then(|kv| object::header(scope, keyring, key, &kv.value));
+        let last = current.cloned().or(candidate.last.as_ref().map(|value| object::key_value(key, value)));
+        let values = Values { options, candidate: &candidate, earlier: &earlier, header: &header, now: &now };
+        let mut memberships = relations::memberships(scope, keyring, &earlier, header.as_ref());
+        // The policy at the time of the deletion decides whether the disk still exists.
+        if let Some(last) = last.as_ref().filter(|_| object::directory(scope, key) == object::VOLUMES) {
+            memberships = relations::memberships(scope, keyring, last, header.as_ref());
+        }
+        if candidate.origin == Origin::LostWrite && object::directory(scope, key) == object::VOLUMES {
+            memberships.push(Group::Volume(key.clone()));
+        }
+        Some(Item {
+            state: values.state_by_origin()?,
+            sections: values.sections(last.as_ref()),
+            revives: current.is_none() || values.is_uninstalled_now(),
+            is_irreplaceable: current.is_some_and(|kv| {
+                object::is_container(scope, key)
+                    || real::is_real(scope, keyring, key, &kv.value)
+                    || hazard::deletes_claims(scope, keyring, kv, &earlier)
+            }),
+            is_uncertain: candidate.is_uncertain,
+            current: candidate.current,
+            earlier,
+            because_of: None,
+            header,
+            memberships,
+            lacks_volume: false,
+            snapshot,
+        })
+    }
+
+    pub fn is_planned(&self) -> bool {
+        matches!(self.state, State::ToRestore | State::ToRevert)
+    }
+
+    pub(super) fn adjustment(&self) -> Option<Adjustment> {
+        self.snapshot?.adjustment
+    }
+
+    /// Whether the garbage collector could delete the object again.
+    pub fn has_owners(&self) -> bool {
+        object::owner_uids(self.header.as_ref()).next().is_some()
+    }
+
+    /// The state of a restored item, given the primary's value a little later. A finalizer keeps a deleted object's key.
+    pub fn state_if_found(&self, scope: &Scope, keyring: &Keyring, found: &KeyValue) -> State {
+        match object::header(scope, keyring, &found.key, &found.value).zip(self.header.as_ref()) {
+            Some((now, earlier)) if now.uid != earlier.uid => State::Recreated,
+            Some((now, _)) if now.deleting => State::Vanished,
+            _ => State::Restored,
+        }
+    }
+
+    /// The state after the earlier value was written.
+    pub fn written_state(&self) -> State {
+        if self.current.is_none() { State::Restored } else { State::Reverted }
+    }
+}
+
+/// A candidate with its decoded values.
+#[derive(Clone, Copy)]
+struct Values<'a> {
+    options: Options<'a>,
+    candidate: &'a Candidate,
+    earlier: &'a KeyValue,
+    header: &'a Option<Header>,
+    /// The header of the primary's present value.
+    now: &'a Option<Header>,
+}
+
+impl Values<'_> {
+    /// Adds the rules for a snapshot, whose values no link has filtered.
+    fn state_by_origin(self) -> Option<State> {
+        let Values { options: Options { scope, keyring, revert_edits, .. }, candidate, earlier, .. } = self;
+        let state = self.state()?;
+        let Origin::Snapshot(value) = candidate.origin else { return Some(state) };
+        let SnapshotValue { has_lease, is_transient, is_of_running_cluster, .. } = value;
+        let current = candidate.current.as_ref();
+        let if_wanted = |omitted| (current.is_none() || revert_edits).then_some(omitted);
+        match state {
+            _ if has_lease || current.is_some_and(|kv| kv.lease != 0) => if_wanted(State::Leased),
+            // Only the selection of its namespace is missing.
+            State::OutOfScope if matches!(scope.decide(&earlier.key), Decision::Out(Reason::ExcludedNamespace(_))) => {
+                if_wanted(State::ExcludedNamespace)
+            }
+            _ if is_transient => if_wanted(State::Transient),
+            State::OutOfScope => if_wanted(State::ClusterLocal),
+            _ if content::is_filtered(scope, &Kinds::default(), keyring, earlier) => if_wanted(State::ClusterLocal),
+            State::ToRestore | State::ToRevert if is_undecodable(scope, keyring, earlier) => Some(State::Undecodable),
+            State::ToRestore | State::ToRevert
+                if is_of_running_cluster && real::is_real(scope, keyring, &earlier.key, &earlier.value) =>
+            {
+                Some(State::OtherCluster)
+            }
+            state => Some(state),
+        }
+    }
+
+    fn state(self) -> Option<State> {
+        let Values { options: Options { scope, selection, revert_edits, paused, .. }, candidate, earlier, .. } = self;
+        let key = &earlier.key;
+        let is_known = candidate.earlier.is_some();
+        let was_terminating = self.header.as_ref().is_some_and(|header| {
+            header.deleting
+                || (relations::is_release_record(scope, key) && header.label("status") == Some("uninstalling"))
+        });
+        let state = match &candidate.current {
+            current if !is_known && (current.is_none() || revert_edits) => State::EarlierValueUnknown,
+            _ if !is_known => State::Edited,
+            Some(current) if current.value == earlier.value => return None,
+            _ if !scope.in_scope(key) => State::OutOfScope,
+            _ if was_terminating => State::WasTerminating,
+            _ if self.header.as_ref().is_some_and(|header| paused.covers(scope, key, header)) => State::PausedKind,
+            Some(current) => self.state_of_existing(current)?,
+            None if self.has_changed_later() => State::ChangedLater,
+            None if self.is_expired_job() => State::Expired,
+            None => State::ToRestore,
+        };
+        Some(if candidate.origin == Origin::OtherValue && selection.is_empty() { State::NotLost } else { state })
+    }
+
+    /// The state of a key that the primary still has. Returns `None` if only controllers' fields differ.
+    fn state_of_existing(self, current: &KeyValue) -> Option<State> {
+        let Values { options: Options { scope, keyring, revert_edits, .. }, earlier, header, now, .. } = self;
+        Some(match Drift::between(scope, keyring, &current.key, &earlier.value, &current.value) {
+            _ if now.as_ref().is_some_and(|now| now.deleting) => State::Terminating,
+            // `Drift` ignores the reference to one of several owners, which the garbage collector removes with that owner.
+            Drift::Status if object::have_same_owners(header.as_ref(), now.as_ref()) => return None,
+            Drift::OtherObject => State::Recreated,
+            _ if self.candidate.at_until == AtUntil::AbsentOrUnknown => State::ChangedLater,
+            _ if !revert_edits && !self.is_uninstalled_now() => State::Edited,
+            _ if self.has_changed_later() => State::ChangedLater,
+            _ if real::destroys(scope, keyring, current, Some(&earlier.value)) => State::Destructive,
+            _ if self.is_expired_job() => State::Unsafe(Hazard::JobProgressed),
+            _ => hazard::of_revert(scope, keyring, current, earlier).map_or(State::ToRevert, State::Unsafe),
+        })
+    }
+
+    /// Whether the key has changed again after `--until`. A new status and the end of a deletion do not count.
+    fn has_changed_later(self) -> bool {
+        let Options { scope, keyring, .. } = self.options;
+        let Candidate { key, current, at_until, .. } = self.candidate;
+        let then = match at_until {
+            AtUntil::AsNow => return false,
+            AtUntil::UnknownAfter(known) => {
+                return current.as_ref().is_some_and(|kv| PrimaryRevision(kv.mod_revision) > *known);
+            }
+            AtUntil::AbsentOrUnknown => return true,
+            AtUntil::Value(then) => then,
+        };
+        match current {
+            Some(current) => Drift::between(scope, keyring, key, then, &current.value) != Drift::Status,
+            None => object::header(scope, keyring, key, then)
+                .is_none_or(|then| !then.deleting && !relations::is_uninstalled(scope, key, &then)),
+        }
+    }
+
+    /// Whether the key is the record that `helm uninstall --keep-history` leaves.
+    fn is_uninstalled_now(self) -> bool {
+        self.now.as_ref().is_some_and(|now| relations::is_uninstalled(self.options.scope, &self.earlier.key, now))
+    }
+
+    fn is_expired_job(self) -> bool {
+        let Options { scope, keyring, now_ms, .. } = self.options;
+        object::directory(scope, &self.earlier.key) == b"jobs"
+            && hazard::expiry_of_job(keyring, self.earlier).is_some_and(|expiry| expiry <= now_ms.seconds())
+    }
+
+    /// `last` is the newest known value of the key.
+    fn sections(self, last: Option<&KeyValue>) -> Vec<Section> {
+        let Values { options: Options { scope, keyring, .. }, earlier, .. } = self;
+        let directory = object::directory(scope, &earlier.key);
+        let runs_again = match directory {
+            b"jobs" => !keyring.decrypt(&earlier.key, &earlier.value).is_ok_and(|plain| job::has_ended(&plain)),
+            b"cronjobs" => match last {
+                Some(last) => hazard::repeats_run(keyring, earlier, last),
+                // A snapshot does not show the runs that came after it.
+                None => matches!(self.candidate.origin, Origin::Snapshot(_)),
+            },
+            _ => false,
+        };
+        let grants_access =
+            scope.profiles().grants_access(directory) && !relations::is_release_record(scope, &earlier.key);
+        let sections = [
+            grants_access.then_some(Section::Credentials),
+            runs_again.then_some(Section::Jobs),
+            (self.candidate.origin == Origin::OtherValue).then_some(Section::OtherValues),
+        ];
+        sections.into_iter().flatten().collect()
+    }
+}

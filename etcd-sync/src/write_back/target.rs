@@ -1,0 +1,98 @@
+//! Reads the objects of a serving primary on which a plan depends.
+
+use std::collections::{BTreeSet, HashMap};
+
+use bytes::Bytes;
+use common_etcd::{Error, Etcd};
+use common_kms::Encryption;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
+use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::waiting::volume_of;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::content::{CRDS, header};
+use etcd_sync_model::recovery::object::key_value;
+use futures_util::TryStreamExt;
+
+use super::plan::{Candidate, Plan, PrimaryFacts};
+
+const VALUES_PAGE: i64 = 32;
+
+/// The number of values of each resource whose encryption keys are looked at.
+const SAMPLE_VALUES: usize = 500;
+
+/// A cluster that serves users, with the link's settings.
+#[derive(Clone, Copy)]
+pub struct Primary<'a> {
+    pub etcd: &'a Etcd,
+    pub scope: &'a Scope,
+    pub encryption: &'a Encryption,
+}
+
+impl Primary<'_> {
+    /// Adds the present value to each candidate, and unwraps the data keys of both values.
+    pub async fn add_current(self, candidates: &mut [Candidate]) -> Result<(), Error> {
+        let mut present = self.etcd.get_many(Vec::from_iter(candidates.iter().map(|one| one.key.clone())), 0);
+        for Candidate { key, earlier, last, current, .. } in candidates {
+            *current = present.try_next().await?.flatten();
+            let values = earlier.iter().chain(&*last).map(|value| key_value(key, value));
+            self.encryption.unwrap_keys(&Vec::from_iter(values.chain(current.clone()))).await;
+        }
+        Ok(())
+    }
+
+    /// Checks a plan, and returns the facts that it used. `before` has those of an earlier check of the same plan.
+    pub async fn check(self, plan: &mut Plan, before: PrimaryFacts) -> Result<PrimaryFacts, Error> {
+        let Primary { etcd, scope, encryption } = self;
+        let keyring = &encryption.keyring;
+        // The samples of a declined resource can still prove an encryption key.
+        let seen_before = before.objects.into_keys().collect();
+        let mut facts = PrimaryFacts { seen_before, samples: before.samples, ..PrimaryFacts::default() };
+        if plan.planned().any(|item| item.has_owners()) {
+            for range in scope.ranges_below(CRDS) {
+                let learn =
+                    |kv: KeyValue| keyring.decrypt(&kv.key, &kv.value).iter().for_each(|crd| facts.kinds.learn(crd));
+                read_values(etcd, encryption, range, usize::MAX, learn).await?;
+            }
+        }
+        facts.objects = self.read_keys(plan.needed_keys(scope, keyring, &facts.kinds)).await?;
+        for range in plan.claims_of_terminating_namespaces(scope, keyring, &facts) {
+            let volume = |claim: KeyValue| volume_of(scope, &claim.key, &header(keyring, &claim)?);
+            read_values(etcd, encryption, range, usize::MAX, |claim| facts.released_volumes.extend(volume(claim)))
+                .await?;
+        }
+        facts.objects.extend(self.read_keys(facts.released_volumes.iter().cloned().collect()).await?);
+        for (range, is_whole) in plan.needed_ranges(scope) {
+            let limit = if is_whole { usize::MAX } else { SAMPLE_VALUES };
+            read_values(etcd, encryption, range, limit, |kv| facts.samples.push(kv)).await?;
+        }
+        plan.check(scope, keyring, &facts);
+        Ok(facts)
+    }
+
+    async fn read_keys(self, keys: BTreeSet<Bytes>) -> Result<HashMap<Bytes, KeyValue>, Error> {
+        let found: Vec<Option<KeyValue>> = self.etcd.get_many(keys, 0).try_collect().await?;
+        let found: Vec<KeyValue> = found.into_iter().flatten().collect();
+        self.encryption.unwrap_keys(&found).await;
+        Ok(found.into_iter().map(|kv| (kv.key.clone(), kv)).collect())
+    }
+}
+
+/// Passes on the values of a range with their data keys unwrapped, until a page reaches `limit`.
+pub async fn read_values(
+    etcd: &Etcd,
+    encryption: &Encryption,
+    range: KeyRange,
+    limit: usize,
+    mut each: impl FnMut(KeyValue),
+) -> Result<(), Error> {
+    let mut pages = etcd.pages(ReadRange { range, limit: VALUES_PAGE, keys_only: false, revision: 0 });
+    let mut read = 0;
+    while read < limit
+        && let Some(page) = pages.next().await?
+    {
+        encryption.unwrap_keys(&page.kvs).await;
+        read += page.kvs.len();
+        page.kvs.into_iter().for_each(&mut each);
+    }
+    Ok(())
+}
