@@ -11,7 +11,7 @@ use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::site_names::SiteNames;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_model::compare::check::{Report, ResourceCount, SourceRole, WithSourceRole};
+use etcd_sync_model::compare::check::{CheckReport, ResourceCount, SourceRole, WithSourceRole};
 use etcd_sync_model::situation::{self, WithSituation};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::compat::output::CheckFields;
@@ -208,12 +208,12 @@ impl StatusBoard {
     /// Renders a report as JSON, with its end time and the time at which each difference was first seen.
     pub fn report_json(
         &self,
-        report: &Report,
+        report: &CheckReport,
         scope: &etcd_sync_core::scope::Scope,
         limit: usize,
         ended_ms: UnixMs,
         source_role: Option<&SourceRole>,
-        situation: Option<&situation::Report>,
+        situation: Option<&situation::AdviceReport>,
     ) -> serde_json::Result<Vec<u8>> {
         let mut document = Vec::new();
         // Lock for each difference separately, so that other requests are not blocked.

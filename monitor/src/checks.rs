@@ -10,7 +10,7 @@ use common_runtime::logging::DETAIL;
 use common_runtime::retry::Backoff;
 use common_text::UnixMs;
 use etcd_sync_config::reads::pace::{ReadLimiter, ReadThrottle};
-use etcd_sync_model::compare::check::Report;
+use etcd_sync_model::compare::check::CheckReport;
 use etcd_sync_pair::compare::exact::{Baseline, CompareOptions};
 use etcd_sync_pair::compare::page_boundaries::PageBoundaries;
 use etcd_sync_pair::pair::Pair;
@@ -64,7 +64,7 @@ pub struct CompletedCheck {
     pub id: u64,
     pub ended_ms: UnixMs,
     /// The report, or the error message.
-    pub report: Result<Arc<Report>, String>,
+    pub report: Result<Arc<CheckReport>, String>,
 }
 
 /// A handle for requesting comparisons. Cheap to clone.
@@ -268,8 +268,8 @@ impl Worker {
     /// Resets the incremental comparison's baseline, so that it cannot contradict this result.
     async fn reset_incremental_baseline(
         &self,
-        compared: Result<(Report, Option<Baseline>), String>,
-    ) -> Result<Report, String> {
+        compared: Result<(CheckReport, Option<Baseline>), String>,
+    ) -> Result<CheckReport, String> {
         let (report, base) = compared.map_or_else(|error| (Err(error), None), |(report, base)| (Ok(report), base));
         let differing = self.incremental.mismatched();
         if self.mode == CheckMode::Keys || report.iter().flat_map(mismatched).any(|key| !differing.contains(&key)) {
@@ -284,7 +284,7 @@ impl Worker {
         started_ms: UnixMs,
         deep: bool,
         boundaries: &mut PageBoundaries,
-    ) -> Result<(Report, Option<Baseline>), String> {
+    ) -> Result<(CheckReport, Option<Baseline>), String> {
         // Reload the encryption configuration, because a key may have been added.
         let encryption = self.config.shared.encryption().map_err(|error| error.to_string())?;
         let progress = (AtomicU64::new(0), AtomicU64::new(0));
@@ -332,7 +332,7 @@ impl Worker {
 }
 
 /// Logs a result if it differs from the worker's previous one.
-fn log(before: &mut Option<(Consistency, u64, u64, u64)>, result: &CheckResult, report: Option<&Report>) {
+fn log(before: &mut Option<(Consistency, u64, u64, u64)>, result: &CheckResult, report: Option<&CheckReport>) {
     let mismatched = result.mismatched.unwrap_or(0);
     let now = (result.verdict, result.missed, result.surplus, mismatched);
     if before.replace(now) == Some(now) {
@@ -346,7 +346,7 @@ fn log(before: &mut Option<(Consistency, u64, u64, u64)>, result: &CheckResult, 
         (None, Consistency::Consistent) => info!(deep, keys = result.keys_compared, "check: consistent"),
         (None, _) => warn!(deep, missed, surplus, mismatched, "check: the two clusters differ"),
     }
-    for finding in report.into_iter().flat_map(Report::differences).take(LOGGED_MAX) {
+    for finding in report.into_iter().flat_map(CheckReport::differences).take(LOGGED_MAX) {
         info!(target: DETAIL, difference = finding.difference.name(), key = %finding.key, "differs");
     }
 }

@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::from_printable;
-use etcd_sync_model::compare::check::Report;
+use etcd_sync_model::compare::check::CheckReport;
 use etcd_sync_pair::compare::exact::Baseline;
 use etcd_sync_pair::compare::follow::Follower;
 use etcd_sync_pair::pair::Pair;
@@ -29,7 +29,7 @@ pub struct IncrementalChecker {
 
 enum Request {
     Begin(Option<Box<Baseline>>),
-    Report(oneshot::Sender<Report>),
+    Report(oneshot::Sender<CheckReport>),
 }
 
 struct Task {
@@ -60,7 +60,7 @@ impl IncrementalChecker {
     }
 
     /// The current result; `None` if a full comparison is needed.
-    pub async fn report(&self) -> Option<Report> {
+    pub async fn report(&self) -> Option<CheckReport> {
         let (sender, report) = oneshot::channel();
         self.requests.send(Request::Report(sender)).await.ok()?;
         report.await.ok()
@@ -110,6 +110,6 @@ impl Task {
 }
 
 /// The keys whose values differ.
-pub fn mismatched(report: &Report) -> impl Iterator<Item = Bytes> {
+pub fn mismatched(report: &CheckReport) -> impl Iterator<Item = Bytes> {
     report.mismatched.first.iter().filter_map(|finding| from_printable(&finding.key))
 }

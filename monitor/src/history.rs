@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use common_text::UnixMs;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_model::compare::check::{CappedList, Finding, Replication, Report};
+use etcd_sync_model::compare::check::{CappedList, CheckReport, Finding, Replication};
 use etcd_sync_model::verdict::CheckRecord as StoredResult;
 
 use crate::view::{CheckResult, Consistency};
@@ -21,11 +21,11 @@ pub struct History {
     next_id: u64,
     first_seen: FirstSeen,
     /// The newest report, deep or not, and its result's number.
-    latest: Option<(u64, Arc<Report>)>,
+    latest: Option<(u64, Arc<CheckReport>)>,
     latest_began: Option<Instant>,
     latest_ended_ms: UnixMs,
     /// The newest deep report.
-    latest_deep: Option<(u64, Arc<Report>)>,
+    latest_deep: Option<(u64, Arc<CheckReport>)>,
     latest_deep_ended_ms: UnixMs,
     latest_deep_ended: Option<Instant>,
     /// The newest deep comparison found values that differ. Its result says so even after they are equal again.
@@ -51,7 +51,7 @@ pub struct FinishedComparison {
     pub took_ms: u64,
     pub deep: bool,
     /// The report, or the error message.
-    pub report: Result<Arc<Report>, String>,
+    pub report: Result<Arc<CheckReport>, String>,
 }
 
 impl History {
@@ -90,7 +90,7 @@ impl History {
     }
 
     /// Removes the values that are equal again from the deep report. A later comparison of keys reads those that differed.
-    fn forget_equal_values(&mut self, later: &Report) {
+    fn forget_equal_values(&mut self, later: &CheckReport) {
         let Some((_, deep)) = self.latest_deep.as_mut().filter(|(_, deep)| deep.mismatched.count > 0) else { return };
         let is_listed_whole = |list: &CappedList| list.first.len() as u64 == list.count;
         if later.unproved > 0 || !is_listed_whole(&later.mismatched) || !is_listed_whole(&deep.mismatched) {
@@ -133,17 +133,17 @@ impl History {
     }
 
     /// The newest report, with its result's number.
-    pub fn latest(&self) -> Option<&(u64, Arc<Report>)> {
+    pub fn latest(&self) -> Option<&(u64, Arc<CheckReport>)> {
         self.latest.as_ref()
     }
 
     /// The newest deep report.
-    pub fn latest_deep(&self) -> Option<&(u64, Arc<Report>)> {
+    pub fn latest_deep(&self) -> Option<&(u64, Arc<CheckReport>)> {
         self.latest_deep.as_ref()
     }
 
     /// The ID, end time and report of the newest (or newest deep) comparison, unless it was invalidated.
-    pub fn last(&self, deep: bool) -> Option<(u64, UnixMs, Arc<Report>)> {
+    pub fn last(&self, deep: bool) -> Option<(u64, UnixMs, Arc<CheckReport>)> {
         let (latest, ended_ms) =
             if deep { (self.latest_deep(), self.latest_deep_ended_ms) } else { (self.latest(), self.latest_ended_ms) };
         let latest = latest.filter(|(_, report)| report.at.standby_revision >= self.valid_from);
@@ -199,8 +199,8 @@ impl History {
 /// See [`History::differences`].
 #[derive(Clone)]
 pub struct CurrentDifferences {
-    latest: Option<Arc<Report>>,
-    deep: Option<Arc<Report>>,
+    latest: Option<Arc<CheckReport>>,
+    deep: Option<Arc<CheckReport>>,
 }
 
 impl CurrentDifferences {
@@ -220,12 +220,12 @@ impl CurrentDifferences {
 
 impl FirstSeen {
     /// Updates the missed and surplus keys, and returns how many were resolved.
-    fn update_key_differences(&mut self, report: &Report, now_ms: UnixMs) -> u64 {
+    fn update_key_differences(&mut self, report: &CheckReport, now_ms: UnixMs) -> u64 {
         update_first_seen(&self.hasher, &mut self.by_hash, [&report.missed, &report.surplus], now_ms)
     }
 
     /// Updates the value and status differences, and returns how many were resolved.
-    fn update_value_differences(&mut self, report: &Report, now_ms: UnixMs) -> u64 {
+    fn update_value_differences(&mut self, report: &CheckReport, now_ms: UnixMs) -> u64 {
         update_first_seen(&self.hasher, &mut self.deep_by_hash, [&report.mismatched, &report.status], now_ms)
     }
 }
@@ -262,7 +262,7 @@ mod tests {
 
     use super::*;
 
-    fn report(deep: bool, found: &[(&'static str, Difference)]) -> Arc<Report> {
+    fn report(deep: bool, found: &[(&'static str, Difference)]) -> Arc<CheckReport> {
         let scope = Scope::new(&ScopeConfig::default()).unwrap();
         let mut comparison = Comparison::new(deep);
         for (key, difference) in found {
@@ -292,7 +292,7 @@ mod tests {
         history.add(ended(now_ms, deep, Ok(report(deep, found)))).clone()
     }
 
-    fn ended(now_ms: u64, deep: bool, report: Result<Arc<Report>, String>) -> FinishedComparison {
+    fn ended(now_ms: u64, deep: bool, report: Result<Arc<CheckReport>, String>) -> FinishedComparison {
         let began = *CLOCK + Duration::from_millis(now_ms);
         FinishedComparison { began, started_ms: UnixMs(now_ms), took_ms: 1, deep, report }
     }

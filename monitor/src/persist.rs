@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::pause_reason::PauseReason;
-use etcd_sync_model::compare::check::Report;
+use etcd_sync_model::compare::check::CheckReport;
 use etcd_sync_model::verdict::CheckRecord;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::snapshot::read_snapshot;
@@ -28,7 +28,7 @@ impl ResultWriter {
     }
 
     /// Stores the result of a key comparison if it has changed or the stored one is getting old.
-    pub async fn store(&self, pair: &Pair, report: &Report, ended_ms: UnixMs) {
+    pub async fn store(&self, pair: &Pair, report: &CheckReport, ended_ms: UnixMs) {
         let stored = store(pair, report, ended_ms).await;
         if let Err(error) = &stored
             && !self.failed.swap(true, Ordering::Relaxed)
@@ -48,7 +48,7 @@ impl ResultWriter {
 }
 
 /// Stores the result if it is due and the standby has room, and returns whether a write was sent.
-async fn store(pair: &Pair, report: &Report, ended_ms: UnixMs) -> Result<bool> {
+async fn store(pair: &Pair, report: &CheckReport, ended_ms: UnixMs) -> Result<bool> {
     let record = read_snapshot(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let Some((checkpoint, at)) = record.checkpoint.entry().zip(record.checkpoint.get()?) else { return Ok(false) };
     let Some(role) = &record.role_entry else { return Ok(false) };

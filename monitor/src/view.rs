@@ -5,7 +5,7 @@ use std::sync::Arc;
 use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_model::compare::check::{Basis, Report, ResourceCount, SourceRole};
+use etcd_sync_model::compare::check::{Basis, CheckReport, ResourceCount, SourceRole};
 use etcd_sync_model::situation;
 use etcd_sync_pair::compat::output::StandbyFields;
 use etcd_sync_undo_log::Reach;
@@ -52,7 +52,7 @@ pub struct Observed {
     /// The possible loss of a failover. `None` unless the standby is streaming and the primary is unreachable.
     pub loss: Option<PossibleLoss>,
     /// The situation of the pair and the next steps. `None` while it replicates, unless the result cannot be stored.
-    pub situation: Option<situation::Report>,
+    pub situation: Option<situation::AdviceReport>,
     /// The name of the situation, also while the pair replicates. `None` if it could not be read in time.
     pub state: Option<&'static str>,
     /// Whether the pair is protected. `None` if its state is not known.
@@ -198,11 +198,17 @@ pub struct CheckResult {
 
 impl CheckResult {
     /// Summarizes a comparison's report or error.
-    pub fn new(id: u64, started_ms: UnixMs, took_ms: u64, deep: bool, found: &Result<Arc<Report>, String>) -> Self {
+    pub fn new(
+        id: u64,
+        started_ms: UnixMs,
+        took_ms: u64,
+        deep: bool,
+        found: &Result<Arc<CheckReport>, String>,
+    ) -> Self {
         let report = found.as_ref().ok();
         let error = found.as_ref().err().cloned();
-        let count = |count: fn(&Report) -> u64| report.map_or(0, |report| count(report));
-        let of_values = |count: fn(&Report) -> u64| report.filter(|_| deep).map(|report| count(report));
+        let count = |count: fn(&CheckReport) -> u64| report.map_or(0, |report| count(report));
+        let of_values = |count: fn(&CheckReport) -> u64| report.filter(|_| deep).map(|report| count(report));
         CheckResult {
             id,
             started_ms,

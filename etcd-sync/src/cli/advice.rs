@@ -1,6 +1,6 @@
 //! Finds the advised next step after a refusal or an error.
 
-use etcd_sync_model::situation::{Obstacle, Report, advise};
+use etcd_sync_model::situation::{AdviceReport, Obstacle, advise};
 use etcd_sync_pair::situation::Observer;
 
 use crate::commands::discard::plan::DiscardRefusal;
@@ -18,7 +18,7 @@ pub fn obstacle(refused: &Refused) -> Obstacle {
 }
 
 /// Observes the pair after `command` has refused. Returns advice if the state of the pair is the reason.
-pub async fn for_refusal(mut observer: Observer, command: &str, obstacle: Obstacle) -> Option<Report> {
+pub async fn for_refusal(mut observer: Observer, command: &str, obstacle: Obstacle) -> Option<AdviceReport> {
     if obstacle == Obstacle::Unconfirmed {
         return None;
     }
@@ -27,7 +27,7 @@ pub async fn for_refusal(mut observer: Observer, command: &str, obstacle: Obstac
 }
 
 /// Observes the pair after a command that only reads has failed. Returns advice unless the pair is replicating.
-pub async fn for_error(mut observer: Observer) -> Option<Report> {
+pub async fn for_error(mut observer: Observer) -> Option<AdviceReport> {
     let advice = observer.report().await;
     (!advice.situation.is_replicating()).then_some(advice)
 }

@@ -13,10 +13,10 @@ use super::advice;
 use super::direction::apply_follow_roles;
 use super::invocation::{CommandConfig, Invocation};
 use crate::commands;
-use crate::output::{Ending, Outcome, Reporter};
+use crate::output::{CommandOutcome, Ending, Reporter};
 
 /// Runs the command, and reports its ending with the advised next step.
-pub async fn dispatch(mut invocation: Invocation, reporter: Reporter) -> Result<Outcome> {
+pub async fn dispatch(mut invocation: Invocation, reporter: Reporter) -> Result<CommandOutcome> {
     if let Some(note) = invocation.command.first_interrupt_note() {
         interrupt::set_note(note);
         interrupt::print_note_on_signal().context("cannot listen for signals")?;
@@ -47,7 +47,7 @@ pub async fn dispatch(mut invocation: Invocation, reporter: Reporter) -> Result<
 type Running = Pin<Box<dyn Future<Output = Result<Ending>>>>;
 
 /// Boxes a command that has no report.
-fn without_report(command: impl Future<Output = Result<Outcome>> + 'static) -> Running {
+fn without_report(command: impl Future<Output = Result<CommandOutcome>> + 'static) -> Running {
     Box::pin(command.map_ok(Ending::from))
 }
 

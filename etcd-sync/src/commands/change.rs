@@ -3,14 +3,14 @@
 use anyhow::{Error, Result};
 
 use crate::flags::confirm::ConfirmArgs;
-use crate::output::{Ending, OnRefusal, Outcome, Question, Report, show};
+use crate::output::{CommandOutcome, CommandReport, Ending, OnRefusal, Question, show};
 
 /// The parts of one command. [`run`] calls them in order, and handles `--dry-run`, `--yes` and the report.
 pub trait Change {
     /// The state of the clusters on which the command decides.
     type Facts;
     /// The plan. The execution adds its results, so that it reports how far the command has come.
-    type Plan: Report + 'static;
+    type Plan: CommandReport + 'static;
 
     /// The state in which a refusal after the plan leaves the clusters, such as `nothing was deleted`.
     const ON_REFUSAL: Option<&'static str> = None;
@@ -27,11 +27,11 @@ pub trait Change {
     /// operator has seen, even in a dry run, and add the operator's answers to the facts.
     async fn question(&self, facts: &mut Self::Facts, plan: &Self::Plan) -> Result<Option<Question>>;
 
-    async fn execute(&self, facts: Self::Facts, plan: &mut Self::Plan) -> Result<Outcome>;
+    async fn execute(&self, facts: Self::Facts, plan: &mut Self::Plan) -> Result<CommandOutcome>;
 
     /// The outcome of a dry run, or of a plan with nothing to do.
-    fn outcome_of_plan(&self, _plan: &Self::Plan) -> Result<Outcome> {
-        Ok(Outcome::Success)
+    fn outcome_of_plan(&self, _plan: &Self::Plan) -> Result<CommandOutcome> {
+        Ok(CommandOutcome::Success)
     }
 
     /// The ending of a command that stops before it has a plan.

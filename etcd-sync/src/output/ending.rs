@@ -11,7 +11,7 @@ use super::Refused;
 
 /// How a command ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum CommandOutcome {
     Success,
     /// The command found differences, or did not finish its work.
     Differences,
@@ -23,26 +23,26 @@ pub enum Outcome {
     ActionRequired,
 }
 
-impl Outcome {
+impl CommandOutcome {
     /// [`Self::Success`] if the condition holds, and otherwise [`Self::Differences`].
-    pub fn success_if(condition: bool) -> Outcome {
-        if condition { Outcome::Success } else { Outcome::Differences }
+    pub fn success_if(condition: bool) -> CommandOutcome {
+        if condition { CommandOutcome::Success } else { CommandOutcome::Differences }
     }
 }
 
-impl From<Outcome> for ExitCode {
-    fn from(outcome: Outcome) -> ExitCode {
+impl From<CommandOutcome> for ExitCode {
+    fn from(outcome: CommandOutcome) -> ExitCode {
         match outcome {
-            Outcome::Success => ExitCode::SUCCESS,
-            Outcome::Differences | Outcome::Refused => ExitCode::from(1),
-            Outcome::Failed => ExitCode::from(EXIT_FAILURE),
-            Outcome::ActionRequired => ExitCode::from(3),
+            CommandOutcome::Success => ExitCode::SUCCESS,
+            CommandOutcome::Differences | CommandOutcome::Refused => ExitCode::from(1),
+            CommandOutcome::Failed => ExitCode::from(EXIT_FAILURE),
+            CommandOutcome::ActionRequired => ExitCode::from(3),
         }
     }
 }
 
 /// The facts that a command has found or changed, as far as it has come.
-pub trait Report {
+pub trait CommandReport {
     /// The closing text. It omits what the command has already passed to [`super::show`].
     fn text(&self) -> String;
 
@@ -55,7 +55,7 @@ pub trait Report {
     }
 }
 
-/// Converts a report's typed document for [`Report::json`].
+/// Converts a report's typed document for [`CommandReport::json`].
 ///
 /// # Panics
 /// If the document has a map whose keys are not text.
@@ -70,12 +70,12 @@ pub struct SetOnFailure;
 /// A command's report, and its outcome, refusal or error.
 pub struct Ending {
     /// `None` if the command has nothing to report besides its result.
-    pub(super) report: Option<Box<dyn Report>>,
-    pub(super) result: Result<Outcome>,
+    pub(super) report: Option<Box<dyn CommandReport>>,
+    pub(super) result: Result<CommandOutcome>,
 }
 
 impl Ending {
-    pub fn new(report: impl Report + 'static, result: Result<Outcome>) -> Ending {
+    pub fn new(report: impl CommandReport + 'static, result: Result<CommandOutcome>) -> Ending {
         Ending { report: Some(Box::new(report)), result }
     }
 
@@ -90,8 +90,8 @@ impl Ending {
     }
 }
 
-impl From<Outcome> for Ending {
-    fn from(outcome: Outcome) -> Ending {
+impl From<CommandOutcome> for Ending {
+    fn from(outcome: CommandOutcome) -> Ending {
         Ending { report: None, result: Ok(outcome) }
     }
 }

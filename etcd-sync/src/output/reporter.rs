@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Result, anyhow};
 use common_text::style::Palette;
-use etcd_sync_model::situation::Report as Advice;
+use etcd_sync_model::situation::AdviceReport;
 use serde_json::{Value, json};
 
-use super::{Ending, Outcome, Refused, Report};
+use super::{CommandOutcome, CommandReport, Ending, Refused};
 use crate::flags::output::TableOutput;
 
 static INSTALLED: OnceLock<Reporter> = OnceLock::new();
@@ -45,7 +45,11 @@ impl Reporter {
     ///
     /// # Errors
     /// The command's own error, for the program to print on stderr.
-    pub async fn finish(self, ending: Ending, advice: impl Future<Output = Option<Advice>>) -> Result<Outcome> {
+    pub async fn finish(
+        self,
+        ending: Ending,
+        advice: impl Future<Output = Option<AdviceReport>>,
+    ) -> Result<CommandOutcome> {
         let is_refused = ending.refusal().is_some();
         let Ending { report, result } = ending;
         let error = result.as_ref().err();
@@ -54,7 +58,7 @@ impl Reporter {
         if let Some(report) = report.as_ref().filter(|_| !self.is_json()) {
             self.write(&report.text());
         }
-        if HAS_PRINTED_VALUES.load(Ordering::Relaxed) && !matches!(result, Ok(Outcome::Success)) {
+        if HAS_PRINTED_VALUES.load(Ordering::Relaxed) && !matches!(result, Ok(CommandOutcome::Success)) {
             show(VALUES_ON_STDOUT);
         }
         // Print the refusal first, because the advice can take seconds if a cluster is down.
@@ -69,10 +73,10 @@ impl Reporter {
             if let Some(advice) = advice.filter(|_| explains_on_stderr) {
                 write_to_stderr(&format!("\n{}", advice.text()));
             }
-            return Ok(Outcome::Refused);
+            return Ok(CommandOutcome::Refused);
         }
         match (result, advice) {
-            (Err(_), _) if !explains_on_stderr => Ok(Outcome::Failed),
+            (Err(_), _) if !explains_on_stderr => Ok(CommandOutcome::Failed),
             (Err(error), Some(advice)) => Err(anyhow!("{error:#}\n\n{}", advice.text().trim_end())),
             (result, _) => result,
         }
@@ -97,9 +101,13 @@ impl Reporter {
 }
 
 /// Encodes a report, with the reason and the advice if the command refused or failed.
-fn document(report: Option<&dyn Report>, error: Option<&anyhow::Error>, advice: Option<&Advice>) -> String {
-    let Some(error) = error else { return report.map_or_else(|| "{}".to_owned(), Report::encoded_json) };
-    let mut document = report.map(Report::json).filter(Value::is_object).unwrap_or_else(|| json!({}));
+fn document(
+    report: Option<&dyn CommandReport>,
+    error: Option<&anyhow::Error>,
+    advice: Option<&AdviceReport>,
+) -> String {
+    let Some(error) = error else { return report.map_or_else(|| "{}".to_owned(), CommandReport::encoded_json) };
+    let mut document = report.map(CommandReport::json).filter(Value::is_object).unwrap_or_else(|| json!({}));
     match error.downcast_ref::<Refused>() {
         Some(refused) => document["refused"] = json!(refused.to_string()),
         None => document["error"] = json!(format!("{error:#}")),

@@ -9,7 +9,7 @@ use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision, from_printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::revision::PrimaryRevision;
-use etcd_sync_model::compare::check::Report;
+use etcd_sync_model::compare::check::CheckReport;
 use etcd_sync_model::findings::comparison::Compared;
 use etcd_sync_model::journal::account::{Account, Cause, Ledgers, LinkState};
 use etcd_sync_model::verdict::CheckRecord;
@@ -93,7 +93,7 @@ pub fn add_preflight(account: &mut Account, state: &LinkState, preflight: &Readi
 }
 
 /// Updates a switchover's loss report with its final comparison.
-pub async fn add_final_comparison(account: &mut Account, pair: &Pair, link: &str, report: &Report) {
+pub async fn add_final_comparison(account: &mut Account, pair: &Pair, link: &str, report: &CheckReport) {
     // Keep only the entries that just the preflight can supply. Read the rest again, now that the writers have stopped.
     let is_from_preflight = |cause: &Cause| {
         matches!(

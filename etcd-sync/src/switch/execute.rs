@@ -7,7 +7,7 @@ use common_runtime::interrupt;
 use common_runtime::traces::SPANS;
 use common_text::{UnixMs, causes, wrap};
 use etcd_sync_core::link::site_names::SiteNames;
-use etcd_sync_model::journal::{Command, Details, Outcome, PlannedStep, Run, State, Step, loss_report};
+use etcd_sync_model::journal::{Command, Details, PlannedStep, Run, State, Step, StepOutcome, loss_report};
 use etcd_sync_pair::pair::Pair;
 use tracing::{Instrument, info_span, warn};
 
@@ -25,10 +25,10 @@ pub trait Steps {
     async fn check_preconditions(&mut self) -> Result<()>;
 
     /// Returns the outcome of a step that an earlier attempt executed but could not record.
-    async fn recover_outcome(&mut self, step: Step, journal: &mut Journal) -> Result<Option<Outcome>>;
+    async fn recover_outcome(&mut self, step: Step, journal: &mut Journal) -> Result<Option<StepOutcome>>;
 
-    /// Executes a step, idempotently. An error stops the run, like [`Outcome::failed`].
-    async fn execute(&mut self, step: Step, journal: &mut Journal) -> Result<Outcome>;
+    /// Executes a step, idempotently. An error stops the run, like [`StepOutcome::failed`].
+    async fn execute(&mut self, step: Step, journal: &mut Journal) -> Result<StepOutcome>;
 
     /// Stops the background work of the steps. Called once after every attempt, with the run lock taken.
     async fn close(&mut self) -> Result<()> {
@@ -142,7 +142,7 @@ impl Executor<'_> {
         show("\n");
         let earlier_steps = journal.run().steps.len();
         for step in self.command.steps() {
-            if !journal.run().outcome(*step).is_some_and(Outcome::is_finished)
+            if !journal.run().outcome(*step).is_some_and(StepOutcome::is_finished)
                 && let Some(outcome) = steps.recover_outcome(*step, &mut journal).await?
             {
                 journal.start_step(*step).await?;
@@ -156,7 +156,7 @@ impl Executor<'_> {
             let span = info_span!(target: SPANS, "step", otel.name = step.name());
             let outcome = steps.execute(step, &mut journal).instrument(span).await.unwrap_or_else(|failure| {
                 let details = if is_refusal(&failure) { Details::Refused } else { Details::MessageOnly };
-                let outcome = Outcome::failed(details, causes(failure.as_ref()));
+                let outcome = StepOutcome::failed(details, causes(failure.as_ref()));
                 error = Some(failure);
                 outcome
             });
@@ -182,7 +182,7 @@ impl Executor<'_> {
         Ok(AttemptResult { run: journal.run().clone(), error })
     }
 
-    async fn finish_step(&self, journal: &mut Journal, outcome: Outcome) -> Result<()> {
+    async fn finish_step(&self, journal: &mut Journal, outcome: StepOutcome) -> Result<()> {
         let record = journal.finish_step(outcome).await?;
         show(&run_report::progress_text(journal.run(), &record, palette()));
         Ok(())
@@ -240,7 +240,7 @@ pub async fn confirm_and_execute(
         }
     }
     if confirm.dry_run {
-        return Ok(Ending::new(SwitchReport::DryRun(prepared.run), Ok(output::Outcome::Success)));
+        return Ok(Ending::new(SwitchReport::DryRun(prepared.run), Ok(output::CommandOutcome::Success)));
     }
     let effect = prepared.refusal_effect();
     if let Err(refusal) = confirm.ask_question(&question(context, &prepared.run))?.or_refuse().on_refusal(effect) {
@@ -256,9 +256,9 @@ pub async fn confirm_and_execute(
         tokio::join!(finish_waking, expire_if_promoted(context.config, &context.pair.standby));
     }
     let outcome = match run.state {
-        State::Completed if has_urgent_tasks(&run) => output::Outcome::ActionRequired,
-        State::Completed => output::Outcome::Success,
-        State::Open | State::Abandoned | State::Undone => output::Outcome::Differences,
+        State::Completed if has_urgent_tasks(&run) => output::CommandOutcome::ActionRequired,
+        State::Completed => output::CommandOutcome::Success,
+        State::Open | State::Abandoned | State::Undone => output::CommandOutcome::Differences,
     };
     let copy = executor.journal_copy(&run);
     Ok(Ending::new(SwitchReport::Attempted { run, copy }, Ok(outcome)))

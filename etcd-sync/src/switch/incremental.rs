@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common_runtime::clock::now_ms;
-use etcd_sync_model::compare::check::Report;
+use etcd_sync_model::compare::check::CheckReport;
 use etcd_sync_pair::cluster::history_size;
 use etcd_sync_pair::compare::exact::Baseline;
 use etcd_sync_pair::compare::follow::{FollowError, Follower};
@@ -25,7 +25,7 @@ pub struct IncrementalComparison(Result<Task, FollowError>);
 /// longer than etcd keeps its history.
 struct Task {
     finish: oneshot::Sender<()>,
-    handle: JoinHandle<Result<Report, FollowError>>,
+    handle: JoinHandle<Result<CheckReport, FollowError>>,
 }
 
 impl IncrementalComparison {
@@ -37,7 +37,7 @@ impl IncrementalComparison {
 
     /// Compares all values again if the follower has failed or the comparison was interrupted, and returns the new report.
     /// Call it while the primary still accepts writes.
-    pub async fn restart_if_lost(&mut self, context: &Context<'_>) -> Option<Report> {
+    pub async fn restart_if_lost(&mut self, context: &Context<'_>) -> Option<CheckReport> {
         match &self.0 {
             Ok(task) if task.handle.is_finished() => {}
             Err(FollowError::Interrupted) => {}
@@ -55,7 +55,7 @@ impl IncrementalComparison {
     }
 
     /// Returns the result at the current checkpoint. After an error, the caller must compare all keys.
-    pub async fn finish(self) -> Result<Report, FollowError> {
+    pub async fn finish(self) -> Result<CheckReport, FollowError> {
         let Task { finish, handle } = self.0?;
         // A task that has already ended returns its reason below.
         let _ = finish.send(());

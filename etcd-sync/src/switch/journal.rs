@@ -10,7 +10,7 @@ use common_runtime::retry::{self, Retryable};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, ReadRange, Txn};
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_model::journal::{Command, Outcome, Run, State, Step, StepRecord};
+use etcd_sync_model::journal::{Command, Run, State, Step, StepOutcome, StepRecord};
 use etcd_sync_pair::compat::{plans, records};
 use serde_json::Value;
 use tracing::warn;
@@ -109,7 +109,7 @@ impl Journal {
     }
 
     /// Stores the outcome of the running step, and returns its record.
-    pub async fn finish_step(&mut self, outcome: Outcome) -> Result<StepRecord> {
+    pub async fn finish_step(&mut self, outcome: StepOutcome) -> Result<StepRecord> {
         self.update(|run| run.end(outcome, now_ms())).await?;
         self.run.steps.last().cloned().context("no step was started")
     }

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::plan::{manual_tasks_text, run_report};
-use crate::output::{Report, palette, to_json};
+use crate::output::{CommandReport, palette, to_json};
 
 /// The path of the copy of a run's journal, if there is one.
 #[derive(Default)]
@@ -28,7 +28,7 @@ pub(super) enum SwitchReport {
     Attempted { run: Run, copy: JournalCopy },
 }
 
-impl Report for SwitchReport {
+impl CommandReport for SwitchReport {
     fn text(&self) -> String {
         match self {
             SwitchReport::DryRun(_) | SwitchReport::Unconfirmed(_) => String::new(),

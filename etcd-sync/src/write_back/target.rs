@@ -13,7 +13,7 @@ use etcd_sync_core::scope::content::{CRDS, header};
 use etcd_sync_model::recovery::object::key_value;
 use futures_util::TryStreamExt;
 
-use super::plan::{Candidate, Plan, PrimaryFacts};
+use super::plan::{Candidate, PrimaryFacts, WriteBackPlan};
 
 const VALUES_PAGE: i64 = 32;
 
@@ -41,7 +41,7 @@ impl Primary<'_> {
     }
 
     /// Checks a plan, and returns the facts that it used. `before` has those of an earlier check of the same plan.
-    pub async fn check(self, plan: &mut Plan, before: PrimaryFacts) -> Result<PrimaryFacts, Error> {
+    pub async fn check(self, plan: &mut WriteBackPlan, before: PrimaryFacts) -> Result<PrimaryFacts, Error> {
         let Primary { etcd, scope, encryption } = self;
         let keyring = &encryption.keyring;
         // The samples of a declined resource can still prove an encryption key.

@@ -14,7 +14,7 @@ use common_http::query::{QueryError, QueryParameters, QueryParser, bad_request};
 use common_http::response::{json, text};
 use common_text::style::Palette;
 use common_text::{UnixMs, moment};
-use etcd_sync_model::compare::check::{Replication, Report, SourceRole};
+use etcd_sync_model::compare::check::{CheckReport, Replication, SourceRole};
 use etcd_sync_model::situation::{self, not_protected};
 use etcd_sync_model::verdict::{LastCheckJson, LastCheckSummary};
 use serde::Serialize;
@@ -97,7 +97,7 @@ pub async fn check(
         if request.json {
             server.board.report_json(&report, scope, limit, ended_ms, source.as_ref(), situation.as_ref())
         } else {
-            let advice = situation.as_ref().map(situation::Report::comments).unwrap_or_default();
+            let advice = situation.as_ref().map(situation::AdviceReport::comments).unwrap_or_default();
             let console = if report.is_paused() { console(&server) } else { String::new() };
             let text =
                 request.with_end_time(report.text_with_source(limit, &more, source.as_ref(), Palette::PLAIN), ended_ms);
@@ -189,7 +189,7 @@ fn unavailable_with_last_result(server: &Server, request: &CheckRequest, reason:
     let demoted = demoted.map(|role| role.text(Palette::PLAIN)).unwrap_or_default();
     let last = last.map(|last| last.text(&format!("{url}/check?last=1"))).unwrap_or_default();
     let warning = advice.map(|advice| advice.warning(Palette::PLAIN)).unwrap_or_default();
-    let advice = advice.map(situation::Report::comments).unwrap_or_default();
+    let advice = advice.map(situation::AdviceReport::comments).unwrap_or_default();
     text(status, format!("{warning}CANNOT TELL: {reason}\n{demoted}{last}{advice}{}", console(server)))
 }
 
@@ -204,7 +204,7 @@ fn url(caller: Option<&Peer>, headers: &HeaderMap) -> String {
 }
 
 /// The hint that follows a truncated list of keys.
-fn truncation_hint(request: &CheckRequest, report: &Report, url: &str) -> String {
+fn truncation_hint(request: &CheckRequest, report: &CheckReport, url: &str) -> String {
     let deep = if request.deep { "deep=1&" } else { "" };
     let last = if request.last { "last=1&" } else { "" };
     let kept = [&report.missed, &report.surplus, &report.mismatched, &report.status];
@@ -225,7 +225,7 @@ struct UnavailableJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     source_role: Option<SourceRole>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    situation: Option<&'a situation::Report>,
+    situation: Option<&'a situation::AdviceReport>,
 }
 
 impl UnavailableJson<'_> {

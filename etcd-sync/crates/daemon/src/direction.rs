@@ -12,7 +12,7 @@ use etcd_sync_session::Start;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-use crate::drive::Outcome;
+use crate::drive::SessionOutcome;
 use crate::health::Health;
 
 /// Applies `--follow-roles`, if it is set.
@@ -57,7 +57,7 @@ pub(super) fn restart_if_replaced(config: &Config, ended: Result<()>) -> Result<
 
 /// Refuses a reversed session unless the standby's checkpoint names the primary. Either cluster may have been rebuilt
 /// since the roles were read.
-pub(super) fn check_reversed(start: &Start) -> Result<(), Outcome> {
+pub(super) fn check_reversed(start: &Start) -> Result<(), SessionOutcome> {
     let checkpoint = start.checkpoint.as_deref().and_then(|value| Checkpoint::decode(value).ok());
     let is_replica = checkpoint.is_some_and(|checkpoint| checkpoint.primary == start.primary_cluster);
     if is_replica && Role::of(start.role.as_deref()) == Role::Standby {
@@ -65,5 +65,5 @@ pub(super) fn check_reversed(start: &Start) -> Result<(), Outcome> {
     }
     let reason_text = "the cluster at --primary-endpoints is no longer a standby of the other cluster. `etcd-sync status` \
                shows the next step";
-    Err(Outcome::Paused(PauseReason::OtherPrimary, reason_text.to_owned()))
+    Err(SessionOutcome::Paused(PauseReason::OtherPrimary, reason_text.to_owned()))
 }

@@ -15,14 +15,14 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::guards::gate::Gates;
-use etcd_sync_pair::guards::holds::HoldError;
+use etcd_sync_pair::guards::holds::GuardError;
 use etcd_sync_pair::guards::pods::PodBlock;
 use etcd_sync_session::Ended;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
 use crate::Daemon;
-use crate::drive::Outcome;
+use crate::drive::SessionOutcome;
 use crate::quota::QuotaGuard;
 
 /// Time between two checks of the gate.
@@ -56,14 +56,14 @@ impl Daemon {
 
     /// Sets the gate before a copy writes its first object. An unknown key does not stop the copy, because the operator
     /// has then allowed values that cannot be decrypted.
-    pub(super) async fn require_gate(&self) -> Result<(), Outcome> {
+    pub(super) async fn require_gate(&self) -> Result<(), SessionOutcome> {
         let gates = Gates::new(&self.standby, &self.keys, &self.encryption, &self.scope);
         match Box::pin(gates.restore()).await {
             Ok(_) => Ok(()),
-            Err(HoldError::Etcd(error)) => Err(Outcome::Failed(error)),
-            Err(HoldError::Fenced | HoldError::Contended) => {
+            Err(GuardError::Etcd(error)) => Err(SessionOutcome::Failed(error)),
+            Err(GuardError::Fenced | GuardError::Contended) => {
                 let reason = "the gate cannot be set, because of an uninstallation or a promotion";
-                Err(Outcome::Ended(Ended::Restart { force_copy: false, reason }))
+                Err(SessionOutcome::Ended(Ended::Restart { force_copy: false, reason }))
             }
             Err(error) => {
                 warn!(%error, "{NOT_SET}");
@@ -83,12 +83,12 @@ impl GateTask {
         let mut has_warned = false;
         loop {
             match self.check(is_first_check).await {
-                Ok(()) | Err(HoldError::Fenced) => {
+                Ok(()) | Err(GuardError::Fenced) => {
                     is_first_check = false;
                     has_warned = false;
                 }
                 // The election and the sessions report an etcd that does not answer.
-                Err(HoldError::Etcd(error)) if error.is_transient() => debug!(%error, "cannot check the gate"),
+                Err(GuardError::Etcd(error)) if error.is_transient() => debug!(%error, "cannot check the gate"),
                 Err(error) => {
                     if !std::mem::replace(&mut has_warned, true) {
                         warn!(%error, "{NOT_SET}");
@@ -103,7 +103,7 @@ impl GateTask {
         }
     }
 
-    async fn check(&self, is_first_check: bool) -> Result<(), HoldError> {
+    async fn check(&self, is_first_check: bool) -> Result<(), GuardError> {
         let gates = Gates::new(&self.standby, &self.keys, &self.encryption, &self.scope);
         let (role, _) = self.standby.get(&self.keys.role).await?;
         let changed_at = role.as_ref().map_or(0, |role| role.mod_revision);

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::state::{Phase, STALLED_MS};
 use etcd_sync_core::revision::PrimaryRevision;
-use etcd_sync_model::situation::Report;
+use etcd_sync_model::situation::AdviceReport;
 use etcd_sync_pair::lag::Lag;
 use etcd_sync_session::{Session, Stats};
 use etcd_sync_undo_log::Reach;
@@ -28,7 +28,7 @@ struct State {
     role: Role,
     paused: Option<(&'static str, String)>,
     /// Advice on how to end the pause; `None` until both clusters have been read.
-    advice: Option<Report>,
+    advice: Option<AdviceReport>,
     /// Why the source is no longer the primary.
     demoted_source: Option<String>,
     /// This cluster serves users, and the other is its standby.
@@ -131,12 +131,12 @@ impl Health {
         self.pause_changed.notified().await;
     }
 
-    pub(crate) fn set_advice(&self, advice: Option<Report>) {
+    pub(crate) fn set_advice(&self, advice: Option<AdviceReport>) {
         self.lock().advice = advice;
     }
 
     /// Advice on how to end the current pause; `None` until both clusters have been read.
-    pub(crate) fn advice(&self) -> Option<Report> {
+    pub(crate) fn advice(&self) -> Option<AdviceReport> {
         let state = self.lock();
         state.paused.as_ref().and(state.advice.clone())
     }

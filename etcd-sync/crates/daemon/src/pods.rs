@@ -14,7 +14,7 @@ use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_pair::guards::holds::HoldError;
+use etcd_sync_pair::guards::holds::GuardError;
 use etcd_sync_pair::guards::pods::{PodBlock, Pods};
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use tokio::task::JoinSet;
@@ -52,7 +52,7 @@ impl Daemon {
     }
 
     /// Sets, changes or lifts the block as the session's guards require.
-    pub(super) async fn prepare_pod_block(&mut self, fence: &Fence, session: &Upcoming) -> Result<(), HoldError> {
+    pub(super) async fn prepare_pod_block(&mut self, fence: &Fence, session: &Upcoming) -> Result<(), GuardError> {
         let had_block = session.recorded.as_ref().is_some_and(|recorded| recorded.pods.has_block());
         let has_block = session.guards.pods.has_block();
         if session.announces_block() || session.recorded.as_ref().is_some_and(|recorded| recorded.mode.is_acting()) {
@@ -78,7 +78,7 @@ impl Daemon {
     }
 
     /// Ends the pods that the block refuses, if the session's copy is the first one under this block.
-    pub(super) async fn end_pods(&self, fence: &Fence, session: &Upcoming) -> Result<(), HoldError> {
+    pub(super) async fn end_pods(&self, fence: &Fence, session: &Upcoming) -> Result<(), GuardError> {
         let Guards { mode, pods: rules } = &session.guards;
         let is_due = match session.phase {
             Phase::FirstSync => rules.has_block(),
@@ -147,9 +147,9 @@ impl BlockTask {
             }
             match self.check(pods, &mut checked).await {
                 // The term ends after a promotion, and the mark of an uninstall hook expires.
-                Ok(()) | Err(HoldError::Fenced) => logged = None,
+                Ok(()) | Err(GuardError::Fenced) => logged = None,
                 // The election and the sessions report an etcd that does not answer.
-                Err(HoldError::Etcd(error)) if error.is_transient() => debug!(%error, "cannot check the pod block"),
+                Err(GuardError::Etcd(error)) if error.is_transient() => debug!(%error, "cannot check the pod block"),
                 Err(error) => {
                     if logged.replace(error.to_string()) != logged {
                         warn!(%error, "cannot keep the standby's pods blocked; retrying");
@@ -160,7 +160,7 @@ impl BlockTask {
     }
 
     /// `checked` has the time of the last full check, and the objects that it found correct.
-    async fn check(&self, pods: Pods<'_>, checked: &mut Option<(Instant, Vec<KeyValue>)>) -> Result<(), HoldError> {
+    async fn check(&self, pods: Pods<'_>, checked: &mut Option<(Instant, Vec<KeyValue>)>) -> Result<(), GuardError> {
         let found = PodBlock::new(pods.etcd, pods.scope).read().await?;
         if checked.as_ref().is_some_and(|(at, correct)| *correct == found && at.elapsed() < NAMESPACES_INTERVAL) {
             return Ok(());

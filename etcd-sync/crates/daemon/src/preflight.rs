@@ -8,18 +8,22 @@ use etcd_sync_pair::preflight::{Clients, CopyReport, apply_reviews, before_copy}
 use tracing::{info, warn};
 
 use super::Daemon;
-use super::drive::Outcome;
+use super::drive::SessionOutcome;
 
 impl Daemon {
-    pub(super) async fn run_preflight_checks(&self, first: bool) -> Result<CopyReport, Outcome> {
+    pub(super) async fn run_preflight_checks(&self, first: bool) -> Result<CopyReport, SessionOutcome> {
         let Daemon { primary, standby, scope, api_servers, encryption, keys, .. } = self;
         let clients = Clients { primary, standby, scope, api_servers, encryption, keys, is_first_sync: first };
-        before_copy(clients, self.run.allow_unproved_encryption).await.map_err(Outcome::Failed)
+        before_copy(clients, self.run.allow_unproved_encryption).await.map_err(SessionOutcome::Failed)
     }
 
     /// Runs the preflight, and pauses replication if a check fails. The only write is a temporary Secret that tests the
     /// encryption. `earlier_report` is reused if it is for the same type of copy.
-    pub(super) async fn preflight(&mut self, earlier_report: Option<CopyReport>, first: bool) -> Result<(), Outcome> {
+    pub(super) async fn preflight(
+        &mut self,
+        earlier_report: Option<CopyReport>,
+        first: bool,
+    ) -> Result<(), SessionOutcome> {
         let mut report = match earlier_report.filter(|report| report.is_for_first_sync() == first) {
             Some(report) => report,
             None => self.run_preflight_checks(first).await?,
@@ -38,7 +42,7 @@ impl Daemon {
         }
         self.logged_warnings = warned;
         match refusal(&findings) {
-            Some(why) => Err(Outcome::Paused(PauseReason::Preflight, why)),
+            Some(why) => Err(SessionOutcome::Paused(PauseReason::Preflight, why)),
             None => {
                 info!(warnings = self.logged_warnings.len(), "preflight passed");
                 Ok(())

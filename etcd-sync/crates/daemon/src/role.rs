@@ -15,7 +15,7 @@ use etcd_sync_session::{Ended, SessionRefusal, init_role};
 use tracing::info;
 
 use super::addresses::record_value;
-use super::drive::Outcome;
+use super::drive::SessionOutcome;
 
 /// Creates the role if there is none (`no_role`), and records a new scope or new addresses. It then checks again for loops
 /// and overlaps, because two links that start together can both pass the first check.
@@ -26,13 +26,16 @@ pub(super) async fn record_role_and_scope(
     scope: &Scope,
     addresses: &PrimaryAddresses,
     no_role: bool,
-) -> Result<(), Outcome> {
-    identity::create_if_absent(standby, fence).await.map_err(Outcome::Failed)?;
+) -> Result<(), SessionOutcome> {
+    identity::create_if_absent(standby, fence).await.map_err(SessionOutcome::Failed)?;
     let keys = &fence.keys;
     // Check before writing, because the record of a refused link would block the other link.
     refuse_overlap(standby, keys, scope).await?;
-    let recorded =
-        standby.get_all([keys.scope.clone(), keys.primary_addresses.clone()]).await.map_err(Outcome::Failed)?.gets;
+    let recorded = standby
+        .get_all([keys.scope.clone(), keys.primary_addresses.clone()])
+        .await
+        .map_err(SessionOutcome::Failed)?
+        .gets;
     let addresses = record_value(addresses, primary, recorded.last().and_then(Option::as_ref));
     let wanted = [(&keys.scope, ScopeRecord::of(scope).encode()), (&keys.primary_addresses, addresses)];
     let mut puts = Vec::new();
@@ -49,13 +52,15 @@ pub(super) async fn record_role_and_scope(
     let without_role = Txn { compares: fence.leads_standby(), success: puts, failure: vec![] };
     // Creating the role key fails if another link was faster.
     for txn in no_role.then_some(init).into_iter().chain([without_role]) {
-        if standby.txn(txn).await.map_err(|failure| Outcome::Failed(failure.error().clone()))?.succeeded {
+        if standby.txn(txn).await.map_err(|failure| SessionOutcome::Failed(failure.error().clone()))?.succeeded {
             break;
         }
     }
-    let links = standby_links(primary).await.map_err(Outcome::Failed)?;
+    let links = standby_links(primary).await.map_err(SessionOutcome::Failed)?;
     if !links.is_empty() {
-        return Err(Outcome::Ended(Ended::Refused(SessionRefusal::PrimaryIsStandby { links: links.join(", ") })));
+        return Err(SessionOutcome::Ended(Ended::Refused(SessionRefusal::PrimaryIsStandby {
+            links: links.join(", "),
+        })));
     }
     refuse_overlap(standby, keys, scope).await
 }
@@ -70,11 +75,11 @@ pub(super) async fn log_other_links(standby: Etcd, keys: StateKeys) {
     }
 }
 
-async fn refuse_overlap(standby: &Etcd, keys: &StateKeys, scope: &Scope) -> Result<(), Outcome> {
-    let others = others(standby, keys).await.map_err(Outcome::Failed)?;
-    let overlap = overlap(standby, keys, scope, &others).await.map_err(Outcome::Failed)?;
+async fn refuse_overlap(standby: &Etcd, keys: &StateKeys, scope: &Scope) -> Result<(), SessionOutcome> {
+    let others = others(standby, keys).await.map_err(SessionOutcome::Failed)?;
+    let overlap = overlap(standby, keys, scope, &others).await.map_err(SessionOutcome::Failed)?;
     match overlap {
-        Some(overlap) => Err(Outcome::Paused(PauseReason::Preflight, overlap_failure(&overlap).text())),
+        Some(overlap) => Err(SessionOutcome::Paused(PauseReason::Preflight, overlap_failure(&overlap).text())),
         None => Ok(()),
     }
 }

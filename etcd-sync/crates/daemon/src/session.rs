@@ -31,7 +31,7 @@ use tracing::info;
 
 use super::addresses::follow_members;
 use super::condition::ConditionKey;
-use super::drive::{Driver, Outcome};
+use super::drive::{Driver, SessionOutcome};
 use super::holds::Upcoming;
 use super::leased_keys::record_leased_keys;
 use super::probes::treats_kubernetes_as_plain_keys;
@@ -49,12 +49,12 @@ impl Daemon {
         fence: &Fence,
         force_copy: bool,
         repair: &mut JoinSet<()>,
-    ) -> (Outcome, Option<Phase>) {
+    ) -> (SessionOutcome, Option<Phase>) {
         let session = match self.begin(leadership, fence, force_copy).await {
             Ok(begun) => begun,
             // Counting overwrites can take as long as a copy, so use a copy's retry interval.
             Err(
-                outcome @ Outcome::Ended(Ended::Refused(
+                outcome @ SessionOutcome::Ended(Ended::Refused(
                     SessionRefusal::Overwrites { .. } | SessionRefusal::LeasedKeys { .. },
                 )),
             ) => {
@@ -117,14 +117,20 @@ impl Daemon {
     }
 
     /// Reads both clusters, and starts a session if their state allows it.
-    async fn begin(&mut self, leadership: &Leadership, fence: &Fence, force_copy: bool) -> Result<Session, Outcome> {
+    async fn begin(
+        &mut self,
+        leadership: &Leadership,
+        fence: &Fence,
+        force_copy: bool,
+    ) -> Result<Session, SessionOutcome> {
         // A client pins the first cluster ID that it sees. Use a new one, because the primary may have been rebuilt at
         // the same address.
-        let primary = self.primary.renewed().map_err(Outcome::Failed)?;
+        let primary = self.primary.renewed().map_err(SessionOutcome::Failed)?;
         self.primary = primary.clone();
-        self.renew_encryption().map_err(|error| Outcome::Paused(PauseReason::EncryptionConfig, error.to_string()))?;
+        self.renew_encryption()
+            .map_err(|error| SessionOutcome::Paused(PauseReason::EncryptionConfig, error.to_string()))?;
         self.renew_hold_keys(fence);
-        self.consume_accept_flags().await.map_err(Outcome::Failed)?;
+        self.consume_accept_flags().await.map_err(SessionOutcome::Failed)?;
         upgrade_record(&self.standby, fence, &self.scope).await?;
         // Check the role first, so that a promotion is detected even if the primary is down.
         let get = |key| self.standby.get(key);
@@ -134,22 +140,24 @@ impl Daemon {
         match (role, served) {
             (Ok((Some(role), _)), _) => {
                 if let Some(found) = other_role(Some(&role.value)) {
-                    return Err(Outcome::Ended(Ended::Refused(SessionRefusal::Promoted { found })));
+                    return Err(SessionOutcome::Ended(Ended::Refused(SessionRefusal::Promoted { found })));
                 }
             }
             (_, Ok((Some(mark), _))) => {
-                return Err(Outcome::Ended(Ended::Refused(SessionRefusal::ServedUsers { key: printable(&mark.key) })));
+                return Err(SessionOutcome::Ended(Ended::Refused(SessionRefusal::ServedUsers {
+                    key: printable(&mark.key),
+                })));
             }
-            (_, Err(error)) => return Err(Outcome::Failed(error)),
+            (_, Err(error)) => return Err(SessionOutcome::Failed(error)),
             _ => {}
         }
         // Check the election key here. A promotion deletes the key but not its lease, so an idle session would never
         // notice that the leadership is lost.
         if matches!(election, Ok((None, _))) {
-            return Err(Outcome::LeadershipLost);
+            return Err(SessionOutcome::LeadershipLost);
         }
         if let Some((reason, why)) = self.quota.poll(&self.standby).await {
-            return Err(Outcome::Paused(reason, why));
+            return Err(SessionOutcome::Paused(reason, why));
         }
         let mut stop = self.stop.clone();
         let sides = Sides { primary: &primary, standby: &self.standby };
@@ -161,9 +169,9 @@ impl Daemon {
             Ok(if is_new { self.run_preflight_checks(true).await.ok() } else { None })
         };
         let (mut start, read) = tokio::select! {
-            () = stop.requested() => return Err(Outcome::Stopped),
-            () = leadership.lost() => return Err(Outcome::LeadershipLost),
-            gathered = try_join(facts, early_preflight) => gathered.map_err(Outcome::Failed)?,
+            () = stop.requested() => return Err(SessionOutcome::Stopped),
+            () = leadership.lost() => return Err(SessionOutcome::LeadershipLost),
+            gathered = try_join(facts, early_preflight) => gathered.map_err(SessionOutcome::Failed)?,
         };
         self.carry_over.primary_reading = start.history.primary.reading;
         let recorded = start.checkpoint.as_deref().and_then(|value| Checkpoint::decode(value).ok());
@@ -174,8 +182,8 @@ impl Daemon {
         let pair = self.pair();
         let read_platform = workload_clusters::read_pair(&pair, &self.scope, &self.encryption);
         start.platform = tokio::select! {
-            () = stop.requested() => return Err(Outcome::Stopped),
-            objects = read_platform => objects.map_err(Outcome::Failed)?,
+            () = stop.requested() => return Err(SessionOutcome::Stopped),
+            objects = read_platform => objects.map_err(SessionOutcome::Failed)?,
         };
         if self.is_reversed {
             direction::check_reversed(&start)?;
@@ -189,31 +197,31 @@ impl Daemon {
             self.skew_reader().recheck_pauses(&start.skew, standby_served_versions(&self.api_servers).await).await
         };
         start.skew = tokio::select! {
-            () = stop.requested() => return Err(Outcome::Stopped),
-            renewed = renewed => renewed.map_err(Outcome::Failed)?,
+            () = stop.requested() => return Err(SessionOutcome::Stopped),
+            renewed = renewed => renewed.map_err(SessionOutcome::Failed)?,
         };
         self.served_versions = start.skew.served.clone();
         self.primary_cluster = start.primary_cluster;
         start.overwrites = tokio::select! {
-            () = stop.requested() => return Err(Outcome::Stopped),
-            () = leadership.lost() => return Err(Outcome::LeadershipLost),
-            counted = self.count_overwrites(&start) => counted.map_err(Outcome::Failed)?,
+            () = stop.requested() => return Err(SessionOutcome::Stopped),
+            () = leadership.lost() => return Err(SessionOutcome::LeadershipLost),
+            counted = self.count_overwrites(&start) => counted.map_err(SessionOutcome::Failed)?,
         };
         let no_role = start.role.is_none();
         let first = start.checkpoint.is_none();
-        let is_log_stored = undo_head.map_err(Outcome::Failed)?.0.is_some();
-        self.session.undo_log = self.has_undo_log(&start, is_log_stored).await.map_err(Outcome::Failed)?;
+        let is_log_stored = undo_head.map_err(SessionOutcome::Failed)?.0.is_some();
+        self.session.undo_log = self.has_undo_log(&start, is_log_stored).await.map_err(SessionOutcome::Failed)?;
         self.session.range_stream = primary.has_range_stream();
         let session = Session::begin(self.session.clone(), Arc::clone(&self.scope), start)
-            .map_err(|refusal| Outcome::Ended(Ended::Refused(refusal)))?;
+            .map_err(|refusal| SessionOutcome::Ended(Ended::Refused(refusal)))?;
         // A resuming session passed the preflight before its copy. Repeat it only if an API server has since begun to
         // use either etcd.
         if session.checkpoint().phase != Phase::Streaming
-            || treats_kubernetes_as_plain_keys(&self.pair(), &self.scope).await.map_err(Outcome::Failed)?
+            || treats_kubernetes_as_plain_keys(&self.pair(), &self.scope).await.map_err(SessionOutcome::Failed)?
         {
             tokio::select! {
-                () = stop.requested() => return Err(Outcome::Stopped),
-                () = leadership.lost() => return Err(Outcome::LeadershipLost),
+                () = stop.requested() => return Err(SessionOutcome::Stopped),
+                () = leadership.lost() => return Err(SessionOutcome::LeadershipLost),
                 passed = self.preflight(read, first) => passed?,
             }
         }
@@ -222,19 +230,19 @@ impl Daemon {
                 "the standby has pods of its own in more than {RUN_NAMESPACES_MAX} synchronized namespaces. Check that it \
                  serves no users, and name the namespaces that must run with --run-namespace"
             );
-            return Err(Outcome::Paused(PauseReason::PodsRunning, why));
+            return Err(SessionOutcome::Paused(PauseReason::PodsRunning, why));
         }
         let clusters = Sides { primary: &primary, standby: &self.standby };
         let names = site_names::for_leader(&self.site_names, clusters, &self.keys, self.primary_connection.endpoints());
-        self.site_names = Box::pin(names).await.map_err(Outcome::Failed)?;
+        self.site_names = Box::pin(names).await.map_err(SessionOutcome::Failed)?;
         let addresses = self.primary_addresses();
         tokio::select! {
-            () = stop.requested() => return Err(Outcome::Stopped),
-            () = leadership.lost() => return Err(Outcome::LeadershipLost),
+            () = stop.requested() => return Err(SessionOutcome::Stopped),
+            () = leadership.lost() => return Err(SessionOutcome::LeadershipLost),
             taken = role::record_role_and_scope(&primary, &self.standby, fence, &self.scope, &addresses, no_role) => taken?,
         }
         if self.session.undo_log && !is_log_stored {
-            self.create_undo_log(fence).await.map_err(Outcome::Failed)?;
+            self.create_undo_log(fence).await.map_err(SessionOutcome::Failed)?;
         }
         let phase = session.checkpoint().phase;
         if phase != Phase::Streaming {
@@ -242,8 +250,8 @@ impl Daemon {
         }
         let upcoming = Upcoming { guards, recorded: recorded.as_ref().map(Guards::of), phase };
         tokio::select! {
-            () = stop.requested() => Err(Outcome::Stopped),
-            () = leadership.lost() => Err(Outcome::LeadershipLost),
+            () = stop.requested() => Err(SessionOutcome::Stopped),
+            () = leadership.lost() => Err(SessionOutcome::LeadershipLost),
             prepared = Box::pin(self.prepare_guards(fence, &upcoming)) => prepared.map(|()| session),
         }
     }

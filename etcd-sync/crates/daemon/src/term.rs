@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use super::drive::Outcome;
+use super::drive::SessionOutcome;
 use super::pause::{self, ResumeTriggers};
 use super::time::clocks;
 use super::{Daemon, RETRY_FIRST, RETRY_MAX, TermEnd, role};
@@ -67,7 +67,7 @@ impl Daemon {
                 backoff.reset();
             }
             let pending = match &outcome {
-                Outcome::Ended(Ended::Refused(refusal)) => refusal
+                SessionOutcome::Ended(Ended::Refused(refusal)) => refusal
                     .approval_request(self.primary_cluster, clocks().unix_ms, &self.run.holder)
                     .map(|request| (refusal, request)),
                 _ => None,
@@ -77,35 +77,37 @@ impl Daemon {
                 .take(pending.as_ref().map(|(refusal, request)| (*refusal, request)), phase == Some(Phase::Streaming));
             let request = pending.map(|(_, request)| request);
             let wait = match outcome {
-                Outcome::Stopped => return TermEnd::Stopped,
-                Outcome::LeadershipLost | Outcome::Ended(Ended::Fenced(Fenced::Epoch)) => return TermEnd::Lost,
-                Outcome::Failed(_) if self.standby.replaced().is_some() => return TermEnd::Lost,
-                Outcome::Ended(Ended::Restart { force_copy: force, reason: why }) => {
+                SessionOutcome::Stopped => return TermEnd::Stopped,
+                SessionOutcome::LeadershipLost | SessionOutcome::Ended(Ended::Fenced(Fenced::Epoch)) => {
+                    return TermEnd::Lost;
+                }
+                SessionOutcome::Failed(_) if self.standby.replaced().is_some() => return TermEnd::Lost,
+                SessionOutcome::Ended(Ended::Restart { force_copy: force, reason: why }) => {
                     info!(why, copy = force, "restarting replication");
                     force_copy |= force;
                     RETRY_FIRST
                 }
-                Outcome::Ended(Ended::ShrinkTransactions) => {
+                SessionOutcome::Ended(Ended::ShrinkTransactions) => {
                     let bytes = (self.session.limits.bytes / 2).max(TXN_BYTES_MIN);
                     warn!(bytes, "the standby rejected a transaction as too large; reducing the size limit");
                     self.session.limits.bytes = bytes;
                     RETRY_FIRST
                 }
-                Outcome::Ended(Ended::Fenced(fenced)) => {
+                SessionOutcome::Ended(Ended::Fenced(fenced)) => {
                     self.pause(&fence, PauseReason::Promoted, &fenced.to_string(), None).await;
                     paused
                 }
-                Outcome::Ended(Ended::Refused(ref refusal @ SessionRefusal::Undecryptable { ref encrypted, .. })) => {
-                    match self.await_key(leadership, &fence, refusal, encrypted, phase).await {
-                        Some(over) => return over,
-                        None => RETRY_FIRST,
-                    }
-                }
-                Outcome::Ended(Ended::Refused(_)) if self.is_replicating_in_reverse().await => {
+                SessionOutcome::Ended(Ended::Refused(
+                    ref refusal @ SessionRefusal::Undecryptable { ref encrypted, .. },
+                )) => match self.await_key(leadership, &fence, refusal, encrypted, phase).await {
+                    Some(over) => return over,
+                    None => RETRY_FIRST,
+                },
+                SessionOutcome::Ended(Ended::Refused(_)) if self.is_replicating_in_reverse().await => {
                     self.mark_serving_users(&fence).await;
                     paused
                 }
-                Outcome::Ended(Ended::Refused(refusal)) => {
+                SessionOutcome::Ended(Ended::Refused(refusal)) => {
                     self.pause(&fence, refusal.reason(), &refusal.to_string(), request.as_ref()).await;
                     let is_approved = match (flag, request) {
                         (Some(flag), Some(request)) => self.approve_with(&flag, &fence, &request).await,
@@ -116,25 +118,25 @@ impl Daemon {
                     };
                     if is_approved { RETRY_FIRST } else { paused }
                 }
-                Outcome::Paused(reason, why) => {
+                SessionOutcome::Paused(reason, why) => {
                     self.pause(&fence, reason, &why, None).await;
                     paused
                 }
-                Outcome::Failed(failure @ Error::NoSpace { .. }) => {
+                SessionOutcome::Failed(failure @ Error::NoSpace { .. }) => {
                     self.pause(&fence, PauseReason::NoSpace, &failure.to_string(), None).await;
                     paused
                 }
-                Outcome::Failed(Error::TooManyOps { .. }) if self.session.limits.ops > TXN_OPS_MIN => {
+                SessionOutcome::Failed(Error::TooManyOps { .. }) if self.session.limits.ops > TXN_OPS_MIN => {
                     let ops = (self.session.limits.ops / 2).max(TXN_OPS_MIN);
                     warn!(ops, "the standby rejected a transaction with too many operations; reducing the limit");
                     self.session.limits.ops = ops;
                     RETRY_FIRST
                 }
-                Outcome::Failed(failure) if failure.is_transient() => {
+                SessionOutcome::Failed(failure) if failure.is_transient() => {
                     warn!(error = %failure, "restarting replication");
                     backoff.next_pause()
                 }
-                Outcome::Failed(failure) => {
+                SessionOutcome::Failed(failure) => {
                     self.pause(&fence, PauseReason::Failed, &failure.to_string(), None).await;
                     paused
                 }

@@ -9,17 +9,17 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::record::role::{RoleError, migrate};
 use etcd_sync_pair::record::snapshot::read_checkpoint;
 
-use crate::drive::Outcome;
+use crate::drive::SessionOutcome;
 
 /// Keys read at once.
 const PAGE: i64 = 1_000;
 
 /// Migrates the role, and prepares the ledger for a scope that the upgrade has widened.
-pub(super) async fn upgrade_record(standby: &Etcd, fence: &Fence, scope: &Scope) -> Result<(), Outcome> {
+pub(super) async fn upgrade_record(standby: &Etcd, fence: &Fence, scope: &Scope) -> Result<(), SessionOutcome> {
     match migrate(standby).await {
-        Ok(_) => record_added_keys(standby, fence, scope).await.map_err(Outcome::Failed),
-        Err(RoleError::Etcd(error)) => Err(Outcome::Failed(error)),
-        Err(error) => Err(Outcome::Paused(PauseReason::RoleConflict, error.to_string())),
+        Ok(_) => record_added_keys(standby, fence, scope).await.map_err(SessionOutcome::Failed),
+        Err(RoleError::Etcd(error)) => Err(SessionOutcome::Failed(error)),
+        Err(error) => Err(SessionOutcome::Paused(PauseReason::RoleConflict, error.to_string())),
     }
 }
 

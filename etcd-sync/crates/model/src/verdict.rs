@@ -13,7 +13,7 @@ use etcd_sync_core::link::state::{BadRecord, Checkpoint, ROLE_STANDBY, StateKeys
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use serde::{Deserialize, Serialize};
 
-use crate::compare::check::{Basis, CappedList, ComparedAt, Difference, Finding, Report, SurplusReason};
+use crate::compare::check::{Basis, CappedList, CheckReport, ComparedAt, Difference, Finding, SurplusReason};
 use crate::situation;
 
 /// Fallback advice, shown until the monitor has determined why checks fail.
@@ -86,7 +86,7 @@ impl CheckRecord {
     /// The format this program reads and writes.
     pub const FORMAT: u32 = 1;
 
-    pub fn of(report: &Report, primary: ClusterId, ended_ms: UnixMs) -> CheckRecord {
+    pub fn of(report: &CheckReport, primary: ClusterId, ended_ms: UnixMs) -> CheckRecord {
         CheckRecord {
             format: Self::FORMAT,
             primary: primary.to_owned(),
@@ -107,8 +107,8 @@ impl CheckRecord {
     }
 
     /// Reconstructs the report from the stored fields.
-    pub fn report(&self) -> Report {
-        Report {
+    pub fn report(&self) -> CheckReport {
+        CheckReport {
             at: ComparedAt {
                 paused_kinds: Default::default(),
                 last_full_scan_ms: None,
@@ -238,19 +238,19 @@ pub fn when(ended_ms: UnixMs, contact_ms: Option<UnixMs>) -> String {
 
 /// Renders the last result while no new check is possible.
 pub struct LastCheckSummary<'a> {
-    pub report: &'a Report,
+    pub report: &'a CheckReport,
     /// The end of the comparison.
     pub ended_ms: UnixMs,
     /// The synchronizer's last contact with the primary.
     pub contact_ms: Option<UnixMs>,
     /// The advice for the pair. `None` if it was replicating when it was last observed.
-    pub advice: Option<&'a situation::Report>,
+    pub advice: Option<&'a situation::AdviceReport>,
 }
 
 impl LastCheckSummary<'_> {
     /// One line with the time of the check and the number of missed keys.
     pub fn headline(&self) -> String {
-        let Report { missed, compared, .. } = self.report;
+        let CheckReport { missed, compared, .. } = self.report;
         let found = match missed.count {
             0 => "nothing was missed".to_owned(),
             missed => format!("MISSED: {}", count(missed, "key")),
@@ -267,7 +267,7 @@ impl LastCheckSummary<'_> {
     }
 
     pub fn json(&self) -> LastCheckJson {
-        let Report { missed, surplus, .. } = self.report;
+        let CheckReport { missed, surplus, .. } = self.report;
         let keys =
             |kept: &CappedList| kept.first.iter().take(KEYS_MAX).map(|one| one.key.to_string()).collect::<Vec<_>>();
         LastCheckJson {
@@ -282,7 +282,7 @@ impl LastCheckSummary<'_> {
             unproved: self.report.unproved,
             local_missed_keys: keys(missed),
             local_surplus_keys: keys(surplus),
-            next: self.advice.map_or_else(|| FALLBACK_ADVICE.to_owned(), situation::Report::line),
+            next: self.advice.map_or_else(|| FALLBACK_ADVICE.to_owned(), situation::AdviceReport::line),
         }
     }
 }

@@ -98,7 +98,7 @@ fn as_remedy(sentence: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use etcd_sync_model::compare::conflicts::{Kind, Report};
+    use etcd_sync_model::compare::conflicts::{ConflictReport, Kind};
     use etcd_sync_model::findings::worst;
     use etcd_sync_pair::preflight::apply_reviews;
 
@@ -117,7 +117,10 @@ mod tests {
         let group =
             Group { kind, count, harmless, will_happen, what_to_do, examples: keys.iter().map(example).collect() };
         findings_for_report(
-            &ConflictsFact { report: Report { groups: vec![group], ..Report::default() }, is_from_copies: false },
+            &ConflictsFact {
+                report: ConflictReport { groups: vec![group], ..ConflictReport::default() },
+                is_from_copies: false,
+            },
             FEW_EXAMPLES,
         )
     }
@@ -147,7 +150,7 @@ mod tests {
 
     #[test]
     fn partial_conflict_search_reports_what_was_not_checked() {
-        let report = Report { groups: vec![], not_looked_into: vec!["Owners were not checked.".into()] };
+        let report = ConflictReport { groups: vec![], not_looked_into: vec!["Owners were not checked.".into()] };
         let expected = "no conflicts were found. Only the standby's data was searched. Owners were not checked";
         assert_eq!(
             findings_for_report(&ConflictsFact { report, is_from_copies: true }, FEW_EXAMPLES)[0].evidence,

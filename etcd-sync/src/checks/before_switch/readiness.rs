@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use common_text::UnixMs;
 use etcd_sync_core::revision::PrimaryRevision;
-use etcd_sync_model::compare::check::Report;
+use etcd_sync_model::compare::check::CheckReport;
 use etcd_sync_model::findings::comparison::{Compared, Comparison, LastComparison};
 use etcd_sync_model::findings::filtered::FilteredFact;
 use etcd_sync_model::findings::{Check, Finding, Level, worst};
@@ -22,7 +22,7 @@ pub struct Readiness {
     /// Sorted by [`Check`].
     pub findings: Vec<Finding>,
     /// The whole comparison, when one could be made.
-    pub report: Option<Report>,
+    pub report: Option<CheckReport>,
     /// The baseline for updating the comparison incrementally.
     pub base: Result<Baseline, FollowError>,
     pub facts: Facts,

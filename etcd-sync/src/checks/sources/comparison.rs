@@ -11,7 +11,7 @@ use common_text::UnixMs;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::Chunk;
-use etcd_sync_model::compare::check::Report;
+use etcd_sync_model::compare::check::CheckReport;
 use etcd_sync_model::compare::conflicts::ServedVersions;
 use etcd_sync_model::findings::comparison::{Compared, Comparison, LastComparison};
 use etcd_sync_pair::compare::exact::{Baseline, CheckError, CompareOptions};
@@ -46,7 +46,7 @@ pub enum ComparisonError {
 
 pub struct ComparisonOutcome {
     pub compared: Compared,
-    pub report: Option<Report>,
+    pub report: Option<CheckReport>,
     pub base: Result<Baseline, FollowError>,
     pub conflicts: Result<ConflictsFact, ReadFailure>,
 }
@@ -139,7 +139,7 @@ pub async fn compare_values(
     scope: &Scope,
     encryption: &Encryption,
     limit: Duration,
-) -> Result<(Report, Result<Baseline, FollowError>), ComparisonError> {
+) -> Result<(CheckReport, Result<Baseline, FollowError>), ComparisonError> {
     compare(pair, scope, encryption, limit, &|_| {}).await
 }
 
@@ -149,7 +149,7 @@ async fn compare(
     encryption: &Encryption,
     limit: Duration,
     inspect: &(dyn Fn(&Chunk) + Sync),
-) -> Result<(Report, Result<Baseline, FollowError>), ComparisonError> {
+) -> Result<(CheckReport, Result<Baseline, FollowError>), ComparisonError> {
     let options = CompareOptions {
         scope,
         encryption,

@@ -10,7 +10,7 @@ use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::link::waiting::VOLUMES;
 use etcd_sync_core::scope::content::CRDS;
 use etcd_sync_core::walk::Chunk;
-use etcd_sync_model::compare::conflicts::{Report, ServedVersions};
+use etcd_sync_model::compare::conflicts::{ConflictReport, ServedVersions};
 use etcd_sync_pair::SampleTarget;
 use etcd_sync_pair::cluster::sample::{self, read_sample};
 use etcd_sync_pair::copy::plan::Planning;
@@ -38,7 +38,7 @@ const EMERGENCY_DIRECTORIES: [&str; 6] = [
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConflictsFact {
     /// The conflicts, with up to [`ConflictsFact::EXAMPLES`] examples of each kind.
-    pub report: Report,
+    pub report: ConflictReport,
     /// The standby's copies were searched instead of the primary's objects.
     pub is_from_copies: bool,
 }
@@ -62,7 +62,7 @@ enum Extent {
 }
 
 /// The result of a conflict search. `Ok(None)` if the scope has no Kubernetes objects.
-pub type Outcome<'a> = Result<Option<FinishedSearch<'a>>, ReadFailure>;
+pub type SearchOutcome<'a> = Result<Option<FinishedSearch<'a>>, ReadFailure>;
 
 /// A conflict search over the keys that the comparison reads.
 pub struct Search<'a> {
@@ -103,14 +103,14 @@ impl<'a> Search<'a> {
         planning.add_chunk(chunk);
     }
 
-    pub fn end(self) -> Outcome<'a> {
+    pub fn end(self) -> SearchOutcome<'a> {
         let planning = self.state?.map(|state| state.into_inner().unwrap_or_else(PoisonError::into_inner).0);
         Ok(planning.map(|planning| FinishedSearch { planning, extent: Extent::BothClusters }))
     }
 }
 
 /// Searches the standby's data alone.
-pub async fn on_standby<'a>(context: &SwitchOptions<'a>, pair: &Pair) -> Outcome<'a> {
+pub async fn on_standby<'a>(context: &SwitchOptions<'a>, pair: &Pair) -> SearchOutcome<'a> {
     let SwitchOptions { config, encryption, is_emergency, .. } = *context;
     let scope = &config.scope;
     let search = async {
@@ -135,7 +135,7 @@ pub async fn on_standby<'a>(context: &SwitchOptions<'a>, pair: &Pair) -> Outcome
 
 /// Builds the conflict report of a search. `served` are the standby's API versions, if they are known.
 pub fn build_conflict_report(
-    outcome: Outcome<'_>,
+    outcome: SearchOutcome<'_>,
     served: Option<&ServedVersions>,
 ) -> Result<ConflictsFact, ReadFailure> {
     let Some(FinishedSearch { mut planning, extent }) = outcome? else { return Ok(ConflictsFact::default()) };

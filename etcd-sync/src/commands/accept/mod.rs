@@ -31,10 +31,10 @@ use tokio::time::{Instant, sleep};
 
 use self::flags::AcceptArgs;
 use self::plan::{
-    AcceptRefusal, AcceptResult, AfterApproval, Plan, PlanJson, ResultJson, TxnOutcome, check_role, txn_outcome,
+    AcceptPlan, AcceptRefusal, AcceptResult, AfterApproval, PlanJson, ResultJson, TxnOutcome, check_role, txn_outcome,
 };
 use crate::commands::change::{self, Change};
-use crate::output::{Ending, OnRefusal, Outcome, Question, Report, SetOnFailure, refuse, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, OnRefusal, Question, SetOnFailure, refuse, to_json};
 use crate::saved::backup::Backup;
 
 /// Maximum attempts to write the approval. A write is retried after a transient error, or if the synchronizer has
@@ -58,18 +58,18 @@ pub async fn run(config: Config, options: AcceptArgs) -> Result<Ending> {
 
 #[derive(Default)]
 struct AcceptReport {
-    plan: Option<Plan>,
+    plan: Option<AcceptPlan>,
     result: AcceptResult,
 }
 
-impl Report for AcceptReport {
+impl CommandReport for AcceptReport {
     fn text(&self) -> String {
         if self.result.next.is_some() { format!("\n{}", self.result.text()) } else { String::new() }
     }
 
     fn json(&self) -> Value {
         to_json(AcceptJson {
-            plan: self.plan.as_ref().map(Plan::json),
+            plan: self.plan.as_ref().map(AcceptPlan::json),
             refused: SetOnFailure,
             error: SetOnFailure,
             result: self.result.json(),
@@ -99,7 +99,7 @@ struct Losses<'a> {
     pending: PendingRequest,
     /// `None` if the approval cannot remove anything.
     scan: Option<LossScan<'a>>,
-    plan: Plan,
+    plan: AcceptPlan,
     /// The space that the affected values need if they are saved in etcd.
     saved_growth: u64,
 }
@@ -118,7 +118,7 @@ impl<'a> Change for Accept<'a> {
         let PendingRequest { record, request, .. } = &pending;
         let scope = &self.config.scope;
         let checkpoint = record.checkpoint.get()?;
-        let mut plan = Plan::new(&self.config.link, request.clone(), now_ms());
+        let mut plan = AcceptPlan::new(&self.config.link, request.clone(), now_ms());
         plan.is_first_sync = checkpoint.as_ref().is_none_or(|checkpoint| checkpoint.phase == Phase::FirstSync);
         let valid = record.approval.known().filter(|approval| approval.approves(request, plan.now_ms));
         plan.approved = valid.map(|approval| (approval.given_ms, approval.by));
@@ -153,7 +153,7 @@ impl<'a> Change for Accept<'a> {
         if let Some(losses) = losses {
             self.backup().show_and_check_space(self.pair, losses.saved_growth).await?;
         }
-        Ok(report.plan.as_ref().map(Plan::confirmation).map(|expected| {
+        Ok(report.plan.as_ref().map(AcceptPlan::confirmation).map(|expected| {
             Question {
                 prompt: format!("Type {expected} to approve this, anything else to leave replication paused: "),
                 expected,
@@ -162,7 +162,7 @@ impl<'a> Change for Accept<'a> {
         }))
     }
 
-    async fn execute(&self, losses: Self::Facts, report: &mut AcceptReport) -> Result<Outcome> {
+    async fn execute(&self, losses: Self::Facts, report: &mut AcceptReport) -> Result<CommandOutcome> {
         let Losses { pending, scan, mut plan, .. } = losses.context("no approval is pending")?;
         if let Some(scan) = scan.as_ref().filter(|_| plan.count() > 0) {
             self.save(scan, &plan, &mut report.result).await?;
@@ -171,7 +171,7 @@ impl<'a> Change for Accept<'a> {
         let approval = plan.approval(pending.mark, pending.record.approval.known().as_ref(), &self.options.by);
         self.store_approval(&pending, &approval).await?;
         report.result.next = Some(self.wait_until_used(&approval, &pending.request).await);
-        Ok(Outcome::Success)
+        Ok(CommandOutcome::Success)
     }
 
     fn ending_without_plan(error: Error) -> Ending {
@@ -185,7 +185,7 @@ impl Accept<'_> {
     }
 
     /// Saves the current value of every affected key.
-    async fn save(&self, scan: &LossScan<'_>, plan: &Plan, result: &mut AcceptResult) -> Result<()> {
+    async fn save(&self, scan: &LossScan<'_>, plan: &AcceptPlan, result: &mut AcceptResult) -> Result<()> {
         let backup = self.backup();
         let mut file = backup.begin_for(&self.pair.standby, plan.count()).await?;
         let scanned = scan.losses(|standby, _| file.add(standby, Reason::Approved)).await;

@@ -19,7 +19,7 @@ use crate::checks::liveness::evidence::{Alive, Liveness, SERVES_NOTHING, Server}
 use crate::checks::liveness::{PrimaryProbe, position};
 use crate::flags::outage::OutageArgs;
 use crate::flags::output::OutputArgs;
-use crate::output::{Ending, Outcome, Report, refuse, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, refuse, to_json};
 use crate::switch::role::{Activated, BecomePrimary};
 
 #[derive(Clone, Debug, Args)]
@@ -70,7 +70,7 @@ pub async fn run(config: Config, options: ActivateArgs) -> Result<Ending> {
     let done = BecomePrimary { config: &config, etcd: &etcd, keys: &keys, encryption: &encryption }
         .activate_and_finish()
         .await?;
-    let outcome = Outcome::success_if(done.is_complete());
+    let outcome = CommandOutcome::success_if(done.is_complete());
     Ok(Ending::new(done, Ok(outcome)))
 }
 
@@ -139,7 +139,7 @@ async fn role_of_primary(config: &Config, proof: Proof) -> Result<Option<Role>> 
     }
 }
 
-impl Report for Activated {
+impl CommandReport for Activated {
     fn text(&self) -> String {
         format!("{self}\n{}", self.gate_text())
     }

@@ -41,7 +41,7 @@ use super::activate::{PromotingLink, Proof, promoting_link, refuse_if_primary_se
 use crate::checks::liveness::PrimaryProbe;
 use crate::checks::liveness::position::FinalPosition;
 use crate::output::guards::gate;
-use crate::output::{Outcome, print, refuse};
+use crate::output::{CommandOutcome, print, refuse};
 use crate::switch::account::{add_repairs, link_state};
 use crate::switch::plan::SwitchRefusal;
 use crate::switch::role::{BecomePrimary, PromotionRequest, with_retries};
@@ -55,7 +55,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const SCAN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Activates the waiting objects if this cluster takes over. Exit code 1 blocks the uninstallation.
-pub async fn run(config: Config, options: BeforeUninstallArgs) -> Result<Outcome> {
+pub async fn run(config: Config, options: BeforeUninstallArgs) -> Result<CommandOutcome> {
     let waiting = match read_state(&config).await {
         Ok(waiting) => waiting,
         Err(error) => return Ok(allow_unchecked(&causes(error.as_ref()))),
@@ -67,7 +67,7 @@ pub async fn run(config: Config, options: BeforeUninstallArgs) -> Result<Outcome
     if let (Err(_), Some(release)) = (&ended, &options.release) {
         print(&release.rollback_advice());
     }
-    ended.map(|_| Outcome::Success)
+    ended.map(|_| CommandOutcome::Success)
 }
 
 async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_for: Duration) -> Result<HookResult> {
@@ -132,14 +132,14 @@ async fn remove_gate(config: &Config, waiting: &WaitingState) {
 }
 
 /// Reports that the check failed, and allows the uninstallation. Most likely, this installation has never worked.
-pub fn allow_unchecked(reason: &str) -> Outcome {
+pub fn allow_unchecked(reason: &str) -> CommandOutcome {
     print(&format!(
         "The synchronizer can be uninstalled, but the check for waiting volumes failed: {reason}\n\
          If this cluster was synchronized, its objects keep waiting and its guards stay. If it must take \
          over, promote it with `etcd-sync failover`.\n"
     ));
     print(&gate::not_removed());
-    Outcome::Success
+    CommandOutcome::Success
 }
 
 async fn read_state(config: &Config) -> Result<WaitingState> {

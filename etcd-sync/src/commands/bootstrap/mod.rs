@@ -27,14 +27,14 @@ use self::plan::{BootstrapRefusal, Link, PreflightDecision, evaluate_preflight};
 use crate::checks::liveness::evidence::{Liveness, Server};
 use crate::checks::liveness::{PRIMARY_TIMEOUT, probe_addresses, read_addresses};
 use crate::output::findings::text;
-use crate::output::{Outcome, palette, print, refuse};
+use crate::output::{CommandOutcome, palette, print, refuse};
 
 /// Printed after a preflight failure that matters only before a copy.
 const NOT_PAUSED_NOTE: &str = "This does not pause replication: the link continues from its checkpoint, or this cluster is no \
     longer a standby.\n";
 
 /// Runs all checks, and only then writes the Secrets. Exits with code 1 if a check or a renewal is refused.
-pub async fn run(mut config: Config, options: BootstrapArgs) -> Result<Outcome> {
+pub async fn run(mut config: Config, options: BootstrapArgs) -> Result<CommandOutcome> {
     config.api_servers = config.api_servers.for_pod();
     if options.follow {
         return node_files::keep_encryption_secret_updated(config, &options).await;
@@ -54,15 +54,15 @@ pub async fn run(mut config: Config, options: BootstrapArgs) -> Result<Outcome> 
     }
     node_files::store(&config, &options).await?;
     credentials.store(&config, &options).await?;
-    Ok(Outcome::Success)
+    Ok(CommandOutcome::Success)
 }
 
 /// Copies the node's files first, so that they are renewed even if the primary's credentials are not.
-async fn renew(mut config: Config, options: &BootstrapArgs, link: Option<&Link>) -> Result<Outcome> {
+async fn renew(mut config: Config, options: &BootstrapArgs, link: Option<&Link>) -> Result<CommandOutcome> {
     let unmanaged = node_files::store(&config, options).await?;
     credentials::prepare(&mut config, options, link).await?.store(&config, options).await?;
     if unmanaged.is_empty() {
-        Ok(Outcome::Success)
+        Ok(CommandOutcome::Success)
     } else {
         refuse(BootstrapRefusal::UnmanagedSecrets(unmanaged.join(", ")))
     }

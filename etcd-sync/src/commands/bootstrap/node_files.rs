@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 use super::flags::BootstrapArgs;
 use super::print_warning;
 use super::secrets::{Content, WriteOutcome, write};
-use crate::output::{Outcome, print};
+use crate::output::{CommandOutcome, print};
 
 /// The EncryptionConfiguration for a cluster without encryption, because the pods always need a file.
 const NO_ENCRYPTION_CONFIG: &str = "\
@@ -84,7 +84,7 @@ async fn encryption_secret(config: &Config, options: &BootstrapArgs, secret: &st
 
 /// Copies the encryption configuration into its Secret whenever it changes. The synchronizer cannot decrypt values that
 /// use a new key until the Secret has that key.
-pub async fn keep_encryption_secret_updated(config: Config, options: &BootstrapArgs) -> Result<Outcome> {
+pub async fn keep_encryption_secret_updated(config: Config, options: &BootstrapArgs) -> Result<CommandOutcome> {
     let mut stop = Shutdown::on_signals().context("cannot listen for signals")?;
     let secret = options.encryption_secret.as_deref().context("--encryption-secret is missing")?;
     let file = config.encryption_config.clone().context("--encryption-config is missing")?;
@@ -108,7 +108,7 @@ pub async fn keep_encryption_secret_updated(config: Config, options: &BootstrapA
             }
         }
         tokio::select! {
-            () = stop.requested() => return Ok(Outcome::Success),
+            () = stop.requested() => return Ok(CommandOutcome::Success),
             () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
     }

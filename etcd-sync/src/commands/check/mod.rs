@@ -8,8 +8,8 @@ use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::compare::check::{Replication, Report as Comparison, SourceRole, WithSourceRole};
-use etcd_sync_model::situation::{Report as Advice, WithSituation};
+use etcd_sync_model::compare::check::{CheckReport, Replication, SourceRole, WithSourceRole};
+use etcd_sync_model::situation::{AdviceReport, WithSituation};
 use etcd_sync_pair::compare::timed::compare;
 use etcd_sync_pair::compat::output::CheckFields;
 use etcd_sync_pair::pair::Pair;
@@ -18,7 +18,7 @@ use etcd_sync_pair::situation::Observer;
 use serde_json::Value;
 
 use self::flags::CheckArgs;
-use crate::output::{Ending, Outcome, Report, palette};
+use crate::output::{CommandOutcome, CommandReport, Ending, palette};
 
 /// Time limit for reading the role of the source.
 const ROLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,22 +32,22 @@ pub async fn run(config: Config, check: CheckArgs) -> Result<Ending> {
     let source = source_role(&pair).await;
     let is_following = report.replication() == Replication::Running && source != Some(SourceRole::Demoted);
     let advice = if is_following { None } else { advice(&config).await? };
-    let outcome = Outcome::success_if(report.consistent());
+    let outcome = CommandOutcome::success_if(report.consistent());
     let report =
-        CheckReport { comparison: report, advice, source, scope: Scope::clone(&config.scope), limit: check.limit };
+        CheckOutput { comparison: report, advice, source, scope: Scope::clone(&config.scope), limit: check.limit };
     Ok(Ending::new(report, Ok(outcome)))
 }
 
-struct CheckReport {
-    comparison: Comparison,
-    advice: Option<Advice>,
+struct CheckOutput {
+    comparison: CheckReport,
+    advice: Option<AdviceReport>,
     source: Option<SourceRole>,
     scope: Scope,
     /// The number of keys per list in the text.
     limit: usize,
 }
 
-impl Report for CheckReport {
+impl CommandReport for CheckOutput {
     fn text(&self) -> String {
         let text = self.comparison.text_with_source(self.limit, "--limit 0 shows all", self.source.as_ref(), palette());
         match &self.advice {
@@ -72,7 +72,7 @@ impl Report for CheckReport {
 }
 
 /// The advice for the pair, unless it is replicating.
-async fn advice(config: &Config) -> Result<Option<Advice>> {
+async fn advice(config: &Config) -> Result<Option<AdviceReport>> {
     let report = Observer::for_command(config)?.report().await;
     Ok(report.is_beyond_comparison().then_some(report))
 }

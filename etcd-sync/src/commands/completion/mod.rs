@@ -3,7 +3,7 @@
 use clap::{Args, Command};
 use clap_complete::{Shell, generate};
 
-use crate::output::{Outcome, print};
+use crate::output::{CommandOutcome, print};
 
 /// `etcd-sync completion`.
 #[derive(Clone, Copy, Debug, Args)]
@@ -13,9 +13,9 @@ pub struct CompletionArgs {
     pub shell: Shell,
 }
 
-pub fn run(args: CompletionArgs) -> Outcome {
+pub fn run(args: CompletionArgs) -> CommandOutcome {
     print(&script(args.shell, "etcd-sync", &crate::command_line()));
-    Outcome::Success
+    CommandOutcome::Success
 }
 
 /// The completion script of a program. It does not offer hidden commands, or hidden flags of the program itself.

@@ -22,9 +22,11 @@ use serde_json::Value;
 
 use self::flags::InstalledArgs;
 use self::installed::control_plane_addresses;
-use self::plan::{ConfigRefusal, FileStatus, Files, Object, Omitted, Report, Settings, environment, sources, yaml};
+use self::plan::{
+    ConfigRefusal, ConfigReport, FileStatus, Files, Object, Omitted, Settings, environment, sources, yaml,
+};
 use crate::output::private_file::replace;
-use crate::output::{self, Ending, Outcome, refuse, to_json};
+use crate::output::{self, CommandOutcome, Ending, refuse, to_json};
 
 /// The name of the console's Deployment and ConfigMap.
 const CONSOLE: &str = "etcd-sync-console";
@@ -46,16 +48,16 @@ pub async fn run(config: Config, options: InstalledArgs) -> Result<Ending> {
     let folder = absolute(&options.folder).context("--folder")?;
     let (settings, omitted) = pod.settings(&cluster, &folder).await?;
     let report = pod.write(&folder, &settings, omitted)?;
-    Ok(Ending::new(report, Ok(Outcome::Success)))
+    Ok(Ending::new(report, Ok(CommandOutcome::Success)))
 }
 
-impl output::Report for Report {
+impl output::CommandReport for ConfigReport {
     fn text(&self) -> String {
-        Report::text(self)
+        ConfigReport::text(self)
     }
 
     fn json(&self) -> Value {
-        to_json(Report::json(self))
+        to_json(ConfigReport::json(self))
     }
 }
 
@@ -110,7 +112,7 @@ impl Pod {
         Ok((settings, omitted))
     }
 
-    fn write(self, folder: &Path, settings: &Settings, omitted: Vec<Omitted>) -> Result<Report> {
+    fn write(self, folder: &Path, settings: &Settings, omitted: Vec<Omitted>) -> Result<ConfigReport> {
         let mut files = Vec::new();
         let mut put = |path: &Path, content: &[u8]| -> Result<()> {
             let written = write(path, content).with_context(|| format!("cannot write {}", path.display()))?;
@@ -127,7 +129,7 @@ impl Pod {
         dropped.retain(|key| !omitted.iter().any(|one| one.key == *key));
         put(&config, text.as_bytes())?;
         let certificates = self.files.others().filter(|(path, _)| path.ends_with(".crt"));
-        Ok(Report {
+        Ok(ConfigReport {
             deployment: self.deployment.to_owned(),
             config: config.display().to_string(),
             files,

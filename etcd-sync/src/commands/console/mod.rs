@@ -8,18 +8,18 @@ use common_runtime::Shutdown;
 use etcd_sync_config::{Config, Connection};
 use tracing::{debug, info};
 
-use crate::output::Outcome;
+use crate::output::CommandOutcome;
 
 /// The pause between two connections to the standby.
 const INTERVAL: Duration = Duration::from_secs(15);
 
-pub async fn run(config: Config) -> Result<Outcome> {
+pub async fn run(config: Config) -> Result<CommandOutcome> {
     info!(
         "ready: run commands in this pod, for example `kubectl exec -it deploy/etcd-sync-console -- etcd-sync status`"
     );
     let mut shutdown = Shutdown::on_signals()?;
     tokio::select! {
-        () = shutdown.requested() => Ok(Outcome::Success),
+        () = shutdown.requested() => Ok(CommandOutcome::Success),
         never = remember_members(&config.standby) => match never {},
     }
 }

@@ -23,7 +23,7 @@ use etcd_sync_model::journal::{Command, Step};
 use etcd_sync_pair::pair::Pair;
 
 use self::flags::DiscardConfig;
-use self::plan::{DiscardRefusal, Plan, check_kept, dns_reminder, planned_after_role_change, select};
+use self::plan::{DiscardPlan, DiscardRefusal, check_kept, dns_reminder, planned_after_role_change, select};
 use self::report::{Attempt, DiscardReport};
 use self::state::{Observed, State};
 use self::steps::DiscardSteps;
@@ -36,7 +36,7 @@ use crate::commands::rejoin::handover::hand_over;
 use crate::commands::rejoin::plan::{Divergence, StartingPoint};
 use crate::kubernetes::volumes;
 use crate::output::task::ManualTask;
-use crate::output::{Ending, OnRefusal, Outcome, Question, is_refusal, palette, refuse, show};
+use crate::output::{CommandOutcome, Ending, OnRefusal, Question, is_refusal, palette, refuse, show};
 use crate::switch::journal::Journal;
 use crate::switch::plan::run_report;
 use crate::switch::{AttemptResult, Executor, PreparedRun};
@@ -53,7 +53,7 @@ pub async fn run(config: Config, options: DiscardConfig) -> Result<Ending> {
     Ok(Ending::new(report, result))
 }
 
-async fn discard(config: Config, options: &DiscardConfig, report: &mut DiscardReport) -> Result<Outcome> {
+async fn discard(config: Config, options: &DiscardConfig, report: &mut DiscardReport) -> Result<CommandOutcome> {
     let pair = Pair::new(&config)?;
     let (primary, standby) = tokio::try_join!(
         Observed::read(&pair.primary, &pair.keys, &config.primary),
@@ -89,7 +89,7 @@ struct Discard<'a> {
 }
 
 impl Discard<'_> {
-    async fn begin(&self, divergence: Divergence, report: &mut DiscardReport) -> Result<Outcome> {
+    async fn begin(&self, divergence: Divergence, report: &mut DiscardReport) -> Result<CommandOutcome> {
         let options = &self.options.shared;
         let pair = &self.shared.pair;
         let (plan, growth) = Box::pin(self.plan(divergence)).await?;
@@ -112,7 +112,7 @@ impl Discard<'_> {
         growth.show_and_check(pair, &backup).await?;
         if options.confirm.dry_run {
             self.report_dry_run(prepared, report);
-            return Ok(Outcome::Success);
+            return Ok(CommandOutcome::Success);
         }
         backup.check_terminal()?;
         backup.check_later_values()?;
@@ -128,7 +128,7 @@ impl Discard<'_> {
     }
 
     /// Compares the clusters and checks the kept one. Writes nothing.
-    async fn plan(&self, divergence: Divergence) -> Result<(Plan, Growth)> {
+    async fn plan(&self, divergence: Divergence) -> Result<(DiscardPlan, Growth)> {
         let State { rejoin_state, history, kept, .. } = self.state;
         let mut builder = PlanBuilder::new(self.shared, rejoin_state, divergence).await?;
         let mut growth = Growth::default();
@@ -153,7 +153,7 @@ impl Discard<'_> {
     }
 
     /// Handles a cluster that is already the standby. Only the end of an interrupted run may be left to record.
-    async fn finish(&self, phase: &str, report: &mut DiscardReport) -> Result<Outcome> {
+    async fn finish(&self, phase: &str, report: &mut DiscardReport) -> Result<CommandOutcome> {
         let [_, kept] = &self.state.rejoin_state.clusters;
         let reason = format!("{} is already the standby of cluster {kept} ({phase})", self.state.discarded.name());
         let mut run = self.state.runs.iter().rfind(|run| run.command == Command::Discard).cloned();
@@ -172,17 +172,22 @@ impl Discard<'_> {
             let attempted = self.executor.execute(self.executor.prepare(Some(journal), plan)?, &mut steps).await?;
             run = Some(attempted.error.map_or(Ok(attempted.run), Err)?);
         }
-        let outcome = Outcome::success_if(!run.as_ref().is_some_and(run_report::has_warnings));
+        let outcome = CommandOutcome::success_if(!run.as_ref().is_some_and(run_report::has_warnings));
         report.run = run;
         report.skipped = Some(reason);
         Ok(outcome)
     }
 
-    async fn resume(&self, prepared: PreparedRun, from: EntryPoint<'_>, report: &mut DiscardReport) -> Result<Outcome> {
+    async fn resume(
+        &self,
+        prepared: PreparedRun,
+        from: EntryPoint<'_>,
+        report: &mut DiscardReport,
+    ) -> Result<CommandOutcome> {
         if self.options.shared.confirm.dry_run {
             show(&run_report::plan_text(&prepared.run));
             self.report_dry_run(prepared, report);
-            return Ok(Outcome::Success);
+            return Ok(CommandOutcome::Success);
         }
         let stop = Shutdown::on_signals().context("cannot listen for signals")?;
         let steps = DiscardSteps::new(self.shared, self.options, self.state, &stop, from, self.shared.backup(None));
@@ -194,7 +199,7 @@ impl Discard<'_> {
         prepared: PreparedRun,
         mut steps: DiscardSteps<'_>,
         report: &mut DiscardReport,
-    ) -> Result<Outcome> {
+    ) -> Result<CommandOutcome> {
         let Rejoin { config, pair, .. } = self.shared;
         let with_volumes = volumes::pods_with_volumes(config, pair).await;
         let (run, error) = match Box::pin(self.executor.execute(prepared, &mut steps)).await {
@@ -217,7 +222,7 @@ impl Discard<'_> {
         });
         report.run = run;
         report.manual_tasks.extend(self.manual_tasks());
-        error.map_or(Ok(Outcome::success_if(done.is_good())), Err)
+        error.map_or(Ok(CommandOutcome::success_if(done.is_good())), Err)
     }
 
     fn report_dry_run(&self, prepared: PreparedRun, report: &mut DiscardReport) {

@@ -5,16 +5,16 @@ use etcd_sync_model::journal::Run;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::plan::{Plan, PlanJson, status_text};
-use crate::commands::rejoin::plan::{Outcome as Done, OutcomeJson};
+use super::plan::{DiscardPlan, PlanJson, status_text};
+use crate::commands::rejoin::plan::{OutcomeJson, RejoinResult};
 use crate::output::task::ManualTask;
-use crate::output::{Report, SetOnFailure, palette, to_json};
+use crate::output::{CommandReport, SetOnFailure, palette, to_json};
 use crate::switch::JournalCopy;
 use crate::switch::plan::run_report;
 
 #[derive(Default)]
 pub(super) struct DiscardReport {
-    pub plan: Option<Plan>,
+    pub plan: Option<DiscardPlan>,
     pub run: Option<Run>,
     /// The reason why there is nothing to do.
     pub skipped: Option<String>,
@@ -26,12 +26,12 @@ pub(super) struct DiscardReport {
 pub(super) struct Attempt {
     /// The name of the discarded cluster.
     pub cluster: String,
-    pub done: Done,
+    pub done: RejoinResult,
     pub error: Option<String>,
     pub journal_copy: JournalCopy,
 }
 
-impl Report for DiscardReport {
+impl CommandReport for DiscardReport {
     fn text(&self) -> String {
         if let Some(reason) = &self.skipped {
             let next = if self.run.as_ref().is_some_and(run_report::has_warnings) {
@@ -49,7 +49,7 @@ impl Report for DiscardReport {
 
     fn json(&self) -> Value {
         to_json(DiscardJson {
-            plan: self.plan.as_ref().map(Plan::json),
+            plan: self.plan.as_ref().map(DiscardPlan::json),
             run: self.run.as_ref(),
             skipped: self.skipped.as_deref(),
             refused: SetOnFailure,

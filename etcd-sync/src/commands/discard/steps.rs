@@ -9,20 +9,20 @@ use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::link::waiting::WAITING_KEYS_MAX;
-use etcd_sync_model::journal::{Command, Details, Outcome, Run, SkipReason, State as RunState, Step};
+use etcd_sync_model::journal::{Command, Details, Run, SkipReason, State as RunState, Step, StepOutcome};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_model::switch_steps;
 use etcd_sync_pair::record::role::role;
 
 use super::flags::DiscardConfig;
-use super::plan::{Plan, SavedLink, check_kept};
+use super::plan::{DiscardPlan, SavedLink, check_kept};
 use super::state::State;
 use super::tally::PlanBuilder;
 use super::waiting::move_to_waiting;
 use super::{runs, writers};
 use crate::commands::rejoin::context::Rejoin;
 use crate::commands::rejoin::differences::SaveResult;
-use crate::commands::rejoin::plan::Outcome as Done;
+use crate::commands::rejoin::plan::RejoinResult;
 use crate::commands::rejoin::steps::{EntryPoint, RejoinSteps, unless_interrupted};
 use crate::saved::backup::Backup;
 use crate::switch::Steps;
@@ -46,7 +46,7 @@ pub struct DiscardSteps<'a> {
     stop: &'a Shutdown,
     backup: Backup,
     /// The confirmed plan, if the attempt begins before the role change.
-    plan: Option<&'a Plan>,
+    plan: Option<&'a DiscardPlan>,
     prepared: Option<Prepared>,
     /// The discarded cluster as it was read. Every write requires its role to be unchanged.
     decided: ClusterSnapshot,
@@ -68,20 +68,20 @@ impl<'a> DiscardSteps<'a> {
     }
 
     /// Adds the input of the steps before the role change.
-    pub fn starting_with(self, plan: &'a Plan) -> Self {
+    pub fn starting_with(self, plan: &'a DiscardPlan) -> Self {
         DiscardSteps { plan: Some(plan), ..self }
     }
 
-    pub fn rejoin_outcome(&self) -> &Done {
+    pub fn rejoin_outcome(&self) -> &RejoinResult {
         &self.copy.done
     }
 
-    pub fn rejoin_outcome_mut(&mut self) -> &mut Done {
+    pub fn rejoin_outcome_mut(&mut self) -> &mut RejoinResult {
         &mut self.copy.done
     }
 
     /// Compares again, because both clusters may have changed since the plan, and saves the differences.
-    async fn save(&mut self) -> Result<Outcome> {
+    async fn save(&mut self) -> Result<StepOutcome> {
         let plan = self.plan.context("this run is already past the save step")?;
         let state = &self.state.rejoin_state;
         let planned = &plan.differences;
@@ -95,7 +95,7 @@ impl<'a> DiscardSteps<'a> {
         if let Err(refusal) =
             check_kept(&self.state.history, &plan.differences, self.shared.options.accept_other_history)
         {
-            return Ok(Outcome::failed(Details::Refused, refusal.to_string()));
+            return Ok(StepOutcome::failed(Details::Refused, refusal.to_string()));
         }
         ensure!(
             plan.objects_to_defer == to_wait.len() as u64,
@@ -105,7 +105,7 @@ impl<'a> DiscardSteps<'a> {
         Ok(done.save_outcome())
     }
 
-    async fn return_to_waiting(&mut self) -> Result<Outcome> {
+    async fn return_to_waiting(&mut self) -> Result<StepOutcome> {
         let Prepared { saved, to_wait, .. } = self.prepared.as_ref().context("the values were not saved yet")?;
         let operation = self.shared.become_standby(&self.state.rejoin_state);
         self.decided = operation.prepare(&self.decided).await?;
@@ -115,15 +115,17 @@ impl<'a> DiscardSteps<'a> {
         // Record the local keys first, because moving them makes them look like a synchronizer's writes.
         self.shared.prepare_ledger(role, &saved.kept_local_keys).await?;
         Ok(match move_to_waiting(&self.shared.pair, role, to_wait).await? {
-            0 => Outcome::skipped(Details::ReturnedToWaiting { objects: 0 }, "no volume or deferred object is live"),
+            0 => {
+                StepOutcome::skipped(Details::ReturnedToWaiting { objects: 0 }, "no volume or deferred object is live")
+            }
             moved => {
                 let message = format!("{} waiting again", count(moved, "object"));
-                Outcome::done(Details::ReturnedToWaiting { objects: moved }, message)
+                StepOutcome::done(Details::ReturnedToWaiting { objects: moved }, message)
             }
         })
     }
 
-    async fn take_role(&mut self, journal: &mut Journal) -> Result<Outcome> {
+    async fn take_role(&mut self, journal: &mut Journal) -> Result<StepOutcome> {
         let Prepared { saved, deletions, .. } = self.prepared.take().context("the values were not saved yet")?;
         let Rejoin { config, pair, .. } = self.shared;
         let state = &self.state.rejoin_state;
@@ -148,7 +150,7 @@ impl<'a> DiscardSteps<'a> {
                  {discarded}` with the configuration of each (--link {next}), or remove it with `etcd-sync unlink`",
                 unsaved.join(", ")
             );
-            return Ok(Outcome::failed(Details::LinksNotSaved { links: unsaved }, message));
+            return Ok(StepOutcome::failed(Details::LinksNotSaved { links: unsaved }, message));
         }
         let others: Vec<String> = links.iter().map(|other| other.link.clone()).collect();
         let change = saved_link.take_role(&links).with_writes(self.mark_promotion_undone().await?);
@@ -158,7 +160,7 @@ impl<'a> DiscardSteps<'a> {
         if !others.is_empty() {
             done += &format!(". Repeat this command for the other links to finish their runs: {}", others.join(", "));
         }
-        Ok(Outcome::done(Details::BecameStandby { primary: state.clusters[1] }, done))
+        Ok(StepOutcome::done(Details::BecameStandby { primary: state.clusters[1] }, done))
     }
 
     /// Fails if a rejoin of the kept cluster has begun since the plan. A rejoin makes the same check on this cluster,
@@ -187,7 +189,7 @@ impl<'a> DiscardSteps<'a> {
         }))
     }
 
-    async fn clear_demotion(&self) -> Result<Outcome> {
+    async fn clear_demotion(&self) -> Result<StepOutcome> {
         let pair = &self.shared.pair;
         let role = role(&pair.primary).await.context("the primary's role cannot be read")?;
         // Ignore open runs. An open run is a new switchover, whose demotion mark must stay.
@@ -195,12 +197,12 @@ impl<'a> DiscardSteps<'a> {
         ended.retain(|run| run.state != RunState::Open);
         let Some(token) = runs::own_demotion(&role, &ended) else {
             let message = "the primary has no demotion mark from this promotion";
-            return Ok(Outcome::skipped(Details::Skipped { reason: SkipReason::NotDemoted }, message));
+            return Ok(StepOutcome::skipped(Details::Skipped { reason: SkipReason::NotDemoted }, message));
         };
         let Rejoin { config, encryption, .. } = self.shared;
         clear_demoted(DemotedPrimary { config, pair, encryption }, token).await?;
         let message = "the primary is no longer marked as demoted. Start its writers if they are stopped";
-        Ok(Outcome::done(Details::DemotionCleared, message))
+        Ok(StepOutcome::done(Details::DemotionCleared, message))
     }
 }
 
@@ -210,11 +212,11 @@ impl Steps for DiscardSteps<'_> {
         Ok(())
     }
 
-    async fn recover_outcome(&mut self, step: Step, journal: &mut Journal) -> Result<Option<Outcome>> {
+    async fn recover_outcome(&mut self, step: Step, journal: &mut Journal) -> Result<Option<StepOutcome>> {
         self.copy.recover_outcome(step, journal).await
     }
 
-    async fn execute(&mut self, step: Step, journal: &mut Journal) -> Result<Outcome> {
+    async fn execute(&mut self, step: Step, journal: &mut Journal) -> Result<StepOutcome> {
         let stop = self.stop;
         match step {
             Step::StopWriters => {

@@ -6,7 +6,7 @@ use etcd_sync_core::link::waiting::{WAITING_KEYS_MAX, WaitUntil, kind_of};
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 
-use super::plan::Plan;
+use super::plan::DiscardPlan;
 use crate::commands::rejoin::context::Rejoin;
 use crate::commands::rejoin::differences::ClassifiedKey;
 use crate::commands::rejoin::plan::{Divergence, KeyClass};
@@ -15,14 +15,14 @@ use crate::commands::rejoin::state::RejoinState;
 /// The result of one comparison.
 pub struct PlanBuilder {
     scope: Scope,
-    pub plan: Plan,
+    pub plan: DiscardPlan,
     /// The live objects that must wait again, up to the limit of waiting keys.
     pub to_wait: Vec<Bytes>,
 }
 
 impl PlanBuilder {
     pub async fn new(shared: &Rejoin<'_>, state: &RejoinState, divergence: Divergence) -> Result<Self> {
-        let plan = Plan::new(shared.empty_plan(state, divergence).await?);
+        let plan = DiscardPlan::new(shared.empty_plan(state, divergence).await?);
         Ok(PlanBuilder { scope: state.guards.apply(&shared.config.scope), plan, to_wait: Vec::new() })
     }
 

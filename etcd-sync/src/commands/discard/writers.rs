@@ -4,7 +4,7 @@ use anyhow::Result;
 use common_runtime::shell;
 use common_text::wrap;
 use etcd_sync_model::journal::redact::redacted_command;
-use etcd_sync_model::journal::{Details, Outcome};
+use etcd_sync_model::journal::{Details, StepOutcome};
 use etcd_sync_pair::preflight::is_plain_pair;
 use tracing::warn;
 
@@ -34,7 +34,7 @@ pub async fn ask_to_stop(shared: &Rejoin<'_>, options: &DiscardConfig) -> Result
 }
 
 /// Runs the command that stops the writers, if there is one, and waits until the cluster receives no writes.
-pub async fn stop_writers(shared: &Rejoin<'_>, options: &DiscardConfig, run: &str) -> Result<Outcome> {
+pub async fn stop_writers(shared: &Rejoin<'_>, options: &DiscardConfig, run: &str) -> Result<StepOutcome> {
     let command = options.stop_command.as_deref();
     let limit = options.writers_timeout;
     if let Some(command) = command
@@ -43,7 +43,7 @@ pub async fn stop_writers(shared: &Rejoin<'_>, options: &DiscardConfig, run: &st
     {
         let command = redacted_command(command);
         let message = format!("{command} {error}. Fix it, or stop the writers by hand");
-        return Ok(Outcome::failed(Details::CommandFailed, message));
+        return Ok(StepOutcome::failed(Details::CommandFailed, message));
     }
     let scope = &shared.config.scope;
     let api = shared.config.api_servers.standby.as_ref();
@@ -59,10 +59,10 @@ pub async fn stop_writers(shared: &Rejoin<'_>, options: &DiscardConfig, run: &st
     Ok(match quiet.await? {
         IdleResult::Idle(revision) => {
             let message = format!("writes stopped at revision {revision}");
-            Outcome::done(Details::WritesStopped { revision }, message)
+            StepOutcome::done(Details::WritesStopped { revision }, message)
         }
         IdleResult::TimedOut(timed_out) => {
-            Outcome::failed(Details::NotIdle, timed_out.text_for(shared.display_names().target, limit))
+            StepOutcome::failed(Details::NotIdle, timed_out.text_for(shared.display_names().target, limit))
         }
     })
 }

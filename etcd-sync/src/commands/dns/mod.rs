@@ -20,7 +20,7 @@ use serde_json::Value;
 use tracing::{info, warn};
 
 use self::flags::{DnsAction, DnsCommandConfig};
-use crate::output::{Ending, OnRefusal, Outcome, Report, SetOnFailure, confirm, palette, show, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, OnRefusal, SetOnFailure, confirm, palette, show, to_json};
 
 /// The time limit for reading the standby's role.
 const ROLE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -57,7 +57,7 @@ struct VerifyReport {
     answers: Vec<DnsAnswer>,
 }
 
-impl Report for VerifyReport {
+impl CommandReport for VerifyReport {
     fn text(&self) -> String {
         self.dns.report(&self.answers).text(palette())
     }
@@ -75,7 +75,7 @@ struct SwitchReport {
     answers: Option<Vec<DnsAnswer>>,
 }
 
-impl Report for SwitchReport {
+impl CommandReport for SwitchReport {
     fn text(&self) -> String {
         self.answers.as_ref().map(|answers| self.dns.report(answers).text(palette())).unwrap_or_default()
     }
@@ -112,7 +112,7 @@ async fn is_standby(config: &Config) -> bool {
     }
 }
 
-async fn switch(report: &mut SwitchReport, dry_run: bool, yes: bool) -> Result<Outcome> {
+async fn switch(report: &mut SwitchReport, dry_run: bool, yes: bool) -> Result<CommandOutcome> {
     let before = report.dns.current_records().await;
     if let Ok(Some(before)) = &before {
         report.dns.keep_ttl_unless_set(before);
@@ -122,7 +122,7 @@ async fn switch(report: &mut SwitchReport, dry_run: bool, yes: bool) -> Result<O
     show(&format!("{}\n", dns.describe(before.as_ref().ok().and_then(Option::as_ref)).text()));
     report.before = before?;
     if dry_run {
-        return Ok(Outcome::Success);
+        return Ok(CommandOutcome::Success);
     }
     let target = dns.target();
     let has_addresses = report.before.as_ref().is_some_and(|before| before.addresses == target.addresses);
@@ -149,7 +149,7 @@ async fn switch(report: &mut SwitchReport, dry_run: bool, yes: bool) -> Result<O
     }
     let answers = report.answers.insert(wait(dns).await);
     let has_other_ttl = warn_about_other_ttls(target, answers);
-    Ok(if changes_only_ttl && has_other_ttl { Outcome::Differences } else { outcome(dns, answers) })
+    Ok(if changes_only_ttl && has_other_ttl { CommandOutcome::Differences } else { outcome(dns, answers) })
 }
 
 /// Names each server of the zone that has the target's addresses with another TTL. Returns whether there is one.
@@ -193,8 +193,8 @@ async fn wait(dns: &Dns) -> Vec<DnsAnswer> {
     }
 }
 
-fn outcome(dns: &Dns, answers: &[DnsAnswer]) -> Outcome {
-    Outcome::success_if(dns.target().propagation(answers) == Propagation::Complete)
+fn outcome(dns: &Dns, answers: &[DnsAnswer]) -> CommandOutcome {
+    CommandOutcome::success_if(dns.target().propagation(answers) == Propagation::Complete)
 }
 
 /// The JSON document of a DNS switch.

@@ -7,7 +7,7 @@ use common_kube::Cluster;
 use common_kube::discovery::{Resource, discover};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::directory::{directory, resource_name};
-use etcd_sync_model::compare::check::Report;
+use etcd_sync_model::compare::check::CheckReport;
 use etcd_sync_model::findings::Level;
 use etcd_sync_pair::api_server::kinds::{KindRead, read_kind};
 use etcd_sync_pair::copy::conversion;
@@ -25,7 +25,7 @@ use crate::switch::Context;
 const KINDS_AT_ONCE: usize = 32;
 
 /// Lists every synchronized kind, and compares the number of objects with the keys in etcd at the same revision.
-pub async fn kinds(context: &Context<'_>, report: Option<&Report>) -> Part {
+pub async fn kinds(context: &Context<'_>, report: Option<&CheckReport>) -> Part {
     let Ok(standby) = &context.standby else {
         return Part::skipped(PartName::Kinds, "no API server is configured for the standby (--standby-api-server)");
     };

@@ -23,7 +23,7 @@ use self::flags::DrillConfig;
 use self::kinds::kinds;
 use self::report::{Drill, Part, PartName};
 use self::restart::restart;
-use crate::output::{Ending, Outcome, Report, palette, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, palette, to_json};
 use crate::switch::preflight::run_preflight;
 use crate::switch::{Context as SwitchContext, steps};
 
@@ -57,7 +57,7 @@ pub async fn run(config: Config, options: DrillConfig) -> Result<Ending> {
     let plan = steps(Command::Switchover);
     let failover_plan = steps(Command::Failover);
     let drill = Drill { link: config.link.clone(), by: procedure.by.clone(), at_ms, parts, plan, failover_plan };
-    let result = write_files(&drill, &options).map(|()| Outcome::success_if(drill.ready()));
+    let result = write_files(&drill, &options).map(|()| CommandOutcome::success_if(drill.ready()));
     Ok(Ending::new(drill, result))
 }
 
@@ -77,7 +77,7 @@ fn why_not_applicable(context: &SwitchContext<'_>, is_plain: bool, part: PartNam
     }
 }
 
-impl Report for Drill {
+impl CommandReport for Drill {
     fn text(&self) -> String {
         Drill::text(self, palette())
     }

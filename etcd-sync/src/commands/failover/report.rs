@@ -6,7 +6,7 @@ use etcd_sync_model::journal::{Loss, Run};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::output::{Ending, OnRefusal, Refused, Report, palette, to_json};
+use crate::output::{CommandReport, Ending, OnRefusal, Refused, palette, to_json};
 use crate::switch::PreparedRun;
 use crate::switch::plan::{MissingKeys, MissingKeysRefusal, SwitchRefusal};
 
@@ -30,7 +30,7 @@ pub(super) fn stopped(prepared: PreparedRun, error: Error) -> Ending {
     Ending::new(Stopped { run: prepared.run, missing, was_asked }, result)
 }
 
-impl Report for Stopped {
+impl CommandReport for Stopped {
     fn text(&self) -> String {
         match &self.missing {
             Some(missing) if !self.was_asked => format!("\n{}\n", missing.text(palette())),

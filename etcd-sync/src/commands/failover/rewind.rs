@@ -3,7 +3,7 @@
 use anyhow::Result;
 use etcd_sync_model::findings::Finding;
 use etcd_sync_model::journal::{Command, RewindTarget, Run, Step};
-use etcd_sync_model::rewind::Plan;
+use etcd_sync_model::rewind::RewindPlan;
 use etcd_sync_pair::damage::{History, Scanner};
 use etcd_sync_pair::undo_log::LoadedLog;
 use tokio::time::timeout;
@@ -104,7 +104,7 @@ async fn check(
     }
     let Context { pair, scope, encryption, .. } = context;
     let mut scanner = Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope, encryption });
-    let rewound = Rewound { target, stops_primary, settled_keys: &Plan::settled_keys(&earlier, &plan) };
+    let rewound = Rewound { target, stops_primary, settled_keys: &RewindPlan::settled_keys(&earlier, &plan) };
     let findings = guards.run(run, &mut scanner, Some(rewound)).await?.findings;
     show(&format!("\n{}", rewind_text::text(&plan, target)));
     let removed = Vec::from_iter(plan.removed(scope, &encryption.keyring));

@@ -19,7 +19,7 @@ use self::flags::JournalArgs;
 use crate::checks::liveness::PRIMARY_TIMEOUT;
 use crate::kubernetes::volumes;
 use crate::output::task::ManualTask;
-use crate::output::{Ending, Outcome, Report, palette, refuse, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, palette, refuse, to_json};
 use crate::switch::journal::{Journal, is_out_of_space};
 use crate::switch::lock::RunLock;
 use crate::switch::plan::run_report::{self, table};
@@ -45,7 +45,7 @@ pub async fn run(config: Config, options: JournalArgs) -> Result<Ending> {
         runs.dedup_by(|one, other| one.id == other.id);
     }
     let Some(id) = options.run else {
-        let outcome = Outcome::success_if(runs.iter().all(|run| run.state != State::Open));
+        let outcome = CommandOutcome::success_if(runs.iter().all(|run| run.state != State::Open));
         return Ok(Ending::new(JournalReport::All { link: config.link, runs, unreadable }, Ok(outcome)));
     };
     let Some(run) = runs.into_iter().find(|run| run.id == id) else {
@@ -54,7 +54,7 @@ pub async fn run(config: Config, options: JournalArgs) -> Result<Ending> {
             None => JournalRefusal::NoSuchRun { link: config.link, run: id },
         });
     };
-    let outcome = Outcome::success_if(run.state != State::Open);
+    let outcome = CommandOutcome::success_if(run.state != State::Open);
     Ok(Ending::new(JournalReport::One(run), Ok(outcome)))
 }
 
@@ -77,7 +77,7 @@ enum JournalReport {
     },
 }
 
-impl Report for JournalReport {
+impl CommandReport for JournalReport {
     fn text(&self) -> String {
         match self {
             JournalReport::All { link, runs, unreadable: None } => table(runs, link),
@@ -123,7 +123,7 @@ async fn abandon(config: &Config, options: &JournalArgs) -> Result<Ending> {
         },
         Err(error) => return Err(error),
     };
-    Ok(Ending::new(JournalReport::Abandoned { run, message }, Ok(Outcome::Success)))
+    Ok(Ending::new(JournalReport::Abandoned { run, message }, Ok(CommandOutcome::Success)))
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -10,7 +10,7 @@ use etcd_sync_pair::cluster::workload_clusters;
 use etcd_sync_pair::pair::Pair;
 
 use super::report::explain::Explanation;
-use crate::output::{Ending, Outcome, Report, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, to_json};
 
 /// The page size for CRDs, which are large.
 const CRDS_PAGE: i64 = 20;
@@ -26,10 +26,10 @@ pub async fn run(config: &Config, keys: &[String]) -> Result<Ending> {
         let header = found.as_ref().and_then(|kv| content::header(&encryption.keyring, kv));
         explanations.push(Explanation::new(&config.scope, &kinds, key.as_bytes(), found.as_ref(), header.as_ref()));
     }
-    Ok(Ending::new(explanations, Ok(Outcome::Success)))
+    Ok(Ending::new(explanations, Ok(CommandOutcome::Success)))
 }
 
-impl Report for Vec<Explanation> {
+impl CommandReport for Vec<Explanation> {
     fn text(&self) -> String {
         self.iter().map(Explanation::text).collect()
     }

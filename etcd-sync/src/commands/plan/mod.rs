@@ -14,8 +14,8 @@ use etcd_sync_core::link::pods::PodList;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::Walk;
-use etcd_sync_model::compare::conflicts::Report as Conflicts;
-use etcd_sync_model::compare::plan::Plan;
+use etcd_sync_model::compare::conflicts::ConflictReport;
+use etcd_sync_model::compare::plan::CopyPlan;
 use etcd_sync_model::findings::{Finding, Level};
 use etcd_sync_pair::copy::plan::{Planning, walk_options};
 use etcd_sync_pair::copy::{overwrites, start};
@@ -32,7 +32,7 @@ use self::flags::PlanArgs;
 use self::report::{FirstSync, PlanJson};
 use crate::output::guards::controllers::Controllers;
 use crate::output::guards::pods;
-use crate::output::{Ending, Outcome, Report, link_status, palette, show, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, link_status, palette, show, to_json};
 use crate::switch::role::ending_pods;
 
 /// Reads both clusters and reports the plan. Exits with code 1 if the preflight fails or replication would pause.
@@ -95,7 +95,7 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
     let phase = checkpoint.as_ref().map(|checkpoint| checkpoint.phase.name());
     let failed = paused.is_some() || findings.iter().any(|finding| finding.level == Level::Fail);
     let report = PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings, controllers, ending_pods };
-    Ok(Ending::new(report, Ok(Outcome::success_if(!failed))))
+    Ok(Ending::new(report, Ok(CommandOutcome::success_if(!failed))))
 }
 
 /// The guards under which the synchronizer would end pods, or none. `first` are those of a first sync.
@@ -107,9 +107,9 @@ fn guards_of_next_copy(scope: &Scope, recorded: Option<&Checkpoint>, first: Guar
 }
 
 struct PlanReport {
-    plan: Plan,
+    plan: CopyPlan,
     scope: Arc<Scope>,
-    conflicts: Conflicts,
+    conflicts: ConflictReport,
     first_sync: FirstSync,
     /// The reason for which replication would pause.
     paused: Option<String>,
@@ -119,7 +119,7 @@ struct PlanReport {
     ending_pods: PodList,
 }
 
-impl Report for PlanReport {
+impl CommandReport for PlanReport {
     fn text(&self) -> String {
         let PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings, controllers, ending_pods } = self;
         let text = report::text(plan, scope, conflicts, first_sync, paused.is_some(), *phase, findings);

@@ -8,7 +8,7 @@ use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_dns::Dns;
 use etcd_sync_model::findings::{Level, worst};
-use etcd_sync_model::situation::{self, Report as Advice, Situation, advise};
+use etcd_sync_model::situation::{self, AdviceReport, Situation, advise};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::situation::Observer;
 use serde::Serialize;
@@ -21,7 +21,7 @@ use crate::checks::liveness::probe_primary;
 use crate::checks::outage::{Outage, OutageJson};
 use crate::checks::{Readiness, ReadinessJson, SwitchOptions, before_switch};
 use crate::output::findings::text;
-use crate::output::{Ending, Outcome, Report, palette, refuse, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, palette, refuse, to_json};
 
 /// Reports the findings. The exit code is 1 for warnings and 2 for failures.
 pub async fn run(config: Config, options: PreflightConfig) -> Result<Ending> {
@@ -38,9 +38,9 @@ pub async fn run(config: Config, options: PreflightConfig) -> Result<Ending> {
     let ((advice, primary), mut readiness) =
         tokio::try_join!(Box::pin(observe(&config)), before_switch(&context, options.purpose))?;
     let outcome = match worst(&readiness.findings) {
-        Level::Pass => Outcome::Success,
-        Level::Warn => Outcome::Differences,
-        Level::Fail => Outcome::Failed,
+        Level::Pass => CommandOutcome::Success,
+        Level::Warn => CommandOutcome::Differences,
+        Level::Fail => CommandOutcome::Failed,
     };
     let outage = readiness.outage.take().zip(primary);
     Ok(Ending::new(PreflightReport { readiness, advice, outage }, Ok(outcome)))
@@ -48,7 +48,7 @@ pub async fn run(config: Config, options: PreflightConfig) -> Result<Ending> {
 
 struct PreflightReport {
     readiness: Readiness,
-    advice: Advice,
+    advice: AdviceReport,
     outage: Option<(Outage, SilentPrimary)>,
 }
 
@@ -58,7 +58,7 @@ struct SilentPrimary {
     alive: Option<Alive>,
 }
 
-impl Report for PreflightReport {
+impl CommandReport for PreflightReport {
     fn text(&self) -> String {
         let findings = match &self.outage {
             Some((outage, primary)) => outage.text(primary.alive.as_ref(), palette()),
@@ -74,7 +74,7 @@ impl Report for PreflightReport {
 }
 
 /// Returns the advice. If the primary does not answer, also makes a failover's checks that it is down.
-async fn observe(config: &Config) -> Result<(Advice, Option<SilentPrimary>)> {
+async fn observe(config: &Config) -> Result<(AdviceReport, Option<SilentPrimary>)> {
     let advice = advice_unless_promoted(config).await?;
     if !matches!(advice.situation, Situation::PrimaryDown(_)) {
         return Ok((advice, None));
@@ -89,7 +89,7 @@ async fn observe(config: &Config) -> Result<(Advice, Option<SilentPrimary>)> {
 }
 
 /// Observes the pair. Refuses if the configured standby is the primary, because there is no switch to check then.
-async fn advice_unless_promoted(config: &Config) -> Result<Advice> {
+async fn advice_unless_promoted(config: &Config) -> Result<AdviceReport> {
     let mut observer = Observer::for_command(config)?;
     let state = observer.state().await;
     let advice = observer.render(&advise(&state));
@@ -105,7 +105,7 @@ async fn advice_unless_promoted(config: &Config) -> Result<Advice> {
 struct PreflightJson<'a> {
     #[serde(flatten)]
     readiness: ReadinessJson<'a>,
-    situation: &'a situation::Report,
+    situation: &'a situation::AdviceReport,
     #[serde(skip_serializing_if = "Option::is_none")]
     failover: Option<OutageJson<'a>>,
 }

@@ -17,7 +17,7 @@ use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::scope::{Decision, Scope, content};
-use etcd_sync_model::compare::check::{Difference, Finding, Report as Comparison, SurplusReason};
+use etcd_sync_model::compare::check::{CheckReport, Difference, Finding, SurplusReason};
 use etcd_sync_model::saved::{Location, SavedBy};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::cluster::space::growth;
@@ -31,11 +31,11 @@ use serde_json::Value;
 
 use self::flags::PruneArgs;
 use self::plan::{
-    Candidate, Outcome as Done, OutcomeJson, Plan, PlanJson, PlannedAt, PruneResult, deletion_txn, may_delete,
+    Candidate, OutcomeJson, PlanJson, PlannedAt, PrunePlan, PruneResult, PruneTally, deletion_txn, may_delete,
     may_prune,
 };
 use crate::commands::change::{self, Change};
-use crate::output::{Ending, Outcome, Question, Report, SetOnFailure, refuse, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, Question, SetOnFailure, refuse, to_json};
 use crate::saved::backup::Backup;
 use crate::write_back::primary::on_primary;
 
@@ -89,7 +89,7 @@ impl Change for Prune<'_> {
     }
 
     fn decide(&self, (candidates, at): &Self::Facts) -> Result<PruneReport> {
-        let plan = Plan::new(candidates.clone(), &self.options.selection(), &self.config.scope, at.clone());
+        let plan = PrunePlan::new(candidates.clone(), &self.options.selection(), &self.config.scope, at.clone());
         Ok(PruneReport { plan, done: None, saved_in: None })
     }
 
@@ -109,15 +109,15 @@ impl Change for Prune<'_> {
         Ok((count > 0).then(|| Question::for_keys(count, "delete them").changing(&self.config.standby.label(), loss)))
     }
 
-    async fn execute(&self, _: Self::Facts, report: &mut PruneReport) -> Result<Outcome> {
-        let done = report.done.insert(Done::default());
+    async fn execute(&self, _: Self::Facts, report: &mut PruneReport) -> Result<CommandOutcome> {
+        let done = report.done.insert(PruneTally::default());
         let backup = self.backup();
         let saved = self.save(&backup, &report.plan, done).await?;
         if !saved.is_empty() {
             let location = report.saved_in.insert(backup.location());
             delete_all(&self.pair, self.config, saved, location, done).await?;
         }
-        Ok(Outcome::success_if(done.is_complete()))
+        Ok(CommandOutcome::success_if(done.is_complete()))
     }
 }
 
@@ -127,7 +127,7 @@ impl Prune<'_> {
     }
 
     /// Saves the keys that are unchanged since the plan, and returns them with their revisions.
-    async fn save(&self, backup: &Backup, plan: &Plan, done: &mut Done) -> Result<Vec<(Bytes, Revision)>> {
+    async fn save(&self, backup: &Backup, plan: &PrunePlan, done: &mut PruneTally) -> Result<Vec<(Bytes, Revision)>> {
         let pair = &self.pair;
         let mut file = backup.begin_for(&pair.standby, plan.count()).await?;
         let planned = plan.selected.iter().map(|row| &row.candidate);
@@ -150,13 +150,13 @@ impl Prune<'_> {
 }
 
 struct PruneReport {
-    plan: Plan,
+    plan: PrunePlan,
     /// `None` unless the plan was confirmed.
-    done: Option<Done>,
+    done: Option<PruneTally>,
     saved_in: Option<Location>,
 }
 
-impl Report for PruneReport {
+impl CommandReport for PruneReport {
     fn text(&self) -> String {
         self.done.as_ref().map(|done| done.text(self.saved_in.as_ref())).unwrap_or_default()
     }
@@ -184,7 +184,7 @@ async fn read_candidates(
     pair: &Pair,
     encryption: &Encryption,
     scope: &Scope,
-    report: &Comparison,
+    report: &CheckReport,
 ) -> Result<Vec<Candidate>> {
     let key_and_reason = |finding: &Finding| {
         let reason = match finding.difference {
@@ -216,7 +216,7 @@ async fn delete_all(
     config: &Config,
     saved: Vec<(Bytes, Revision)>,
     location: &Location,
-    done: &mut Done,
+    done: &mut PruneTally,
 ) -> Result<()> {
     let failed = AtomicBool::new(false);
     let delete = |(key, mod_revision): (Bytes, Revision)| {

@@ -25,7 +25,7 @@ use futures_util::TryStreamExt;
 
 use super::context::Rejoin;
 use super::late_writes::WriteRecorder;
-use super::plan::{Divergence, KeyClass, Origin, Pair, Plan, ReplicatedKeys, classify_key, may_be_superseded};
+use super::plan::{Divergence, KeyClass, Origin, Pair, RejoinPlan, ReplicatedKeys, classify_key, may_be_superseded};
 use super::space::Growth;
 use super::state::RejoinState;
 use crate::saved::backup::Backup;
@@ -89,7 +89,7 @@ struct Classifier {
 
 impl Rejoin<'_> {
     /// Computes the plan, and the space that it needs. Writes nothing.
-    pub async fn plan(&self, state: &RejoinState, divergence: Divergence) -> Result<(Plan, Growth)> {
+    pub async fn plan(&self, state: &RejoinState, divergence: Divergence) -> Result<(RejoinPlan, Growth)> {
         let mut plan = self.empty_plan(state, divergence).await?;
         let mut growth = Growth::default();
         self.compare(state, divergence, async |classified| {
@@ -105,9 +105,9 @@ impl Rejoin<'_> {
         Ok((plan, growth))
     }
 
-    pub async fn empty_plan(&self, state: &RejoinState, divergence: Divergence) -> Result<Plan> {
+    pub async fn empty_plan(&self, state: &RejoinState, divergence: Divergence) -> Result<RejoinPlan> {
         let Some(promotion) = state.promotion.clone() else { bail!("the record of the promotion is missing") };
-        let mut plan = Plan::new(&self.config.link, state.clusters, divergence, promotion);
+        let mut plan = RejoinPlan::new(&self.config.link, state.clusters, divergence, promotion);
         plan.compared_revision = StandbyRevision(self.pair.standby.identity().await?.revision);
         plan.now_ms = now_ms();
         plan.endpoints = [&self.config.standby, &self.config.primary].map(|cluster| cluster.endpoints().join(", "));

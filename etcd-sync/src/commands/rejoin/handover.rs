@@ -8,7 +8,7 @@ use etcd_sync_pair::record::links::is_streaming;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use tokio::time::{sleep, timeout};
 
-use super::plan::Outcome;
+use super::plan::RejoinResult;
 
 /// How long to wait for the synchronizer to read the roles, restart and win the election.
 const TIMEOUT: Duration = Duration::from_secs(8);
@@ -16,7 +16,7 @@ const INTERVAL: Duration = Duration::from_millis(200);
 
 /// Records in `done` whether a synchronizer starts streaming within a few seconds. Call it after the run is closed and
 /// the embedded synchronizer has stopped, because a synchronizer with `--follow-roles` waits for both.
-pub async fn hand_over(config: &Config, pair: &Pair, done: &mut Outcome) {
+pub async fn hand_over(config: &Config, pair: &Pair, done: &mut RejoinResult) {
     if !config.follow_roles || done.final_comparison.is_none() {
         return;
     }

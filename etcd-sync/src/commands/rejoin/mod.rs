@@ -36,8 +36,8 @@ use self::state::RejoinState;
 use self::steps::{EntryPoint, RejoinSteps};
 use crate::kubernetes::volumes;
 use crate::output::{
-    self, Confirmation, Ending, OnRefusal, Outcome, PARTLY_DONE, Question, Unconfirmed, is_refusal, palette, refuse,
-    show,
+    self, CommandOutcome, Confirmation, Ending, OnRefusal, PARTLY_DONE, Question, Unconfirmed, is_refusal, palette,
+    refuse, show,
 };
 use crate::switch::journal::Journal;
 use crate::switch::plan::run_report;
@@ -62,13 +62,13 @@ struct Command<'a> {
 }
 
 impl Command<'_> {
-    async fn run(&self, report: &mut RejoinReport) -> Result<Outcome> {
+    async fn run(&self, report: &mut RejoinReport) -> Result<CommandOutcome> {
         if !self.options.already_switched
             && !self.options.switched_back
             && let Some(reason) = Box::pin(self.rejoin.never_switched()).await?
         {
             report.skipped = Some(Skipped { reason, is_idle: false });
-            return Ok(Outcome::Success);
+            return Ok(CommandOutcome::Success);
         }
         Box::pin(self.complete_manual_switch()).await.on_refusal("nothing was changed")?;
         let state = Box::pin(self.rejoin.load_state()).await?;
@@ -109,7 +109,12 @@ impl Command<'_> {
         Ok(())
     }
 
-    async fn begin(&self, state: &RejoinState, divergence: Divergence, report: &mut RejoinReport) -> Result<Outcome> {
+    async fn begin(
+        &self,
+        state: &RejoinState,
+        divergence: Divergence,
+        report: &mut RejoinReport,
+    ) -> Result<CommandOutcome> {
         let order = self.rejoin.read_order().await?;
         if self.options.loser.is_none() && order.is_reclaimed() {
             let writes = self.rejoin.writes_of_both(state, divergence).await?;
@@ -133,7 +138,7 @@ impl Command<'_> {
         growth.show_and_check(&self.rejoin.pair, &backup).await?;
         if self.options.confirm.dry_run {
             report.run = Some(prepared.run);
-            return Ok(Outcome::Success);
+            return Ok(CommandOutcome::Success);
         }
         backup.check_terminal()?;
         backup.check_later_values()?;
@@ -161,7 +166,12 @@ impl Command<'_> {
     }
 
     /// Continues after an earlier run has changed the role.
-    async fn resume(&self, state: &RejoinState, rejoining: &Rejoining, report: &mut RejoinReport) -> Result<Outcome> {
+    async fn resume(
+        &self,
+        state: &RejoinState,
+        rejoining: &Rejoining,
+        report: &mut RejoinReport,
+    ) -> Result<CommandOutcome> {
         show(&format!(
             "An earlier run made this cluster the standby of cluster {}.\nContinuing with the remaining steps.\n",
             rejoining.primary
@@ -177,7 +187,7 @@ impl Command<'_> {
         let prepared = self.executor.prepare(open, plan)?;
         if self.options.confirm.dry_run {
             report.run = Some(prepared.run);
-            return Ok(Outcome::Success);
+            return Ok(CommandOutcome::Success);
         }
         let stop = Shutdown::on_signals().context("cannot listen for signals")?;
         let steps = RejoinSteps::new(self.rejoin, state, &stop, EntryPoint::Role(rejoining), self.rejoin.backup(None));
@@ -189,7 +199,7 @@ impl Command<'_> {
         prepared: PreparedRun,
         mut steps: RejoinSteps<'_>,
         report: &mut RejoinReport,
-    ) -> Result<Outcome> {
+    ) -> Result<CommandOutcome> {
         let Rejoin { config, pair, .. } = self.rejoin;
         let with_volumes = volumes::pods_with_volumes(config, pair).await;
         let (run, error) = match Box::pin(self.executor.execute(prepared, &mut steps)).await {
@@ -203,14 +213,19 @@ impl Command<'_> {
             report.manual_tasks.extend(volumes::cordons(config, &pair.standby).await.uncordon_task("the standby"));
         }
         // Report even after an error, because the role may have changed and values may be saved.
-        let outcome = Outcome::success_if(steps.done.is_good());
+        let outcome = CommandOutcome::success_if(steps.done.is_good());
         let journal_copy = run.as_ref().map(|run| self.executor.journal_copy(run)).unwrap_or_default();
         report.attempt = Some(Attempt { done: steps.done, has_failed: error.is_some(), journal_copy });
         report.run = run;
         error.map_or(Ok(outcome), Err)
     }
 
-    async fn nothing_to_do(&self, state: &RejoinState, phase: &str, report: &mut RejoinReport) -> Result<Outcome> {
+    async fn nothing_to_do(
+        &self,
+        state: &RejoinState,
+        phase: &str,
+        report: &mut RejoinReport,
+    ) -> Result<CommandOutcome> {
         let reason = format!("the old primary is already the standby of cluster {} ({phase})", state.clusters[1]);
         let is_idle = self.rejoin.is_idle_standby().await?;
         // Another command's run does not matter when there is nothing to do.
@@ -231,7 +246,7 @@ impl Command<'_> {
         let last = Journal::all(&self.rejoin.pair.standby, &self.rejoin.pair.keys).await?;
         report.run = run.or_else(|| last.into_iter().rfind(|run| run.command == RunCommand::Rejoin));
         report.skipped = Some(Skipped { reason, is_idle });
-        Ok(Outcome::success_if(!report.run.as_ref().is_some_and(run_report::has_warnings)))
+        Ok(CommandOutcome::success_if(!report.run.as_ref().is_some_and(run_report::has_warnings)))
     }
 
     /// Closes a run that was interrupted after its last step.

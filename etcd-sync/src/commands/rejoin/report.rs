@@ -6,9 +6,9 @@ use etcd_sync_pair::compat::output::rejoin_plan;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::plan::{Outcome as Done, OutcomeJson, Plan, WritesOfBoth, WritesOfBothJson};
+use super::plan::{OutcomeJson, RejoinPlan, RejoinResult, WritesOfBoth, WritesOfBothJson};
 use crate::output::task::ManualTask;
-use crate::output::{Report, SetOnFailure, palette, to_json};
+use crate::output::{CommandReport, SetOnFailure, palette, to_json};
 use crate::switch::JournalCopy;
 use crate::switch::plan::run_report;
 
@@ -16,7 +16,7 @@ use crate::switch::plan::run_report;
 pub(super) struct RejoinReport {
     /// The writes of both clusters, if the operator must name the loser.
     pub writes: Option<WritesOfBoth>,
-    pub plan: Option<Plan>,
+    pub plan: Option<RejoinPlan>,
     pub run: Option<Run>,
     pub skipped: Option<Skipped>,
     pub attempt: Option<Attempt>,
@@ -32,12 +32,12 @@ pub(super) struct Skipped {
 
 /// The result of executing the steps.
 pub(super) struct Attempt {
-    pub done: Done,
+    pub done: RejoinResult,
     pub has_failed: bool,
     pub journal_copy: JournalCopy,
 }
 
-impl Report for RejoinReport {
+impl CommandReport for RejoinReport {
     fn text(&self) -> String {
         if let Some(skipped) = &self.skipped {
             return skipped.text(self.run.as_ref().is_some_and(run_report::has_warnings));

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, bail};
 use common_runtime::Shutdown;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::rejoining::Rejoining;
-use etcd_sync_model::journal::{Details, Outcome as Ended, Step};
+use etcd_sync_model::journal::{Details, Step, StepOutcome};
 use etcd_sync_model::switch_steps;
 use serde_json::json;
 
@@ -12,7 +12,7 @@ use super::context::Rejoin;
 use super::converge::Synchronizer;
 use super::differences::SaveResult;
 use super::late_writes::WriteRecorder;
-use super::plan::{Outcome as Done, Plan, recovered_outcome};
+use super::plan::{RejoinPlan, RejoinResult, recovered_outcome};
 use super::state::RejoinState;
 use crate::saved::backup::Backup;
 use crate::switch::Steps;
@@ -21,7 +21,7 @@ use crate::switch::journal::Journal;
 /// The point at which an attempt starts.
 pub enum EntryPoint<'a> {
     /// At the first step.
-    Plan(&'a Plan),
+    Plan(&'a RejoinPlan),
     /// At the first step, for `discard`. The caller saves the values, changes the role, and then calls
     /// [`RejoinSteps::role_changed`].
     Caller,
@@ -42,7 +42,7 @@ pub struct RejoinSteps<'a> {
     recorder: Option<WriteRecorder>,
     rejoining: Option<Rejoining>,
     synchronizer: Option<Synchronizer>,
-    pub done: Done,
+    pub done: RejoinResult,
 }
 
 impl<'a> RejoinSteps<'a> {
@@ -57,7 +57,7 @@ impl<'a> RejoinSteps<'a> {
             EntryPoint::Role(rejoining) => Some((*rejoining).clone()),
             EntryPoint::Plan(_) | EntryPoint::Caller | EntryPoint::End(_) => None,
         };
-        let mut done = Done { display_names: rejoin.display_names(), ..Done::default() };
+        let mut done = RejoinResult { display_names: rejoin.display_names(), ..RejoinResult::default() };
         if let Some(rejoining) = &rejoining {
             done.saved = rejoining.saved;
             done.file = (!rejoining.file.is_empty()).then(|| rejoining.file.clone());
@@ -83,7 +83,7 @@ impl<'a> RejoinSteps<'a> {
         self.recorder = Some(recorder);
     }
 
-    async fn save(&mut self) -> Result<Ended> {
+    async fn save(&mut self) -> Result<StepOutcome> {
         let EntryPoint::Plan(plan) = &self.from else { bail!("this run is already past the save step") };
         let saved = self.rejoin.save(self.state, plan.divergence, &self.backup, plan.to_save(), |_| ()).await?;
         self.done.file = saved.file.clone();
@@ -92,20 +92,20 @@ impl<'a> RejoinSteps<'a> {
         Ok(self.done.save_outcome())
     }
 
-    async fn take_role(&mut self, run: &str) -> Result<Ended> {
+    async fn take_role(&mut self, run: &str) -> Result<StepOutcome> {
         let EntryPoint::Plan(plan) = &self.from else { bail!("this run has already changed the role") };
         let saved = self.saved.take().context("the values were not saved yet")?;
         let rejoining = match self.rejoin.take_role(self.state, &saved, plan.deletions(), run).await? {
             Ok(rejoining) => rejoining,
-            Err(refusal) => return Ok(Ended::failed(Details::Refused, refusal.to_string())),
+            Err(refusal) => return Ok(StepOutcome::failed(Details::Refused, refusal.to_string())),
         };
         self.role_changed(rejoining, saved.recorder);
         let [old, new] = &self.state.clusters;
         let message = format!("cluster {old} is now the standby of cluster {new}");
-        Ok(Ended::done(Details::BecameStandby { primary: *new }, message))
+        Ok(StepOutcome::done(Details::BecameStandby { primary: *new }, message))
     }
 
-    async fn converge(&mut self, journal: &mut Journal) -> Result<Ended> {
+    async fn converge(&mut self, journal: &mut Journal) -> Result<StepOutcome> {
         let rejoin = self.rejoin;
         let stop = self.stop;
         let rejoining = self.rejoining.as_ref().context("the role was not changed yet")?;
@@ -156,7 +156,7 @@ impl<'a> RejoinSteps<'a> {
         Ok(self.done.converge_outcome())
     }
 
-    async fn prove(&mut self, journal: &mut Journal) -> Result<Ended> {
+    async fn prove(&mut self, journal: &mut Journal) -> Result<StepOutcome> {
         let rejoining = self.rejoining.as_ref().context("the role was not changed yet")?;
         let comparison = self.rejoin.run_final_comparison().await?;
         let outcome = comparison.step_outcome(self.done.display_names);
@@ -174,20 +174,20 @@ impl Steps for RejoinSteps<'_> {
         Ok(())
     }
 
-    async fn recover_outcome(&mut self, step: Step, journal: &mut Journal) -> Result<Option<Ended>> {
+    async fn recover_outcome(&mut self, step: Step, journal: &mut Journal) -> Result<Option<StepOutcome>> {
         Ok(match &self.from {
             EntryPoint::Plan(_) | EntryPoint::Caller => None,
             EntryPoint::Role(rejoining) => recovered_outcome(rejoining, step),
             EntryPoint::End(_) if step == Step::Prove => {
                 let stored_note = journal.run().note(step).cloned().and_then(|note| serde_json::from_value(note).ok());
                 let unknown = "no comparison is recorded; run `etcd-sync check --deep`";
-                Some(stored_note.unwrap_or_else(|| Ended::warned(Details::EarlierAttempt, unknown)))
+                Some(stored_note.unwrap_or_else(|| StepOutcome::warned(Details::EarlierAttempt, unknown)))
             }
-            EntryPoint::End(reason) => Some(Ended::skipped(Details::EarlierAttempt, *reason)),
+            EntryPoint::End(reason) => Some(StepOutcome::skipped(Details::EarlierAttempt, *reason)),
         })
     }
 
-    async fn execute(&mut self, step: Step, journal: &mut Journal) -> Result<Ended> {
+    async fn execute(&mut self, step: Step, journal: &mut Journal) -> Result<StepOutcome> {
         let stop = self.stop;
         let run = journal.run().id.clone();
         match (step, &self.from) {
@@ -199,7 +199,7 @@ impl Steps for RejoinSteps<'_> {
             (Step::FindDivergence | Step::StopWriters | Step::ReturnToWaiting | Step::ClearDemotion, _)
             | (switch_steps!(), _) => {
                 let message = format!("{} is not a step of this command", step.name());
-                Ok(Ended::failed(Details::MessageOnly, message))
+                Ok(StepOutcome::failed(Details::MessageOnly, message))
             }
         }
     }

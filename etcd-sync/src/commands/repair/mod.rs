@@ -21,7 +21,7 @@ use serde_json::Value;
 use crate::commands::change::{self, Change};
 use crate::flags::confirm::ConfirmArgs;
 use crate::output::reverted::{self, RevertedEditsJson};
-use crate::output::{Ending, Outcome, Question, Report, refuse, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, Question, refuse, to_json};
 use crate::switch::space;
 
 /// Printed if a compaction may hide further damage.
@@ -85,7 +85,7 @@ impl Change for Repair<'_> {
         Ok((!report.found.is_empty()).then(|| question.changing(&self.label, loss)))
     }
 
-    async fn execute(&self, Facts { scan, .. }: Facts, report: &mut RepairReport) -> Result<Outcome> {
+    async fn execute(&self, Facts { scan, .. }: Facts, report: &mut RepairReport) -> Result<CommandOutcome> {
         let History { standby, keys, scope, .. } = self.history;
         let mut left = scan.damaged;
         let space = self.space();
@@ -105,13 +105,13 @@ impl Change for Repair<'_> {
             }
         }
         let edits = reverted_edits(standby, keys).await.context("the saved values cannot be read")?;
-        let outcome = Outcome::success_if(report.is_complete && left.is_empty());
+        let outcome = CommandOutcome::success_if(report.is_complete && left.is_empty());
         report.repaired = Some(Repaired { left, edits });
         Ok(outcome)
     }
 
-    fn outcome_of_plan(&self, report: &RepairReport) -> Result<Outcome> {
-        Ok(Outcome::success_if(report.is_complete && report.found.is_empty()))
+    fn outcome_of_plan(&self, report: &RepairReport) -> Result<CommandOutcome> {
+        Ok(CommandOutcome::success_if(report.is_complete && report.found.is_empty()))
     }
 }
 
@@ -146,7 +146,7 @@ struct Repaired {
     edits: RevertedEdits,
 }
 
-impl Report for RepairReport {
+impl CommandReport for RepairReport {
     fn text(&self) -> String {
         let Some(Repaired { left, edits }) = &self.repaired else { return String::new() };
         let mut report = if left.is_empty() {

@@ -13,7 +13,7 @@ use crate::commands::change::{self, Change};
 use crate::kubernetes::flags::RestartConfig;
 use crate::kubernetes::restart::plan::{RestartPlan, RestartReport};
 use crate::kubernetes::restart::{self, Search};
-use crate::output::{Ending, Outcome, Question, Report, SetOnFailure, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, Question, SetOnFailure, to_json};
 
 const NO_API_SERVER: &str = "no API server is configured for the standby: pass --standby-kubeconfig FILE, or \
     --standby-api-server and --standby-api-token-file, or run this command in a pod on the standby";
@@ -60,14 +60,14 @@ impl Change for RestartServices<'_> {
         Ok((count > 0).then(|| Question { prompt, expected: count.to_string() }))
     }
 
-    async fn execute(&self, (search, plan): Self::Facts, report: &mut ServicesReport) -> Result<Outcome> {
+    async fn execute(&self, (search, plan): Self::Facts, report: &mut ServicesReport) -> Result<CommandOutcome> {
         let _countdown = Countdown::start("waiting for the pods, at most", self.restart.timeout);
         let result =
             restart::execute(&search.clusters(), &plan, self.restart.timeout, &|step| tracing::info!("{step}")).await?;
         outcome(&plan, Some(report.result.insert(result)))
     }
 
-    fn outcome_of_plan(&self, report: &ServicesReport) -> Result<Outcome> {
+    fn outcome_of_plan(&self, report: &ServicesReport) -> Result<CommandOutcome> {
         outcome(&report.plan, None)
     }
 }
@@ -77,7 +77,7 @@ struct ServicesReport {
     result: Option<RestartReport>,
 }
 
-impl Report for ServicesReport {
+impl CommandReport for ServicesReport {
     fn text(&self) -> String {
         self.result.as_ref().map(|result| format!("\n{}", result.text())).unwrap_or_default()
     }
@@ -87,7 +87,7 @@ impl Report for ServicesReport {
     }
 }
 
-fn outcome(plan: &RestartPlan, report: Option<&RestartReport>) -> Result<Outcome> {
+fn outcome(plan: &RestartPlan, report: Option<&RestartReport>) -> Result<CommandOutcome> {
     let mut failed = plan.unreachable_clusters();
     failed.extend(report.map(RestartReport::failed).unwrap_or_default());
     if !failed.is_empty() {
@@ -97,7 +97,7 @@ fn outcome(plan: &RestartPlan, report: Option<&RestartReport>) -> Result<Outcome
         );
     }
     let is_complete = !plan.needs_manual_restart() && report.is_none_or(RestartReport::is_complete);
-    Ok(Outcome::success_if(is_complete))
+    Ok(CommandOutcome::success_if(is_complete))
 }
 
 /// The JSON document of `restart-services`.

@@ -6,7 +6,7 @@ use etcd_sync_core::etcd::kv::printable;
 use super::report::DiscardReport;
 use super::source::Source;
 use crate::commands::change::Change;
-use crate::output::{Outcome, Question};
+use crate::output::{CommandOutcome, Question};
 
 pub(super) struct DiscardSaved<'a> {
     pub source: &'a Source,
@@ -37,10 +37,10 @@ impl Change for DiscardSaved<'_> {
         Ok((!saved.is_empty()).then(|| Question::for_keys(saved.len() as u64, "delete the saved values permanently")))
     }
 
-    async fn execute(&self, saved: Vec<String>, report: &mut DiscardReport) -> Result<Outcome> {
+    async fn execute(&self, saved: Vec<String>, report: &mut DiscardReport) -> Result<CommandOutcome> {
         report.is_begun = true;
         let discarded = self.source.values.clear(&self.source.place, 0..saved.len()).await?;
         report.discarded = Some(discarded);
-        Ok(Outcome::success_if(discarded == saved.len() as u64))
+        Ok(CommandOutcome::success_if(discarded == saved.len() as u64))
     }
 }

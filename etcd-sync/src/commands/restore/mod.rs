@@ -30,7 +30,7 @@ use self::report::RestoreReport;
 use self::restorer::Restorer;
 use self::source::Source;
 use super::change::{self, Change};
-use crate::output::{Ending, OnRefusal, Outcome, Question, refuse, show};
+use crate::output::{CommandOutcome, Ending, OnRefusal, Question, refuse, show};
 use crate::write_back::plan::NO_ADMISSION;
 use crate::write_back::primary::PrimaryLookup;
 
@@ -167,7 +167,7 @@ impl Change for Restore<'_> {
         Ok((count > 0).then(|| Question::for_keys(count, "restore them").changing(&self.config.standby.label(), &loss)))
     }
 
-    async fn execute(&self, _: Facts, report: &mut RestoreReport) -> Result<Outcome> {
+    async fn execute(&self, _: Facts, report: &mut RestoreReport) -> Result<CommandOutcome> {
         let Restore { restorer, source, .. } = self;
         // The cluster may have changed while the prompt waited.
         Box::pin(restorer.check()).await?;
@@ -183,11 +183,11 @@ impl Change for Restore<'_> {
         // Keep the saved values of keys that were not restored.
         let restored = restorer.with_state(|state| matches!(state, State::Restored | State::Same));
         report.cleared = source.values.clear(&source.place, restored.into_iter()).await.context(UNFINISHED)?;
-        Ok(Outcome::success_if(is_good))
+        Ok(CommandOutcome::success_if(is_good))
     }
 
-    fn outcome_of_plan(&self, report: &RestoreReport) -> Result<Outcome> {
-        Ok(Outcome::success_if(report.plan.is_good()))
+    fn outcome_of_plan(&self, report: &RestoreReport) -> Result<CommandOutcome> {
+        Ok(CommandOutcome::success_if(report.plan.is_good()))
     }
 }
 

@@ -10,17 +10,17 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::plan::origins::{OriginJson, Origins};
-use super::plan::{Report as Tally, StateJson};
-use crate::output::{Report, SetOnFailure, to_json};
+use super::plan::{RestoreTally, StateJson};
+use crate::output::{CommandReport, SetOnFailure, to_json};
 
 pub(super) struct RestoreReport {
     /// The header, if the values come from a file.
     pub file: Option<FileHeader>,
     /// The runs that saved the values in etcd.
     pub origins: Origins,
-    pub plan: Tally,
+    pub plan: RestoreTally,
     pub space: Option<SpaceEstimate>,
-    pub result: Option<Tally>,
+    pub result: Option<RestoreTally>,
     /// The number of restored values that are no longer saved.
     pub cleared: u64,
     /// The number of keys per outcome in the text.
@@ -28,7 +28,7 @@ pub(super) struct RestoreReport {
     pub scope: Arc<Scope>,
 }
 
-impl Report for RestoreReport {
+impl CommandReport for RestoreReport {
     fn text(&self) -> String {
         let Some(result) = &self.result else { return String::new() };
         let mut text = format!("Done:\n{}", result.text(&self.scope, self.limit));
@@ -46,7 +46,7 @@ impl Report for RestoreReport {
             closed: self.plan.undecryptable(),
             refused: SetOnFailure,
             error: SetOnFailure,
-            result: self.result.as_ref().map(Tally::json),
+            result: self.result.as_ref().map(RestoreTally::json),
             cleared: self.cleared,
             saved_by: self.origins.json(),
         })
@@ -74,7 +74,7 @@ impl DiscardReport {
     }
 }
 
-impl Report for DiscardReport {
+impl CommandReport for DiscardReport {
     fn text(&self) -> String {
         self.discarded.map(|discarded| format!("Deleted: {}\n", count(discarded, "saved value"))).unwrap_or_default()
     }

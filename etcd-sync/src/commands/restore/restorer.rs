@@ -15,14 +15,14 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::families;
 use etcd_sync_pair::cluster::space::{SpaceEstimate, SpaceGuard, growth};
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::write_back::{Collected, Fence, Outcome, Sent, Write, Writer, put_if_unchanged};
+use etcd_sync_pair::write_back::{Collected, Fence, Sent, Write, WriteOutcome, Writer, put_if_unchanged};
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 
-use super::plan::{Item, Report, State, check_role, fenced};
+use super::plan::{Item, RestoreTally, State, check_role, fenced};
 use super::saved_values::SavedValues;
 use crate::output::{refuse, show};
 use crate::write_back::Selection;
-use crate::write_back::plan::{Candidate, Options, Plan, PrimaryFacts};
+use crate::write_back::plan::{Candidate, Options, PrimaryFacts, WriteBackPlan};
 use crate::write_back::primary::PrimaryLookup;
 use crate::write_back::target::Primary;
 
@@ -82,7 +82,7 @@ impl Restorer<'_> {
         let selection = &Selection::default();
         let options =
             Options { scope, keyring, selection, revert_edits: true, paused: &Paused::default(), now_ms: now_ms() };
-        let mut plan = Plan::new(options, candidates);
+        let mut plan = WriteBackPlan::new(options, candidates);
         let facts = primary.check(&mut plan, PrimaryFacts::default()).await.context("this cluster cannot be read")?;
         for item in plan.items.iter().filter(|item| !item.is_planned()) {
             self.set_state(indexes[&item.earlier.key], State::Skipped(item.state));
@@ -114,8 +114,8 @@ impl Restorer<'_> {
         writer.settle().await
     }
 
-    pub(super) fn report(&self) -> Report {
-        Report::new(self.items.iter().zip(self.states.borrow().iter().copied()))
+    pub(super) fn report(&self) -> RestoreTally {
+        RestoreTally::new(self.items.iter().zip(self.states.borrow().iter().copied()))
     }
 
     /// The indexes of the items whose states match.
@@ -190,10 +190,10 @@ impl Fence for Restorer<'_> {
         Ok(check_role(self.is_primary, role.as_ref())?)
     }
 
-    fn record(&self, index: usize, outcome: Outcome) {
+    fn record(&self, index: usize, outcome: WriteOutcome) {
         match outcome {
-            Outcome::Written => self.set_state(index, State::Restored),
-            Outcome::Changed(found) => self.on_changed(index, found.as_ref()),
+            WriteOutcome::Written => self.set_state(index, State::Restored),
+            WriteOutcome::Changed(found) => self.on_changed(index, found.as_ref()),
         }
     }
 }

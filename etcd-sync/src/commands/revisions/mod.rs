@@ -28,7 +28,7 @@ use self::plan::{
 };
 use crate::checks::revisions::Revisions;
 use crate::flags::output::FileOrStdout;
-use crate::output::{Ending, Outcome, Report, print, private_file, refuse, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, print, private_file, refuse, to_json};
 
 /// Reports both clusters' revisions. Exits with code 1 if the standby's is too low.
 pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
@@ -40,7 +40,7 @@ pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
     let revisions = Revisions { primary: PrimaryRevision(primary.revision), standby: record.revision };
     if revisions.watches_can_resume() {
         let report = RevisionsReport { revisions, steps: Vec::new(), is_announced: false, script: None };
-        return Ok(Ending::new(report, Ok(Outcome::Success)));
+        return Ok(Ending::new(report, Ok(CommandOutcome::Success)));
     }
     if !matches!(record.role(), Role::None | Role::Standby) {
         return refuse(RevisionsRefusal::NotAStandby);
@@ -62,7 +62,7 @@ pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
         let script = Script { layout, members: &members, revisions, cluster_id, role_revision };
         report.script = Some(write_script(&script.text(), &options)?);
     }
-    Ok(Ending::new(report, Ok(Outcome::success_if(options.prepare))))
+    Ok(Ending::new(report, Ok(CommandOutcome::success_if(options.prepare))))
 }
 
 /// Writes the script. It is no error if the default directory cannot be written, because a pod has none.
@@ -96,7 +96,7 @@ struct RevisionsReport {
     script: Option<ScriptOutput>,
 }
 
-impl Report for RevisionsReport {
+impl CommandReport for RevisionsReport {
     fn text(&self) -> String {
         self.revisions.text(&self.steps, self.is_announced, self.script.as_ref())
     }

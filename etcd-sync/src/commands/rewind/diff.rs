@@ -22,7 +22,7 @@ use super::flags::{ViewArgs, ViewOutput};
 use super::plan::view::{Difference, Document};
 use super::source::SnapshotFacts;
 use super::target::Target;
-use crate::output::{Ending, Outcome, Report, show, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, show, to_json};
 
 /// The time limit for finding a minimal diff of one object. After it, a longer diff is accepted.
 const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
@@ -75,7 +75,7 @@ pub(super) async fn run(config: &Config, options: &ViewArgs) -> Result<Ending> {
     if values.snapshot().is_some() {
         report.created = created_keys(etcd, &values, &keys).await.context(UNREADABLE)?;
     }
-    let outcome = Outcome::success_if(report.deleted + report.changed == 0 && !values.is_incomplete);
+    let outcome = CommandOutcome::success_if(report.deleted + report.changed == 0 && !values.is_incomplete);
     Ok(Ending::new(report, Ok(outcome)))
 }
 
@@ -158,7 +158,7 @@ fn notes(Difference { earlier, live, hidden_values_differ }: &Difference) -> Vec
     notes
 }
 
-impl Report for DiffReport {
+impl CommandReport for DiffReport {
     fn text(&self) -> String {
         let DiffReport { target, deleted, changed, equal, cluster_local, created, .. } = self;
         let mut lines = vec![format!("On {target}: {deleted} deleted, {changed} changed, {equal} equal.")];

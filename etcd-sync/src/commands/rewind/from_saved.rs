@@ -19,7 +19,7 @@ use crate::saved::entries::{delete_entries, delete_saved_txn, precedence};
 use crate::saved::file::SavedFile;
 use crate::saved::precedence::Precedence;
 use crate::write_back::Selection;
-use crate::write_back::plan::{Plan, State};
+use crate::write_back::plan::{State, WriteBackPlan};
 
 /// Reads a file that is no snapshot. With a `target`, it warns if the file is from another pair.
 pub(super) async fn read_file(path: &Path, target: Option<&Target>, selection: &Selection) -> Result<Offer> {
@@ -75,7 +75,7 @@ pub(super) async fn read_etcd(target: &Target) -> Result<Offer> {
 
 /// Deletes the entries whose values were written. Older values of those keys stay, but no longer count as lost writes.
 /// A later restore would otherwise undo a deliberate deletion.
-pub(super) async fn delete_restored(entries: &[(Pair, Vec<SavedValue>)], plan: &Plan) -> Result<()> {
+pub(super) async fn delete_restored(entries: &[(Pair, Vec<SavedValue>)], plan: &WriteBackPlan) -> Result<()> {
     let written = plan.items.iter().filter(|item| matches!(item.state, State::Restored | State::Reverted));
     let written: HashMap<&Bytes, &Bytes> = written.map(|item| (&item.earlier.key, &item.earlier.value)).collect();
     for (pair, values) in entries {

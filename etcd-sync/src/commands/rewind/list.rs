@@ -22,7 +22,7 @@ use super::logs::Logs;
 use super::plan::bursts::Source;
 use super::plan::list::Listing;
 use super::source::resolve_kinds;
-use crate::output::{Report, refuse, to_json};
+use crate::output::{CommandReport, refuse, to_json};
 use crate::write_back::{Selection, undo_log};
 
 pub(super) struct ListReport {
@@ -107,7 +107,7 @@ fn unapplied_notes(record: &ClusterSnapshot) -> Vec<String> {
         .collect()
 }
 
-impl Report for ListReport {
+impl CommandReport for ListReport {
     fn text(&self) -> String {
         let ListReport { link, listing, reach, latest, notes, .. } = self;
         let mut text = wrap(&format!("Link {link} has applied revision {latest}. Its undo log goes {reach}."), "", "");

@@ -15,7 +15,7 @@ use super::plan::inventory::{Inventory, InventoryJson};
 use super::snapshot::{OpenSnapshot, Request};
 use super::source::SnapshotFacts;
 use crate::output::text::section;
-use crate::output::{Ending, Outcome, Report, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, to_json};
 
 struct SnapshotReport {
     facts: SnapshotFacts,
@@ -48,7 +48,7 @@ pub(super) async fn run(config: &Config, file: &Path, options: &ListArgs) -> Res
     notes.extend(options.since.as_ref().map(|_| "--since has no effect on a snapshot.".to_owned()));
     Ok(Ending::new(
         SnapshotReport { facts: snapshot.facts, inventory, deleted, notes, limit: options.limit },
-        Ok(Outcome::Success),
+        Ok(CommandOutcome::Success),
     ))
 }
 
@@ -75,7 +75,7 @@ async fn deleted_keys(snapshot: &OpenSnapshot) -> Result<Vec<DeletedKey>> {
     Ok(deleted)
 }
 
-impl Report for SnapshotReport {
+impl CommandReport for SnapshotReport {
     fn text(&self) -> String {
         let mut text = wrap(&format!("The snapshot is at {}.", self.facts.description()), "", "");
         if !self.facts.prefixes.is_empty() {

@@ -23,14 +23,14 @@ use anyhow::Result;
 use etcd_sync_config::Config;
 
 use self::flags::RewindArgs;
-use crate::output::{Ending, Outcome};
+use crate::output::{CommandOutcome, Ending};
 
 pub async fn run(config: Config, args: RewindArgs) -> Result<Ending> {
     match &args {
         RewindArgs::List(options) if let Some(file) = &options.from => list_snapshot::run(&config, file, options).await,
         RewindArgs::Show(options) => Box::pin(show::run(&config, options)).await,
         RewindArgs::Diff(options) => Box::pin(diff::run(&config, options)).await,
-        RewindArgs::List(options) => Ok(Ending::new(list::run(&config, options).await?, Ok(Outcome::Success))),
+        RewindArgs::List(options) => Ok(Ending::new(list::run(&config, options).await?, Ok(CommandOutcome::Success))),
         RewindArgs::Restore(options) => Box::pin(restore::run(&config, options)).await,
     }
 }

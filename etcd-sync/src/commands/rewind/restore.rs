@@ -27,12 +27,14 @@ use super::target::{Peer, Target};
 use super::write::write;
 use super::{from_saved, from_snapshot};
 use crate::output::{
-    Confirmation, Ending, OnRefusal, Outcome, Question, Report, SetOnFailure, Unconfirmed, confirm, refuse, show,
-    to_json,
+    CommandOutcome, CommandReport, Confirmation, Ending, OnRefusal, Question, SetOnFailure, Unconfirmed, confirm,
+    refuse, show, to_json,
 };
 use crate::saved::backup::Backup;
 use crate::write_back::Selection;
-use crate::write_back::plan::{ItemJson, NO_ADMISSION, Options, Plan, PrimaryFacts, Section, State, WriteBackRefusal};
+use crate::write_back::plan::{
+    ItemJson, NO_ADMISSION, Options, PrimaryFacts, Section, State, WriteBackPlan, WriteBackRefusal,
+};
 use crate::write_back::target::Primary;
 
 const UNREADABLE: &str = "the primary cannot be read";
@@ -78,14 +80,14 @@ struct RestoreReport {
     space: Option<SpaceEstimate>,
     saved_in: Option<Location>,
     /// The plan, with the result for each object.
-    result: Option<(Plan, Arc<Scope>)>,
+    result: Option<(WriteBackPlan, Arc<Scope>)>,
     /// The number of keys per outcome in the text.
     limit: Option<usize>,
 }
 
-impl Report for RestoreReport {
+impl CommandReport for RestoreReport {
     fn text(&self) -> String {
-        let text = |(plan, scope): &(Plan, Arc<Scope>)| format!("\nResult:\n{}", plan.text(scope, self.limit));
+        let text = |(plan, scope): &(WriteBackPlan, Arc<Scope>)| format!("\nResult:\n{}", plan.text(scope, self.limit));
         self.result.as_ref().map(text).unwrap_or_default()
     }
 
@@ -115,7 +117,7 @@ pub(super) async fn run(config: &Config, options: &RestoreArgs) -> Result<Ending
     Ok(Ending::new(report, result))
 }
 
-async fn restore(config: &Config, options: &RestoreArgs, report: &mut RestoreReport) -> Result<Outcome> {
+async fn restore(config: &Config, options: &RestoreArgs, report: &mut RestoreReport) -> Result<CommandOutcome> {
     let encryption = config.encryption()?;
     let keyring = &encryption.keyring;
     let target = Target::find(config).await?;
@@ -130,7 +132,7 @@ async fn restore(config: &Config, options: &RestoreArgs, report: &mut RestoreRep
         plan.decline(section, scope, keyring, &facts);
     }
     show_plan(&plan, scope, report);
-    let check_safety = |plan: &Plan, facts: &PrimaryFacts| match plan.refusal(
+    let check_safety = |plan: &WriteBackPlan, facts: &PrimaryFacts| match plan.refusal(
         scope,
         keyring,
         facts,
@@ -148,7 +150,7 @@ async fn restore(config: &Config, options: &RestoreArgs, report: &mut RestoreRep
     if !options.confirm.dry_run {
         confirm_sections(&mut plan, primary, &facts, options)?;
     }
-    let outcome = |plan: &Plan| Outcome::success_if(plan.is_complete() && !offer.is_incomplete);
+    let outcome = |plan: &WriteBackPlan| CommandOutcome::success_if(plan.is_complete() && !offer.is_incomplete);
     let planned = plan.planned().count() as u64;
     if planned == 0 {
         show("Nothing to restore.\n");
@@ -222,7 +224,7 @@ async fn select(
     offer: &mut Offer,
     mut selection: Selection,
     options: &RestoreArgs,
-) -> Result<Plan> {
+) -> Result<WriteBackPlan> {
     let Primary { etcd, scope, encryption } = primary;
     let mut candidates = std::mem::take(&mut offer.candidates);
     primary.add_current(&mut candidates).await.context(UNREADABLE)?;
@@ -243,12 +245,12 @@ async fn select(
         paused: &offer.paused,
         now_ms: now_ms(),
     };
-    let plan = Plan::new(options, candidates);
+    let plan = WriteBackPlan::new(options, candidates);
     // A snapshot offers only some of its other keys, so their number would mislead.
-    Ok(if offer.snapshot.is_some() { Plan { unselected: 0, ..plan } } else { plan })
+    Ok(if offer.snapshot.is_some() { WriteBackPlan { unselected: 0, ..plan } } else { plan })
 }
 
-fn show_plan(plan: &Plan, scope: &Scope, report: &mut RestoreReport) {
+fn show_plan(plan: &WriteBackPlan, scope: &Scope, report: &mut RestoreReport) {
     if plan.planned().any(|item| scope.split(&item.earlier.key).is_some()) {
         show(&wrap(NO_ADMISSION, "NOTE: ", "      "));
         report.notes.push(NO_ADMISSION.to_owned());
@@ -260,7 +262,7 @@ fn show_plan(plan: &Plan, scope: &Scope, report: &mut RestoreReport) {
 }
 
 /// The growth of the target by the planned values, and by the replaced ones if they are saved there.
-fn planned_growth(plan: &Plan, target: &Target, options: &RestoreArgs) -> u64 {
+fn planned_growth(plan: &WriteBackPlan, target: &Target, options: &RestoreArgs) -> u64 {
     let saves_in_target = options.in_pod && options.backup.is_none() && !target.has_standby();
     let saved = plan.planned().filter_map(|item| item.current.as_ref()).filter(|_| saves_in_target);
     growth_by(plan.planned().map(|item| &item.earlier).chain(saved))
@@ -270,7 +272,7 @@ fn planned_growth(plan: &Plan, target: &Target, options: &RestoreArgs) -> u64 {
 async fn save_replaced(
     config: &Config,
     target: &Target,
-    plan: &Plan,
+    plan: &WriteBackPlan,
     options: &RestoreArgs,
 ) -> Result<Option<Location>> {
     let replaced: Vec<&KeyValue> = plan.planned().filter_map(|item| item.current.as_ref()).collect();
@@ -329,7 +331,12 @@ fn sections(options: &RestoreArgs) -> [(Section, Option<SectionAction>); 4] {
 }
 
 /// Asks about each section that no flag has decided. `--yes` does not answer for the operator.
-fn confirm_sections(plan: &mut Plan, primary: Primary<'_>, facts: &PrimaryFacts, options: &RestoreArgs) -> Result<()> {
+fn confirm_sections(
+    plan: &mut WriteBackPlan,
+    primary: Primary<'_>,
+    facts: &PrimaryFacts,
+    options: &RestoreArgs,
+) -> Result<()> {
     for (section, _) in sections(options).into_iter().filter(|(_, action)| action.is_none()) {
         let objects = plan.count(section);
         if objects == 0 {

@@ -13,7 +13,7 @@ use super::earlier::EarlierValues;
 use super::flags::{ShowArgs, ViewArgs, ViewOutput};
 use super::plan::view::Omission;
 use super::target::Target;
-use crate::output::{Ending, Outcome, Report, remark, show, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, remark, show, to_json};
 
 /// The JSON document. YAML is printed object by object instead.
 struct ShowReport {
@@ -69,10 +69,10 @@ pub(super) async fn run(config: &Config, ShowArgs { view, export }: &ShowArgs) -
         remark(&wrap(&warning, "WARNING: ", "         "));
         report.notes.push(warning);
     }
-    Ok(Ending::new(report, Ok(Outcome::success_if(is_complete))))
+    Ok(Ending::new(report, Ok(CommandOutcome::success_if(is_complete))))
 }
 
-impl Report for ShowReport {
+impl CommandReport for ShowReport {
     fn text(&self) -> String {
         String::new()
     }

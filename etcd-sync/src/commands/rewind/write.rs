@@ -9,10 +9,10 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::families::Item;
 use etcd_sync_pair::cluster::space::SpaceGuard;
-use etcd_sync_pair::write_back::{Collected, Fence, Outcome, Sent, Write, Writer, put_if_unchanged};
+use etcd_sync_pair::write_back::{Collected, Fence, Sent, Write, WriteOutcome, Writer, put_if_unchanged};
 
 use super::target::Target;
-use crate::write_back::plan::{Plan, State};
+use crate::write_back::plan::{State, WriteBackPlan};
 
 /// Writes the planned items, and records the result in their states.
 pub(super) async fn write(
@@ -20,7 +20,7 @@ pub(super) async fn write(
     space: &SpaceGuard<'_>,
     scope: &Scope,
     keyring: &Keyring,
-    plan: &mut Plan,
+    plan: &mut WriteBackPlan,
 ) -> Result<()> {
     let items: Vec<Item> = plan.items.iter().map(|item| Item::new(scope, keyring, &item.earlier)).collect();
     let planned: Vec<usize> = (0..items.len()).filter(|&index| plan.items[index].is_planned()).collect();
@@ -41,7 +41,7 @@ struct Restore<'a> {
     target: &'a Target,
     scope: &'a Scope,
     keyring: &'a Keyring,
-    plan: RefCell<&'a mut Plan>,
+    plan: RefCell<&'a mut WriteBackPlan>,
     /// The items that have changed, and are not skipped yet.
     changed: RefCell<Vec<usize>>,
 }
@@ -75,11 +75,11 @@ impl Fence for Restore<'_> {
         Ok(())
     }
 
-    fn record(&self, index: usize, outcome: Outcome) {
+    fn record(&self, index: usize, outcome: WriteOutcome) {
         let item = &mut self.plan.borrow_mut().items[index];
         match outcome {
-            Outcome::Written => item.state = item.written_state(),
-            Outcome::Changed(_) => self.changed.borrow_mut().push(index),
+            WriteOutcome::Written => item.state = item.written_state(),
+            WriteOutcome::Changed(_) => self.changed.borrow_mut().push(index),
         }
     }
 }

@@ -5,10 +5,10 @@ use etcd_sync_config::Config;
 use etcd_sync_daemon::flags::RunConfig;
 
 use crate::checks::liveness::silent_primary;
-use crate::output::Outcome;
+use crate::output::CommandOutcome;
 
 /// Synchronizes until stopped.
-pub async fn run(config: Config, run: RunConfig) -> Result<Outcome> {
+pub async fn run(config: Config, run: RunConfig) -> Result<CommandOutcome> {
     etcd_sync_daemon::run(config, run, silent_primary).await?;
-    Ok(Outcome::Success)
+    Ok(CommandOutcome::Success)
 }

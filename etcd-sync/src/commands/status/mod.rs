@@ -16,7 +16,7 @@ use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::hook_record::HookRecord;
 use etcd_sync_model::journal::VolumePods;
-use etcd_sync_model::situation::{self, Report as Advice};
+use etcd_sync_model::situation::{self, AdviceReport};
 use etcd_sync_pair::guards::gate::Gates;
 use etcd_sync_pair::guards::holds::Holds;
 use etcd_sync_pair::guards::pods::PodBlock;
@@ -35,7 +35,7 @@ use self::report::{Candidate, Head, HeadError, Status, StatusJson};
 use crate::flags::output::OutputArgs;
 use crate::kubernetes::volumes::plan::{standby_remedy, standby_summary};
 use crate::kubernetes::volumes::standby_pods;
-use crate::output::{Ending, Outcome, Report, palette, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, palette, to_json};
 
 /// The timeout for reading the primary, so that an outage does not delay the report.
 const PRIMARY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -116,7 +116,7 @@ pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
         standby_revision: record.revision,
         now_ms: now_ms(),
     };
-    let outcome = Outcome::success_if(status.is_replicating());
+    let outcome = CommandOutcome::success_if(status.is_replicating());
     Ok(Ending::new(StatusReport { status, advice, volume_pods, hook, is_verbose: options.verbose }, Ok(outcome)))
 }
 
@@ -139,14 +139,14 @@ async fn read_primary(pair: &Pair, is_standby: bool) -> Result<(Head, Option<Str
 
 struct StatusReport {
     status: Status,
-    advice: Advice,
+    advice: AdviceReport,
     /// The pods that run on the standby with a waiting volume.
     volume_pods: VolumePods,
     hook: Option<Result<HookRecord, BadRecord>>,
     is_verbose: bool,
 }
 
-impl Report for StatusReport {
+impl CommandReport for StatusReport {
     fn text(&self) -> String {
         let mut text = self.status.text(&self.advice, self.is_verbose, palette());
         match &self.hook {
@@ -185,7 +185,7 @@ fn candidate(found: etcd_sync_model::snapshot::Candidate) -> Candidate {
 struct StatusReportJson<'a> {
     #[serde(flatten)]
     status: StatusJson<'a>,
-    situation: &'a situation::Report,
+    situation: &'a situation::AdviceReport,
     standby_volume_pods: &'a VolumePods,
     uninstall_hook: Option<HookJson<'a>>,
 }

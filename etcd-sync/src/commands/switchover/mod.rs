@@ -21,7 +21,7 @@ use self::flags::SwitchoverConfig;
 use crate::checks::text::readiness_text;
 use crate::checks::{Readiness, ReadinessJson};
 use crate::output::guards::pods;
-use crate::output::{Ending, OnRefusal, Report, palette, refuse, show, to_json};
+use crate::output::{CommandReport, Ending, OnRefusal, palette, refuse, show, to_json};
 use crate::switch::account::{add_preflight, link_state};
 use crate::switch::flags::SwitchoverFlags;
 use crate::switch::incremental::IncrementalComparison;
@@ -88,7 +88,7 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending
 /// The report of a switchover that the preflight has stopped.
 struct NotReady(Readiness);
 
-impl Report for NotReady {
+impl CommandReport for NotReady {
     fn text(&self) -> String {
         String::new()
     }

@@ -40,7 +40,7 @@ use self::report::{UndoReport, Undone};
 use crate::commands::change::{self, Change};
 use crate::kubernetes::volumes;
 use crate::output::task::ManualTask;
-use crate::output::{Ending, Outcome, Question, refuse, show};
+use crate::output::{CommandOutcome, Ending, Question, refuse, show};
 use crate::switch::journal::Journal;
 use crate::switch::lock::RunLock;
 use crate::switch::role::{BecomeStandby, DemotedPrimary, ending_pods};
@@ -151,7 +151,7 @@ impl Change for Undo<'_> {
         Ok(Some(Question::for_word("undo").changing(&self.config.standby.label(), &loss)))
     }
 
-    async fn execute(&self, promoted: Promoted, report: &mut UndoReport) -> Result<Outcome> {
+    async fn execute(&self, promoted: Promoted, report: &mut UndoReport) -> Result<CommandOutcome> {
         let Undo { config, pair, encryption, .. } = self;
         let operation = BecomeStandby { config, pair, encryption, guards: &promoted.guards };
         let with_volumes = volumes::pods_with_volumes(config, pair).await;
@@ -179,7 +179,7 @@ impl Change for Undo<'_> {
         }
         tasks.extend(self.remaining_tasks(&old_role, dns, with_volumes).await);
         report.undone = Some(Undone { run: promoted.promotion.run, saved, tasks });
-        Ok(Outcome::ActionRequired)
+        Ok(CommandOutcome::ActionRequired)
     }
 
     fn ending_without_plan(error: Error) -> Ending {

@@ -16,7 +16,7 @@ use etcd_sync_pair::record::role_change::Committed;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 
 use super::flags::ReclaimArgs;
-use super::plan::reclaim::{Plan, ReclaimRefusal};
+use super::plan::reclaim::{ReclaimPlan, ReclaimRefusal};
 use super::report::ReclaimReport;
 use crate::checks::liveness::PrimaryProbe;
 use crate::checks::liveness::evidence::{Alive, Liveness, SERVES_NOTHING};
@@ -24,7 +24,7 @@ use crate::commands::change::{self, Change};
 use crate::flags::confirm::ConfirmArgs;
 use crate::kubernetes::volumes;
 use crate::kubernetes::volumes::plan::Cordons;
-use crate::output::{self, Confirmation, Ending, Outcome, Question, palette, refuse, show};
+use crate::output::{self, CommandOutcome, Confirmation, Ending, Question, palette, refuse, show};
 use crate::switch::partition::probe_workloads;
 use crate::switch::plan::{Confirmation as Needed, decide};
 use crate::switch::role::{BecomePrimary, DemotedPrimary};
@@ -72,7 +72,7 @@ impl<'a> Change for ReclaimCommand<'a> {
     }
 
     fn decide(&self, Facts { demoted, cordons, .. }: &Facts<'a>) -> Result<ReclaimReport> {
-        let plan = |run: String| Plan {
+        let plan = |run: String| ReclaimPlan {
             cordons: cordons.clone(),
             reclaimed: self.config.standby.endpoints().join(", "),
             lost: self.config.primary.endpoints().join(", "),
@@ -85,7 +85,7 @@ impl<'a> Change for ReclaimCommand<'a> {
             let Some(reclaim) = demoted.reclaim.get()?.filter(|_| demoted.role() == Role::Primary) else {
                 return refuse(ReclaimRefusal::NotDemoted);
             };
-            let plan = Plan { reclaimed_at_ms: Some(reclaim.at_ms), ..plan(reclaim.run) };
+            let plan = ReclaimPlan { reclaimed_at_ms: Some(reclaim.at_ms), ..plan(reclaim.run) };
             return Ok(ReclaimReport { plan, is_done: true });
         };
         let plan = plan(token);
@@ -113,7 +113,7 @@ impl<'a> Change for ReclaimCommand<'a> {
         Ok(Some(Question::for_word("reclaim").changing(&reclaimed, &loss)))
     }
 
-    async fn execute(&self, facts: Facts<'a>, report: &mut ReclaimReport) -> Result<Outcome> {
+    async fn execute(&self, facts: Facts<'a>, report: &mut ReclaimReport) -> Result<CommandOutcome> {
         let Facts { demoted, guard, accepted, .. } = facts;
         let guard = guard?;
         // The cluster may have returned during the prompt.
@@ -131,11 +131,11 @@ impl<'a> Change for ReclaimCommand<'a> {
         if was_blocked {
             guarded.wake_workloads().await;
         }
-        Ok(Outcome::ActionRequired)
+        Ok(CommandOutcome::ActionRequired)
     }
 
-    fn outcome_of_plan(&self, _: &ReclaimReport) -> Result<Outcome> {
-        Ok(if self.confirm.dry_run { Outcome::Success } else { Outcome::ActionRequired })
+    fn outcome_of_plan(&self, _: &ReclaimReport) -> Result<CommandOutcome> {
+        Ok(if self.confirm.dry_run { CommandOutcome::Success } else { CommandOutcome::ActionRequired })
     }
 }
 

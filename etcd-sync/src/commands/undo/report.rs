@@ -4,11 +4,11 @@ use etcd_sync_core::link::role::Promotion;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::plan::reclaim::Plan;
+use super::plan::reclaim::ReclaimPlan;
 use super::plan::{ChangedKey, PlanJson, plan_json};
 use super::steps::UndoStep;
 use crate::output::task::ManualTask;
-use crate::output::{Report, palette, to_json};
+use crate::output::{CommandReport, palette, to_json};
 
 #[derive(Default)]
 pub(super) struct UndoReport {
@@ -27,7 +27,7 @@ pub(super) struct Undone {
     pub tasks: Vec<ManualTask>,
 }
 
-impl Report for UndoReport {
+impl CommandReport for UndoReport {
     fn text(&self) -> String {
         let Some(undone) = &self.undone else { return String::new() };
         format!(
@@ -50,11 +50,11 @@ impl Report for UndoReport {
 }
 
 pub(super) struct ReclaimReport {
-    pub plan: Plan,
+    pub plan: ReclaimPlan,
     pub is_done: bool,
 }
 
-impl Report for ReclaimReport {
+impl CommandReport for ReclaimReport {
     fn text(&self) -> String {
         if self.is_done { self.plan.result_text(palette()) } else { String::new() }
     }

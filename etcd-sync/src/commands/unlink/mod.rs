@@ -27,9 +27,9 @@ use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_pair::saved::count_saved;
 
 use self::flags::UnlinkArgs;
-use self::plan::{Facts, Plan, UnlinkRefusal};
+use self::plan::{Facts, UnlinkPlan, UnlinkRefusal};
 use crate::commands::change::{self, Change};
-use crate::output::{Ending, Outcome, Question, Report, refuse, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, Question, refuse, to_json};
 use crate::switch::role::with_retries;
 
 /// Entries read at once.
@@ -88,7 +88,7 @@ impl Change for Unlink {
     }
 
     fn decide(&self, facts: &Facts) -> Result<UnlinkReport> {
-        Ok(UnlinkReport { plan: Plan::new(&self.link, facts).or_else(refuse)?, is_removed: false })
+        Ok(UnlinkReport { plan: UnlinkPlan::new(&self.link, facts).or_else(refuse)?, is_removed: false })
     }
 
     fn plan_text(&self, report: &UnlinkReport) -> String {
@@ -101,7 +101,7 @@ impl Change for Unlink {
         Ok(Some(question.changing(&self.label, "It loses the record of the link, and keeps the synchronized keys.")))
     }
 
-    async fn execute(&self, facts: Facts, report: &mut UnlinkReport) -> Result<Outcome> {
+    async fn execute(&self, facts: Facts, report: &mut UnlinkReport) -> Result<CommandOutcome> {
         let Unlink { standby, keys, link, .. } = self;
         let change = RoleChange::unlink(keys, facts.scope.as_ref(), report.plan.ends_role());
         let committed = match migrated(standby, keys, &facts.record).await? {
@@ -136,7 +136,7 @@ impl Change for Unlink {
         {
             Pods { etcd: standby, scope, encryption: &self.encryption }.wake_workloads(&[]).await;
         }
-        Ok(Outcome::Success)
+        Ok(CommandOutcome::Success)
     }
 }
 
@@ -156,11 +156,11 @@ impl Unlink {
 }
 
 struct UnlinkReport {
-    plan: Plan,
+    plan: UnlinkPlan,
     is_removed: bool,
 }
 
-impl Report for UnlinkReport {
+impl CommandReport for UnlinkReport {
     fn text(&self) -> String {
         if self.is_removed { "Removed.\n" } else { "" }.to_owned()
     }

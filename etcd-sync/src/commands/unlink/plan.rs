@@ -47,7 +47,7 @@ pub struct Facts {
 
 /// The record that `unlink` would remove.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Plan {
+pub struct UnlinkPlan {
     pub link: String,
     /// The link's key prefixes, for display. `None` if it has not recorded any.
     pub prefixes: Option<String>,
@@ -67,9 +67,9 @@ pub struct Plan {
     pub now_ms: UnixMs,
 }
 
-impl Plan {
+impl UnlinkPlan {
     /// Plans the removal, unless the link is unknown or in use.
-    pub fn new(link: &str, facts: &Facts) -> Result<Plan, UnlinkRefusal> {
+    pub fn new(link: &str, facts: &Facts) -> Result<UnlinkPlan, UnlinkRefusal> {
         let link = link.to_owned();
         if facts.keys == 0 {
             let known: Vec<&str> = facts.known.iter().map(|(_, text)| text.as_str()).collect();
@@ -82,7 +82,7 @@ impl Plan {
         if let Some(run) = &facts.record.open_run {
             return Err(UnlinkRefusal::OpenRun { link, run: printable(&run.value) });
         }
-        Ok(Plan {
+        Ok(UnlinkPlan {
             prefixes: facts.prefixes.as_ref().map(|prefixes| prefixes.join(", ")),
             checkpoint: facts.record.checkpoint.known(),
             role: facts.record.role(),
@@ -104,7 +104,7 @@ impl Plan {
     }
 
     pub fn text(&self) -> String {
-        let Plan { link, keys, saved, waiting, others, .. } = self;
+        let UnlinkPlan { link, keys, saved, waiting, others, .. } = self;
         let prefixes = self.prefixes.as_deref().unwrap_or("no prefixes on record");
         let mut lines = vec![format!("Link {link}: {prefixes}")];
         lines.push(match &self.checkpoint {
@@ -218,8 +218,8 @@ mod tests {
 
     use super::*;
 
-    fn plan(role: Role, others: &[&str]) -> Plan {
-        Plan {
+    fn plan(role: Role, others: &[&str]) -> UnlinkPlan {
+        UnlinkPlan {
             link: "prod".into(),
             prefixes: Some("/registry/".into()),
             checkpoint: Some(Checkpoint { revision: PrimaryRevision(7), at_ms: UnixMs(1_000), ..checkpoint() }),
@@ -245,13 +245,13 @@ mod tests {
              To remove: its record, 12 keys below /etcd-sync/prod/. Synchronized keys are not changed.\n\
              Remaining links: default.\n"
         );
-        let promoted = Plan { saved: 1, waiting: 2, ..plan(Role::Primary, &[]) }.text();
+        let promoted = UnlinkPlan { saved: 1, waiting: 2, ..plan(Role::Primary, &[]) }.text();
         assert!(promoted.contains("cannot rejoin") && promoted.contains("1 value saved"), "{promoted}");
         assert!(promoted.contains("waiting objects, such as volumes and claims (2)"), "{promoted}");
         // `activate` and `failover` are advised only if the link's primary is gone. A standby gets only `failover`,
         // because `activate` refuses to run there.
         assert!(promoted.contains("If it is gone, activate them first"), "{promoted}");
-        let standby = Plan { waiting: 2, ..plan(Role::Standby, &[]) }.text();
+        let standby = UnlinkPlan { waiting: 2, ..plan(Role::Standby, &[]) }.text();
         assert!(standby.contains("`etcd-sync failover --link prod`") && !standby.contains("activate"), "{standby}");
     }
 

@@ -5,7 +5,7 @@ use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::findings::comparison::Compared;
 use etcd_sync_model::findings::{Check, Finding, Level};
-use etcd_sync_model::journal::{Details, Outcome};
+use etcd_sync_model::journal::{Details, StepOutcome};
 
 use super::refusal::SwitchRefusal;
 use super::{MissingKeys, MissingKeysRefusal};
@@ -147,9 +147,9 @@ pub fn check_switchover_findings(findings: &[Finding], accepted: &[String]) -> R
 }
 
 /// The outcome of the step `preflight`. `findings` is `None` if an earlier attempt ran the checks.
-pub fn preflight_outcome(findings: Option<&[Finding]>) -> Outcome {
+pub fn preflight_outcome(findings: Option<&[Finding]>) -> StepOutcome {
     let Some(findings) = findings else {
-        return Outcome::skipped(Details::EarlierAttempt, "checked when the run started");
+        return StepOutcome::skipped(Details::EarlierAttempt, "checked when the run started");
     };
     let findings_at_level = |level| findings.iter().filter(move |finding| finding.level == level);
     let is_skipped = |finding: &&Finding| finding.is_expected_in_failover && finding.level == Level::Warn;
@@ -172,7 +172,7 @@ pub fn preflight_outcome(findings: Option<&[Finding]>) -> Outcome {
     parts.extend((not_needed > 0).then(|| format!("{not_needed} not needed for a failover")));
     let message = parts.join("; ");
     let details = Details::Checked { passed, warnings, accepted, not_needed };
-    if parts.len() == 1 { Outcome::done(details, message) } else { Outcome::warned(details, message) }
+    if parts.len() == 1 { StepOutcome::done(details, message) } else { StepOutcome::warned(details, message) }
 }
 
 #[cfg(test)]
@@ -315,7 +315,7 @@ mod tests {
             preflight_outcome(Some(&levels.iter().map(|level| finding(Check::Lag, *level)).collect::<Vec<_>>()))
         };
         let details = Details::Checked { passed: 1, warnings: vec![], accepted: vec![], not_needed: 0 };
-        assert_eq!(outcome(&[Level::Pass]), Outcome::done(details, "1 passed"));
+        assert_eq!(outcome(&[Level::Pass]), StepOutcome::done(details, "1 passed"));
         assert_eq!(outcome(&[Level::Pass, Level::Warn]).name(), "warned");
         assert!(outcome(&[Level::Warn, Level::Fail]).message().contains("failed and accepted"));
         let silent = Finding { is_expected_in_failover: true, ..finding(Check::Role, Level::Warn) };
@@ -323,7 +323,7 @@ mod tests {
         let expected = "0 passed; warnings: lag; 1 not needed for a failover";
         assert_eq!(
             preflight_outcome(Some(&[finding(Check::Lag, Level::Warn), silent])),
-            Outcome::warned(details, expected)
+            StepOutcome::warned(details, expected)
         );
     }
 }

@@ -1,7 +1,7 @@
 //! The manual tasks that remain after a switch.
 
 use common_text::style::Palette;
-use etcd_sync_model::journal::{Action, Command, Outcome, Run, State, Step, StepStatus};
+use etcd_sync_model::journal::{Action, Command, Run, State, Step, StepOutcome, StepStatus};
 use serde::Deserialize;
 
 use super::RestartNote;
@@ -26,7 +26,7 @@ pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
 
     let is_not_planned = |step| run.plan.iter().any(|planned| planned.step == step && planned.is_skipped());
     let warned = |step| match run.outcome(step) {
-        Some(Outcome { status: StepStatus::Warned, message, .. }) => Some(message.as_str()),
+        Some(StepOutcome { status: StepStatus::Warned, message, .. }) => Some(message.as_str()),
         _ => None,
     };
     if is_not_planned(Step::DnsSwitch) {

@@ -27,7 +27,7 @@ impl RestartNote {
 mod tests {
     use common_text::UnixMs;
     use common_text::style::Palette;
-    use etcd_sync_model::journal::{Action, Command, Details, Outcome, PlannedStep, Run, Step};
+    use etcd_sync_model::journal::{Action, Command, Details, PlannedStep, Run, Step, StepOutcome};
 
     use super::*;
     use crate::switch::plan::manual_tasks_text;
@@ -47,7 +47,7 @@ mod tests {
         run.attempt("ada@bastion", UnixMs::ZERO);
         run.begin(Step::RestartServices, UnixMs(1));
         run.set_note(serde_json::to_value(restart_note).unwrap());
-        run.end(Outcome::done(Details::MessageOnly, "restarted"), UnixMs(2));
+        run.end(StepOutcome::done(Details::MessageOnly, "restarted"), UnixMs(2));
         manual_tasks_text(&run, Palette::PLAIN).split_whitespace().collect::<Vec<_>>().join(" ")
     }
 

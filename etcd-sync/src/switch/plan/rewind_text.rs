@@ -4,7 +4,7 @@ use bytes::Bytes;
 use common_text::{count, wrap};
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_model::journal::account::{Account, Cause};
-use etcd_sync_model::rewind::Plan;
+use etcd_sync_model::rewind::RewindPlan;
 use etcd_sync_undo_log::Moment;
 
 use crate::output::text::section;
@@ -12,7 +12,7 @@ use crate::output::text::section;
 /// The number of keys that are listed under each heading.
 const KEYS_SHOWN: usize = 10;
 
-pub fn text(plan: &Plan, target: Moment) -> String {
+pub fn text(plan: &RewindPlan, target: Moment) -> String {
     let with = |has_value: bool, had_value: bool| {
         let changes = plan.changes.iter();
         names(
@@ -61,8 +61,8 @@ pub fn text(plan: &Plan, target: Moment) -> String {
     text
 }
 
-/// Adds the result of the rewind. `removed` has the values of [`Plan::removed`].
-pub fn add_to_account(plan: &Plan, account: &mut Account, removed: &[&KeyValue]) {
+/// Adds the result of the rewind. `removed` has the values of [`RewindPlan::removed`].
+pub fn add_to_account(plan: &RewindPlan, account: &mut Account, removed: &[&KeyValue]) {
     let removed: Vec<Bytes> = removed.iter().map(|kv| kv.key.clone()).collect();
     let causes = [
         (Cause::Rewound, &removed[..]),

@@ -7,7 +7,7 @@ use common_text::{moment, span, wrap};
 use etcd_sync_model::journal::account::Cause;
 use etcd_sync_model::journal::loss_report::{self, AccountJson};
 use etcd_sync_model::journal::{
-    Action, Command, Outcome, Replanned, Run, SkipReason, State, Step, StepRecord, StepStatus, position_text,
+    Action, Command, Replanned, Run, SkipReason, State, Step, StepOutcome, StepRecord, StepStatus, position_text,
 };
 use serde::Serialize;
 
@@ -123,14 +123,14 @@ fn step_text(run: &Run, record: &StepRecord, width: usize, palette: Palette) -> 
     let number = number(run, record.step);
     let took = record.ended_ms.map(|ended| ended.since(record.begun_ms));
     let took = took.map_or_else(|| "-".into(), span);
-    let label = format!("{:7}", record.outcome.as_ref().map_or("interrupted", Outcome::name));
+    let label = format!("{:7}", record.outcome.as_ref().map_or("interrupted", StepOutcome::name));
     let outcome = match record.status() {
         Some(StepStatus::Done) => palette.paint(Tone::Good, &label),
         Some(StepStatus::Warned) => palette.paint(Tone::Warning, &label),
         Some(StepStatus::Failed) => palette.paint(Tone::Bad, &label),
         Some(StepStatus::Skipped) | None => label,
     };
-    let message = record.outcome.as_ref().map_or("", Outcome::message);
+    let message = record.outcome.as_ref().map_or("", StepOutcome::message);
     let head = format!("  {number:>2}  {:width$} {outcome} {took:>6}  ", record.step.name());
     wrap(message, &head, &" ".repeat(width + MESSAGE_INDENT))
 }
@@ -192,13 +192,13 @@ pub fn recovery_point(run: &Run) -> String {
     }
     let is_verified = account.entry(&Cause::NotCompared).is_none();
     let headline = match (run.outcome(Step::Compare), run.outcome(Step::Promote)) {
-        (_, Some(Outcome { status: StepStatus::Warned, message, .. })) => format!("writes may be lost: {message}"),
+        (_, Some(StepOutcome { status: StepStatus::Warned, message, .. })) => format!("writes may be lost: {message}"),
         (Some(compared), _) if is_verified => match (account.is_clean(), account.entries.is_empty()) {
             (true, true) => format!("nothing was lost: {}", compared.message()),
             (true, false) => format!("nothing in scope was lost: {}", compared.message()),
             (false, _) => compared.message().to_owned(),
         },
-        (Some(Outcome { status: StepStatus::Warned, message, .. }), _) => format!("not verified: {message}"),
+        (Some(StepOutcome { status: StepStatus::Warned, message, .. }), _) => format!("not verified: {message}"),
         _ => "not verified".into(),
     };
     // Omit causes that the headline already states.

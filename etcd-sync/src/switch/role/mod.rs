@@ -10,7 +10,7 @@ mod standby;
 use std::time::Duration;
 
 use common_runtime::retry::{self, Retryable};
-use etcd_sync_pair::guards::holds::HoldError;
+use etcd_sync_pair::guards::holds::GuardError;
 
 pub use self::activation::Activated;
 pub use self::demoted::DemotedPrimary;
@@ -21,10 +21,10 @@ const RETRIES: usize = 3;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Changes a guard, and tries again after a transient failure.
-pub async fn with_retries<T, F>(change: impl FnMut() -> F) -> Result<T, HoldError>
+pub async fn with_retries<T, F>(change: impl FnMut() -> F) -> Result<T, GuardError>
 where
-    F: Future<Output = Result<T, HoldError>>,
+    F: Future<Output = Result<T, GuardError>>,
 {
-    let is_transient = |error: &HoldError| matches!(error, HoldError::Etcd(error) if error.is_transient());
+    let is_transient = |error: &GuardError| matches!(error, GuardError::Etcd(error) if error.is_transient());
     change.retry(retry::constant(RETRY_DELAY).with_max_times(RETRIES)).when(is_transient).await
 }

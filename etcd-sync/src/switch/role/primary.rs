@@ -18,13 +18,13 @@ use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::journal::{Details, LateWrites, Outcome, StepStatus};
+use etcd_sync_model::journal::{Details, LateWrites, StepOutcome, StepStatus};
 use etcd_sync_model::role_change::RoleChange;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::cluster::space::SpaceGuard;
 use etcd_sync_pair::compat::roles::promotion_ops;
 use etcd_sync_pair::guards::gate::Gates;
-use etcd_sync_pair::guards::holds::{HoldError, Holds, RENEWAL_INTERVAL};
+use etcd_sync_pair::guards::holds::{GuardError, Holds, RENEWAL_INTERVAL};
 use etcd_sync_pair::guards::pods::{PodBlock, Pods};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::links::{Link, leaders, links};
@@ -83,7 +83,7 @@ impl<'a> BecomePrimary<'a> {
         &self,
         request: PromotionRequest<'_>,
         mut validate: impl AsyncFnMut(&ClusterSnapshot, &Checkpoint) -> Result<()>,
-    ) -> Result<Outcome> {
+    ) -> Result<StepOutcome> {
         let mut last_error = "its checkpoint keeps changing".to_owned();
         for _ in 0..TRIES {
             let record = read_snapshot(self.etcd, self.keys).await.context("the standby's record cannot be read")?;
@@ -93,7 +93,7 @@ impl<'a> BecomePrimary<'a> {
                 Role::None | Role::Demoted { .. } | Role::Other(_) => {
                     let found = other_role(record.role_value()).unwrap_or_default();
                     let message = format!("the role of this cluster is {found}, not \"standby\"");
-                    return Ok(Outcome::failed(Details::UnexpectedRole, message));
+                    return Ok(StepOutcome::failed(Details::UnexpectedRole, message));
                 }
             }
             let checkpoint = record.checkpoint.get()?.context("this standby was never synchronized")?;
@@ -116,7 +116,7 @@ impl<'a> BecomePrimary<'a> {
             }
         }
         let message = format!("the standby was not promoted: {last_error}. Run the same command again");
-        Ok(Outcome::failed(Details::RetriesExhausted, message))
+        Ok(StepOutcome::failed(Details::RetriesExhausted, message))
     }
 
     /// Like [`BecomePrimary::promote`], for a command without a journal. Returns the message of the promotion.
@@ -126,7 +126,7 @@ impl<'a> BecomePrimary<'a> {
         validate: impl AsyncFnMut(&ClusterSnapshot, &Checkpoint) -> Result<()>,
     ) -> Result<String> {
         match self.promote(request, validate).await? {
-            Outcome { status: StepStatus::Done, message, .. } => Ok(message),
+            StepOutcome { status: StepStatus::Done, message, .. } => Ok(message),
             other => bail!("{}", other.message()),
         }
     }
@@ -228,10 +228,10 @@ pub fn ensure_links_are_readable(links: &[Link]) -> Result<()> {
 }
 
 /// The outcome for a cluster that is already the primary. It is a failure unless this run promoted it.
-pub fn existing_promotion_outcome(record: &ClusterSnapshot, run: &str) -> Result<Outcome> {
+pub fn existing_promotion_outcome(record: &ClusterSnapshot, run: &str) -> Result<StepOutcome> {
     let Some((promotion, promoted_at)) = record.promotion.get()?.zip(record.promoted_at()) else {
         let message = "the standby has the role primary, but no promotion record. Find out who wrote the role";
-        return Ok(Outcome::failed(Details::UnexpectedRole, message));
+        return Ok(StepOutcome::failed(Details::UnexpectedRole, message));
     };
     Ok(if promotion.run == run {
         // The checkpoint does not change after the promotion.
@@ -239,14 +239,14 @@ pub fn existing_promotion_outcome(record: &ClusterSnapshot, run: &str) -> Result
         promotion_outcome((phase, promotion.revision, promotion.offset), promoted_at)
     } else {
         let message = format!("the standby was already promoted by run {}", promotion.run);
-        Outcome::failed(Details::OtherRun { run: promotion.run }, message)
+        StepOutcome::failed(Details::OtherRun { run: promotion.run }, message)
     })
 }
 
 fn promotion_outcome(
     (phase, revision, offset): (Phase, PrimaryRevision, u64),
     promoted_at: StandbyRevision,
-) -> Outcome {
+) -> StepOutcome {
     let position = match (phase, offset) {
         (Phase::Streaming, 0) => format!("consistent with revision {revision} of the old primary"),
         (Phase::Streaming, _) => {
@@ -265,23 +265,23 @@ fn promotion_outcome(
         phase,
         late_writes: LateWrites::Unchecked,
     };
-    Outcome::done(details, message)
+    StepOutcome::done(details, message)
 }
 
 /// Lifts the pod block, removes the gate, and releases the holds.
 pub(super) async fn release(holds: Holds<'_>, scope: &Scope, guard: &[Compare]) -> Result<Released> {
     let block = PodBlock::new(holds.etcd, scope);
     let had_pod_block = match with_retries(|| Box::pin(block.lift(guard))).await {
-        Err(HoldError::Fenced) => bail!("this cluster is not the primary; its pod block is lifted by the promotion"),
+        Err(GuardError::Fenced) => bail!("this cluster is not the primary; its pod block is lifted by the promotion"),
         result => result.context("cannot lift the pod block, so no copied pod starts (run the command again)")?,
     };
     let gates = Gates::new(holds.etcd, holds.keys, holds.encryption, scope);
     let had_gate = match with_retries(|| Box::pin(gates.remove(guard))).await {
-        Err(HoldError::Fenced) => bail!("this cluster is not the primary; its gate is removed by the promotion"),
+        Err(GuardError::Fenced) => bail!("this cluster is not the primary; its gate is removed by the promotion"),
         result => result.context("cannot remove the gate, so the controllers do not run (run the command again)")?,
     };
     let released = match with_retries(|| Box::pin(holds.release(guard))).await {
-        Err(HoldError::Fenced) => bail!("this cluster is not the primary; its holds are released by the promotion"),
+        Err(GuardError::Fenced) => bail!("this cluster is not the primary; its holds are released by the promotion"),
         result => result.context("cannot release the holds, so the controllers do not run (run the command again)")?,
     };
     Ok(Released { holds: released, had_gate, had_pod_block })

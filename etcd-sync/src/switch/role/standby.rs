@@ -13,7 +13,7 @@ use etcd_sync_core::link::pods::PodList;
 use etcd_sync_model::role_change::RoleChange;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::guards::gate::Gates;
-use etcd_sync_pair::guards::holds::{HoldError, Holds, Keeper};
+use etcd_sync_pair::guards::holds::{GuardError, Holds, Keeper};
 use etcd_sync_pair::guards::pods::Pods;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::role_change::{Committed, commit, migrated};
@@ -84,7 +84,7 @@ impl BecomeStandby<'_> {
         let gates = Gates::new(pods.etcd, &self.pair.keys, pods.encryption, pods.scope);
         match with_retries(|| Box::pin(gates.set(guard))).await {
             // A link can run without the keys, and its rejoin must then work too.
-            Err(error @ HoldError::UnencryptableGate) => {
+            Err(error @ GuardError::UnencryptableGate) => {
                 warn!(%error, "the new standby has no gate kube-public/etcd-sync");
             }
             Err(error) => return Err(error).context("the gate of the new standby cannot be set"),

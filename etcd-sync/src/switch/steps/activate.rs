@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result};
 use common_kms::Encryption;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_model::journal::Outcome;
+use etcd_sync_model::journal::StepOutcome;
 use etcd_sync_pair::guards::gate::Gates;
 use etcd_sync_pair::guards::holds::Holds;
 use etcd_sync_pair::guards::pods::PodBlock;
@@ -13,7 +13,7 @@ use etcd_sync_pair::record::links::others;
 
 use crate::switch::Context;
 
-pub async fn activate(context: &Context<'_>) -> Result<Outcome> {
+pub async fn activate(context: &Context<'_>) -> Result<StepOutcome> {
     let Context { pair, encryption, .. } = context;
     let done = context.become_primary().activate().await?;
     context.start_waking();
@@ -26,14 +26,14 @@ pub async fn activate(context: &Context<'_>) -> Result<Outcome> {
             "{done}; other links also have waiting objects or holds ({links}). For each link, run `etcd-sync activate` with \
              its --link and scope"
         );
-        return Ok(Outcome::warned(details, message));
+        return Ok(StepOutcome::warned(details, message));
     }
     Ok(if done.is_empty() {
-        Outcome::skipped(details, "no waiting objects")
+        StepOutcome::skipped(details, "no waiting objects")
     } else if done.is_complete() {
-        Outcome::done(details, done.to_string())
+        StepOutcome::done(details, done.to_string())
     } else {
-        Outcome::warned(details, done.to_string())
+        StepOutcome::warned(details, done.to_string())
     })
 }
 

@@ -3,8 +3,8 @@
 use anyhow::{Context as _, Result};
 use common_text::count;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_model::compare::check::{Finding, Report};
-use etcd_sync_model::journal::{Details, Outcome, Run, Step};
+use etcd_sync_model::compare::check::{CheckReport, Finding};
+use etcd_sync_model::journal::{Details, Run, Step, StepOutcome};
 use etcd_sync_pair::compare::timed::compare as compare_pair;
 use serde::{Deserialize, Serialize};
 
@@ -23,7 +23,7 @@ pub async fn compare(
     accept_mismatched: Option<u64>,
     incremental: IncrementalComparison,
     journal: &mut Journal,
-) -> Result<Outcome> {
+) -> Result<StepOutcome> {
     let Context { pair, scope, encryption, procedure, .. } = context;
     let error_context = "cannot check whether keys are missing";
     let (report, method) = match incremental.finish().await {
@@ -47,7 +47,7 @@ pub async fn compare(
     journal.update(record).await?;
     if let Some(write) = written_since(context, report.at.primary_revision).await? {
         let message = format!("the primary accepted another write ({write}). Stop its API servers");
-        return Ok(Outcome::failed(Details::NotIdle, message));
+        return Ok(StepOutcome::failed(Details::NotIdle, message));
     }
     Ok(comparison_outcome(&report, accept_mismatched, &method))
 }
@@ -58,8 +58,8 @@ pub async fn refresh_comparison(
     context: &Context<'_>,
     accept_mismatched: Option<u64>,
     incremental: &mut IncrementalComparison,
-    outcome: Outcome,
-) -> Outcome {
+    outcome: StepOutcome,
+) -> StepOutcome {
     if outcome.is_finished()
         && let Some(report) = incremental.restart_if_lost(context).await
     {
@@ -81,11 +81,11 @@ pub fn compared_revisions(journal: &Journal) -> Option<ComparedRevisions> {
     serde_json::from_value(journal.run().note(Step::Compare)?.clone()).ok()
 }
 
-fn comparison_outcome(report: &Report, accept_mismatched: Option<u64>, method: &str) -> Outcome {
+fn comparison_outcome(report: &CheckReport, accept_mismatched: Option<u64>, method: &str) -> StepOutcome {
     let is_or_are = |number: u64| if number == 1 { "is" } else { "are" };
     let at = &report.at;
     if let Some(paused) = &at.paused {
-        return Outcome::failed(Details::Paused, format!("replication is paused: {paused}"));
+        return StepOutcome::failed(Details::Paused, format!("replication is paused: {paused}"));
     }
     let revision = at.primary_revision;
     let different = Details::Different { revision, missed: report.missed.count, mismatched: report.mismatched.count };
@@ -96,14 +96,14 @@ fn comparison_outcome(report: &Report, accept_mismatched: Option<u64>, method: &
             is_or_are(report.missed.count),
             key_list(&report.missed.first, report.missed.count)
         );
-        return Outcome::failed(different, message);
+        return StepOutcome::failed(different, message);
     }
     if report.unproved > 0 {
         let message = format!(
             "the comparison did not examine {}; {method}. Increase --timeout",
             count(report.unproved, "difference")
         );
-        return Outcome::failed(Details::Unexamined { differences: report.unproved }, message);
+        return StepOutcome::failed(Details::Unexamined { differences: report.unproved }, message);
     }
     let keys = count(report.compared, "key");
     let verb = is_or_are(report.compared);
@@ -112,10 +112,10 @@ fn comparison_outcome(report: &Report, accept_mismatched: Option<u64>, method: &
     match report.mismatched.count {
         0 => {
             let message = format!("{equal}, values included; {method}");
-            Outcome::done(Details::Equal { revision, keys: report.compared }, message)
+            StepOutcome::done(Details::Equal { revision, keys: report.compared }, message)
         }
         differ if accept_mismatched == Some(differ) => {
-            Outcome::warned(different, format!("{equal}, except for {values} that you accepted; {method}"))
+            StepOutcome::warned(different, format!("{equal}, except for {values} that you accepted; {method}"))
         }
         differ => {
             let message = format!(
@@ -124,7 +124,7 @@ fn comparison_outcome(report: &Report, accept_mismatched: Option<u64>, method: &
                 if differ == 1 { "differs" } else { "differ" },
                 key_list(&report.mismatched.first, differ)
             );
-            Outcome::failed(different, message)
+            StepOutcome::failed(different, message)
         }
     }
 }

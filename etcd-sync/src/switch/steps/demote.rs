@@ -8,7 +8,7 @@ use common_runtime::retry::{self, Retryable};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_model::journal::{Action, Details, Outcome, SkipReason};
+use etcd_sync_model::journal::{Action, Details, SkipReason, StepOutcome};
 use etcd_sync_model::role_change::RoleChange;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::pair::Pair;
@@ -43,7 +43,7 @@ pub fn plan(context: &super::Context<'_>, flags: Option<&WriterFlags>) -> Result
 }
 
 /// Executes the step, unless it is turned off.
-pub async fn demote(context: &super::Context<'_>, flags: &WriterFlags, journal: &Journal) -> Result<Outcome> {
+pub async fn demote(context: &super::Context<'_>, flags: &WriterFlags, journal: &Journal) -> Result<StepOutcome> {
     if flags.mark_primary_demoted {
         mark_primary_demoted(&context.pair, journal).await
     } else {
@@ -52,7 +52,7 @@ pub async fn demote(context: &super::Context<'_>, flags: &WriterFlags, journal: 
 }
 
 /// Marks the primary as demoted by this run. Never replaces another run's mark.
-async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<Outcome> {
+async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<StepOutcome> {
     let token = journal.run().id.clone();
     let primary = &pair.primary;
     let keys = &pair.keys;
@@ -61,27 +61,27 @@ async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<Outcome>
     loop {
         match found.role() {
             Role::Demoted { token: other } if other == token => {
-                return Ok(Outcome::done(Details::Demoted, "the primary is marked as demoted"));
+                return Ok(StepOutcome::done(Details::Demoted, "the primary is marked as demoted"));
             }
             Role::Demoted { token: other } => {
                 let message = format!(
                     "run {other} marked the primary as demoted. Finish that run. If it was abandoned, `etcd-sync \
                      journal --abandon` clears its mark"
                 );
-                return Ok(Outcome::failed(Details::OtherRun { run: other }, message));
+                return Ok(StepOutcome::failed(Details::OtherRun { run: other }, message));
             }
             Role::Standby => {
                 let message =
                     "the primary is itself a standby of this link. Check --primary-endpoints and --standby-endpoints";
-                return Ok(Outcome::failed(Details::UnexpectedRole, message));
+                return Ok(StepOutcome::failed(Details::UnexpectedRole, message));
             }
             Role::Other(other) => {
                 let message = format!("the primary has the unknown role \"{other}\"");
-                return Ok(Outcome::failed(Details::UnexpectedRole, message));
+                return Ok(StepOutcome::failed(Details::UnexpectedRole, message));
             }
             Role::None | Role::Primary if tries == TRIES => {
                 let message = "another client keeps changing the primary's role";
-                return Ok(Outcome::failed(Details::RetriesExhausted, message));
+                return Ok(StepOutcome::failed(Details::RetriesExhausted, message));
             }
             Role::None | Role::Primary => {}
         }
@@ -90,7 +90,7 @@ async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<Outcome>
         // primary and the journal is in the standby.
         let open = pair.standby.get(&pair.keys.open_run).await.context("the journal cannot be read")?.0;
         if open.is_none_or(|open| open.value != token) {
-            return Ok(Outcome::failed(Details::Abandoned, "this run was abandoned"));
+            return Ok(StepOutcome::failed(Details::Abandoned, "this run was abandoned"));
         }
         match write(primary, &found, &RoleChange::demote(keys, &token)).await? {
             WriteResult::Sent => {}
@@ -100,14 +100,14 @@ async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<Outcome>
                      pass --mark-primary-demoted=false",
                     printable(&keys.role)
                 );
-                return Ok(Outcome::failed(Details::PermissionDenied, message));
+                return Ok(StepOutcome::failed(Details::PermissionDenied, message));
             }
             // A primary that is out of space must not block the switchover. etcd still applies the first write that
             // exceeds its quota, so read the role to see whether the mark was written.
             WriteResult::Full if read(pair).await?.role_entry == found.role_entry => {
                 let message =
                     "the primary is not marked: its etcd is out of space (alarm NOSPACE) and accepts no writes";
-                return Ok(Outcome::warned(Details::NoSpace, message));
+                return Ok(StepOutcome::warned(Details::NoSpace, message));
             }
             WriteResult::Full => {}
         }

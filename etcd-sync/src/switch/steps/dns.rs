@@ -9,7 +9,7 @@ use etcd_sync_dns::flags::DnsChange;
 use etcd_sync_dns::plan::{list, without_synthesized};
 use etcd_sync_dns::{Dns, DnsError, Switched};
 use etcd_sync_model::journal::redact::redacted_command;
-use etcd_sync_model::journal::{Action, Details, Outcome, SkipReason};
+use etcd_sync_model::journal::{Action, Details, SkipReason, StepOutcome};
 use serde_json::json;
 use tracing::info;
 
@@ -53,7 +53,7 @@ pub fn plan_inside(context: &Context<'_>) -> Result<Action, SkipReason> {
 }
 
 /// Points the domain at the target, unless it does already.
-pub async fn dns_switch(context: &Context<'_>, journal: &mut Journal) -> Result<Outcome> {
+pub async fn dns_switch(context: &Context<'_>, journal: &mut Journal) -> Result<StepOutcome> {
     let dns = match &context.dns {
         Ok(dns) => dns,
         Err(reason) => return Ok(reason.clone().into()),
@@ -82,7 +82,7 @@ pub async fn dns_switch(context: &Context<'_>, journal: &mut Journal) -> Result<
                 target.name,
                 list(&target.addresses)
             );
-            return Ok(Outcome::failed(details, message));
+            return Ok(StepOutcome::failed(details, message));
         }
     };
     // The read above may have failed.
@@ -95,26 +95,26 @@ pub async fn dns_switch(context: &Context<'_>, journal: &mut Journal) -> Result<
         Switched::AlreadyAtTarget => {
             let message = format!("already set: {target}");
             let details = Details::DnsAlreadySet { addresses: target.addresses.clone() };
-            Outcome::done(details, message)
+            StepOutcome::done(details, message)
         }
         Switched::Updated { before, after } => {
             let message =
                 format!("{} changed from {} to {}", target.name, list(&before.addresses), list(&after.addresses));
-            Outcome::done(Details::DnsUpdated { before: before.addresses, after: after.addresses }, message)
+            StepOutcome::done(Details::DnsUpdated { before: before.addresses, after: after.addresses }, message)
         }
         Switched::CommandSucceeded { command } => {
             let message = format!("{} succeeded", redacted_command(&command));
-            Outcome::done(Details::CommandSucceeded, message)
+            StepOutcome::done(Details::CommandSucceeded, message)
         }
         Switched::Manual(text) => {
             instruct(&text);
-            Outcome::done(Details::DnsManual, "make the change shown above; the next step waits for it")
+            StepOutcome::done(Details::DnsManual, "make the change shown above; the next step waits for it")
         }
     })
 }
 
 /// Waits until all name servers and reachable resolvers return the new addresses.
-pub async fn dns_verify(context: &Context<'_>) -> Result<Outcome> {
+pub async fn dns_verify(context: &Context<'_>) -> Result<StepOutcome> {
     let dns = match &context.dns {
         Ok(dns) => dns,
         Err(reason) => return Ok(reason.clone().into()),
@@ -126,18 +126,18 @@ pub async fn dns_verify(context: &Context<'_>) -> Result<Outcome> {
     };
     Ok(match dns.verify(&progress).await {
         Ok(answers) if dns.target().propagation(&answers) == etcd_sync_dns::plan::Propagation::Complete => {
-            Outcome::done(Details::DnsChecked { complete: true }, dns.report(&answers).summary_with_servers())
+            StepOutcome::done(Details::DnsChecked { complete: true }, dns.report(&answers).summary_with_servers())
         }
         Ok(answers) => {
             let details = Details::DnsChecked { complete: false };
-            Outcome::warned(details, dns.report(&answers).summary_with_servers())
+            StepOutcome::warned(details, dns.report(&answers).summary_with_servers())
         }
-        Err(stale) => Outcome::failed(Details::DnsChecked { complete: false }, stale.to_string()),
+        Err(stale) => StepOutcome::failed(Details::DnsChecked { complete: false }, stale.to_string()),
     })
 }
 
 /// Waits until a pod resolves the new addresses.
-pub async fn dns_inside(context: &Context<'_>) -> Result<Outcome> {
+pub async fn dns_inside(context: &Context<'_>) -> Result<StepOutcome> {
     match lookup_inputs(context) {
         Ok((dns, cluster, pod)) => await_lookup_in_pod(dns, cluster, pod).await,
         Err(reason) => Ok(reason.into()),
@@ -145,7 +145,7 @@ pub async fn dns_inside(context: &Context<'_>) -> Result<Outcome> {
 }
 
 /// Repeats a lookup in a pod until it returns the new addresses. Restarts CoreDNS in between, except in a drill.
-pub async fn await_lookup_in_pod(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> Result<Outcome> {
+pub async fn await_lookup_in_pod(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> Result<StepOutcome> {
     let target = dns.target();
     let began = Instant::now();
     let mut restarted_at = Instant::now();
@@ -162,7 +162,7 @@ pub async fn await_lookup_in_pod(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> 
                     };
                     let message = format!("{} in {} has the new address{again}", target.name, lookup.pod);
                     let details = Details::ResolvedInPod { pod: lookup.pod, coredns_restarts: restarts };
-                    return Ok(Outcome::done(details, message));
+                    return Ok(StepOutcome::done(details, message));
                 }
                 let is_negative = addresses.is_empty()
                     && matches!(lookup.response.trouble, Some(LookupFailure::NoSuchName | LookupFailure::NoAnswer));
@@ -174,11 +174,11 @@ pub async fn await_lookup_in_pod(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> 
             Err(LookupError::NoPod { .. }) => {
                 let message =
                     format!("no ready pod {pod} for the lookup. Pass another --lookup-pod, or run nslookup in any pod");
-                return Ok(Outcome::warned(Details::NoPod, message));
+                return Ok(StepOutcome::warned(Details::NoPod, message));
             }
             // A retry cannot fix a missing permission.
             Err(LookupError::Api(error @ Error::Forbidden { .. })) => {
-                return Ok(Outcome::failed(Details::PermissionDenied, error.to_string()));
+                return Ok(StepOutcome::failed(Details::PermissionDenied, error.to_string()));
             }
             Err(error) => error.to_string(),
         };
@@ -189,7 +189,7 @@ pub async fn await_lookup_in_pod(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> 
                 target.name,
                 count(restarts, "restart")
             );
-            return Ok(Outcome::failed(Details::NotResolvedInPod { coredns_restarts: restarts }, message));
+            return Ok(StepOutcome::failed(Details::NotResolvedInPod { coredns_restarts: restarts }, message));
         }
         if !dns.is_drill() && restarted_at.elapsed() >= COREDNS_RESTART_INTERVAL {
             info!("inside the cluster {} is {resolved}: restarting CoreDNS", target.name);
@@ -202,7 +202,7 @@ pub async fn await_lookup_in_pod(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> 
 }
 
 /// A pod that lacks the drill's name has a cached answer only if it can resolve the domain.
-async fn explain_missing_drill_name(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> Result<Outcome> {
+async fn explain_missing_drill_name(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> Result<StepOutcome> {
     let domain = dns.domain();
     let lookup = lookup::nslookup(cluster, pod, domain).await?;
     Ok(if lookup.response.addresses.is_empty() {
@@ -211,14 +211,14 @@ async fn explain_missing_drill_name(dns: &Dns, cluster: &Cluster, pod: &PodRef) 
                  kube-system get configmap coredns)",
             lookup.pod
         );
-        Outcome::failed(Details::NotResolvedInPod { coredns_restarts: 0 }, message)
+        StepOutcome::failed(Details::NotResolvedInPod { coredns_restarts: 0 }, message)
     } else {
         let message = format!(
             "{} resolves {domain}, but not this name. Its resolver may have cached that the name is missing, \
                  which does not affect the domain. To check, repeat the drill with another --drill-name",
             lookup.pod
         );
-        Outcome::warned(Details::NotResolvedInPod { coredns_restarts: 0 }, message)
+        StepOutcome::warned(Details::NotResolvedInPod { coredns_restarts: 0 }, message)
     })
 }
 

@@ -8,7 +8,7 @@ use common_runtime::countdown::Countdown;
 use common_text::span;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::PrimaryRevision;
-use etcd_sync_model::journal::{Details, Outcome};
+use etcd_sync_model::journal::{Details, StepOutcome};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::links::{from_same_primary, is_streaming};
@@ -24,7 +24,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const OTHER_LINKS_PAUSE: Duration = Duration::from_millis(100);
 
 /// Waits until the checkpoint has reached the primary's last revision. `streaming` names the other links that the preflight found streaming.
-pub async fn drain(context: &Context<'_>, streaming: &BTreeSet<String>, drain_timeout: Duration) -> Result<Outcome> {
+pub async fn drain(
+    context: &Context<'_>,
+    streaming: &BTreeSet<String>,
+    drain_timeout: Duration,
+) -> Result<StepOutcome> {
     let pair = &context.pair;
     let began = Instant::now();
     let deadline = Instant::now() + drain_timeout;
@@ -44,24 +48,24 @@ pub async fn drain(context: &Context<'_>, streaming: &BTreeSet<String>, drain_ti
                     "the link {link} has not reached revision {head}, and the promotion would end it. Check \
                      `etcd-sync status --link {link}`, or increase --drain-timeout"
                 );
-                return Ok(Outcome::failed(Details::LinkBehind { link, target: PrimaryRevision(head) }, message));
+                return Ok(StepOutcome::failed(Details::LinkBehind { link, target: PrimaryRevision(head) }, message));
             }
             let took = span(began.elapsed());
             let stopped = behind.stopped.iter().map(|link| format!("; the link {link} is not streaming and is behind"));
             let message = format!("caught up to revision {head} in {took}{}", String::from_iter(stopped));
-            return Ok(Outcome::done(
+            return Ok(StepOutcome::done(
                 Details::Drained { revision: PrimaryRevision(head), links_behind: behind.stopped },
                 message,
             ));
         }
         if let Some(condition) = &record.condition {
-            return Ok(Outcome::failed(Details::Paused, format!("replication is paused: {}", condition.paused)));
+            return Ok(StepOutcome::failed(Details::Paused, format!("replication is paused: {}", condition.paused)));
         }
         if !record.candidates.is_empty() {
             leader_seen_at = Instant::now();
         } else if leader_seen_at.elapsed() > NO_LEADER_MAX {
             let message = "no synchronizer is running. Start `etcd-sync run`";
-            return Ok(Outcome::failed(Details::NoSynchronizer, message));
+            return Ok(StepOutcome::failed(Details::NoSynchronizer, message));
         }
         let phase = checkpoint.phase.name();
         let revision = checkpoint.revision;
@@ -73,7 +77,7 @@ pub async fn drain(context: &Context<'_>, streaming: &BTreeSet<String>, drain_ti
                  the synchronizer's log, or increase --drain-timeout",
                 span(drain_timeout)
             );
-            return Ok(Outcome::failed(
+            return Ok(StepOutcome::failed(
                 Details::Behind { revision, target: PrimaryRevision(head), phase: checkpoint.phase },
                 message,
             ));

@@ -20,7 +20,7 @@ use std::mem;
 
 use anyhow::{Result, bail};
 use etcd_sync_model::findings::Finding;
-use etcd_sync_model::journal::{Action, Command, Outcome, PlannedStep, Step};
+use etcd_sync_model::journal::{Action, Command, PlannedStep, Step, StepOutcome};
 use etcd_sync_model::rejoin_steps;
 use etcd_sync_pair::damage::Scanner;
 
@@ -86,11 +86,11 @@ impl Steps for SwitchSteps<'_> {
         if self.findings.is_none() { Ok(()) } else { check_role(self.context).await }
     }
 
-    async fn recover_outcome(&mut self, step: Step, journal: &mut Journal) -> Result<Option<Outcome>> {
+    async fn recover_outcome(&mut self, step: Step, journal: &mut Journal) -> Result<Option<StepOutcome>> {
         if step == Step::Promote { promote::promoted_already(self.context, journal).await } else { Ok(None) }
     }
 
-    async fn execute(&mut self, step: Step, journal: &mut Journal) -> Result<Outcome> {
+    async fn execute(&mut self, step: Step, journal: &mut Journal) -> Result<StepOutcome> {
         use SwitchKind::{Failover, Rewind, Switchover};
         let context = self.context;
         let outcome = match (step, &mut self.kind) {

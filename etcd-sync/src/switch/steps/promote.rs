@@ -7,7 +7,7 @@ use common_runtime::clock::now_ms;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::revision::PrimaryRevision;
-use etcd_sync_model::journal::{AcceptedRisks, Details, LateWrites, Loss, Outcome, Run, Step};
+use etcd_sync_model::journal::{AcceptedRisks, Details, LateWrites, Loss, Run, Step, StepOutcome};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::damage::Scanner;
 
@@ -30,7 +30,7 @@ const PROBE_AGE_MAX: Duration = Duration::from_secs(2);
 
 /// Promotes a standby that has caught up, unless keys in scope changed after the comparison, or the old primary has
 /// its role back.
-pub async fn promote_for_switchover(context: &Context<'_>, journal: &mut Journal) -> Result<Outcome> {
+pub async fn promote_for_switchover(context: &Context<'_>, journal: &mut Journal) -> Result<StepOutcome> {
     let ComparedRevisions { primary: verified, standby } =
         compared_revisions(journal).context("the journal has no result of the comparison")?;
     let run = journal.run();
@@ -66,7 +66,11 @@ pub async fn promote_for_switchover(context: &Context<'_>, journal: &mut Journal
 }
 
 /// Adds a warning if the old primary accepted writes between the last check and the promotion. These writes are lost.
-async fn warn_of_late_writes(context: &Context<'_>, verified: PrimaryRevision, mut outcome: Outcome) -> Outcome {
+async fn warn_of_late_writes(
+    context: &Context<'_>,
+    verified: PrimaryRevision,
+    mut outcome: StepOutcome,
+) -> StepOutcome {
     let Details::Promoted { late_writes, .. } = &mut outcome.details else { return outcome };
     let warning = match written_since(context, verified).await {
         Ok(None) => {
@@ -82,7 +86,7 @@ async fn warn_of_late_writes(context: &Context<'_>, verified: PrimaryRevision, m
         }
         Err(error) => format!("The old primary could not be checked for writes after the comparison ({error:#})"),
     };
-    Outcome::warned(outcome.details, format!("{}. {warning}", outcome.message))
+    StepOutcome::warned(outcome.details, format!("{}. {warning}", outcome.message))
 }
 
 /// Promotes a standby whose primary is down, and updates the loss report.
@@ -90,7 +94,7 @@ pub async fn promote_for_failover(
     context: &Context<'_>,
     scanner: &mut Scanner<'_>,
     journal: &mut Journal,
-) -> Result<Outcome> {
+) -> Result<StepOutcome> {
     check_no_new_deletions(context, scanner, journal).await?;
     let id = journal.run().id.clone();
     let AcceptedRisks { unchecked, live_primary, serves_nothing, .. } = journal.run().accepted;
@@ -124,7 +128,7 @@ pub async fn promote_for_failover(
 
 /// Returns the outcome of a promotion that an interrupted attempt made but did not record. The steps that prepare it
 /// are then not repeated.
-pub async fn promoted_already(context: &Context<'_>, journal: &mut Journal) -> Result<Option<Outcome>> {
+pub async fn promoted_already(context: &Context<'_>, journal: &mut Journal) -> Result<Option<StepOutcome>> {
     let Some(record) = promoted_by(context, journal.run()).await? else { return Ok(None) };
     record_final_loss(context, journal).await?;
     let outcome = existing_promotion_outcome(&record, &journal.run().id)?;

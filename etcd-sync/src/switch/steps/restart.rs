@@ -5,7 +5,7 @@ use common_runtime::countdown::Countdown;
 use common_runtime::shell;
 use common_text::count;
 use etcd_sync_model::journal::redact::redacted_command;
-use etcd_sync_model::journal::{Action, Details, Outcome, SkipReason, Step};
+use etcd_sync_model::journal::{Action, Details, SkipReason, Step, StepOutcome};
 use tracing::info;
 
 use crate::kubernetes::restart::plan::{ELASTICSEARCH, OwnerReport};
@@ -40,7 +40,7 @@ pub fn plan(context: &Context<'_>, step: Step) -> Result<Action, SkipReason> {
 
 /// Executes [`Step::RestartFirst`] or [`Step::RestartServices`]. The pods are recorded before the first deletion, so a
 /// later attempt deletes no others. It searches again only in clusters that did not respond.
-pub async fn restart_services(context: &Context<'_>, step: Step, journal: &mut Journal) -> Result<Outcome> {
+pub async fn restart_services(context: &Context<'_>, step: Step, journal: &mut Journal) -> Result<StepOutcome> {
     let config = &context.procedure.restart;
     let standby = match (&context.standby, plan(context, step)) {
         (Ok(standby), Ok(_)) => standby,
@@ -64,7 +64,7 @@ pub async fn restart_services(context: &Context<'_>, step: Step, journal: &mut J
         journal.note(serde_json::to_value(&restart_note)?).await?;
     }
     if restart_note.plan.finds_nothing() {
-        return Ok(Outcome::skipped(Details::NoPod, format!("no pods match {}", labels.join("; "))));
+        return Ok(StepOutcome::skipped(Details::NoPod, format!("no pods match {}", labels.join("; "))));
     }
     let hook_error = before_elasticsearch(context, &mut restart_note, journal).await?;
     let plan = restart_note.plan;
@@ -96,9 +96,9 @@ pub async fn restart_services(context: &Context<'_>, step: Step, journal: &mut J
         command_failed: hook_error.is_some(),
     };
     Ok(match hook_error {
-        Some(error) => Outcome::warned(details, format!("{error}; {restarted}")),
-        None if problems.is_empty() => Outcome::done(details, restarted),
-        None => Outcome::warned(details, restarted),
+        Some(error) => StepOutcome::warned(details, format!("{error}; {restarted}")),
+        None if problems.is_empty() => StepOutcome::done(details, restarted),
+        None => StepOutcome::warned(details, restarted),
     })
 }
 

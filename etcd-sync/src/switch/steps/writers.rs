@@ -5,7 +5,7 @@ use common_runtime::shell;
 use common_text::wrap;
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_model::journal::redact::redacted_command;
-use etcd_sync_model::journal::{Action, Details, Outcome};
+use etcd_sync_model::journal::{Action, Details, StepOutcome};
 use etcd_sync_pair::record::links::{Link, others, ranges_of_all_links};
 use tokio::time::Instant;
 use tracing::info;
@@ -26,11 +26,11 @@ pub fn plan(flags: Option<&WriterFlags>) -> Action {
 }
 
 /// Runs `--stop-writers-command` or asks the operator to stop the writers, then waits until the primary is idle.
-pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &mut Journal) -> Result<Outcome> {
+pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &mut Journal) -> Result<StepOutcome> {
     let WriterFlags { stop_writers_command: command, writers_timeout, .. } = flags;
     let volumes = Box::pin(SharedVolumes::read(context)).await?;
     if let Confirmation::No(reason) = Box::pin(volumes.ask_to_stop_pods(command.is_some())).await? {
-        return Ok(Outcome::failed(Details::NotConfirmed, reason.to_string()));
+        return Ok(StepOutcome::failed(Details::NotConfirmed, reason.to_string()));
     }
     let ranges = ranges_of_all_links(&context.pair.standby, &context.pair.keys, context.scope).await?;
     let others = others(&context.pair.standby, &context.pair.keys).await?;
@@ -51,7 +51,7 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
             if let Err(reason) = shell::run(command, "stop-writers-command", &[], &variables, *writers_timeout).await {
                 let command = redacted_command(command);
                 let message = format!("{command} {reason}. Fix it, or stop the API servers by hand");
-                return Ok(Outcome::failed(Details::CommandFailed, message));
+                return Ok(StepOutcome::failed(Details::CommandFailed, message));
             }
         }
         None => {
@@ -67,7 +67,7 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
             instruct(&text);
             let prompt = "Type stopped when you have done that: ";
             if let Confirmation::No(reason) = context.procedure.confirm.ask(prompt, "stopped")? {
-                return Ok(Outcome::failed(Details::NotConfirmed, reason.to_string()));
+                return Ok(StepOutcome::failed(Details::NotConfirmed, reason.to_string()));
             }
         }
     }
@@ -80,7 +80,7 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
         let message = format!(
             "an application still renews the leases of these keys: {keys}. Stop it. To switch while it runs, pass --yes"
         );
-        return Ok(Outcome::failed(Details::NotIdle, message));
+        return Ok(StepOutcome::failed(Details::NotIdle, message));
     }
     if keys != journal.run().leased_keys {
         journal.update(|run| run.leased_keys = keys).await?;
@@ -93,17 +93,17 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
     let revision = match quiet {
         IdleResult::Idle(revision) => revision,
         IdleResult::TimedOut(timed_out) => {
-            return Ok(Outcome::failed(Details::NotIdle, timed_out.text(*writers_timeout)));
+            return Ok(StepOutcome::failed(Details::NotIdle, timed_out.text(*writers_timeout)));
         }
     };
     Ok(match Box::pin(volumes.confirm_pods_stopped(journal)).await? {
         Confirmation::Yes => {
             let message = format!("writes stopped at revision {revision}");
-            Outcome::done(Details::WritesStopped { revision }, message)
+            StepOutcome::done(Details::WritesStopped { revision }, message)
         }
         Confirmation::No(reason) => {
             let message = format!("pods may still use the volumes: {reason}");
-            Outcome::failed(Details::NotConfirmed, message)
+            StepOutcome::failed(Details::NotConfirmed, message)
         }
     })
 }

@@ -17,7 +17,7 @@ use etcd_sync_model::recovery::activation::{is_bound_elsewhere, required_claim};
 use etcd_sync_model::recovery::object::{self, SERVICES, resource};
 use etcd_sync_model::recovery::relations::{self, Group};
 
-use super::{Item, Plan, Section, State};
+use super::{Item, Section, State, WriteBackPlan};
 use crate::write_back::hazard;
 
 /// The parts of the primary that a plan depends on.
@@ -25,13 +25,13 @@ use crate::write_back::hazard;
 pub struct PrimaryFacts {
     /// The kinds that the primary's CRDs define.
     pub kinds: Kinds,
-    /// The values of [`Plan::needed_keys`] that exist.
+    /// The values of [`WriteBackPlan::needed_keys`] that exist.
     pub objects: HashMap<Bytes, KeyValue>,
-    /// Values from each of [`Plan::needed_ranges`]: all Services, and a sample of other resources.
+    /// Values from each of [`WriteBackPlan::needed_ranges`]: all Services, and a sample of other resources.
     pub samples: Vec<KeyValue>,
     /// The keys that were in `objects` at an earlier reading. Those that are absent now were deleted since.
     pub seen_before: HashSet<Bytes>,
-    /// The keys of the volumes whose claims are in one of [`Plan::claims_of_terminating_namespaces`]. Their values are
+    /// The keys of the volumes whose claims are in one of [`WriteBackPlan::claims_of_terminating_namespaces`]. Their values are
     /// in `objects`.
     pub released_volumes: Vec<Bytes>,
 }
@@ -63,7 +63,7 @@ pub enum WriteBackRefusal {
     KeyNotInUse { key: String },
 }
 
-impl Plan {
+impl WriteBackPlan {
     /// The keys of the namespaces, CRDs, owners, volumes and claims that the planned objects refer to.
     pub fn needed_keys(&self, scope: &Scope, keyring: &Keyring, kinds: &Kinds) -> BTreeSet<Bytes> {
         let mut keys: BTreeSet<Bytes> = self.volumes_of_terminating_claims(scope, keyring).collect();
@@ -260,7 +260,7 @@ struct Outlook<'a> {
 }
 
 impl<'a> Outlook<'a> {
-    fn new(plan: &'a Plan, scope: &'a Scope, keyring: &'a Keyring, primary: &'a PrimaryFacts) -> Outlook<'a> {
+    fn new(plan: &'a WriteBackPlan, scope: &'a Scope, keyring: &'a Keyring, primary: &'a PrimaryFacts) -> Outlook<'a> {
         let present = primary.objects.values().filter_map(|kv| content::header(keyring, kv));
         let planned = plan.planned().filter_map(|item| Some(item.header.as_ref()?.uid.clone()));
         let objects = primary.objects.values().chain(plan.planned().map(|item| &item.earlier));

@@ -1,6 +1,6 @@
 //! Decides which earlier values are written to a serving primary.
 //!
-//! [`Plan::new`] selects the objects. [`Plan::check`] then tests them against the primary's other objects.
+//! [`WriteBackPlan::new`] selects the objects. [`WriteBackPlan::check`] then tests them against the primary's other objects.
 
 mod check;
 mod item;
@@ -17,7 +17,7 @@ pub use self::item::{AtUntil, Candidate, Item, Options, Origin, Section, Snapsho
 pub use self::text::{ItemJson, NO_ADMISSION};
 
 #[derive(Clone, Debug, Default)]
-pub struct Plan {
+pub struct WriteBackPlan {
     /// Sorted by key.
     pub items: Vec<Item>,
     /// The paused resources. Their changes are not recorded, so the items may lack some of their objects.
@@ -28,9 +28,9 @@ pub struct Plan {
     pub endangered_volumes: BTreeSet<String>,
 }
 
-impl Plan {
+impl WriteBackPlan {
     /// Takes the selected candidates, the objects that were deleted with them, and the namespaces and CRDs that they need.
-    pub fn new(options: Options<'_>, candidates: Vec<Candidate>) -> Plan {
+    pub fn new(options: Options<'_>, candidates: Vec<Candidate>) -> WriteBackPlan {
         let Options { scope, selection, paused, .. } = options;
         let mut others: Vec<Item> =
             candidates.into_iter().filter_map(|candidate| Item::new(options, candidate)).collect();
@@ -52,7 +52,7 @@ impl Plan {
         let needed: HashSet<Bytes> = planned.flat_map(|item| object::containers(scope, &item.earlier.key)).collect();
         items.extend(others.extract_if(.., |item| item.current.is_none() && needed.contains(&item.earlier.key)));
         items.sort_by(|one, other| one.earlier.key.cmp(&other.earlier.key));
-        Plan {
+        WriteBackPlan {
             items,
             paused_kinds: if paused.lacks_objects() { paused.resources() } else { Vec::new() },
             unselected: others.iter().filter(|item| item.state == State::ToRestore).count() as u64,

@@ -8,7 +8,7 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::{Scope, content};
 use etcd_sync_model::recovery::object::{self, resource};
 
-use super::{Item, Plan, Section};
+use super::{Item, Section, WriteBackPlan};
 use crate::write_back::decodable::StoredType;
 
 /// The encryption of a value. A key's name proves nothing, because many clusters call theirs `key1`.
@@ -31,7 +31,7 @@ impl Encryption {
     }
 }
 
-impl Plan {
+impl WriteBackPlan {
     /// The planned objects whose encryption none of the primary's `samples` has.
     pub(super) fn with_unproved_encryption(
         &self,

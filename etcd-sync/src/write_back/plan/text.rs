@@ -9,7 +9,7 @@ use etcd_sync_model::recovery::adjust::Adjustment;
 use etcd_sync_model::recovery::object;
 use serde::Serialize;
 
-use super::{Item, Plan, Section, State};
+use super::{Item, Section, State, WriteBackPlan};
 use crate::output::text::{HOW_TO_LIST, counts_by_resource, is_counted, section, section_heading};
 use crate::write_back::hazard::Hazard;
 
@@ -156,7 +156,7 @@ impl Section {
     }
 }
 
-impl Plan {
+impl WriteBackPlan {
     /// Lists at most `limit` keys under each heading. Without a limit, a large plan counts them by kind.
     pub fn text(&self, scope: &Scope, limit: Option<usize>) -> String {
         let mut groups: BTreeMap<(State, Option<Section>), Vec<&Item>> = BTreeMap::new();

@@ -38,7 +38,7 @@ const TICK: Duration = Duration::from_millis(100);
 
 /// Why a session is over.
 #[derive(Debug)]
-pub enum Outcome {
+pub enum SessionOutcome {
     /// The state machine ended the session.
     Ended(Ended),
     /// A request failed with an error that the state machine does not handle.
@@ -90,7 +90,7 @@ impl Driver<'_> {
         &self,
         mut session: Session,
         stop: &mut Shutdown,
-    ) -> (Outcome, Phase, CarryOver, Option<InheritedWatch>) {
+    ) -> (SessionOutcome, Phase, CarryOver, Option<InheritedWatch>) {
         let mut watches = Watches::default();
         let mut state = LoopState { session: &mut session, tasks: JoinSet::new(), watches: &mut watches };
         let outcome = self.run_event_loop(&mut state, stop).await;
@@ -99,7 +99,7 @@ impl Driver<'_> {
         (outcome, session.checkpoint().phase, session.carried(), watches.into_inherited(&session))
     }
 
-    async fn run_event_loop(&self, state: &mut LoopState<'_>, stop: &mut Shutdown) -> Outcome {
+    async fn run_event_loop(&self, state: &mut LoopState<'_>, stop: &mut Shutdown) -> SessionOutcome {
         let mut tick = interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut schedule = Schedule::new();
@@ -122,8 +122,8 @@ impl Driver<'_> {
             let wants_primary = session.wants_events(Side::Primary) && watches.preparing.primary.is_none();
             let wants_standby = session.wants_events(Side::Standby) && watches.preparing.standby.is_none();
             let handled = tokio::select! {
-                () = stop.requested() => Err(Outcome::Stopped),
-                () = self.leadership.lost() => Err(Outcome::LeadershipLost),
+                () = stop.requested() => Err(SessionOutcome::Stopped),
+                () = self.leadership.lost() => Err(SessionOutcome::LeadershipLost),
                 Some(completion) = tasks.join_next() => self.on_completion(task::output(completion).await, state),
                 message = next(&mut watches.open.primary), if wants_primary => {
                     self.on_watch_message(Side::Primary, message, state)
@@ -139,10 +139,10 @@ impl Driver<'_> {
         }
     }
 
-    fn on_completion(&self, completion: Completion, state: &mut LoopState<'_>) -> Result<(), Outcome> {
+    fn on_completion(&self, completion: Completion, state: &mut LoopState<'_>) -> Result<(), SessionOutcome> {
         match completion {
             Completion::Prepared(paused, completion) => {
-                for (resource, pause) in paused.map_err(Outcome::Failed)?.0 {
+                for (resource, pause) in paused.map_err(SessionOutcome::Failed)?.0 {
                     state.handle(Input::Pause { resource, pause })?;
                 }
                 self.on_completion(*completion, state)
@@ -155,8 +155,8 @@ impl Driver<'_> {
 }
 
 impl LoopState<'_> {
-    fn handle(&mut self, input: Input) -> Result<(), Outcome> {
-        self.session.handle(clocks(), input).map_err(Outcome::Ended)
+    fn handle(&mut self, input: Input) -> Result<(), SessionOutcome> {
+        self.session.handle(clocks(), input).map_err(SessionOutcome::Ended)
     }
 
     fn is_streaming(&self) -> bool {
@@ -164,6 +164,6 @@ impl LoopState<'_> {
     }
 }
 
-fn restart(reason: &'static str) -> Outcome {
-    Outcome::Ended(Ended::Restart { force_copy: false, reason })
+fn restart(reason: &'static str) -> SessionOutcome {
+    SessionOutcome::Ended(Ended::Restart { force_copy: false, reason })
 }

@@ -8,7 +8,7 @@ use etcd_sync_session::{Effect, Input, ReadFailure, RequestId};
 use tokio::time::sleep;
 use tracing::{Instrument, info_span};
 
-use super::{Completion, Driver, LoopState, Outcome, restart};
+use super::{Completion, Driver, LoopState, SessionOutcome, restart};
 use crate::probes::prepare;
 use crate::retry::{SentRead, read};
 use crate::undo_log::Feed;
@@ -26,7 +26,7 @@ pub(super) enum Response {
 
 impl Driver<'_> {
     /// Starts all effects that the session has queued.
-    pub(super) async fn perform_effects(&self, state: &mut LoopState<'_>) -> Result<(), Outcome> {
+    pub(super) async fn perform_effects(&self, state: &mut LoopState<'_>) -> Result<(), SessionOutcome> {
         state.session.write_manifests(self.undo_feed.is_some_and(Feed::wants_manifests));
         state.session.limit_batch_bytes(self.quota.batch_bytes_max());
         while let Some(effect) = state.session.poll() {
@@ -56,7 +56,7 @@ impl Driver<'_> {
         Ok(())
     }
 
-    pub(super) fn on_response(&self, response: Response, state: &mut LoopState<'_>) -> Result<(), Outcome> {
+    pub(super) fn on_response(&self, response: Response, state: &mut LoopState<'_>) -> Result<(), SessionOutcome> {
         if !state.is_streaming() && matches!(response, Response::Read(_, Ok(_)) | Response::Commit(_, Ok(_))) {
             self.health.note_copy_request();
         }
@@ -69,7 +69,7 @@ impl Driver<'_> {
             Response::Commit(id, Err(failure)) => {
                 let is_copy = !state.is_streaming();
                 let (pause, may_be_applied) =
-                    state.watches.commits.on_failure(failure, is_copy).map_err(Outcome::Failed)?;
+                    state.watches.commits.on_failure(failure, is_copy).map_err(SessionOutcome::Failed)?;
                 state.tasks.spawn(async move {
                     sleep(pause).await;
                     Completion::Request(Response::CommitFailed { id, may_be_applied })
@@ -82,12 +82,12 @@ impl Driver<'_> {
         }
     }
 
-    async fn start_commit(&self, id: RequestId, mut txn: Txn, state: &mut LoopState<'_>) -> Result<(), Outcome> {
+    async fn start_commit(&self, id: RequestId, mut txn: Txn, state: &mut LoopState<'_>) -> Result<(), SessionOutcome> {
         if state.is_streaming() {
             state.watches.contact.add_to(&mut txn, self.condition.fence);
         }
         if let Some((reason, why)) = self.quota.admit(&self.pair.standby, &txn).await {
-            return Err(Outcome::Paused(reason, why));
+            return Err(SessionOutcome::Paused(reason, why));
         }
         let standby = self.pair.standby.clone();
         let span = info_span!(target: SPANS, "commit", operations = txn.success.len());
@@ -97,7 +97,7 @@ impl Driver<'_> {
         Ok(())
     }
 
-    fn on_committed(&self, id: RequestId, reply: TxnReply, state: &mut LoopState<'_>) -> Result<(), Outcome> {
+    fn on_committed(&self, id: RequestId, reply: TxnReply, state: &mut LoopState<'_>) -> Result<(), SessionOutcome> {
         state.watches.commits.on_success();
         let was_copying = !state.is_streaming();
         let revision = reply.revision;
@@ -109,7 +109,7 @@ impl Driver<'_> {
     }
 }
 
-fn on_read(sent: SentRead, result: Result<Page, Error>, state: &mut LoopState<'_>) -> Result<(), Outcome> {
+fn on_read(sent: SentRead, result: Result<Page, Error>, state: &mut LoopState<'_>) -> Result<(), SessionOutcome> {
     let result = match result {
         // An older revision means that a retried read may have reached a restored cluster. Chunks of a range stream
         // are exempt, because the stream is checked when it opens.
@@ -124,7 +124,7 @@ fn on_read(sent: SentRead, result: Result<Page, Error>, state: &mut LoopState<'_
         Err(Error::Compacted { .. }) => Err(ReadFailure::Compacted),
         Err(Error::MessageTooLarge { .. }) => Err(ReadFailure::TooLarge),
         Err(Error::Timeout { .. }) if sent.is_page => Err(ReadFailure::TimedOut),
-        Err(error) => return Err(Outcome::Failed(error)),
+        Err(error) => return Err(SessionOutcome::Failed(error)),
     };
     state.handle(Input::Read { id: sent.id, result })
 }

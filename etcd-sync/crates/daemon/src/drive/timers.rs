@@ -18,7 +18,7 @@ use futures_util::FutureExt;
 use tokio::time::Instant;
 use tracing::debug;
 
-use super::{Completion, Driver, LoopState, Outcome, restart};
+use super::{Completion, Driver, LoopState, SessionOutcome, restart};
 use crate::probes::{check_primary_role, check_version_skew, treats_kubernetes_as_plain_keys};
 
 const HEAD_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,7 +42,7 @@ pub(super) enum Reading {
     SeenOutdated(Result<bool, Error>),
     Raft(Side, Result<Option<RaftReading>, Error>),
     /// The result of a periodic check, which may end the session.
-    Probe(Option<Outcome>),
+    Probe(Option<SessionOutcome>),
     /// The attempt to record the last contact with the primary has ended. Failures are not retried.
     ContactWritten,
 }
@@ -71,7 +71,7 @@ impl Schedule {
 
 impl Driver<'_> {
     /// Starts the tasks that are due, and lets the session see the time.
-    pub(super) fn on_tick(&self, schedule: &mut Schedule, state: &mut LoopState<'_>) -> Result<(), Outcome> {
+    pub(super) fn on_tick(&self, schedule: &mut Schedule, state: &mut LoopState<'_>) -> Result<(), SessionOutcome> {
         if take_turn(&mut schedule.head, HEAD_INTERVAL) {
             self.read_positions(state);
         }
@@ -91,7 +91,7 @@ impl Driver<'_> {
         state.handle(Input::Tick)
     }
 
-    pub(super) fn on_reading(&self, reading: Reading, state: &mut LoopState<'_>) -> Result<(), Outcome> {
+    pub(super) fn on_reading(&self, reading: Reading, state: &mut LoopState<'_>) -> Result<(), SessionOutcome> {
         let LoopState { session, watches, .. } = state;
         let input = match reading {
             Reading::Head { at_ms: asked_ms, identity: Ok(identity) } => {
@@ -169,12 +169,12 @@ impl Driver<'_> {
         let quota = self.quota.clone();
         let standby = self.pair.standby.clone();
         spawn(state, async move {
-            Reading::Probe(quota.poll(&standby).await.map(|(reason, why)| Outcome::Paused(reason, why)))
+            Reading::Probe(quota.poll(&standby).await.map(|(reason, why)| SessionOutcome::Paused(reason, why)))
         });
     }
 
     /// Checks the primary's role, and the properties of the clusters on which the session was planned.
-    fn check_clusters(&self, state: &mut LoopState<'_>) -> Result<(), Outcome> {
+    fn check_clusters(&self, state: &mut LoopState<'_>) -> Result<(), SessionOutcome> {
         let pair = self.pair.clone();
         let health = Arc::clone(self.health);
         let scope = Arc::clone(&self.skew.scope);
@@ -182,7 +182,7 @@ impl Driver<'_> {
             if let Ok(true) = Box::pin(treats_kubernetes_as_plain_keys(&pair, &scope)).await {
                 return Reading::Probe(Some(restart("an etcd now holds Kubernetes data")));
             }
-            Reading::Probe(Box::pin(check_primary_role(&pair, &health)).await.map(Outcome::Ended))
+            Reading::Probe(Box::pin(check_primary_role(&pair, &health)).await.map(SessionOutcome::Ended))
         });
         if !state.is_streaming() {
             return Ok(());
@@ -191,7 +191,7 @@ impl Driver<'_> {
             return Err(restart("the encryption configuration has changed"));
         }
         let upgraded = check_version_skew(self.skew.clone(), self.api_servers.clone(), state.session.skew().clone());
-        spawn(state, async move { Reading::Probe(upgraded.await.map(Outcome::Ended)) });
+        spawn(state, async move { Reading::Probe(upgraded.await.map(SessionOutcome::Ended)) });
         Ok(())
     }
 

@@ -10,7 +10,7 @@ use etcd_sync_session::Input;
 use etcd_sync_undo_log::Assembler;
 use tracing::warn;
 
-use super::{Completion, Driver, LoopState, Outcome};
+use super::{Completion, Driver, LoopState, SessionOutcome};
 use crate::probes::prepare;
 use crate::retry::open;
 use crate::watch::on_message;
@@ -47,7 +47,7 @@ impl Driver<'_> {
         side: Side,
         message: Result<WatchMessage, WatchError>,
         state: &mut LoopState<'_>,
-    ) -> Result<(), Outcome> {
+    ) -> Result<(), SessionOutcome> {
         let LoopState { session, tasks, watches } = state;
         if let (Side::Standby, Ok(message), Some(feed), Some(assembler)) =
             (side, &message, self.undo_feed, &mut watches.assembler)
@@ -64,7 +64,7 @@ impl Driver<'_> {
             {
                 values(events).cloned().collect()
             }
-            _ => return on_message(session, side, message, watches.open.get_mut(side)).map_err(Outcome::Ended),
+            _ => return on_message(session, side, message, watches.open.get_mut(side)).map_err(SessionOutcome::Ended),
         };
         let number = *watches.current_generation.get(side);
         let skew = self.skew.clone();
@@ -78,13 +78,13 @@ impl Driver<'_> {
 }
 
 /// Passes an event to the session, unless its watch has been replaced.
-pub(super) fn on_watch_event(event: WatchEvent, state: &mut LoopState<'_>) -> Result<(), Outcome> {
+pub(super) fn on_watch_event(event: WatchEvent, state: &mut LoopState<'_>) -> Result<(), SessionOutcome> {
     let LoopState { session, watches, .. } = state;
     let input = match event {
         WatchEvent::Prepared(side, number, _) if *watches.preparing.get(side) != Some(number) => return Ok(()),
         WatchEvent::Prepared(side, _, message) => {
             *watches.preparing.get_mut(side) = None;
-            return on_message(session, side, message, watches.open.get_mut(side)).map_err(Outcome::Ended);
+            return on_message(session, side, message, watches.open.get_mut(side)).map_err(SessionOutcome::Ended);
         }
         WatchEvent::Opened(side, number, _) if *watches.current_generation.get(side) != number => return Ok(()),
         WatchEvent::Opened(side, _, Ok(watch)) => {
@@ -92,7 +92,7 @@ pub(super) fn on_watch_event(event: WatchEvent, state: &mut LoopState<'_>) -> Re
             Input::Opened { side }
         }
         WatchEvent::Opened(side, _, Err(WatchError::Compacted { .. })) => Input::WatchCompacted { side },
-        WatchEvent::Opened(_, _, Err(WatchError::Client(error))) => return Err(Outcome::Failed(error)),
+        WatchEvent::Opened(_, _, Err(WatchError::Client(error))) => return Err(SessionOutcome::Failed(error)),
         WatchEvent::Opened(side, _, Err(error)) => {
             warn!(%error, "the watch cannot be opened");
             Input::WatchClosed { side }

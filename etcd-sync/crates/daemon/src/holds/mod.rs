@@ -15,7 +15,7 @@ use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_pair::guards::holds::{HoldError, Holds, Keeper};
+use etcd_sync_pair::guards::holds::{GuardError, Holds, Keeper};
 use etcd_sync_session::Ended;
 use futures_util::future::try_join;
 use tokio::task::JoinSet;
@@ -23,7 +23,7 @@ use tracing::warn;
 
 use self::task::HoldTask;
 use crate::Daemon;
-use crate::drive::Outcome;
+use crate::drive::SessionOutcome;
 
 /// The facts about a session that is about to run.
 #[derive(Clone, Debug)]
@@ -51,7 +51,7 @@ impl Daemon {
     }
 
     /// Sets or lifts the pod block and the holds as the session's guards require.
-    pub(super) async fn prepare_guards(&mut self, fence: &Fence, session: &Upcoming) -> Result<(), Outcome> {
+    pub(super) async fn prepare_guards(&mut self, fence: &Fence, session: &Upcoming) -> Result<(), SessionOutcome> {
         self.prepare_pod_block(fence, session).await.map_err(outcome)?;
         match session.guards.mode {
             StandbyMode::Passive => {
@@ -102,18 +102,18 @@ fn guard(fence: &Fence) -> Vec<Compare> {
     fence.leads_standby()
 }
 
-fn outcome(error: HoldError) -> Outcome {
-    let restart = |reason| Outcome::Ended(Ended::Restart { force_copy: false, reason });
+fn outcome(error: GuardError) -> SessionOutcome {
+    let restart = |reason| SessionOutcome::Ended(Ended::Restart { force_copy: false, reason });
     match error {
-        HoldError::Etcd(Error::Compacted { .. }) => restart("the Leases were compacted while they were read"),
-        HoldError::Etcd(error) => Outcome::Failed(error),
-        HoldError::Unencryptable(_)
-        | HoldError::UnencryptableGate
-        | HoldError::UnencryptableBlock
-        | HoldError::UnreadablePod(_) => Outcome::Paused(PauseReason::EncryptionConfig, error.to_string()),
-        HoldError::PodsRunning(_) => Outcome::Paused(PauseReason::PodsRunning, error.to_string()),
+        GuardError::Etcd(Error::Compacted { .. }) => restart("the Leases were compacted while they were read"),
+        GuardError::Etcd(error) => SessionOutcome::Failed(error),
+        GuardError::Unencryptable(_)
+        | GuardError::UnencryptableGate
+        | GuardError::UnencryptableBlock
+        | GuardError::UnreadablePod(_) => SessionOutcome::Paused(PauseReason::EncryptionConfig, error.to_string()),
+        GuardError::PodsRunning(_) => SessionOutcome::Paused(PauseReason::PodsRunning, error.to_string()),
         // The next session finds out whether the role or the leader has changed.
-        HoldError::Fenced => restart("the guards could not be written"),
-        HoldError::Contended => restart("other clients keep changing the Leases"),
+        GuardError::Fenced => restart("the guards could not be written"),
+        GuardError::Contended => restart("other clients keep changing the Leases"),
     }
 }

@@ -13,7 +13,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_pair::guards::holds::{HoldError, Keeper, Pass};
+use etcd_sync_pair::guards::holds::{GuardError, Keeper, Pass};
 use etcd_sync_pair::pair::Pair;
 use tokio::sync::watch::{Receiver, channel};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -89,7 +89,7 @@ impl HoldTask {
             let is_streaming = snapshot.phase == Some(Phase::Streaming) && snapshot.paused.is_none();
             let pass = match self.keeper.reconcile(wanted.as_ref(), is_streaming).await {
                 Ok(pass) => pass,
-                Err(HoldError::Fenced) => return,
+                Err(GuardError::Fenced) => return,
                 Err(error) => {
                     self.health.set_holds(None);
                     if logged.replace(error.to_string()) != logged {

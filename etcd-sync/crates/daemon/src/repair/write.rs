@@ -14,7 +14,7 @@ use etcd_sync_model::recovery::reverted::{partition_by_backup_capacity, record_e
 use etcd_sync_pair::cluster::space::SpaceGuard;
 use etcd_sync_pair::damage::History;
 use etcd_sync_pair::saved::write::SavedStore;
-use etcd_sync_pair::write_back::{Fence, Outcome, Sent, Write, Writer};
+use etcd_sync_pair::write_back::{Fence, Sent, Write, WriteOutcome, Writer};
 
 /// Repairs keys, and saves each edit in the transaction that reverts it. Edits that cannot be saved are left in place,
 /// recorded and returned. A key that has changed since it was read is skipped.
@@ -107,8 +107,8 @@ impl Fence for Repair<'_> {
         Ok(ensure_standby(role.as_ref().map(|role| &role.value[..]))?)
     }
 
-    fn record(&self, index: usize, outcome: Outcome) {
-        if let Outcome::Changed(_) = outcome {
+    fn record(&self, index: usize, outcome: WriteOutcome) {
+        if let WriteOutcome::Changed(_) = outcome {
             self.skipped().insert(index, Skip::Changed);
         }
     }

@@ -17,7 +17,7 @@ use etcd_sync_core::scope::{Decision, Reason, Scope};
 use etcd_sync_core::walk::{Chunk, Joined, join};
 use serde::Serialize;
 
-use super::conflicts::{Conflicts, KeyAction, Kind, Limits, Names, Report, ServedVersions, View, is_binding};
+use super::conflicts::{ConflictReport, Conflicts, KeyAction, Kind, Limits, Names, ServedVersions, View, is_binding};
 use super::profiled::{Collector, ProfileFindings};
 
 pub use super::group::Group;
@@ -25,7 +25,7 @@ pub use super::group::Group;
 /// The planned outcome for a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Outcome {
+pub enum KeyOutcome {
     /// The key is created on the standby.
     Create,
     /// The standby's value is replaced.
@@ -48,9 +48,9 @@ pub enum Outcome {
 
 /// Accumulates the outcomes and conflicts, chunk by chunk.
 #[derive(Debug)]
-pub struct Plan {
+pub struct CopyPlan {
     keys_max: usize,
-    groups: BTreeMap<(Outcome, String), Group>,
+    groups: BTreeMap<(KeyOutcome, String), Group>,
     /// For each user rule, the number of primary keys that it decides.
     matched: Vec<u64>,
     kinds: Kinds,
@@ -65,12 +65,12 @@ struct Decoded {
     header: Header,
 }
 
-impl Plan {
+impl CopyPlan {
     /// Keeps the first `keys_max` keys of each group.
     pub fn new(keys_max: usize) -> Self {
         let limits = Limits::default();
         let limits = Limits { examples: limits.examples.min(keys_max), ..limits };
-        Plan {
+        CopyPlan {
             keys_max,
             groups: BTreeMap::new(),
             matched: Vec::new(),
@@ -159,7 +159,7 @@ impl Plan {
 
     /// Returns the conflicts and resets the collector. `served` lists the versions that the standby's API server
     /// serves, if it was queried.
-    pub fn take_conflicts(&mut self, scope: &Scope, served: Option<&ServedVersions>) -> Report {
+    pub fn take_conflicts(&mut self, scope: &Scope, served: Option<&ServedVersions>) -> ConflictReport {
         std::mem::replace(&mut self.conflicts, Conflicts::new(Limits::default())).finish(scope, served)
     }
 
@@ -174,11 +174,11 @@ impl Plan {
     }
 
     /// All groups, by outcome and reason.
-    pub fn groups(&self) -> impl Iterator<Item = (Outcome, &str, &Group)> {
+    pub fn groups(&self) -> impl Iterator<Item = (KeyOutcome, &str, &Group)> {
         self.groups.iter().map(|((outcome, reason), group)| (*outcome, reason.as_str(), group))
     }
 
-    pub fn count(&self, outcome: Outcome) -> u64 {
+    pub fn count(&self, outcome: KeyOutcome) -> u64 {
         self.groups().filter(|(found, ..)| *found == outcome).map(|(.., group)| group.count).sum()
     }
 
@@ -207,7 +207,7 @@ impl Plan {
             (decision, _) => decision,
         };
         if let Decision::Out(reason) = decision {
-            self.add(Outcome::Filtered, &filter_reason(reason), kv);
+            self.add(KeyOutcome::Filtered, &filter_reason(reason), kv);
             if reason == Reason::ReferenceOutOfScope {
                 self.conflicts.add_filtered_reference(&kv.key, standby.is_some());
             }
@@ -217,18 +217,18 @@ impl Plan {
             content::crd_name(scope, &kv.key).and_then(|name| self.paused.0.get(name))
         {
             self.conflicts.add(Kind::NewerDefinition, &kv.key);
-            self.add(Outcome::Paused, "", kv);
+            self.add(KeyOutcome::Paused, "", kv);
             return KeyAction::Kept;
         }
         let outcome = match standby {
-            _ if decoded.is_some_and(|it| self.paused.covers(scope, &kv.key, &it.header)) => Outcome::Paused,
-            _ if waits(scope, &kv.key, decoded.map(|decoded| &decoded.header)) => Outcome::Wait,
+            _ if decoded.is_some_and(|it| self.paused.covers(scope, &kv.key, &it.header)) => KeyOutcome::Paused,
+            _ if waits(scope, &kv.key, decoded.map(|decoded| &decoded.header)) => KeyOutcome::Wait,
             _ if decoded.is_some_and(|it| belongs_to_deferred(scope, &self.kinds, &kv.key, &it.header)) => {
-                Outcome::Wait
+                KeyOutcome::Wait
             }
-            None => Outcome::Create,
-            Some(standby) if standby.value == kv.value => Outcome::Unchanged,
-            Some(_) => Outcome::Overwrite,
+            None => KeyOutcome::Create,
+            Some(standby) if standby.value == kv.value => KeyOutcome::Unchanged,
+            Some(_) => KeyOutcome::Overwrite,
         };
         self.add(outcome, "", kv);
         KeyAction::Written
@@ -248,9 +248,9 @@ impl Plan {
             bounds.origin(is_local(&kv.key), StandbyRevision(kv.create_revision), StandbyRevision(kv.mod_revision))
         });
         let (outcome, action) = match origin {
-            Origin::Local => (Outcome::KeepLocal, KeyAction::Kept),
-            Origin::Synchronized => (Outcome::Delete, KeyAction::Deleted),
-            Origin::NeedsLookup => (Outcome::AskHistory, KeyAction::Kept),
+            Origin::Local => (KeyOutcome::KeepLocal, KeyAction::Kept),
+            Origin::Synchronized => (KeyOutcome::Delete, KeyAction::Deleted),
+            Origin::NeedsLookup => (KeyOutcome::AskHistory, KeyAction::Kept),
         };
         self.add(outcome, "", kv);
         action
@@ -270,7 +270,7 @@ impl Plan {
         decoded
     }
 
-    fn add(&mut self, outcome: Outcome, reason: &str, kv: &KeyValue) {
+    fn add(&mut self, outcome: KeyOutcome, reason: &str, kv: &KeyValue) {
         self.groups.entry((outcome, reason.to_owned())).or_default().add(self.keys_max, || printable(&kv.key));
     }
 }
@@ -290,19 +290,19 @@ fn filter_reason(reason: Reason<'_>) -> String {
     }
 }
 
-impl Outcome {
+impl KeyOutcome {
     /// The label in the text report.
     pub fn name(self) -> &'static str {
         match self {
-            Outcome::Create => "create",
-            Outcome::Overwrite => "overwrite",
-            Outcome::Unchanged => "unchanged",
-            Outcome::Wait => "wait (for the promotion)",
-            Outcome::Paused => "paused",
-            Outcome::Delete => "delete",
-            Outcome::KeepLocal => "keep (local)",
-            Outcome::AskHistory => "delete or keep (by the standby's history)",
-            Outcome::Filtered => "filtered",
+            KeyOutcome::Create => "create",
+            KeyOutcome::Overwrite => "overwrite",
+            KeyOutcome::Unchanged => "unchanged",
+            KeyOutcome::Wait => "wait (for the promotion)",
+            KeyOutcome::Paused => "paused",
+            KeyOutcome::Delete => "delete",
+            KeyOutcome::KeepLocal => "keep (local)",
+            KeyOutcome::AskHistory => "delete or keep (by the standby's history)",
+            KeyOutcome::Filtered => "filtered",
         }
     }
 }
@@ -343,7 +343,7 @@ mod tests {
             lead_revision: 1,
             follow_revision: 9,
         };
-        let mut plan = Plan::new(10);
+        let mut plan = CopyPlan::new(10);
         let bounds = OriginBounds {
             base: StandbyRevision::ZERO,
             seen: StandbyRevision(7),
@@ -353,14 +353,14 @@ mod tests {
         plan.chunk(chunk, &scope, Some(bounds), |key| key.ends_with(b"/local"), |kv| Some(kv.value.clone()));
         let found: Vec<_> = plan.groups().map(|(outcome, _, group)| (outcome, group.count)).collect();
         let expected = [
-            (Outcome::Create, 1),
-            (Outcome::Overwrite, 1),
-            (Outcome::Unchanged, 1),
-            (Outcome::Wait, 1),
-            (Outcome::Delete, 1),
-            (Outcome::KeepLocal, 1),
-            (Outcome::Filtered, 1),
-            (Outcome::Filtered, 1),
+            (KeyOutcome::Create, 1),
+            (KeyOutcome::Overwrite, 1),
+            (KeyOutcome::Unchanged, 1),
+            (KeyOutcome::Wait, 1),
+            (KeyOutcome::Delete, 1),
+            (KeyOutcome::KeepLocal, 1),
+            (KeyOutcome::Filtered, 1),
+            (KeyOutcome::Filtered, 1),
         ];
         assert_eq!(found, expected);
     }

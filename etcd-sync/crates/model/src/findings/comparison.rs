@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use common_text::UnixMs;
 use etcd_sync_core::revision::PrimaryRevision;
 
-use crate::compare::check::Report;
+use crate::compare::check::CheckReport;
 
 /// The part of a key that identifies a Machine object, below any prefix.
 pub const MACHINES: &str = "/platform.tkestack.io/machines/";
@@ -57,7 +57,7 @@ impl Comparison {
     /// Maximum length of each list of keys.
     pub const KEYS_MAX: usize = 1_000;
 
-    pub fn of(report: &Report) -> Comparison {
+    pub fn of(report: &CheckReport) -> Comparison {
         let keys = |kept: &crate::compare::check::CappedList| {
             kept.first.iter().take(Self::KEYS_MAX).map(|finding| finding.key.to_string()).collect()
         };

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::account::{Account, Cause};
-use super::{Action, Command, Loss, Outcome, PlannedStep, Replanned, RewindTarget, Step, StepStatus, VolumePods};
+use super::{Action, Command, Loss, PlannedStep, Replanned, RewindTarget, Step, StepOutcome, StepStatus, VolumePods};
 
 /// The maximum size of the lost keys' names in a journal entry, which must fit into one etcd request.
 const STORED_NAMES_BYTES: usize = 32 * 1024;
@@ -118,7 +118,7 @@ pub struct StepRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended_ms: Option<UnixMs>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub outcome: Option<Outcome>,
+    pub outcome: Option<StepOutcome>,
     /// State for the next attempt. The step stores it before any action that is not idempotent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<Value>,
@@ -325,7 +325,7 @@ impl Run {
     /// Whether a step is finished and need not be repeated.
     pub fn is_finished(&self, step: Step) -> bool {
         let Some(last) = self.last(step) else { return false };
-        let has_finished = last.outcome.as_ref().is_some_and(Outcome::is_finished);
+        let has_finished = last.outcome.as_ref().is_some_and(StepOutcome::is_finished);
         let is_current_attempt = last.attempt + 1 == self.attempts.len();
         let is_replanned = self.replanned.iter().any(|change| change.step == step && change.attempt > last.attempt);
         let prepared = step.prepares(self.command);
@@ -347,7 +347,7 @@ impl Run {
     }
 
     /// Records the end of the running step.
-    pub fn end(&mut self, outcome: Outcome, at_ms: UnixMs) {
+    pub fn end(&mut self, outcome: StepOutcome, at_ms: UnixMs) {
         if let Some(last) = self.steps.last_mut() {
             last.ended_ms = Some(at_ms);
             last.outcome = Some(outcome);
@@ -368,7 +368,7 @@ impl Run {
     }
 
     /// The outcome of a step's latest execution.
-    pub fn outcome(&self, step: Step) -> Option<&Outcome> {
+    pub fn outcome(&self, step: Step) -> Option<&StepOutcome> {
         self.last(step)?.outcome.as_ref()
     }
 
@@ -385,7 +385,7 @@ impl Run {
     pub fn outage_period(&self) -> Option<OutagePeriod> {
         // An attempt that failed to stop the writers caused no outage, so it is skipped.
         let stopped = self.steps.iter().find(|record| {
-            record.step == Step::StopWriters && record.outcome.as_ref().is_some_and(Outcome::is_finished)
+            record.step == Step::StopWriters && record.outcome.as_ref().is_some_and(StepOutcome::is_finished)
         });
         let first_attempt_ms = self.attempts.first().map(|attempt| attempt.at_ms);
         let from_ms = stopped.map(|record| record.begun_ms).or(first_attempt_ms)?;

@@ -8,12 +8,12 @@ use etcd_sync_core::object::Header;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::{Scope, content};
 
-use super::{Change, Plan};
+use super::{Change, RewindPlan};
 use crate::recovery::{object, real};
 
-/// Fills [`Plan::real`] and [`Plan::revived`]. Unless all real objects may be deleted, takes them out of the changes, with
+/// Fills [`RewindPlan::real`] and [`RewindPlan::revived`]. Unless all real objects may be deleted, takes them out of the changes, with
 /// their owners, volumes, namespaces and CRDs.
-pub(super) fn apply(plan: &mut Plan, scope: &Scope, keyring: &Keyring, destroyed_max: u64) {
+pub(super) fn apply(plan: &mut RewindPlan, scope: &Scope, keyring: &Keyring, destroyed_max: u64) {
     let objects = Objects { scope, keyring };
     let real: Vec<usize> = (0..plan.changes.len()).filter(|&index| objects.destroys(&plan.changes[index])).collect();
     plan.real = real.iter().map(|&index| plan.changes[index].key.clone()).collect();

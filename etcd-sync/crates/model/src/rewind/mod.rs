@@ -47,7 +47,7 @@ pub struct Facts<'a> {
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Plan {
+pub struct RewindPlan {
     pub changes: Vec<Change>,
     /// Newer objects whose deletion destroys a real resource.
     pub real: Vec<Bytes>,
@@ -63,10 +63,10 @@ pub struct Plan {
     pub undecryptable: Option<Bytes>,
 }
 
-impl Plan {
-    pub fn new(facts: Facts<'_>) -> Plan {
+impl RewindPlan {
+    pub fn new(facts: Facts<'_>) -> RewindPlan {
         let Facts { scope, keyring, keys, destroyed_max } = facts;
-        let mut plan = Plan::default();
+        let mut plan = RewindPlan::default();
         for (key, earlier, stored) in keys {
             plan.uncertain.extend(earlier.is_uncertain.then(|| key.clone()));
             let change = Change { key, wanted: earlier.version, stored };
@@ -100,7 +100,7 @@ impl Plan {
     }
 
     /// The keys, escaped for display, that have a value after the rewind or must not have one.
-    pub fn settled_keys(earlier: &BTreeMap<Bytes, EarlierValue>, plan: &Plan) -> HashSet<String> {
+    pub fn settled_keys(earlier: &BTreeMap<Bytes, EarlierValue>, plan: &RewindPlan) -> HashSet<String> {
         let known = earlier.iter().filter(|(_, value)| !value.is_displaced && !value.is_uncertain).map(|(key, _)| key);
         let kept: HashSet<&Bytes> = plan.kept.iter().collect();
         known

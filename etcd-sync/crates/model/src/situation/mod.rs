@@ -18,7 +18,7 @@ use etcd_sync_core::link::side::{Side, Sides};
 pub use self::action::{Action, Choice, Premise, Step, Switched, Task};
 pub use self::decide::advise;
 pub use self::installation::{Installation, LOSE_ITS_WRITES};
-pub use self::report::{Report, WithSituation, not_protected};
+pub use self::report::{AdviceReport, WithSituation, not_protected};
 pub use self::state::{
     ClusterRole, ClusterState, DirectWrites, LastCheck, Obstacle, OpenRun, PairState, Pause, Promoted, RunCommand,
     Source, is_receiving, is_stalled,

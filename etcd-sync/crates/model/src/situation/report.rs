@@ -12,7 +12,7 @@ use super::{Advice, Situation};
 /// Advice with the names and command lines of one installation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Report {
+pub struct AdviceReport {
     #[serde(skip)]
     pub situation: Situation,
     name: &'static str,
@@ -35,7 +35,7 @@ pub struct Report {
 pub struct WithSituation<'a, M> {
     /// The advice for the operator, or `None` while replication runs.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub situation: Option<&'a Report>,
+    pub situation: Option<&'a AdviceReport>,
     #[serde(flatten)]
     pub more: M,
 }
@@ -59,14 +59,14 @@ struct StepReport {
     shell_words: Option<Vec<String>>,
 }
 
-impl Report {
+impl AdviceReport {
     /// Renders advice for an installation.
-    pub fn new(advice: &Advice, installation: &Installation) -> Report {
+    pub fn new(advice: &Advice, installation: &Installation) -> AdviceReport {
         let choices = advice.choices.iter().map(|choice| ChoiceReport {
             when: choice.premise.map(|premise| installation.premise(premise)),
             steps: choice.steps.iter().map(|step| StepReport::new(*step, installation)).collect(),
         });
-        Report {
+        AdviceReport {
             situation: advice.situation,
             name: advice.situation.name(),
             protected: advice.is_protected,

@@ -12,7 +12,8 @@ use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::{Chunk, Walk, WalkOptions};
 use etcd_sync_model::compare::check::{
-    Basis, ComparedAt, Comparison, Difference, IncrementalComparison, KeyComparison, LISTED_KEYS_MAX, Report, Suspect,
+    Basis, CheckReport, ComparedAt, Comparison, Difference, IncrementalComparison, KeyComparison, LISTED_KEYS_MAX,
+    Suspect,
 };
 
 use super::classify::{KeyClassifier, KeyMetadata};
@@ -87,7 +88,7 @@ impl Pair {
     /// Compares the keys in scope at matching revisions (see [`Basis`]). Each difference is read again with its values,
     /// because the content may put an object out of scope, and because the comparison may have moved to later
     /// revisions.
-    pub async fn compare(&self, options: &CompareOptions<'_>) -> Result<Report, CheckError> {
+    pub async fn compare(&self, options: &CompareOptions<'_>) -> Result<CheckReport, CheckError> {
         Ok(self.compare_with_baseline(options, &mut PageBoundaries::default(), &BTreeSet::new()).await?.0)
     }
 
@@ -101,7 +102,7 @@ impl Pair {
         options: &CompareOptions<'_>,
         boundaries: &mut PageBoundaries,
         mismatched: &BTreeSet<Bytes>,
-    ) -> Result<(Report, Result<Baseline, FollowError>), CheckError> {
+    ) -> Result<(CheckReport, Result<Baseline, FollowError>), CheckError> {
         // Boxed, because an unoptimized build copies this large future on the stack of every caller.
         Box::pin(self.compare_and_inspect(options, boundaries, mismatched, &|_| {})).await
     }
@@ -114,7 +115,7 @@ impl Pair {
         boundaries: &mut PageBoundaries,
         mismatched: &BTreeSet<Bytes>,
         inspect: &(dyn Fn(&Chunk) + Sync),
-    ) -> Result<(Report, Result<Baseline, FollowError>), CheckError> {
+    ) -> Result<(CheckReport, Result<Baseline, FollowError>), CheckError> {
         let began = Instant::now();
         let check_until = began + options.limit * 3 / 4;
         loop {

@@ -18,7 +18,7 @@ use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{NAMESPACES, crd_name, namespace_key};
-use etcd_sync_model::compare::check::{Changes, ComparedAt, Report};
+use etcd_sync_model::compare::check::{Changes, CheckReport, ComparedAt};
 use tokio::time::{sleep, timeout};
 
 use super::classify::KeyClassifier;
@@ -145,14 +145,14 @@ impl Follower {
     }
 
     /// The result of the last [`Follower::advance`], for a request made at `began`.
-    pub fn report(&self, began: Instant) -> Report {
+    pub fn report(&self, began: Instant) -> CheckReport {
         self.build_report(false, began)
     }
 
     /// Advances once more and returns a result that is equivalent to a full comparison. It checks the scope and the
     /// primary's identity and history, and rereads the earlier differences. After an error, a full comparison is
     /// needed.
-    pub async fn finish(mut self, encryption: &Encryption, limit: Duration) -> Result<Report, FollowError> {
+    pub async fn finish(mut self, encryption: &Encryption, limit: Duration) -> Result<CheckReport, FollowError> {
         let began = Instant::now();
         let verify = async {
             self.compare_changes(encryption).await?;
@@ -226,7 +226,7 @@ impl Follower {
         self.recheck_keys(encryption).await
     }
 
-    fn build_report(&self, deep: bool, began: Instant) -> Report {
+    fn build_report(&self, deep: bool, began: Instant) -> CheckReport {
         let Baseline { incremental, revisions, metadata, .. } = &self.base;
         incremental.comparison(&self.scope, deep).report(ComparedAt {
             last_full_scan_ms: Some(self.since_ms),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use common_kms::Encryption;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::compare::check::Report;
+use etcd_sync_model::compare::check::CheckReport;
 
 use super::exact::CompareOptions;
 use crate::pair::Pair;
@@ -18,7 +18,7 @@ pub async fn compare(
     deep: bool,
     timeout: Duration,
     error_context: &'static str,
-) -> Result<Report> {
+) -> Result<CheckReport> {
     let options = CompareOptions {
         scope,
         encryption,

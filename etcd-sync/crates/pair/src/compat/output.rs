@@ -1,6 +1,6 @@
 //! Deprecated metrics and JSON fields of release 14450b8. Each has the same value as its replacement.
 
-use etcd_sync_model::compare::check::Report;
+use etcd_sync_model::compare::check::CheckReport;
 use etcd_sync_model::journal::{Command, Run, Step};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -58,7 +58,7 @@ pub struct CheckFields<'a> {
 }
 
 impl<'a> CheckFields<'a> {
-    pub fn new(report: &'a Report) -> Self {
+    pub fn new(report: &'a CheckReport) -> Self {
         CheckFields { held: report.at.paused.as_deref(), sealed: report.undecryptable }
     }
 }

@@ -15,7 +15,7 @@ use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::CRDS;
 use etcd_sync_core::walk::{Chunk, Walk, WalkOptions};
-use etcd_sync_model::compare::plan::Plan;
+use etcd_sync_model::compare::plan::CopyPlan;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use futures_util::future::try_join_all;
 use tokio::sync::Mutex;
@@ -33,7 +33,7 @@ const PAGE: i64 = 250;
 
 /// A plan, and the state of the link that it needs for each chunk.
 pub struct Planning<'a> {
-    pub plan: Plan,
+    pub plan: CopyPlan,
     /// The scope as a copy would apply it.
     pub scope: Arc<Scope>,
     encryption: &'a Encryption,
@@ -87,7 +87,7 @@ impl<'a> Planning<'a> {
     ) -> Result<Planning<'a>, Error> {
         let checkpoint = record.checkpoint.known();
         let bounds = checkpoint.as_ref().map(|checkpoint| record.origin_bounds(Some(checkpoint), &config.scope));
-        let mut plan = Plan::new(keys_max);
+        let mut plan = CopyPlan::new(keys_max);
         plan.pause(record.paused_kinds.clone());
         let local = local_keys(&pair.standby, &pair.keys).await?;
         let sides = Sides { primary: &pair.primary, standby: &pair.standby };

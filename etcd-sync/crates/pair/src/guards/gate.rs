@@ -14,7 +14,7 @@ use etcd_sync_core::scope::Scope;
 use futures_util::TryStreamExt;
 
 use super::guarded_write::commit;
-use super::holds::HoldError;
+use super::holds::GuardError;
 use super::pods::PodBlock;
 use crate::cluster::platform;
 
@@ -59,24 +59,24 @@ impl<'a> Gates<'a> {
     }
 
     /// Creates the missing gates while `guard` is true, also after an uninstall hook. Returns whether any was missing.
-    pub async fn set(&self, guard: &[Compare]) -> Result<bool, HoldError> {
+    pub async fn set(&self, guard: &[Compare]) -> Result<bool, GuardError> {
         self.create_missing(guard, Some(Op::Delete { key: self.keys.gate_removed.clone() })).await
     }
 
-    /// Like [`Gates::set`] on a standby, but fails with [`HoldError::Fenced`] during an uninstallation.
-    pub async fn restore(&self) -> Result<bool, HoldError> {
+    /// Like [`Gates::set`] on a standby, but fails with [`GuardError::Fenced`] during an uninstallation.
+    pub async fn restore(&self) -> Result<bool, GuardError> {
         self.create_missing(&[is_standby(self.keys), Compare::absent(self.keys.gate_removed.clone())], None).await
     }
 
     /// Deletes the gates while `guard` is true. Returns whether there were any.
-    pub async fn remove(&self, guard: &[Compare]) -> Result<bool, HoldError> {
+    pub async fn remove(&self, guard: &[Compare]) -> Result<bool, GuardError> {
         let deletions = self.deletions().await?;
         commit(self.etcd, guard, deletions).await
     }
 
     /// Deletes the gates, and any `block`, so that the running synchronizers do not restore them. Returns whether there
     /// were gates.
-    pub async fn remove_for_uninstallation(&self, block: Option<&PodBlock<'_>>) -> Result<bool, HoldError> {
+    pub async fn remove_for_uninstallation(&self, block: Option<&PodBlock<'_>>) -> Result<bool, GuardError> {
         let mut ops = self.deletions().await?;
         let had_gate = !ops.is_empty();
         if let Some(block) = block {
@@ -89,12 +89,12 @@ impl<'a> Gates<'a> {
         commit(self.etcd, &[], ops).await.map(|_| had_gate)
     }
 
-    async fn create_missing(&self, guard: &[Compare], also: Option<Op>) -> Result<bool, HoldError> {
+    async fn create_missing(&self, guard: &[Compare], also: Option<Op>) -> Result<bool, GuardError> {
         let mut puts = Vec::new();
         for gate in self.missing().await? {
             let sample = self.sample(gate).await?;
             let value = gate.value(&self.encryption.keyring, sample.as_ref(), now_ms());
-            puts.push((gate.key(), value.ok_or(HoldError::UnencryptableGate)?));
+            puts.push((gate.key(), value.ok_or(GuardError::UnencryptableGate)?));
         }
         if puts.is_empty() {
             return Ok(false);
@@ -104,7 +104,7 @@ impl<'a> Gates<'a> {
         let ops = puts.into_iter().map(|(key, value)| Op::Put { key, value, lease: 0 }).chain(also);
         match commit(self.etcd, &compares, ops.collect()).await {
             // Another process was faster.
-            Err(HoldError::Fenced) if self.missing().await?.is_empty() => Ok(false),
+            Err(GuardError::Fenced) if self.missing().await?.is_empty() => Ok(false),
             result => result,
         }
     }

@@ -13,7 +13,7 @@ use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::situation::{
-    Advice, ClusterRole, ClusterState, Installation, PairState, Pause, Report, Situation, advise,
+    Advice, AdviceReport, ClusterRole, ClusterState, Installation, PairState, Pause, Situation, advise,
 };
 use etcd_sync_model::snapshot::ClusterSnapshot;
 
@@ -150,13 +150,13 @@ impl Observer {
     }
 
     /// Reads both clusters, and renders the advice.
-    pub async fn report(&mut self) -> Report {
+    pub async fn report(&mut self) -> AdviceReport {
         let state = self.state().await;
         self.render(&advise(&state))
     }
 
-    pub fn render(&self, advice: &Advice) -> Report {
-        Report::new(advice, &self.installation)
+    pub fn render(&self, advice: &Advice) -> AdviceReport {
+        AdviceReport::new(advice, &self.installation)
     }
 
     /// Accepts a primary that was rebuilt at the same address, by replacing its client. A client accepts only the first

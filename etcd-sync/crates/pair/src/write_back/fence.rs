@@ -19,7 +19,7 @@ pub struct Write {
 /// The writes of one transaction, and its reply.
 pub type Sent<'a> = (&'a [Write], Result<TxnReply, WriteError>);
 
-pub enum Outcome {
+pub enum WriteOutcome {
     Written,
     /// Another client has changed or deleted the key since it was read.
     Changed(Option<KeyValue>),
@@ -40,7 +40,7 @@ pub trait Fence {
     /// Fails if the fence no longer allows writes. It is called after a transaction has failed.
     async fn ensure_intact(&self) -> Result<()>;
 
-    fn record(&self, index: usize, outcome: Outcome);
+    fn record(&self, index: usize, outcome: WriteOutcome);
 
     /// Returns whether to continue without an item that is too large for etcd.
     fn skips_too_large(&self, _index: usize) -> bool {

@@ -13,7 +13,7 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::fence::{Collected, Fence, Outcome, Write};
+use super::fence::{Collected, Fence, Write, WriteOutcome};
 use crate::cluster::space::{SpaceGuard, growth};
 
 /// The time that controllers get to finish deletions that they have begun. The garbage collector acts within two seconds.
@@ -94,7 +94,7 @@ impl<F: Fence> Writer<'_, F> {
         while !rest.is_empty() {
             match self.fence.send(rest).await {
                 (sent, Ok(reply)) if reply.succeeded => {
-                    sent.iter().for_each(|write| self.fence.record(write.index, Outcome::Written));
+                    sent.iter().for_each(|write| self.fence.record(write.index, WriteOutcome::Written));
                 }
                 ([one], Err(WriteError::NotApplied(Error::RequestTooLarge { .. } | Error::TooManyOps { .. })))
                     if self.fence.skips_too_large(one.index) => {}
@@ -112,11 +112,11 @@ impl<F: Fence> Writer<'_, F> {
         for write in failed {
             let found = values.try_next().await?.flatten();
             if may_be_written && found.as_ref().is_some_and(|kv| kv.value == write.value) {
-                self.fence.record(write.index, Outcome::Written);
+                self.fence.record(write.index, WriteOutcome::Written);
                 continue;
             }
             if write.expected != Some(found.as_ref().map_or(0, |kv| kv.mod_revision)) {
-                self.fence.record(write.index, Outcome::Changed(found));
+                self.fence.record(write.index, WriteOutcome::Changed(found));
             }
             unwritten.push(write.index);
         }

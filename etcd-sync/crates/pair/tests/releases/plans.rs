@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use common_text::UnixMs;
-use etcd_sync_model::journal::{Action, Command, Details, Outcome, PlannedStep, Run, SkipReason, Step};
+use etcd_sync_model::journal::{Action, Command, Details, PlannedStep, Run, SkipReason, Step, StepOutcome};
 use etcd_sync_pair::compat::{plans, records};
 use serde_json::{Value, json};
 
@@ -80,7 +80,7 @@ fn written_phrases(run: &Run) -> Result<String> {
 
 fn finish(run: &mut Run, step: Step) {
     run.begin(step, UnixMs::ZERO);
-    run.end(Outcome::done(Details::MessageOnly, String::new()), UnixMs::ZERO);
+    run.end(StepOutcome::done(Details::MessageOnly, String::new()), UnixMs::ZERO);
 }
 
 #[test]

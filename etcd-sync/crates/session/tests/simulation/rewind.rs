@@ -10,7 +10,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_model::rewind::{Facts, Plan, Stored};
+use etcd_sync_model::rewind::{Facts, RewindPlan, Stored};
 use etcd_sync_undo_log::{Assembler, Ending, Moment, Recorder, RevisionEvents, UndoLog};
 
 use crate::model::Model;
@@ -164,7 +164,7 @@ impl World {
             let stored = Stored { live: standby.get(&key).cloned(), waiting, is_local: recorder.is_local(&key) };
             (key, value, stored)
         };
-        let plan = Plan::new(Facts {
+        let plan = RewindPlan::new(Facts {
             scope: &self.scope,
             keyring: &Keyring::none(),
             keys: earlier.into_iter().map(present).collect(),
@@ -211,7 +211,7 @@ impl World {
         self.in_scope(standby, Revision::MAX).into_iter().chain(entries(standby, &keys.waiting_prefix)).collect()
     }
 
-    fn count_rewind(&mut self, log: &UndoLog, target: Revision, plan: &Plan) {
+    fn count_rewind(&mut self, log: &UndoLog, target: Revision, plan: &RewindPlan) {
         self.counts.hit("rewind");
         log.for_each_commit(|commit| {
             if commit.changes().any(|entry| entry.revision <= target)

@@ -45,7 +45,7 @@ pub struct Count {
 
 /// An approval request, and the losses if it is approved.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Plan {
+pub struct AcceptPlan {
     pub link: String,
     pub request: ApprovalRequest,
     /// Whether the clusters were compared. False if the approval cannot remove anything.
@@ -62,9 +62,9 @@ pub struct Plan {
     first: Vec<(String, Loss)>,
 }
 
-impl Plan {
-    pub fn new(link: &str, request: ApprovalRequest, now_ms: UnixMs) -> Plan {
-        Plan {
+impl AcceptPlan {
+    pub fn new(link: &str, request: ApprovalRequest, now_ms: UnixMs) -> AcceptPlan {
+        AcceptPlan {
             link: link.to_owned(),
             request,
             compared: false,

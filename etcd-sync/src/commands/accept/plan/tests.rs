@@ -143,7 +143,7 @@ fn loss_table_includes_the_counts_reported_by_the_synchronizer() {
     ] {
         assert!(text.contains(row), "{text}");
     }
-    let nothing_now = Plan { compared: true, ..Plan::new("default", plan.request.clone(), UnixMs(1)) };
+    let nothing_now = AcceptPlan { compared: true, ..AcceptPlan::new("default", plan.request.clone(), UnixMs(1)) };
     let text = nothing_now.text(9);
     assert!(text.contains("secrets     other") && !text.contains("First keys"), "{text}");
 }
@@ -152,8 +152,8 @@ fn checkpoint_at(primary: ClusterId, revision: Revision) -> Checkpoint {
     Checkpoint { primary, revision: PrimaryRevision(revision), ..checkpoint() }
 }
 
-fn plan(topic: Topic) -> Plan {
-    let mut plan = Plan::new("default", request_for(topic), UnixMs(60_000));
+fn plan(topic: Topic) -> AcceptPlan {
+    let mut plan = AcceptPlan::new("default", request_for(topic), UnixMs(60_000));
     plan.compared = true;
     for (name, loss) in [
         ("configmaps/apps/a", Loss::Deleted),
@@ -215,7 +215,7 @@ fn report_fits_the_terminal_width_for_every_approval_reason() {
         let text = plan(topic).text(9);
         assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
         assert_eq!(serde_json::to_value(topic).unwrap(), text::name(topic));
-        assert_eq!(Plan::new("default", request_for(topic), UnixMs(1)).confirmation(), text::name(topic));
+        assert_eq!(AcceptPlan::new("default", request_for(topic), UnixMs(1)).confirmation(), text::name(topic));
     }
 }
 
@@ -259,7 +259,7 @@ fn approval_keeps_earlier_valid_approvals() {
     assert_eq!(topics(plan(Topic::OtherPrimary).approval(None, Some(&approval), "me")), [Topic::EmptyPrimary]);
     for other in [Approval { primary: ClusterId(0xc9), ..first.clone() }, Approval { given_ms: UnixMs::ZERO, ..first }]
     {
-        let later = Plan { now_ms: UnixMs(3_600_000), ..plan(Topic::EmptyPrimary) };
+        let later = AcceptPlan { now_ms: UnixMs(3_600_000), ..plan(Topic::EmptyPrimary) };
         assert!(topics(later.approval(None, Some(&other), "me")).is_empty());
     }
 }

@@ -8,7 +8,7 @@ use etcd_sync_model::recovery::losses::Loss;
 use etcd_sync_model::saved::Location;
 use serde::Serialize;
 
-use super::{Count, Plan};
+use super::{AcceptPlan, Count};
 use crate::output::text::{or_dash, paragraph, remainder};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -87,7 +87,7 @@ fn warning(topic: Topic) -> Option<&'static str> {
     }
 }
 
-impl Plan {
+impl AcceptPlan {
     /// Renders the request and its losses, with at most `limit` keys and groups.
     pub fn text(&self, limit: usize) -> String {
         let request = &self.request;
@@ -262,7 +262,7 @@ impl AcceptResult {
     }
 }
 
-/// A [`Plan`] in a JSON document.
+/// A [`AcceptPlan`] in a JSON document.
 #[derive(Serialize)]
 pub struct PlanJson<'a> {
     link: &'a str,

@@ -9,7 +9,7 @@ use std::fmt;
 
 use serde_json::Value;
 
-pub use report::{FileStatus, Report};
+pub use report::{ConfigReport, FileStatus};
 
 /// The chart mounts files in this directory and in `/etc/etcd-sync-*`.
 const MOUNT_ROOT: &str = "/etc/etcd-sync";

@@ -13,7 +13,7 @@ pub enum FileStatus {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Report {
+pub struct ConfigReport {
     pub namespace: String,
     /// The Deployment that the configuration was derived from.
     pub deployment: String,
@@ -41,9 +41,9 @@ impl FileStatus {
     }
 }
 
-impl Report {
+impl ConfigReport {
     pub fn text(&self) -> String {
-        let Report { namespace, deployment, config, .. } = self;
+        let ConfigReport { namespace, deployment, config, .. } = self;
         let mut text = format!("Generated from the Deployment {deployment} in the namespace {namespace}:\n");
         for (path, status) in &self.files {
             text += &format!("  {:9}  {path}\n", status.name());

@@ -122,7 +122,7 @@ fn generated_config_file_has_one_line_per_flag() {
 
 #[test]
 fn config_report_lists_the_next_steps() {
-    let report = Report {
+    let report = ConfigReport {
         namespace: "dr".into(),
         deployment: "etcd-sync-console".into(),
         config: "/etc/etcd-sync/config.yaml".into(),

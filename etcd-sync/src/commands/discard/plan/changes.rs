@@ -23,9 +23,9 @@ pub struct WritesSincePromotion {
 
 /// The changes that a discard would make.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Plan {
+pub struct DiscardPlan {
     /// The differences. The discarded cluster is the *old* one, and the kept cluster is the *new* one.
-    pub differences: plan::Plan,
+    pub differences: plan::RejoinPlan,
     /// The writes of the discarded cluster.
     pub discarded_cluster_writes: WritesSincePromotion,
     /// The writes of the kept cluster.
@@ -50,10 +50,10 @@ impl WritesSincePromotion {
     }
 }
 
-impl Plan {
+impl DiscardPlan {
     /// Creates an empty plan. `differences` must not contain keys yet.
-    pub fn new(differences: plan::Plan) -> Plan {
-        Plan {
+    pub fn new(differences: plan::RejoinPlan) -> DiscardPlan {
+        DiscardPlan {
             differences,
             discarded_cluster_writes: WritesSincePromotion::default(),
             original_primary_writes: WritesSincePromotion::default(),
@@ -82,7 +82,7 @@ impl Plan {
     /// The steps for the journal. `file` is where the values are saved, and `stop_command` is the redacted command that
     /// stops the writers.
     pub fn steps(&self, file: &str, stop_command: Option<&str>) -> Vec<PlannedStep> {
-        let Plan { differences, .. } = self;
+        let DiscardPlan { differences, .. } = self;
         let [discarded, kept] = &differences.endpoints;
         let demotion = if self.original_primary_is_demoted {
             Action::ClearDemotion { endpoints: Some(kept.clone()) }
@@ -100,7 +100,7 @@ impl Plan {
     }
 
     pub fn json(&self) -> PlanJson<'_> {
-        let Plan { differences, .. } = self;
+        let DiscardPlan { differences, .. } = self;
 
         let cluster = |side: usize, id: ClusterId, writes: &WritesSincePromotion| ClusterJson {
             cluster_id: id,
@@ -146,7 +146,7 @@ fn planned(actions: [Action; 6]) -> Vec<PlannedStep> {
     Command::Discard.steps().iter().zip(actions).map(|(&step, action)| PlannedStep { step, action }).collect()
 }
 
-/// A [`Plan`] in a JSON document.
+/// A [`DiscardPlan`] in a JSON document.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PlanJson<'a> {

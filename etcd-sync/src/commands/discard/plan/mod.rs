@@ -22,7 +22,7 @@ use etcd_sync_model::direction::{ClusterRecord, PromotedAt, is_promoted_later};
 
 use crate::commands::rejoin::plan::{self, Divergence, StartingPoint};
 
-pub use self::changes::{Plan, PlanJson, WritesSincePromotion, planned_after_role_change};
+pub use self::changes::{DiscardPlan, PlanJson, WritesSincePromotion, planned_after_role_change};
 pub use self::refusal::DiscardRefusal;
 pub use self::role::{SavedLink, return_to_waiting};
 pub use self::text::{dns_reminder, status_text};
@@ -183,7 +183,7 @@ pub fn classify_history(
 /// It is empty or rebuilt, or its history differs and the operator has not accepted that.
 pub fn check_kept(
     history: &History,
-    differences: &plan::Plan,
+    differences: &plan::RejoinPlan,
     accept_other_history: bool,
 ) -> Result<(), DiscardRefusal> {
     let kept = differences.endpoints[1].clone();

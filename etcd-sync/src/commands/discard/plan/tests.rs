@@ -6,7 +6,7 @@ use etcd_sync_core::link::role::PromotionKind;
 use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::fixture;
-use etcd_sync_model::journal::{Command, Details, Outcome, Run, Step};
+use etcd_sync_model::journal::{Command, Details, Run, Step, StepOutcome};
 
 use super::*;
 use crate::commands::rejoin;
@@ -67,8 +67,13 @@ fn decided(discarded: &Cluster, kept: &Cluster) -> Result<StartingPoint, Discard
     decide(Facts { discarded, kept, is_own_demotion: false, same_scope: true })
 }
 
-fn plan(found: &[KeyClass]) -> Plan {
-    let mut plan = Plan::new(rejoin::plan::Plan::new("default", Default::default(), DIVERGENCE, promotion(A, 100, 1)));
+fn plan(found: &[KeyClass]) -> DiscardPlan {
+    let mut plan = DiscardPlan::new(rejoin::plan::RejoinPlan::new(
+        "default",
+        Default::default(),
+        DIVERGENCE,
+        promotion(A, 100, 1),
+    ));
     found.iter().for_each(|found| plan.add(b"/a", *found, None, None));
     plan
 }
@@ -178,7 +183,7 @@ fn discard_interrupted_before_the_role_change_repeats_earlier_steps() {
         run.attempt("ada", UnixMs::ZERO);
         for step in &Command::Discard.steps()[..taken] {
             run.begin(*step, UnixMs::ZERO);
-            run.end(Outcome::done(Details::MessageOnly, String::new()), UnixMs::ZERO);
+            run.end(StepOutcome::done(Details::MessageOnly, String::new()), UnixMs::ZERO);
         }
         let mut resumed = run.clone();
         resumed.attempt("ada", UnixMs::ZERO);

@@ -6,14 +6,14 @@ use etcd_sync_dns::plan::list;
 use etcd_sync_model::compare::check::CappedList;
 use etcd_sync_model::journal::{Run, Step, StepStatus};
 
-use super::{Plan, WritesSincePromotion};
-use crate::commands::rejoin::plan::{Change, FinalComparison, ListedKey, Note, Outcome};
+use super::{DiscardPlan, WritesSincePromotion};
+use crate::commands::rejoin::plan::{Change, FinalComparison, ListedKey, Note, RejoinResult};
 use crate::output::text::promotion_command;
 
 /// The indentation of the values in the heading.
 const INDENT: &str = "           ";
 
-impl Plan {
+impl DiscardPlan {
     /// The plan, with at most `limit` keys of each list.
     pub fn text(&self, limit: usize, palette: Palette) -> String {
         let differences = &self.differences;
@@ -80,7 +80,7 @@ pub fn dns_reminder(promotion: &Run) -> Option<String> {
 }
 
 /// The last lines of a discard: the status and the next step. `failed` is whether the command ends with an error.
-pub fn status_text(done: &Outcome, discarded: &str, run: Option<&Run>, failed: bool) -> String {
+pub fn status_text(done: &RejoinResult, discarded: &str, run: Option<&Run>, failed: bool) -> String {
     let id = run.map(|run| format!(" (run {})", run.id)).unwrap_or_default();
     let restart = if done.synchronizer {
         "Start the standby's API servers, if you stopped any. Its synchronizer is running."

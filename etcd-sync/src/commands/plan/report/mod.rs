@@ -6,8 +6,8 @@ mod profiles;
 
 use common_text::wrap;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::compare::conflicts::Report;
-use etcd_sync_model::compare::plan::{Outcome, Plan};
+use etcd_sync_model::compare::conflicts::ConflictReport;
+use etcd_sync_model::compare::plan::{CopyPlan, KeyOutcome};
 use etcd_sync_model::compare::profiled::ProfileFindings;
 use etcd_sync_model::findings::{Finding, Level};
 use serde::Serialize;
@@ -18,9 +18,9 @@ pub use self::overwrites::FirstSync;
 
 /// Renders the plan. `phase` is `None` if the link has never run.
 pub fn text(
-    plan: &Plan,
+    plan: &CopyPlan,
     scope: &Scope,
-    conflicts: &Report,
+    conflicts: &ConflictReport,
     first_sync: &FirstSync,
     paused: bool,
     phase: Option<&str>,
@@ -33,9 +33,9 @@ pub fn text(
 
 /// Renders the plan as JSON. `paused` is the reason why replication is paused.
 pub fn json<'a>(
-    plan: &'a Plan,
+    plan: &'a CopyPlan,
     scope: &'a Scope,
-    conflicts: &'a Report,
+    conflicts: &'a ConflictReport,
     first_sync: &'a FirstSync,
     paused: Option<&'a str>,
     phase: Option<&'a str>,
@@ -52,10 +52,10 @@ pub fn json<'a>(
         paused: paused.map(|paused| paused.split_whitespace().collect::<Vec<_>>().join(" ")),
         phase,
         preflight: findings,
-        creates: plan.count(Outcome::Create),
-        overwrites: plan.count(Outcome::Overwrite),
+        creates: plan.count(KeyOutcome::Create),
+        overwrites: plan.count(KeyOutcome::Overwrite),
         first_sync: first_sync.json(),
-        deletes: plan.count(Outcome::Delete),
+        deletes: plan.count(KeyOutcome::Delete),
         excluded_namespaces: scope.excluded_namespaces(),
         rules: rules.collect::<Vec<_>>(),
         groups: groups.collect::<Vec<_>>(),
@@ -81,7 +81,7 @@ fn excluded(scope: &Scope) -> String {
     wrap(&text, "", "") + "\n"
 }
 
-fn rules_table(plan: &Plan, scope: &Scope) -> String {
+fn rules_table(plan: &CopyPlan, scope: &Scope) -> String {
     if scope.rules().is_empty() {
         return String::new();
     }
@@ -122,7 +122,7 @@ fn first_line(paused: bool, phase: Option<&str>) -> String {
     }
 }
 
-fn as_table(plan: &Plan, conflicts: &Report, first_sync: &FirstSync) -> String {
+fn as_table(plan: &CopyPlan, conflicts: &ConflictReport, first_sync: &FirstSync) -> String {
     let mut text = String::new();
     for (outcome, reason, group) in plan.groups() {
         let reason = if reason.is_empty() { String::new() } else { format!("  ({reason})") };
@@ -143,7 +143,7 @@ fn as_table(plan: &Plan, conflicts: &Report, first_sync: &FirstSync) -> String {
     text
 }
 
-fn conflicts_table(text: &mut String, conflicts: &Report) {
+fn conflicts_table(text: &mut String, conflicts: &ConflictReport) {
     if !conflicts.groups.is_empty() {
         text.push_str("\nConflicts:\n");
     }
@@ -167,7 +167,7 @@ fn conflicts_table(text: &mut String, conflicts: &Report) {
     }
 }
 
-/// A [`Plan`] in a JSON document.
+/// A [`CopyPlan`] in a JSON document.
 #[derive(Serialize)]
 pub struct PlanJson<'a> {
     paused: Option<String>,
@@ -193,7 +193,7 @@ struct RuleJson<'a> {
 
 #[derive(Serialize)]
 struct GroupJson<'a> {
-    outcome: Outcome,
+    outcome: KeyOutcome,
     reason: &'a str,
     count: u64,
     keys: &'a [String],

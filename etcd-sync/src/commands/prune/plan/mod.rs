@@ -18,7 +18,7 @@ use etcd_sync_model::compare::check::SurplusReason;
 use etcd_sync_session::families::generations;
 use serde::Serialize;
 
-pub use report::{Outcome, OutcomeJson, PlanJson};
+pub use report::{OutcomeJson, PlanJson, PruneTally};
 pub use select::{Origin, Selection};
 
 /// A surplus key and its metadata, without its value.
@@ -86,7 +86,7 @@ pub struct PlannedAt {
 
 /// The keys to delete, and the side effects.
 #[derive(Clone, Debug)]
-pub struct Plan {
+pub struct PrunePlan {
     pub at: PlannedAt,
     /// The keys to delete, owners before dependents.
     pub selected: Vec<Row>,
@@ -130,9 +130,9 @@ pub enum WarningKind {
     Finalizers,
 }
 
-impl Plan {
+impl PrunePlan {
     /// Applies `selection` to the surplus keys.
-    pub fn new(candidates: Vec<Candidate>, selection: &Selection, scope: &Scope, at: PlannedAt) -> Plan {
+    pub fn new(candidates: Vec<Candidate>, selection: &Selection, scope: &Scope, at: PlannedAt) -> PrunePlan {
         let not_surplus = selection.unmatched_keys(&candidates);
         let mut selected = Vec::new();
         let mut others = Vec::new();
@@ -158,7 +158,7 @@ impl Plan {
         // order.
         rows.sort_by_key(|(generation, _)| *generation);
         let selected = rows.into_iter().map(|(_, row)| row).collect();
-        Plan { at, selected, age_unknown, not_surplus, warnings }
+        PrunePlan { at, selected, age_unknown, not_surplus, warnings }
     }
 
     pub fn count(&self) -> u64 {

@@ -13,7 +13,7 @@ use etcd_sync_model::compare::check::{LISTED_KEYS_MAX, SurplusReason};
 use etcd_sync_model::saved::Location;
 use serde::Serialize;
 
-use super::{Candidate, Plan, PruneResult, Row, Warning, WarningKind};
+use super::{Candidate, PrunePlan, PruneResult, Row, Warning, WarningKind};
 use crate::output::text::{or_dash, remainder};
 
 /// The key prefix of PersistentVolumeClaims, relative to the Kubernetes prefix.
@@ -111,7 +111,7 @@ fn origin(reason: SurplusReason) -> &'static str {
     }
 }
 
-impl Plan {
+impl PrunePlan {
     /// Renders the plan with at most `limit` keys.
     pub fn text(&self, limit: usize) -> String {
         let count = self.selected.len();
@@ -207,13 +207,13 @@ fn table(text: &mut String, rows: &[Row], now_s: i64) {
 
 /// The results for all keys of a plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Outcome {
+pub struct PruneTally {
     counts: BTreeMap<PruneResult, u64>,
     /// The keys that stay, with the reason.
     stayed: Vec<(String, PruneResult)>,
 }
 
-impl Outcome {
+impl PruneTally {
     pub fn add(&mut self, key: &[u8], result: PruneResult) {
         *self.counts.entry(result).or_default() += 1;
         if matches!(result, PruneResult::Changed | PruneResult::OnPrimary) {
@@ -274,7 +274,7 @@ impl PruneResult {
     }
 }
 
-/// A [`Plan`] in a JSON document.
+/// A [`PrunePlan`] in a JSON document.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PlanJson<'a> {
@@ -313,7 +313,7 @@ struct WarningJson<'a> {
     keys: Vec<WarnedKeyJson<'a>>,
 }
 
-/// An [`Outcome`] in a JSON document.
+/// An [`PruneTally`] in a JSON document.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OutcomeJson<'a> {

@@ -32,7 +32,7 @@ fn leftover(key: &str) -> Candidate {
     Candidate::new(&kv(key), SurplusReason::Leftover, None)
 }
 
-fn plan(candidates: Vec<Candidate>, selection: Selection) -> Plan {
+fn plan(candidates: Vec<Candidate>, selection: Selection) -> PrunePlan {
     let surplus = candidates.len() as u64;
     let at = PlannedAt {
         link: "default".into(),
@@ -41,10 +41,10 @@ fn plan(candidates: Vec<Candidate>, selection: Selection) -> Plan {
         surplus,
         now_s: NOW,
     };
-    Plan::new(candidates, &selection, &scope(), at)
+    PrunePlan::new(candidates, &selection, &scope(), at)
 }
 
-fn keys(plan: &Plan) -> Vec<String> {
+fn keys(plan: &PrunePlan) -> Vec<String> {
     plan.selected.iter().map(|row| printable(&row.candidate.key)).collect()
 }
 
@@ -200,7 +200,7 @@ fn delete_txn_has_fencing_and_revision_guards() {
 
 #[test]
 fn outcome_lists_keys_that_were_not_deleted() {
-    let mut outcome = Outcome::default();
+    let mut outcome = PruneTally::default();
     outcome.add(b"/a", PruneResult::Deleted);
     outcome.add(b"/b", PruneResult::Gone);
     assert!(outcome.is_complete());

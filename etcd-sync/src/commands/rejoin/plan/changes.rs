@@ -39,7 +39,7 @@ pub enum Note {
 
 /// The changes that a rejoin would make.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Plan {
+pub struct RejoinPlan {
     pub link: String,
     /// The old primary's cluster id.
     pub old_cluster: ClusterId,
@@ -79,10 +79,10 @@ pub struct Plan {
     pub kept_local: u64,
 }
 
-impl Plan {
-    pub fn new(link: &str, clusters: [ClusterId; 2], divergence: Divergence, promotion: Promotion) -> Plan {
+impl RejoinPlan {
+    pub fn new(link: &str, clusters: [ClusterId; 2], divergence: Divergence, promotion: Promotion) -> RejoinPlan {
         let [old_cluster, new_cluster] = clusters;
-        Plan {
+        RejoinPlan {
             link: link.to_owned(),
             old_cluster,
             new_cluster,

@@ -5,7 +5,7 @@ use common_text::{ago, count, wrap};
 use etcd_sync_model::compare::check::CappedList;
 
 use super::text::warning;
-use super::{Change, ListedKey, Note, Origin, Plan};
+use super::{Change, ListedKey, Note, Origin, RejoinPlan};
 use crate::output::text::{paragraph, promotion_command};
 
 /// The indentation of the values in the heading.
@@ -14,7 +14,7 @@ const INDENT: &str = "             ";
 /// The number of keys that all lists together show without `--limit`.
 const KEYS_SHOWN: usize = 3;
 
-impl Plan {
+impl RejoinPlan {
     /// The old and the new primary, each by its name or else by its first endpoint.
     pub fn labels(&self) -> [&str; 2] {
         [0, 1].map(|index| self.names[index].as_deref().unwrap_or(first_endpoint(&self.endpoints[index])))

@@ -24,7 +24,7 @@ use etcd_sync_model::situation::Obstacle;
 
 use crate::output::guards::holds::left_after_promotion;
 
-pub use self::changes::{ListedKey, Note, Plan};
+pub use self::changes::{ListedKey, Note, RejoinPlan};
 pub use self::classify::{Change, KeyClass, Origin, Pair, classify_key};
 pub use self::contest::{WritesOfBoth, WritesOfBothJson};
 pub use self::local_keys::LocalKeys;
@@ -32,7 +32,7 @@ pub use self::order::PromotionOrder;
 pub use self::steps::{recovered_outcome, remaining_steps};
 pub use self::superseded::{ReplicatedKeys, may_be_superseded};
 pub use self::terms::DisplayNames;
-pub use self::text::{FinalComparison, Outcome, OutcomeJson};
+pub use self::text::{FinalComparison, OutcomeJson, RejoinResult};
 pub(crate) use text::{KeysJson, keys_json};
 
 /// The point of divergence of the two clusters' histories.

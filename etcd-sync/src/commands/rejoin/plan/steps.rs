@@ -3,12 +3,12 @@
 use common_text::{count, moment};
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_model::journal::{Action, Command, Details, Outcome as Ended, Place, PlannedStep, SkipReason, Step};
+use etcd_sync_model::journal::{Action, Command, Details, Place, PlannedStep, SkipReason, Step, StepOutcome};
 use etcd_sync_model::switch_steps;
 
-use super::{DisplayNames, FinalComparison, Outcome, Plan};
+use super::{DisplayNames, FinalComparison, RejoinPlan, RejoinResult};
 
-impl Plan {
+impl RejoinPlan {
     /// The planned steps. `file` is where values are saved.
     pub fn steps(&self, file: &str) -> Vec<PlannedStep> {
         let save = match self.to_save() {
@@ -24,7 +24,7 @@ impl Plan {
     }
 
     /// The outcome of the step `find-divergence`.
-    pub fn divergence_outcome(&self) -> Ended {
+    pub fn divergence_outcome(&self) -> StepOutcome {
         let after = match self.divergence.revision {
             StandbyRevision::ZERO => "point of divergence unknown".into(),
             revision => format!("diverged after revision {revision}"),
@@ -40,7 +40,7 @@ impl Plan {
             deleted: self.deleted_here.count,
             older: self.only_here.count,
         };
-        Ended::done(details, message)
+        StepOutcome::done(details, message)
     }
 }
 
@@ -56,31 +56,32 @@ pub fn remaining_steps(rejoining: &Rejoining) -> Vec<PlannedStep> {
 
 /// Reconstructs the outcome of a step that an interrupted attempt did not record. `None` for steps after the role
 /// change.
-pub fn recovered_outcome(rejoining: &Rejoining, step: Step) -> Option<Ended> {
+pub fn recovered_outcome(rejoining: &Rejoining, step: Step) -> Option<StepOutcome> {
     let at = moment(rejoining.at_ms);
     match step {
-        Step::FindDivergence | Step::StopWriters | Step::ReturnToWaiting => {
-            Some(Ended::done(Details::EarlierAttempt, format!("done by the attempt that changed the role at {at}")))
-        }
+        Step::FindDivergence | Step::StopWriters | Step::ReturnToWaiting => Some(StepOutcome::done(
+            Details::EarlierAttempt,
+            format!("done by the attempt that changed the role at {at}"),
+        )),
         Step::Save if rejoining.saved == 0 => Some(SkipReason::NothingToSave.into()),
         Step::Save => Some(saved(rejoining.saved, &rejoining.file)),
         Step::TakeRole => {
             let message = format!("changed at {at} by an interrupted attempt");
-            Some(Ended::done(Details::BecameStandby { primary: rejoining.primary }, message))
+            Some(StepOutcome::done(Details::BecameStandby { primary: rejoining.primary }, message))
         }
         Step::ClearDemotion | Step::Converge | Step::Prove | switch_steps!() => None,
     }
 }
 
-impl Outcome {
-    pub fn save_outcome(&self) -> Ended {
+impl RejoinResult {
+    pub fn save_outcome(&self) -> StepOutcome {
         match &self.file {
             None => SkipReason::NothingToSave.into(),
             Some(file) => saved(self.saved, file),
         }
     }
 
-    pub fn converge_outcome(&self) -> Ended {
+    pub fn converge_outcome(&self) -> StepOutcome {
         let DisplayNames { command, target, source } = self.display_names;
         let mut message = format!("caught up to revision {} of the {source}", self.revision);
         if let Some(file) = &self.later_file {
@@ -97,26 +98,26 @@ impl Outcome {
             compacted: self.compacted_range,
         };
         match self.compacted_range {
-            None => Ended::done(details, message),
+            None => StepOutcome::done(details, message),
             Some((from, to)) => {
                 let message = format!(
                     "{message}; writes to the {target} between revisions {from} and {to} were compacted before they \
                      could be saved"
                 );
-                Ended::warned(details, message)
+                StepOutcome::warned(details, message)
             }
         }
     }
 }
 
 impl FinalComparison {
-    pub fn step_outcome(&self, DisplayNames { source, .. }: DisplayNames) -> Ended {
+    pub fn step_outcome(&self, DisplayNames { source, .. }: DisplayNames) -> StepOutcome {
         match self {
             FinalComparison::Complete { revision, compared } => {
                 let message =
                     format!("{} compared at revision {revision} of the {source}, all equal", count(*compared, "key"));
                 let details = Details::Equal { revision: *revision, keys: *compared };
-                Ended::done(details, message)
+                StepOutcome::done(details, message)
             }
             FinalComparison::Differs { revision, missed, mismatched } => {
                 let message = format!(
@@ -126,15 +127,15 @@ impl FinalComparison {
                     count(*mismatched, "value")
                 );
                 let details = Details::Different { revision: *revision, missed: *missed, mismatched: *mismatched };
-                Ended::warned(details, message)
+                StepOutcome::warned(details, message)
             }
         }
     }
 }
 
-fn saved(values: u64, file: &str) -> Ended {
+fn saved(values: u64, file: &str) -> StepOutcome {
     let message = format!("{} saved in {file}", count(values, "value"));
-    Ended::done(Details::Saved { values, place: Place::from_name(file) }, message)
+    StepOutcome::done(Details::Saved { values, place: Place::from_name(file) }, message)
 }
 
 fn planned(actions: [Action; 4]) -> Vec<PlannedStep> {

@@ -6,7 +6,7 @@ use etcd_sync_core::link::history::Witness;
 use etcd_sync_core::link::role::PromotionKind;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::fixture;
-use etcd_sync_model::journal::{Command, Details, Outcome as Ended, Place, Run, State, Step, StepStatus};
+use etcd_sync_model::journal::{Command, Details, Place, Run, State, Step, StepOutcome, StepStatus};
 use serde_json::json;
 
 use super::*;
@@ -145,8 +145,8 @@ fn a_rebuilt_old_primary_rejoins_if_it_is_empty_or_accepted() {
 #[test]
 fn old_primary_counts_as_possibly_serving_unless_demoted_or_already_standby() {
     assert!(plan().may_be_live());
-    assert!(!Plan { has_handed_over: true, ..plan() }.may_be_live());
-    assert!(!Plan::new("default", Default::default(), DIVERGENCE, promotion()).may_be_live());
+    assert!(!RejoinPlan { has_handed_over: true, ..plan() }.may_be_live());
+    assert!(!RejoinPlan::new("default", Default::default(), DIVERGENCE, promotion()).may_be_live());
 }
 
 #[test]
@@ -215,8 +215,8 @@ fn partly_applied_revision_counts_as_after_the_divergence() {
     assert!(!DIVERGENCE.is_later(&kv("a", 5, 100)));
 }
 
-fn plan() -> Plan {
-    let mut plan = Plan::new("default", [OLD, NEW], DIVERGENCE, promotion());
+fn plan() -> RejoinPlan {
+    let mut plan = RejoinPlan::new("default", [OLD, NEW], DIVERGENCE, promotion());
     plan.compared_revision = StandbyRevision(140);
     plan.now_ms = UnixMs(11_522_000);
     plan.endpoints = ["https://10.0.0.10:2379", "https://10.1.0.10:2379"].map(str::to_owned);
@@ -245,8 +245,8 @@ fn plan() -> Plan {
     plan
 }
 
-fn outcome() -> Outcome {
-    Outcome {
+fn outcome() -> RejoinResult {
+    RejoinResult {
         display_names: DisplayNames::REJOIN,
         file: Some("/backup/etcd-sync-rejoin-default-20260102T030405.678Z.jsonl".into()),
         saved: 9,
@@ -268,9 +268,10 @@ fn plan_and_result_match_the_golden_file() {
     let text = format!(
         "{}---\n{}---\n{}---\n{}",
         plan().text(Some(100), Palette::PLAIN),
-        Plan { divergence: Divergence { offset: 3, ..DIVERGENCE }, ..plan() }.text(None, Palette::PLAIN),
+        RejoinPlan { divergence: Divergence { offset: 3, ..DIVERGENCE }, ..plan() }.text(None, Palette::PLAIN),
         outcome().text(Palette::PLAIN) + &outcome().status_text(None, false),
-        Outcome { final_comparison: Some(differs), synchronizer: true, ..Outcome::default() }.status_text(None, false)
+        RejoinResult { final_comparison: Some(differs), synchronizer: true, ..RejoinResult::default() }
+            .status_text(None, false)
     );
     assert_eq!(text, include_str!("golden.txt"), "\n{text}");
     for line in text.lines().filter(|line| !line.contains("/registry/") && !line.contains(".jsonl")) {
@@ -281,14 +282,14 @@ fn plan_and_result_match_the_golden_file() {
 #[test]
 fn rejoin_output_ends_with_a_single_status_and_the_next_step() {
     let run = Run::new("r1".into(), Command::Rejoin, "default", plan().steps("f"));
-    let good = Outcome { compacted_range: None, ..outcome() };
+    let good = RejoinResult { compacted_range: None, ..outcome() };
     let differs = Some(FinalComparison::Differs { revision: PrimaryRevision(78), missed: 2, mismatched: 1 });
     for (done, failed, status, next) in [
         (good.clone(), false, "is complete (run r1).", "only while a synchronizer runs"),
-        (Outcome { synchronizer: true, ..good.clone() }, false, "is complete", "already running"),
+        (RejoinResult { synchronizer: true, ..good.clone() }, false, "is complete", "already running"),
         (outcome(), false, "ended with a warning", "Read the warning"),
-        (Outcome { final_comparison: differs, ..good.clone() }, false, "ended with differences", "check --deep"),
-        (Outcome::default(), true, "stopped at find-divergence (run r1).", "same command again"),
+        (RejoinResult { final_comparison: differs, ..good.clone() }, false, "ended with differences", "check --deep"),
+        (RejoinResult::default(), true, "stopped at find-divergence (run r1).", "same command again"),
         (good, true, "stopped", "same command again"),
     ] {
         let text = done.text(Palette::PLAIN) + &done.status_text(Some(&run), failed);
@@ -326,18 +327,18 @@ fn journal_of_an_interrupted_rejoin_matches_the_golden_file() {
     let plan = plan();
     let mut run =
         Run::new("20260102T030405Z-f3a9".into(), Command::Rejoin, "default", plan.steps("/safe/rejoin.jsonl"));
-    let mut done = Outcome {
+    let mut done = RejoinResult {
         file: Some("/safe/rejoin.jsonl".into()),
         saved: 9,
         later_file: Some("/safe/rejoin.jsonl.later".into()),
         later_saved: 1,
         later_deleted: 2,
         revision: PrimaryRevision(210),
-        ..Outcome::default()
+        ..RejoinResult::default()
     };
     let proof = FinalComparison::Complete { revision: PrimaryRevision(211), compared: 40 };
     let mut at_ms = 0;
-    let mut take = |run: &mut Run, step: Step, outcome: Option<Ended>| {
+    let mut take = |run: &mut Run, step: Step, outcome: Option<StepOutcome>| {
         run.begin(step, UnixMs(at_ms));
         at_ms += 1_500;
         outcome.into_iter().for_each(|outcome| run.end(outcome, UnixMs(at_ms)));
@@ -373,14 +374,18 @@ fn resumed_rejoin_reconstructs_unrecorded_step_results_up_to_the_role_change() {
     let settled: Vec<Step> = steps.into_iter().filter(|step| recovered_outcome(&rejoining, *step).is_some()).collect();
     assert_eq!(settled, [Step::FindDivergence, Step::Save, Step::TakeRole]);
     let saved = Details::Saved { values: 3, place: Place::File { path: "saved.jsonl".into() } };
-    assert_eq!(recovered_outcome(&rejoining, Step::Save), Some(Ended::done(saved, "3 values saved in saved.jsonl")));
+    assert_eq!(
+        recovered_outcome(&rejoining, Step::Save),
+        Some(StepOutcome::done(saved, "3 values saved in saved.jsonl"))
+    );
     let nothing = Rejoining { saved: 0, file: String::new(), ..rejoining };
     assert_eq!(recovered_outcome(&nothing, Step::Save).unwrap().status, StepStatus::Skipped);
 }
 
 #[test]
 fn compaction_and_differences_are_journaled_as_warnings() {
-    let compacted = Outcome { compacted_range: Some((StandbyRevision(5), StandbyRevision(9))), ..Outcome::default() };
+    let compacted =
+        RejoinResult { compacted_range: Some((StandbyRevision(5), StandbyRevision(9))), ..RejoinResult::default() };
     let converged = compacted.converge_outcome();
     assert_eq!(converged.status, StepStatus::Warned);
     assert!(converged.message.contains("between revisions 5 and 9"));

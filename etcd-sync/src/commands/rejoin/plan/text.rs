@@ -10,7 +10,7 @@ use etcd_sync_model::compare::check::CappedList;
 use etcd_sync_model::journal::{Run, Step};
 use serde::Serialize;
 
-use super::{Change, DisplayNames, ListedKey, Note, Origin, Plan};
+use super::{Change, DisplayNames, ListedKey, Note, Origin, RejoinPlan};
 use crate::output::text::paragraph;
 
 /// The result of the final comparison.
@@ -33,7 +33,7 @@ pub enum FinalComparison {
 
 /// The result of a rejoin or discard.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Outcome {
+pub struct RejoinResult {
     pub display_names: DisplayNames,
     /// The file of saved values, if there were any.
     pub file: Option<String>,
@@ -57,7 +57,7 @@ pub struct Outcome {
     pub synchronizer: bool,
 }
 
-impl Plan {
+impl RejoinPlan {
     pub fn json(&self) -> PlanJson<'_> {
         PlanJson {
             link: &self.link,
@@ -88,7 +88,7 @@ impl Plan {
     }
 }
 
-impl Outcome {
+impl RejoinResult {
     /// Whether the command ended without differences or warnings.
     pub fn is_good(&self) -> bool {
         matches!(self.final_comparison, Some(FinalComparison::Complete { .. }))
@@ -96,7 +96,7 @@ impl Outcome {
             && !self.is_later_file_ephemeral
     }
 
-    /// The saved files and the warnings, shown before [`Outcome::status_text`].
+    /// The saved files and the warnings, shown before [`RejoinResult::status_text`].
     pub fn text(&self, palette: Palette) -> String {
         let DisplayNames { command, target, source } = self.display_names;
         let mut text = String::new();
@@ -231,7 +231,7 @@ pub(crate) fn keys_json(listed: &CappedList<ListedKey>) -> KeysJson<'_> {
     KeysJson { count: listed.count, keys: keys.collect::<Vec<_>>() }
 }
 
-/// A [`Plan`] in a JSON document.
+/// A [`RejoinPlan`] in a JSON document.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PlanJson<'a> {
@@ -265,7 +265,7 @@ struct DivergenceJson {
     promoted_revision: PrimaryRevision,
 }
 
-/// An [`Outcome`] in a JSON document.
+/// An [`RejoinResult`] in a JSON document.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OutcomeJson<'a> {

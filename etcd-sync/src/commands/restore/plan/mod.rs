@@ -182,14 +182,14 @@ pub fn check_role(into_primary: bool, role: Option<&KeyValue>) -> Result<(), Res
 
 /// The saved keys, grouped by state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Report {
+pub struct RestoreTally {
     states: BTreeMap<State, Vec<String>>,
     undecryptable: u64,
 }
 
-impl Report {
-    pub fn new<'a>(keys: impl Iterator<Item = (&'a Item, State)>) -> Report {
-        let mut report = Report::default();
+impl RestoreTally {
+    pub fn new<'a>(keys: impl Iterator<Item = (&'a Item, State)>) -> RestoreTally {
+        let mut report = RestoreTally::default();
         for (item, state) in keys {
             report.undecryptable += u64::from(item.undecryptable && matches!(state, State::Absent | State::Restored));
             report.states.entry(state).or_default().push(printable(&item.key));

@@ -37,7 +37,7 @@ fn decision_to_restore_a_key_depends_on_scope_and_current_values() {
 fn restore_report_lists_every_key_state() {
     let items = [item("/a", "a", &[]), item("/b", "b", &[]), item("/c", "c", &[])];
     let states = [State::Absent, State::Absent, State::Differs];
-    let report = Report::new(items.iter().zip(states));
+    let report = RestoreTally::new(items.iter().zip(states));
     assert!(!report.is_good());
     assert_eq!(
         report.text(&scope(), Some(1)),
@@ -56,7 +56,7 @@ fn restore_report_lists_every_key_state() {
 fn undecryptable_values_are_reported_and_treated_as_possible_dependents() {
     let encrypted = Item { undecryptable: true, ..item("/a", "", &[]) };
     assert!(encrypted.may_be_owned() && item("/b", "b", &["a"]).may_be_owned() && !item("/c", "c", &[]).may_be_owned());
-    let report = |state| Report::new([(&encrypted, state), (&item("/c", "c", &[]), state)].into_iter());
+    let report = |state| RestoreTally::new([(&encrypted, state), (&item("/c", "c", &[]), state)].into_iter());
     assert_eq!((report(State::Absent).undecryptable(), report(State::Restored).undecryptable()), (1, 1));
     assert!(report(State::Absent).text(&scope(), None).contains("Note: 1 of these cannot be decrypted"));
     assert!(report(State::Same).undecryptable() == 0 && !report(State::Same).text(&scope(), None).contains("Note"));
@@ -71,7 +71,7 @@ fn large_report_counts_its_keys_by_kind() {
     let key =
         |number: usize| format!("/registry/{}/shop/{number}", if number < 200 { "configmaps" } else { "secrets" });
     let items = Vec::from_iter((0..230).map(|number| Item { key: key(number).into(), ..item("/a", "a", &[]) }));
-    let report = Report::new(items.iter().map(|item| (item, State::Absent)));
+    let report = RestoreTally::new(items.iter().map(|item| (item, State::Absent)));
     let expected =
         "      230  to restore\n             configmaps: 200, secrets: 30\nTo list the keys, pass --limit 0.\n";
     assert_eq!(report.text(&scope(), None), expected);

@@ -10,7 +10,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::{Checkpoint, Condition, Phase, STALLED_MS};
 use etcd_sync_model::findings::read_back;
-use etcd_sync_model::situation::Report as Advice;
+use etcd_sync_model::situation::AdviceReport;
 
 use super::{Head, Status};
 use crate::checks::revisions::Revisions;
@@ -31,7 +31,7 @@ type Row = (String, String);
 
 impl Status {
     /// The whole report. `is_verbose` adds epochs, cluster IDs and revisions.
-    pub fn text(&self, advice: &Advice, is_verbose: bool, palette: Palette) -> String {
+    pub fn text(&self, advice: &AdviceReport, is_verbose: bool, palette: Palette) -> String {
         let mut first = self.overview(advice.direction.as_ref(), palette);
         first.extend(self.problems(palette));
         let mut details = self.details();

@@ -10,7 +10,7 @@ use crate::output::task::ManualTask;
 
 /// A demoted cluster that becomes the primary again.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Plan {
+pub struct ReclaimPlan {
     /// The endpoints of the demoted cluster.
     pub reclaimed: String,
     /// The endpoints of the promoted cluster.
@@ -41,7 +41,7 @@ pub enum ReclaimRefusal {
     Changed,
 }
 
-impl Plan {
+impl ReclaimPlan {
     /// The demoted and the promoted cluster, each by its name or else by its endpoints.
     pub fn labels(&self) -> [&str; 2] {
         let [reclaimed, lost] = &self.names;

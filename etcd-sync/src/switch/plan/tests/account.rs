@@ -8,7 +8,7 @@ use etcd_sync_model::findings::comparison::Comparison;
 use etcd_sync_model::findings::filtered::{Cause as FilterCause, FilteredFact};
 use etcd_sync_model::fixture::checkpoint;
 use etcd_sync_model::journal::account::*;
-use etcd_sync_model::journal::{Action, Command, Details, Loss, Outcome, PlannedStep, Run, loss_report};
+use etcd_sync_model::journal::{Action, Command, Details, Loss, PlannedStep, Run, StepOutcome, loss_report};
 use serde_json::json;
 
 use crate::switch::plan::run_report;
@@ -28,7 +28,7 @@ fn completed(command: Command, account: Option<Account>) -> Run {
     run.attempt("ada", UnixMs::ZERO);
     while let Some(step) = run.next() {
         run.begin(step, UnixMs::ZERO);
-        run.end(Outcome::done(Details::MessageOnly, "equal"), UnixMs::ZERO);
+        run.end(StepOutcome::done(Details::MessageOnly, "equal"), UnixMs::ZERO);
     }
     run
 }

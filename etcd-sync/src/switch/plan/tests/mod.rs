@@ -9,7 +9,7 @@ use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::journal::account::Account;
 use etcd_sync_model::journal::redact::redacted_command;
 use etcd_sync_model::journal::{
-    Action, Command, Details, Loss, Outcome, PlannedStep, Run, SkipReason, State, Step, loss_report,
+    Action, Command, Details, Loss, PlannedStep, Run, SkipReason, State, Step, StepOutcome, loss_report,
 };
 use proptest::prelude::*;
 
@@ -51,8 +51,8 @@ fn run(command: Command) -> Run {
     run
 }
 
-fn done() -> Outcome {
-    Outcome::done(Details::MessageOnly, "seen")
+fn done() -> StepOutcome {
+    StepOutcome::done(Details::MessageOnly, "seen")
 }
 
 /// Completes the steps before `stop`.
@@ -117,7 +117,7 @@ fn resumed_run_repeats_checks_only_before_the_promotion() {
     assert_eq!(run.next(), Some(Step::StopWriters));
     finish_until(&mut run, Some(Step::DnsSwitch));
     run.begin(Step::DnsSwitch, UnixMs(300));
-    run.end(Outcome::failed(Details::MessageOnly, "refused"), UnixMs(310));
+    run.end(StepOutcome::failed(Details::MessageOnly, "refused"), UnixMs(310));
     assert_eq!((run.next(), run.state), (Some(Step::DnsSwitch), State::Open));
     // After the promotion, the steps that prepared it are not repeated.
     run.attempt("bob@bastion", UnixMs(400));
@@ -152,7 +152,7 @@ fn finished_step_with_changed_flags_is_repeated_and_reported() {
     let mut run = run(Command::Failover);
     finish_until(&mut run, Some(Step::DnsVerify));
     run.begin(Step::DnsVerify, UnixMs(300));
-    run.end(Outcome::failed(Details::MessageOnly, "old"), UnixMs(310));
+    run.end(StepOutcome::failed(Details::MessageOnly, "old"), UnixMs(310));
     let before = run.clone();
     assert_eq!((run.replan(&before.plan.clone()), &run), (Ok(()), &before), "the same flags change nothing");
     assert_eq!(run.replan(&plan(Command::Failover, Some("10.9.9.9"))), Ok(()));
@@ -182,7 +182,7 @@ fn recovery_point_and_time_are_reported_only_if_verified() {
     let mut run = run(Command::Switchover);
     finish_until(&mut run, Some(Step::Promote));
     run.begin(Step::Promote, UnixMs(1));
-    run.end(Outcome::warned(Details::MessageOnly, "the old primary took writes"), UnixMs(2));
+    run.end(StepOutcome::warned(Details::MessageOnly, "the old primary took writes"), UnixMs(2));
     finish_until(&mut run, None);
     assert!(
         !run.has_lost_nothing() && run_report::recovery_point(&run).contains("took writes"),
@@ -196,7 +196,7 @@ fn recovery_point_and_time_are_reported_only_if_verified() {
     let mut run = self::run(Command::Failover);
     while let Some(step) = run.next() {
         run.begin(step, UnixMs(5));
-        run.end(Outcome::skipped(Details::MessageOnly, "nothing"), UnixMs(6));
+        run.end(StepOutcome::skipped(Details::MessageOnly, "nothing"), UnixMs(6));
     }
     assert_eq!(run.outage_period(), None);
 }
@@ -226,7 +226,7 @@ fn procedure_output_fits_the_terminal_width() {
     finish_until(&mut run, Some(Step::Compare));
     run.begin(Step::Compare, UnixMs(10));
     run.end(
-        Outcome::done(
+        StepOutcome::done(
             Details::MessageOnly,
             "18204 keys and values are equal at revision 48211 of the primary, and it has none later",
         ),
@@ -507,7 +507,7 @@ fn recovery_time_excludes_failed_attempts_to_stop_writers() {
     let mut run = run(Command::Switchover);
     finish_until(&mut run, Some(Step::StopWriters));
     run.begin(Step::StopWriters, UnixMs(1_000));
-    run.end(Outcome::failed(Details::MessageOnly, "written to"), UnixMs(2_000));
+    run.end(StepOutcome::failed(Details::MessageOnly, "written to"), UnixMs(2_000));
     run.attempt("ada@bastion", UnixMs(90_000));
     finish_until(&mut run, Some(Step::StopWriters));
     run.begin(Step::StopWriters, UnixMs(100_000));
@@ -530,7 +530,7 @@ fn repeating_the_role_change_also_repeats_the_preceding_steps() {
     run.attempt("ada@bastion", UnixMs(1));
     for step in [Step::FindDivergence, Step::Save, Step::TakeRole] {
         run.begin(step, UnixMs(1));
-        run.end(Outcome::done(Details::MessageOnly, "done"), UnixMs(2));
+        run.end(StepOutcome::done(Details::MessageOnly, "done"), UnixMs(2));
     }
     run.repeat(Step::TakeRole);
     run.attempt("ada@bastion", UnixMs(3));

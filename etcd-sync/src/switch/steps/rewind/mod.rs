@@ -17,10 +17,10 @@ use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_model::findings::Check;
 use etcd_sync_model::journal::account::Cause;
 use etcd_sync_model::journal::{
-    AcceptedRisks, Action, Details, Outcome, Place, PlannedStep, REWIND_STEPS, RewindTarget, SkipReason, Step,
+    AcceptedRisks, Action, Details, Place, PlannedStep, REWIND_STEPS, RewindTarget, SkipReason, Step, StepOutcome,
 };
 use etcd_sync_model::recovery::object::key_value;
-use etcd_sync_model::rewind::{Change, Facts, Plan, Stored};
+use etcd_sync_model::rewind::{Change, Facts, RewindPlan, Stored};
 use etcd_sync_model::saved::{Location, SavedBy};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::cluster::space::{growth, growth_by};
@@ -59,7 +59,7 @@ pub struct RewindSteps<'a> {
 
 /// A plan, with the state from which it was made.
 pub struct Planned {
-    pub plan: Plan,
+    pub plan: RewindPlan,
     pub earlier: BTreeMap<Bytes, EarlierValue>,
     /// The standby's revision at which the undo log ended.
     revision: StandbyRevision,
@@ -120,7 +120,7 @@ impl<'a> RewindSteps<'a> {
         Context { pair, scope, encryption, .. }: &Context<'_>,
         earlier: &BTreeMap<Bytes, EarlierValue>,
         is_local: impl Fn(&[u8]) -> bool,
-    ) -> Result<Plan> {
+    ) -> Result<RewindPlan> {
         let unreadable = "the standby's values cannot be read";
         let waiting_keys = waiting_keys(&pair.standby, &pair.keys).await.context(unreadable)?;
         let entries = earlier.keys().filter(|key| waiting_keys.contains(*key)).map(|key| pair.keys.waiting_entry(key));
@@ -149,12 +149,12 @@ impl<'a> RewindSteps<'a> {
         }
         let keyring = &encryption.keyring;
         let destroyed_max = self.target.destroyed_max;
-        Ok(Plan::new(Facts { scope, keyring, keys, destroyed_max }))
+        Ok(RewindPlan::new(Facts { scope, keyring, keys, destroyed_max }))
     }
 
     /// Shows the space that the rewind needs. Refuses while nothing is changed if it does not fit, or if the newer
     /// values could not be saved.
-    pub async fn check_room(&self, context: &Context<'_>, plan: &Plan, removed: &[&KeyValue]) -> Result<()> {
+    pub async fn check_room(&self, context: &Context<'_>, plan: &RewindPlan, removed: &[&KeyValue]) -> Result<()> {
         let size = |change: &Change| change.key.len() + change.wanted.as_ref().map_or(0, |wanted| wanted.value.len());
         let written = growth(plan.changes.iter().map(size));
         let backup = self.backup(context);
@@ -176,7 +176,7 @@ impl<'a> RewindSteps<'a> {
         context: &Context<'_>,
         step: Step,
         journal: &mut Journal,
-    ) -> Result<Outcome> {
+    ) -> Result<StepOutcome> {
         match self.writers {
             None => Ok(SkipReason::PrimaryDown.into()),
             Some(flags) if step == Step::MarkPrimaryDemoted => demote::demote(context, flags, journal).await,
@@ -184,12 +184,12 @@ impl<'a> RewindSteps<'a> {
         }
     }
 
-    pub(super) async fn stop_replication(&self, context: &Context<'_>, journal: &Journal) -> Result<Outcome> {
+    pub(super) async fn stop_replication(&self, context: &Context<'_>, journal: &Journal) -> Result<StepOutcome> {
         record::stop_replication(context, &journal.run().id, self.target.moment).await
     }
 
     /// Saves the values that the rewind removes. It runs once, because a later attempt finds some of them already removed.
-    pub(super) async fn save_newer(&mut self, context: &Context<'_>, journal: &mut Journal) -> Result<Outcome> {
+    pub(super) async fn save_newer(&mut self, context: &Context<'_>, journal: &mut Journal) -> Result<StepOutcome> {
         let Context { pair, scope, encryption, .. } = context;
         let planned = self.plan_stopped(context).await?;
         let backup = self.backup(context);
@@ -219,14 +219,14 @@ impl<'a> RewindSteps<'a> {
                 backup.save_all(pair, &pair.standby, &removed, Reason::Rewound, &is_standby(&pair.keys)).await?;
             let values = removed.len() as u64;
             let message = format!("{} saved in {}", count(values, "value"), location.describe());
-            Outcome::done(Details::Saved { values, place: Place::from_name(location.name()) }, message)
+            StepOutcome::done(Details::Saved { values, place: Place::from_name(location.name()) }, message)
         };
         self.saved = Some(planned);
         Ok(outcome)
     }
 
     /// Writes the earlier values, and repairs what the standby's controllers delete meanwhile.
-    pub(super) async fn rewind(&mut self, context: &Context<'_>, journal: &mut Journal) -> Result<Outcome> {
+    pub(super) async fn rewind(&mut self, context: &Context<'_>, journal: &mut Journal) -> Result<StepOutcome> {
         let Context { pair, scope, encryption, .. } = context;
         let Planned { plan, mut earlier, revision, recorder, mut is_complete } = match self.saved.take() {
             Some(planned) => planned,
@@ -273,15 +273,15 @@ impl<'a> RewindSteps<'a> {
         let contested = changes.len() as u64;
         let details = Details::Rewound { revision: self.target.moment.revision, keys: rewound, contested };
         Ok(match contested {
-            0 => Outcome::done(details, done),
+            0 => StepOutcome::done(details, done),
             _ => {
                 let message = format!("{done}; the standby's controllers keep changing {}", count(contested, "key"));
-                Outcome::warned(details, message)
+                StepOutcome::warned(details, message)
             }
         })
     }
 
-    pub(super) async fn promote(&self, context: &Context<'_>, journal: &mut Journal) -> Result<Outcome> {
+    pub(super) async fn promote(&self, context: &Context<'_>, journal: &mut Journal) -> Result<StepOutcome> {
         let AcceptedRisks { live_primary, serves_nothing, .. } = journal.run().accepted;
         let validate = async |_: &ClusterSnapshot, checkpoint: &Checkpoint| {
             if !checkpoint.is_rewinding() {

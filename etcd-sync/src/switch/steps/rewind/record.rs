@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::is_standby;
-use etcd_sync_model::journal::{Details, Outcome};
+use etcd_sync_model::journal::{Details, StepOutcome};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::role::migrate;
 use etcd_sync_pair::undo_log::{LoadedLog, LogPart, NewSegment, commit};
@@ -22,14 +22,19 @@ const TRIES: usize = 20;
 
 /// Blocks the link's synchronizers. The same transaction completes the undo log, so that a compaction of the standby cannot
 /// keep a later attempt from finishing.
-pub(super) async fn stop_replication(context: &Context<'_>, run: &str, target: Moment) -> Result<Outcome> {
+pub(super) async fn stop_replication(context: &Context<'_>, run: &str, target: Moment) -> Result<StepOutcome> {
     let mut takeover = Takeover::new(&context.pair);
     let outcome = commit_stop(context, run, target, &mut takeover).await;
     takeover.release().await;
     outcome
 }
 
-async fn commit_stop(context: &Context<'_>, run: &str, target: Moment, takeover: &mut Takeover<'_>) -> Result<Outcome> {
+async fn commit_stop(
+    context: &Context<'_>,
+    run: &str,
+    target: Moment,
+    takeover: &mut Takeover<'_>,
+) -> Result<StepOutcome> {
     let Pair { standby, keys, .. } = &context.pair;
     migrate(standby).await?;
     for _ in 0..TRIES {
@@ -37,7 +42,7 @@ async fn commit_stop(context: &Context<'_>, run: &str, target: Moment, takeover:
             undo_log::load_part(context.config, &context.pair, LogPart::Unstored).await?;
         let checkpoint = recorder.checkpoint();
         let message = format!("stopped at revision {} of the primary", checkpoint.revision);
-        let stopped = Outcome::done(Details::ReplicationStopped { revision: checkpoint.revision }, message);
+        let stopped = StepOutcome::done(Details::ReplicationStopped { revision: checkpoint.revision }, message);
         if checkpoint.is_rewinding() {
             return Ok(stopped);
         }
@@ -64,7 +69,7 @@ async fn commit_stop(context: &Context<'_>, run: &str, target: Moment, takeover:
         }
     }
     let message = "the synchronizer keeps applying changes. Stop it, or wait until it has caught up";
-    Ok(Outcome::failed(Details::RetriesExhausted, message))
+    Ok(StepOutcome::failed(Details::RetriesExhausted, message))
 }
 
 /// The state of the standby when its rewind was given up.

@@ -12,7 +12,7 @@ use etcd_sync_model::recovery::families::Item;
 use etcd_sync_model::rewind::Change;
 use etcd_sync_pair::cluster::space::SpaceGuard;
 use etcd_sync_pair::record::ledgers::commit_log;
-use etcd_sync_pair::write_back::{Fence, Outcome, Sent, Write, Writer};
+use etcd_sync_pair::write_back::{Fence, Sent, Write, WriteOutcome, Writer};
 
 use crate::checks::liveness::position;
 use crate::output::refuse;
@@ -130,5 +130,5 @@ impl Fence for Rewind<'_> {
     }
 
     /// Records nothing, because each attempt compares the log with the standby again.
-    fn record(&self, _: usize, _: Outcome) {}
+    fn record(&self, _: usize, _: WriteOutcome) {}
 }

@@ -33,7 +33,7 @@ use etcd_sync_harness::load::load;
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::saved_keys::read_saved_entries;
 use etcd_sync_harness::{data, tools};
-use etcd_sync_model::journal::{Command as Procedure, Outcome, Run, State, Step};
+use etcd_sync_model::journal::{Command as Procedure, Run, State, Step, StepOutcome};
 use etcd_sync_model::role_change::RoleChange;
 use etcd_sync_pair::Side;
 use nix::sys::signal::Signal;
@@ -118,7 +118,7 @@ async fn only_run(link: &Link) -> Result<Run> {
 
 /// Which steps were begun, in their order, and how each ended.
 fn step_outcomes(run: &Run) -> Vec<(Step, &str)> {
-    run.steps.iter().map(|record| (record.step, record.outcome.as_ref().map_or("-", Outcome::name))).collect()
+    run.steps.iter().map(|record| (record.step, record.outcome.as_ref().map_or("-", StepOutcome::name))).collect()
 }
 
 /// Stores `run` as unfinished, as a killed command leaves it.

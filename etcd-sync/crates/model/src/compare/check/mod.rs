@@ -22,7 +22,7 @@ pub use self::counts::ResourceCount;
 pub use self::describe::{DescribedOwner, FindingDetails};
 pub use self::incremental::{ComparedKey, IncrementalComparison, KeyComparison};
 pub use self::own::OwnObjects;
-pub use self::report::{Basis, ComparedAt, Report, UnrepairedChanges};
+pub use self::report::{Basis, CheckReport, ComparedAt, UnrepairedChanges};
 pub use self::source::{SourceRole, WithSourceRole};
 
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
@@ -288,11 +288,11 @@ impl Comparison {
         self.compared = self.compared.saturating_sub(primary);
     }
 
-    pub fn report(self, at: ComparedAt) -> Report {
+    pub fn report(self, at: ComparedAt) -> CheckReport {
         let Comparison { deep, compared, unproved, undecryptable, counts, .. } = self;
         let Comparison { missed, deleting, finished, surplus, mismatched, status, waiting, .. } = self;
         let resources = counts.finish();
-        Report {
+        CheckReport {
             at,
             deep,
             compared,

@@ -67,7 +67,7 @@ impl UnrepairedChanges {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Report {
+pub struct CheckReport {
     pub at: ComparedAt,
     /// Whether values were compared.
     pub deep: bool,
@@ -152,7 +152,7 @@ struct Detail<'a> {
     since_ms: Option<UnixMs>,
 }
 
-impl Report {
+impl CheckReport {
     /// The number of differing values that replication does not explain. Those that are not listed all count.
     pub fn mismatched_without_lag(&self) -> u64 {
         self.mismatched.count - self.mismatched.first.iter().filter(|finding| finding.is_lag).count() as u64
@@ -189,7 +189,7 @@ impl Report {
         self.text_with_source(limit, more, None, Palette::PLAIN)
     }
 
-    /// Like [`Report::text`], with a warning below the first line if the source may no longer be the primary.
+    /// Like [`CheckReport::text`], with a warning below the first line if the source may no longer be the primary.
     pub fn text_with_source(&self, limit: usize, more: &str, source: Option<&SourceRole>, palette: Palette) -> String {
         let mut text = self.headline(palette);
         text.extend(source.map(|source| source.text(palette)));

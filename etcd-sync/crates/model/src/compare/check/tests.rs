@@ -33,7 +33,7 @@ fn at() -> ComparedAt {
     }
 }
 
-fn report(deep: bool) -> Report {
+fn report(deep: bool) -> CheckReport {
     let mut comparison = Comparison::new(deep);
     let chunk = Chunk {
         range: KeyRange::prefix(b"/registry/"),
@@ -60,7 +60,7 @@ fn report(deep: bool) -> Report {
     comparison.report(at())
 }
 
-fn json(report: &Report, limit: usize) -> serde_json::Value {
+fn json(report: &CheckReport, limit: usize) -> serde_json::Value {
     let mut bytes = Vec::new();
     report
         .write_json(

@@ -27,7 +27,7 @@ pub use self::binding::is_binding;
 pub use self::kind::Kind;
 pub use self::names::Names;
 pub use self::outside::{ExternalResources, is_load_balancer, may_act_outside, needs_value};
-pub use self::report::{Example, Group, Report};
+pub use self::report::{ConflictReport, Example, Group};
 pub use self::service::{Allocation, allocations, cluster_ips};
 pub use self::version::{CRD_STORAGE_VERSION, ServedVersions};
 pub use self::volume::{NeededClaim, needed_claim};
@@ -115,7 +115,7 @@ impl fmt::Debug for View<'_> {
     }
 }
 
-/// Builds a [`Report`] of conflicts from all keys of both clusters.
+/// Builds a [`ConflictReport`] of conflicts from all keys of both clusters.
 #[derive(Debug)]
 pub struct Conflicts {
     identities: identity::Identities,
@@ -219,7 +219,7 @@ impl Conflicts {
     }
 
     /// Builds the report. `served` lists the versions that the standby's API server serves, if it was queried.
-    pub fn finish(mut self, scope: &Scope, served: Option<&ServedVersions>) -> Report {
+    pub fn finish(mut self, scope: &Scope, served: Option<&ServedVersions>) -> ConflictReport {
         let mut found = self.found;
         let mut gaps = Vec::new();
         self.identities.finish(&mut found, &mut gaps);
@@ -238,7 +238,7 @@ impl Conflicts {
                 self.unreadable
             ));
         }
-        Report { groups: found.into_groups(), not_looked_into: gaps }
+        ConflictReport { groups: found.into_groups(), not_looked_into: gaps }
     }
 
     fn add_local_object(&mut self, key: &Bytes, name: &ObjectKey<'_>, view: View<'_>) {

@@ -9,7 +9,7 @@ use etcd_sync_core::etcd::kv::printable;
 
 /// All conflicts, by kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Report {
+pub struct ConflictReport {
     /// One entry for each kind that was found.
     pub groups: Vec<Group>,
     /// One sentence per incomplete check. Empty if the groups are complete.
@@ -43,7 +43,7 @@ pub struct Example {
     pub is_harmless: bool,
 }
 
-impl Report {
+impl ConflictReport {
     pub fn count(&self) -> u64 {
         self.groups.iter().map(|group| group.count).sum()
     }

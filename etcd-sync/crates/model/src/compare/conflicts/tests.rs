@@ -37,7 +37,7 @@ impl Fixture {
         self.add_key(key, KeyAction::Kept, None, Some(standby));
     }
 
-    fn report(self) -> Report {
+    fn report(self) -> ConflictReport {
         self.conflicts.finish(&self.scope, None)
     }
 

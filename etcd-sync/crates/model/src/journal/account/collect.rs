@@ -10,7 +10,7 @@ use etcd_sync_core::link::state::PrimaryContact;
 use etcd_sync_core::revision::PrimaryRevision;
 
 use super::{Account, Cause, Ledgers, LinkState};
-use crate::compare::check::{CappedList, Difference, Report, SurplusReason};
+use crate::compare::check::{CappedList, CheckReport, Difference, SurplusReason};
 use crate::damage::Damaged;
 use crate::findings::comparison::Comparison;
 use crate::findings::filtered::FilteredFact;
@@ -72,7 +72,7 @@ impl Account {
 
     /// Adds a comparison that has just ended, and drops the entries of any earlier comparison. Call
     /// [`Account::add_ledgers`] first, so that keys with a known cause are not counted twice.
-    pub fn add_report(&mut self, report: &Report, ledgers: &Ledgers) {
+    pub fn add_report(&mut self, report: &CheckReport, ledgers: &Ledgers) {
         let is_replaced =
             |cause: &Cause| matches!(cause, Cause::Missing | Cause::Mismatched | Cause::Leftover | Cause::Unexamined);
         self.entries.retain(|entry| !is_replaced(&entry.cause));

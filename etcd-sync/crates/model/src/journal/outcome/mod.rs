@@ -12,7 +12,7 @@ pub use details::{Details, LateWrites, Place};
 
 /// The result of a step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Outcome {
+pub struct StepOutcome {
     #[serde(rename = "outcome")]
     pub status: StepStatus,
     /// The sentence for the operator. Earlier releases require it.
@@ -36,21 +36,21 @@ pub enum StepStatus {
     Failed,
 }
 
-impl Outcome {
-    pub fn done(details: Details, message: impl Into<String>) -> Outcome {
-        Outcome { status: StepStatus::Done, message: message.into(), details }
+impl StepOutcome {
+    pub fn done(details: Details, message: impl Into<String>) -> StepOutcome {
+        StepOutcome { status: StepStatus::Done, message: message.into(), details }
     }
 
-    pub fn skipped(details: Details, message: impl Into<String>) -> Outcome {
-        Outcome { status: StepStatus::Skipped, message: message.into(), details }
+    pub fn skipped(details: Details, message: impl Into<String>) -> StepOutcome {
+        StepOutcome { status: StepStatus::Skipped, message: message.into(), details }
     }
 
-    pub fn warned(details: Details, message: impl Into<String>) -> Outcome {
-        Outcome { status: StepStatus::Warned, message: message.into(), details }
+    pub fn warned(details: Details, message: impl Into<String>) -> StepOutcome {
+        StepOutcome { status: StepStatus::Warned, message: message.into(), details }
     }
 
-    pub fn failed(details: Details, message: impl Into<String>) -> Outcome {
-        Outcome { status: StepStatus::Failed, message: message.into(), details }
+    pub fn failed(details: Details, message: impl Into<String>) -> StepOutcome {
+        StepOutcome { status: StepStatus::Failed, message: message.into(), details }
     }
 
     /// The label in reports.
@@ -73,9 +73,9 @@ impl Outcome {
     }
 }
 
-impl From<SkipReason> for Outcome {
-    fn from(reason: SkipReason) -> Outcome {
+impl From<SkipReason> for StepOutcome {
+    fn from(reason: SkipReason) -> StepOutcome {
         let message = reason.to_string();
-        Outcome::skipped(Details::Skipped { reason }, message)
+        StepOutcome::skipped(Details::Skipped { reason }, message)
     }
 }

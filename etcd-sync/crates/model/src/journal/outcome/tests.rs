@@ -17,12 +17,12 @@ enum EarlierOutcome {
     Failed(String),
 }
 
-fn each_status(details: Details) -> [(Outcome, EarlierOutcome); 4] {
+fn each_status(details: Details) -> [(StepOutcome, EarlierOutcome); 4] {
     [
-        (Outcome::done(details.clone(), "a"), EarlierOutcome::Done("a".into())),
-        (Outcome::skipped(details.clone(), "b"), EarlierOutcome::Skipped("b".into())),
-        (Outcome::warned(details.clone(), "c"), EarlierOutcome::Warned("c".into())),
-        (Outcome::failed(details, "d"), EarlierOutcome::Failed("d".into())),
+        (StepOutcome::done(details.clone(), "a"), EarlierOutcome::Done("a".into())),
+        (StepOutcome::skipped(details.clone(), "b"), EarlierOutcome::Skipped("b".into())),
+        (StepOutcome::warned(details.clone(), "c"), EarlierOutcome::Warned("c".into())),
+        (StepOutcome::failed(details, "d"), EarlierOutcome::Failed("d".into())),
     ]
 }
 
@@ -41,7 +41,7 @@ fn earlier_releases_read_outcomes_with_details() {
 fn outcomes_of_earlier_releases_are_read_and_written_unchanged() {
     for (outcome, earlier) in each_status(Details::MessageOnly) {
         let stored = serde_json::to_string(&earlier).unwrap();
-        assert_eq!(serde_json::from_str::<Outcome>(&stored).unwrap(), outcome);
+        assert_eq!(serde_json::from_str::<StepOutcome>(&stored).unwrap(), outcome);
         assert_eq!(serde_json::to_string(&outcome).unwrap(), stored);
     }
 }
@@ -61,7 +61,7 @@ fn unknown_details_survive_a_rewrite_of_the_run() {
         let mut stored = json!(run);
         stored["steps"][0]["outcome"] = json!({ "outcome": "done", "what": "a", "details": details });
         let read = Run::decode(stored.to_string().as_bytes()).unwrap();
-        assert_eq!(read.outcome(Step::Promote), Some(&Outcome::done(Details::Unknown(details), "a")));
+        assert_eq!(read.outcome(Step::Promote), Some(&StepOutcome::done(Details::Unknown(details), "a")));
         assert!(read.is_finished(Step::Promote));
         assert_eq!(serde_json::from_slice::<Value>(&read.encode()).unwrap(), stored);
     }
@@ -85,7 +85,7 @@ fn details_have_a_stable_format() {
     };
     for (details, stored) in [
         (Details::Demoted, r#"{"type":"demoted"}"#),
-        (Outcome::from(SkipReason::NoDomain).details, r#"{"type":"skipped","reason":"no-domain"}"#),
+        (StepOutcome::from(SkipReason::NoDomain).details, r#"{"type":"skipped","reason":"no-domain"}"#),
         (saved(Location::File("f".into())), r#"{"type":"saved","values":3,"place":{"type":"file","path":"f"}}"#),
         (saved(Location::Etcd), r#"{"type":"saved","values":3,"place":{"type":"etcd"}}"#),
         (saved(Location::Stdout), r#"{"type":"saved","values":3,"place":{"type":"stdout"}}"#),

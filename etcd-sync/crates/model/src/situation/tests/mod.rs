@@ -56,7 +56,7 @@ fn all_advice_is_readable_and_says_whose_data_it_discards() {
     for advice in all_advice() {
         let name = advice.situation.name();
         assert!(runbook.contains(&format!("`{name}`")), "the runbook does not list {name}");
-        let text = Report::new(&advice, &installation).text();
+        let text = AdviceReport::new(&advice, &installation).text();
         assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
         assert!(advice.choices.iter().all(|choice| choice.premise.is_some() == (advice.choices.len() > 1)), "{text}");
         for step in advice.steps() {
@@ -179,5 +179,5 @@ NEXT:
          etcd-sync discard --cluster https://b:2379 \\
            --config '/etc/my file.yaml'
 ";
-    assert_eq!(Report::new(&advise(&pair(Some(old), Some(new))), &installation()).text(), expected);
+    assert_eq!(AdviceReport::new(&advise(&pair(Some(old), Some(new))), &installation()).text(), expected);
 }

@@ -16,7 +16,7 @@ use etcd_sync_core::scope::{Scope, content};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
-use super::{HoldError, Holds, RENEWAL_INTERVAL, Stored, TRIES, commit_changes, leases};
+use super::{GuardError, Holds, RENEWAL_INTERVAL, Stored, TRIES, commit_changes, leases};
 use crate::cluster::api_servers;
 
 /// The pause between two passes while leaders step down.
@@ -78,19 +78,19 @@ impl Keeper {
     }
 
     /// Holds the primary's Leases, and returns once the controllers that led must have stepped down.
-    pub async fn hold_controllers(&mut self, primary: &Etcd) -> Result<Pass, HoldError> {
+    pub async fn hold_controllers(&mut self, primary: &Etcd) -> Result<Pass, GuardError> {
         let (wanted, _) = leases(primary, &self.scope).await?;
         self.establish(&wanted).await
     }
 
     /// Like [`Keeper::hold_controllers`], for a cluster that was the primary.
-    pub async fn hold_former_primary(&mut self, primary: &Etcd) -> Result<Pass, HoldError> {
+    pub async fn hold_former_primary(&mut self, primary: &Etcd) -> Result<Pass, GuardError> {
         let wanted = self.leases_of_both(primary).await?;
         self.establish(&wanted).await
     }
 
     /// Like [`Keeper::hold_former_primary`], without the wait: no leader can act while the API servers are stopped.
-    pub async fn hold_stopped_primary(&mut self, primary: &Etcd) -> Result<Pass, HoldError> {
+    pub async fn hold_stopped_primary(&mut self, primary: &Etcd) -> Result<Pass, GuardError> {
         let wanted = self.leases_of_both(primary).await?;
         self.reconcile(Some(&wanted), false).await
     }
@@ -107,7 +107,7 @@ impl Keeper {
         Ok(wanted)
     }
 
-    async fn establish(&mut self, wanted: &BTreeSet<Bytes>) -> Result<Pass, HoldError> {
+    async fn establish(&mut self, wanted: &BTreeSet<Bytes>) -> Result<Pass, GuardError> {
         let mut pass = self.reconcile(Some(wanted), false).await?;
         let Some(wait) = pass.step_down else { return Ok(pass) };
         info!(seconds = wait.as_secs(), "waiting for the controllers that led on the standby to step down");
@@ -123,15 +123,19 @@ impl Keeper {
 
     /// Sets, restores and releases holds, and renews them if that is due. Without the keys of the primary's Leases,
     /// the recorded holds stay. See [`Source::is_streaming`].
-    pub async fn reconcile(&mut self, wanted: Option<&BTreeSet<Bytes>>, is_streaming: bool) -> Result<Pass, HoldError> {
+    pub async fn reconcile(
+        &mut self,
+        wanted: Option<&BTreeSet<Bytes>>,
+        is_streaming: bool,
+    ) -> Result<Pass, GuardError> {
         for _ in 0..TRIES {
             match self.try_reconcile(wanted, is_streaming).await {
                 Ok(Some(pass)) => return Ok(pass),
-                Ok(None) | Err(HoldError::Etcd(Error::Compacted { .. })) => {}
+                Ok(None) | Err(GuardError::Etcd(Error::Compacted { .. })) => {}
                 Err(error) => return Err(error),
             }
         }
-        Err(HoldError::Contended)
+        Err(GuardError::Contended)
     }
 
     /// Returns `None` after a conflict with another client's write.
@@ -139,7 +143,7 @@ impl Keeper {
         &mut self,
         wanted: Option<&BTreeSet<Bytes>>,
         is_streaming: bool,
-    ) -> Result<Option<Pass>, HoldError> {
+    ) -> Result<Option<Pass>, GuardError> {
         let store = Holds { etcd: &self.standby, keys: &self.keys, encryption: &self.encryption };
         let mut stored = store.read_records().await?;
         let without_namespace = &self.without_namespace(store, &stored).await?;

@@ -36,7 +36,7 @@ const TRIES: usize = 5;
 
 /// The reason why the holds, the gate or the pods were not changed.
 #[derive(Debug, thiserror::Error)]
-pub enum HoldError {
+pub enum GuardError {
     #[error(transparent)]
     Etcd(#[from] Error),
     #[error(transparent)]
@@ -100,7 +100,7 @@ impl Holds<'_> {
     }
 
     /// Deletes all holds and their records while `guard` is true. Returns the number of holds.
-    pub async fn release(&self, guard: &[Compare]) -> Result<u64, HoldError> {
+    pub async fn release(&self, guard: &[Compare]) -> Result<u64, GuardError> {
         let mut count = None;
         for _ in 0..TRIES {
             let slots = self.read().await?.slots;
@@ -111,11 +111,11 @@ impl Holds<'_> {
                 return Ok(count);
             }
         }
-        Err(HoldError::Contended)
+        Err(GuardError::Contended)
     }
 
     /// Renews the holds that are in place, and restores none.
-    pub async fn renew(&self, scope: &Scope, guard: &[Compare]) -> Result<(), HoldError> {
+    pub async fn renew(&self, scope: &Scope, guard: &[Compare]) -> Result<(), GuardError> {
         let stored = self.read().await?;
         let sample = self.sample(scope, &stored).await?;
         let renewal = self.renewal(sample.as_ref());
@@ -193,7 +193,7 @@ impl Holds<'_> {
 
 /// Commits the changes in as few transactions as possible. Returns `false` if one has conflicted with another
 /// client's write, so that the caller must read again.
-async fn commit_changes(etcd: &Etcd, guard: &[Compare], mut changes: &[Change]) -> Result<bool, HoldError> {
+async fn commit_changes(etcd: &Etcd, guard: &[Compare], mut changes: &[Change]) -> Result<bool, GuardError> {
     let txn = |some: &[Change]| Txn {
         compares: guard.iter().chain(some.iter().flat_map(|change| &change.compares)).cloned().collect(),
         success: some.iter().flat_map(|change| &change.ops).cloned().collect(),
@@ -207,13 +207,13 @@ async fn commit_changes(etcd: &Etcd, guard: &[Compare], mut changes: &[Change]) 
         }
     }
     if !is_complete && !etcd.txn(txn(&[])).await.map_err(|failure| failure.error().clone())?.succeeded {
-        return Err(HoldError::Fenced);
+        return Err(GuardError::Fenced);
     }
     Ok(is_complete)
 }
 
 /// Like [`commit_changes`], for changes that do not depend on each other. A conflict of one does not stop the others.
-pub async fn commit_each(etcd: &Etcd, guard: &[Compare], changes: Vec<Change>) -> Result<bool, HoldError> {
+pub async fn commit_each(etcd: &Etcd, guard: &[Compare], changes: Vec<Change>) -> Result<bool, GuardError> {
     if commit_changes(etcd, guard, &changes).await? {
         return Ok(true);
     }

@@ -15,7 +15,7 @@ use futures_util::TryStreamExt;
 
 use super::{Pods, namespaces};
 use crate::guards::guarded_write::commit;
-use crate::guards::holds::HoldError;
+use crate::guards::holds::GuardError;
 
 /// The pod block of one link in one cluster.
 pub struct PodBlock<'a> {
@@ -51,7 +51,7 @@ impl<'a> PodBlock<'a> {
     }
 
     /// Deletes the objects while `guard` is true. Returns whether there were any.
-    pub async fn lift(&self, guard: &[Compare]) -> Result<bool, HoldError> {
+    pub async fn lift(&self, guard: &[Compare]) -> Result<bool, GuardError> {
         commit(self.etcd, guard, self.deletions().await?).await
     }
 
@@ -83,7 +83,7 @@ impl Pods<'_> {
     }
 
     /// Sets, corrects or lifts the block as the rules require, while `guard` is true. Returns whether it has changed.
-    pub async fn apply_block(&self, guard: &[Compare]) -> Result<bool, HoldError> {
+    pub async fn apply_block(&self, guard: &[Compare]) -> Result<bool, GuardError> {
         if !self.scope.pod_rules().has_block() {
             return PodBlock::new(self.etcd, self.scope).lift(guard).await;
         }
@@ -99,7 +99,7 @@ impl Pods<'_> {
             let objects = pod_block::objects(self.scope, prefix, &namespaces(self.etcd, prefix).await?);
             for (object, stored) in objects.into_iter().zip(stored) {
                 if stored.as_ref().is_none_or(|stored| !object.is_stored_in(keyring, stored)) {
-                    let value = object.value(keyring, sample, now_ms()).ok_or(HoldError::UnencryptableBlock)?;
+                    let value = object.value(keyring, sample, now_ms()).ok_or(GuardError::UnencryptableBlock)?;
                     puts.push(Op::Put { key: object.key, value, lease: 0 });
                 }
             }

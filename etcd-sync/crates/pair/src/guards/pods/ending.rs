@@ -12,7 +12,7 @@ use tracing::info;
 
 use super::Pods;
 use crate::cluster::api_servers;
-use crate::guards::holds::{HoldError, commit_each};
+use crate::guards::holds::{GuardError, commit_each};
 
 /// The time until every API server obeys a new block. Each reloads its policies once a second.
 const BLOCK_DELAY: Duration = Duration::from_secs(3);
@@ -28,7 +28,7 @@ const TRIES: usize = 5;
 impl Pods<'_> {
     /// Ends the unwanted pods while `guard` is true, and waits until they are gone. The block must be set. Without an
     /// API server, no kubelet can be told, so this is the same as [`Pods::void`].
-    pub async fn end(&self, guard: &[Compare]) -> Result<(), HoldError> {
+    pub async fn end(&self, guard: &[Compare]) -> Result<(), GuardError> {
         if !self.has_api_server().await? {
             return self.void(guard).await;
         }
@@ -42,14 +42,14 @@ impl Pods<'_> {
                 return Ok(());
             }
             if let Some(name) = pods.unreadable {
-                return Err(HoldError::UnreadablePod(name));
+                return Err(GuardError::UnreadablePod(name));
             }
             let deadline = *deadline.get_or_insert_with(|| {
                 info!(pods = pods.count, first = pods.first.first(), "waiting for the standby's copied pods to end");
                 began + Duration::from_secs(pods.grace_seconds.min(GRACE_SECONDS_MAX)) + KUBELET_MARGIN
             });
             if began >= deadline {
-                return Err(HoldError::PodsRunning(pods));
+                return Err(GuardError::PodsRunning(pods));
             }
             sleep(POLL_INTERVAL.max(began.elapsed())).await;
         }
@@ -58,7 +58,7 @@ impl Pods<'_> {
 
     /// Deletes the unwanted Pods of a cluster whose API servers are stopped. Their processes survive until an API
     /// server returns, but it then refuses their tokens.
-    pub async fn void(&self, guard: &[Compare]) -> Result<(), HoldError> {
+    pub async fn void(&self, guard: &[Compare]) -> Result<(), GuardError> {
         for _ in 0..TRIES {
             let (pods, is_complete) = self.change_each(guard, |pod| Some(pod.deletion())).await?;
             if !pods.is_empty() {
@@ -68,10 +68,10 @@ impl Pods<'_> {
                 return Ok(());
             }
         }
-        Err(HoldError::PodsRunning(self.unwanted().await?))
+        Err(GuardError::PodsRunning(self.unwanted().await?))
     }
 
-    pub(super) async fn has_api_server(&self) -> Result<bool, HoldError> {
+    pub(super) async fn has_api_server(&self) -> Result<bool, GuardError> {
         Ok(api_servers::is_running(self.etcd, self.scope, self.encryption).await?)
     }
 
@@ -80,7 +80,7 @@ impl Pods<'_> {
         &self,
         guard: &[Compare],
         write: impl Fn(&UnwantedPod) -> Option<Op>,
-    ) -> Result<(PodList, bool), HoldError> {
+    ) -> Result<(PodList, bool), GuardError> {
         let mut list = PodList::default();
         let mut is_complete = true;
         let mut batches = self.batches(PODS, is_blocked);

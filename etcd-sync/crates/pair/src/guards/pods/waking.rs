@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::Pods;
-use crate::guards::holds::{HoldError, commit_each};
+use crate::guards::holds::{GuardError, commit_each};
 
 const WEBHOOKS: [&str; 2] = ["mutatingwebhookconfigurations/", "validatingwebhookconfigurations/"];
 
@@ -46,13 +46,13 @@ impl Pods<'_> {
                      pods of its own backend. {ADVICE}"
                 );
             }
-            Err(HoldError::Fenced) => {}
+            Err(GuardError::Fenced) => {}
             Err(error) => warn!(%error, "pods may start up to 17 minutes late. {ADVICE}"),
         }
     }
 
     /// Returns the workloads that have no pod when a time limit is reached.
-    async fn wake_in_rounds(&self, guard: &[Compare]) -> Result<Vec<String>, HoldError> {
+    async fn wake_in_rounds(&self, guard: &[Compare]) -> Result<Vec<String>, GuardError> {
         // kube-controller-manager does not outlive its API server, and starts without back-off.
         if !self.has_api_server().await? {
             return Ok(Vec::new());
@@ -77,7 +77,7 @@ impl Pods<'_> {
     }
 
     /// The keys of the workloads that want a pod and have none, by UID. With a `guard`, writes them again unchanged.
-    async fn without_pods(&self, guard: Option<&[Compare]>) -> Result<BTreeMap<String, Bytes>, HoldError> {
+    async fn without_pods(&self, guard: Option<&[Compare]>) -> Result<BTreeMap<String, Bytes>, GuardError> {
         let keyring = &self.encryption.keyring;
         let mut owners = HashSet::new();
         let mut pods = self.batches(PODS, may_run);
@@ -110,7 +110,7 @@ impl Pods<'_> {
         Ok(found)
     }
 
-    async fn has_webhooks(&self) -> Result<bool, HoldError> {
+    async fn has_webhooks(&self) -> Result<bool, GuardError> {
         for range in WEBHOOKS.iter().flat_map(|directory| self.scope.ranges_below(directory)) {
             if self.etcd.count(&range).await?.0 > 0 {
                 return Ok(true);

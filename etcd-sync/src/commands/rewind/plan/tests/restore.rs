@@ -3,7 +3,7 @@ use etcd_sync_core::link::paused::{Pause, Paused};
 
 use super::*;
 use crate::write_back::hazard::Hazard;
-use crate::write_back::plan::{Candidate, Options, Plan, PrimaryFacts, Section, State, WriteBackRefusal};
+use crate::write_back::plan::{Candidate, Options, PrimaryFacts, Section, State, WriteBackPlan, WriteBackRefusal};
 
 /// 2026-01-01T01:00:00Z.
 const NOW_MS: u64 = 1_767_229_200_000;
@@ -17,11 +17,11 @@ fn primary_with(objects: &[KeyValue]) -> PrimaryFacts {
     PrimaryFacts { objects: by_key.collect(), samples: objects.to_vec(), ..PrimaryFacts::default() }
 }
 
-fn plan(selection: &Selection, candidates: Vec<Candidate>, primary: &PrimaryFacts) -> Plan {
+fn plan(selection: &Selection, candidates: Vec<Candidate>, primary: &PrimaryFacts) -> WriteBackPlan {
     let scope = &scope();
     let keyring = &Keyring::none();
     let paused = &Paused::default();
-    let mut plan = Plan::new(
+    let mut plan = WriteBackPlan::new(
         Options { scope, keyring, selection, revert_edits: false, paused, now_ms: UnixMs(NOW_MS) },
         candidates,
     );
@@ -29,7 +29,7 @@ fn plan(selection: &Selection, candidates: Vec<Candidate>, primary: &PrimaryFact
     plan
 }
 
-fn states(plan: &Plan) -> Vec<(&str, State)> {
+fn states(plan: &WriteBackPlan) -> Vec<(&str, State)> {
     plan.items.iter().map(|item| (relative(&item.earlier.key), item.state)).collect()
 }
 
@@ -121,11 +121,11 @@ fn terminating_namespace_and_undecryptable_value_refuse_the_whole_restore() {
     assert!(matches!(refusal(encrypted, &[]), Some(WriteBackRefusal::Undecryptable { .. })));
 }
 
-fn plan_with(revert_edits: bool, paused: &Paused, candidates: Vec<Candidate>) -> Plan {
+fn plan_with(revert_edits: bool, paused: &Paused, candidates: Vec<Candidate>) -> WriteBackPlan {
     let scope = &scope();
     let keyring = &Keyring::none();
     let selection = &Selection::default();
-    Plan::new(Options { scope, keyring, selection, revert_edits, paused, now_ms: UnixMs(NOW_MS) }, candidates)
+    WriteBackPlan::new(Options { scope, keyring, selection, revert_edits, paused, now_ms: UnixMs(NOW_MS) }, candidates)
 }
 
 #[test]

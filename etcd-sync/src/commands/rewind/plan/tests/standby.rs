@@ -1,6 +1,6 @@
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_model::rewind::{Facts, Plan, Stored};
+use etcd_sync_model::rewind::{Facts, RewindPlan, Stored};
 use etcd_sync_undo_log::{EarlierValue, Moment, Version};
 
 use super::*;
@@ -13,8 +13,8 @@ fn changed(earlier: Option<KeyValue>, now: Option<KeyValue>) -> (Bytes, EarlierV
     (key, EarlierValue { version, is_displaced: false, is_uncertain: false }, Stored { live: now, ..Stored::default() })
 }
 
-fn plan(keys: Vec<(Bytes, EarlierValue, Stored)>, destroyed_max: u64) -> Plan {
-    Plan::new(Facts { scope: &scope(), keyring: &Keyring::none(), keys, destroyed_max })
+fn plan(keys: Vec<(Bytes, EarlierValue, Stored)>, destroyed_max: u64) -> RewindPlan {
+    RewindPlan::new(Facts { scope: &scope(), keyring: &Keyring::none(), keys, destroyed_max })
 }
 
 fn names(keys: &[Bytes]) -> Vec<&str> {

@@ -1,7 +1,7 @@
 //! Promotions of other origins: a switchover, unfinished runs, and a cluster with two links.
 
 use common_text::UnixMs;
-use etcd_sync_model::journal::{Command, Details, Outcome};
+use etcd_sync_model::journal::{Command, Details, StepOutcome};
 use serde_json::json;
 
 use super::*;
@@ -23,7 +23,7 @@ async fn an_unfinished_switchover_and_rejoin_are_discarded() -> Result<()> {
     let mut unfinished = journal(&link).await?.pop().context("the switchover is in the journal")?;
     unfinished.begin(Step::DnsSwitch, UnixMs(1));
     unfinished.set_note(json!({ "was": ["10.0.0.10"] }));
-    unfinished.end(Outcome::done(Details::MessageOnly, "changed"), UnixMs(2));
+    unfinished.end(StepOutcome::done(Details::MessageOnly, "changed"), UnixMs(2));
     leave_open(&link.standby, &link, &Run { state: State::Open, ..unfinished }).await?;
     leave_open(&link.primary, &link, &Run::new("r1".into(), Command::Rejoin, "default", Vec::new())).await?;
     link.primary.put(key("order"), "production").await?;

@@ -9,7 +9,7 @@ use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
 use etcd_sync_harness::terminal::Terminal;
-use etcd_sync_model::journal::{Outcome, Step, StepStatus};
+use etcd_sync_model::journal::{Step, StepOutcome, StepStatus};
 use tempfile::TempDir;
 
 use crate::failover::{command, journal, role};
@@ -68,7 +68,7 @@ impl<'a> Switchover<'a> {
         std::fs::write(self.folder.path().join("gate"), "")?;
         let (_, shown) = self.terminal.wait(WAIT_TIMEOUT).await?;
         let run = journal(self.link).await?.pop().context("the journal is empty")?;
-        let compared = run.outcome(Step::Compare).map_or("", Outcome::message);
+        let compared = run.outcome(Step::Compare).map_or("", StepOutcome::message);
         for text in expected {
             ensure!(compared.contains(text), "compare does not say {text:?}:\n{shown}");
         }
