@@ -46,7 +46,7 @@ pub async fn run<E: std::error::Error + Send + Sync + 'static>(
     let Context { local, standby, pair_names, store, decoder, gates, imports_clusters } = context;
     let ControllerArgs { limits, replica: args } = args;
     let as_leader = async |stop| as_leader(stop).await.map_err(|error| Error(common_text::causes(&error)));
-    let source = role::source(&args.role, standby).map_err(Error)?;
+    let source = role::source(&args.role, standby).map_err(|error| Error(error.to_string()))?;
     let settings = election_settings(args)?;
     let is_shared = store.is_shared();
     let Some(local) = local else {
@@ -93,7 +93,7 @@ pub async fn run<E: std::error::Error + Send + Sync + 'static>(
 /// Runs only the policy controllers until the shutdown. They have their own Lease, so that the feeds can run in another process.
 pub async fn run_policies(mut args: ReplicaArgs, local: kube::Client, shutdown: Shutdown) -> Result<(), Error> {
     args.election.leader_elect_resource_name += "-policies";
-    let source = role::source(&args.role, None).map_err(Error)?;
+    let source = role::source(&args.role, None).map_err(|error| Error(error.to_string()))?;
     check_namespace(&args, &local).await?;
     let election = election_settings(&args)?.map(|settings| Election::new(local.clone(), settings));
     let (permission, follow_role) = role::follow(source, local.clone(), args.namespace());

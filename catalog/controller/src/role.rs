@@ -39,14 +39,27 @@ pub enum Source {
     ConfigMap,
 }
 
+/// The reason why the `--role-*` flags select no usable origin.
+#[derive(Debug, thiserror::Error)]
+pub enum SourceError {
+    #[error("set --role-user and --role-password-file together")]
+    IncompleteLogin,
+    #[error("the --role-* credentials need --role-endpoints")]
+    CredentialsWithoutEndpoints,
+    #[error("--role-from=etcd needs the local cluster's etcd: set --role-endpoints")]
+    NoEndpoints,
+    #[error("{}", causes(.0))]
+    Client(common_etcd::Error),
+}
+
 /// The origin that the flags select; `None` for a cluster without a pair.
-pub fn source(args: &RoleArgs, standby: Option<Etcd>) -> Result<Option<Source>, String> {
+pub fn source(args: &RoleArgs, standby: Option<Etcd>) -> Result<Option<Source>, SourceError> {
     let tls = TlsFiles { ca: args.role_cacert.clone(), cert: args.role_cert.clone(), key: args.role_key.clone() };
     let has_tls = tls.ca.is_some() || tls.cert.is_some() || tls.key.is_some();
     let auth = match (args.role_user.clone(), args.role_password_file.clone()) {
         (Some(user), Some(password_file)) => Some(Auth { user, password_file }),
         (None, None) => None,
-        _ => return Err("set --role-user and --role-password-file together".to_owned()),
+        _ => return Err(SourceError::IncompleteLogin),
     };
     match (args.role_from, args.role_endpoints.is_empty()) {
         (Some(RoleFrom::None), _) => Ok(None),
@@ -59,12 +72,10 @@ pub fn source(args: &RoleArgs, standby: Option<Etcd>) -> Result<Option<Source>, 
                 probe_key: Bytes::from_static(ROLE),
                 ..Options::new(&LABELS, args.role_endpoints.clone())
             };
-            Etcd::new(options).map(|etcd| Some(Source::Etcd(etcd))).map_err(|error| causes(&error))
+            Etcd::new(options).map(|etcd| Some(Source::Etcd(etcd))).map_err(SourceError::Client)
         }
-        _ if has_tls || auth.is_some() => Err("the --role-* credentials need --role-endpoints".to_owned()),
-        (Some(RoleFrom::Etcd), true) if standby.is_none() => {
-            Err("--role-from=etcd needs the local cluster's etcd: set --role-endpoints".to_owned())
-        }
+        _ if has_tls || auth.is_some() => Err(SourceError::CredentialsWithoutEndpoints),
+        (Some(RoleFrom::Etcd), true) if standby.is_none() => Err(SourceError::NoEndpoints),
         _ => Ok(standby.map(Source::Etcd)),
     }
 }
@@ -113,28 +124,28 @@ impl Permission {
     }
 }
 
-async fn from_etcd(etcd: &Etcd) -> Result<Observation, String> {
+async fn from_etcd(etcd: &Etcd) -> Result<Observation, common_etcd::Error> {
     let observed_at = Timestamp::now();
-    let (found, _) = etcd.get(ROLE).await.map_err(|error| causes(&error))?;
+    let (found, _) = etcd.get(ROLE).await?;
     Ok(Observation { role: name(Role::of_key(found.as_ref())), observed_at })
 }
 
 /// Reads the role from the ConfigMap. The role is `unknown` if the ConfigMap is missing or outdated.
-async fn from_config_map(local: &kube::Client, namespace: &str) -> Result<Observation, String> {
-    let found = role::read(local.clone(), namespace).await.map_err(|error| causes(&error))?;
+async fn from_config_map(local: &kube::Client, namespace: &str) -> Result<Observation, kube::Error> {
+    let found = role::read(local.clone(), namespace).await?;
     let now = Timestamp::now();
     let recent = found.filter(|seen| seen.is_recent(now));
     Ok(recent.unwrap_or_else(|| Observation { role: "unknown".to_owned(), observed_at: now }))
 }
 
-async fn read<F: Future<Output = Result<Observation, String>>>(
+async fn read<E: std::error::Error + 'static, F: Future<Output = Result<Observation, E>>>(
     observe: impl Fn() -> F,
     latest: &watch::Sender<Option<Observation>>,
 ) -> Infallible {
     let mut is_failing = false;
     let mut last_error = None;
     role::follow(observe, READ_INTERVAL, UNKNOWN_AFTER, |result| {
-        let Ok(seen) = result.transpose().map_err(|error| last_error = Some(error)) else { return };
+        let Ok(seen) = result.transpose().map_err(|error| last_error = Some(causes(&error))) else { return };
         let problem = last_error.take().unwrap_or_else(|| "no answer".to_owned());
         match &seen {
             Some(seen) if latest.borrow().as_ref().is_none_or(|last| last.role != seen.role) => {

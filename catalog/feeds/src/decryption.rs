@@ -46,14 +46,13 @@ impl Decryption {
     }
 
     /// Decrypts a value that the API server stored at `live_key`.
-    pub fn decrypt(&mut self, live_key: &[u8], kv: &KeyValue) -> Result<Bytes, String> {
-        self.encryption.keyring.decrypt(live_key, &kv.value).map_err(|error| {
+    pub fn decrypt(&mut self, live_key: &[u8], kv: &KeyValue) -> Result<Bytes, Undecryptable> {
+        self.encryption.keyring.decrypt(live_key, &kv.value).inspect_err(|error| {
             if matches!(error, Undecryptable::NeedsKms(_)) && self.kms_failure.is_none() {
                 // Copy the value, because it is a slice that would keep the whole page in memory.
                 let sample = KeyValue { key: Bytes::new(), value: Bytes::copy_from_slice(&kv.value), ..*kv };
                 self.kms_failure = Some((sample, Instant::now()));
             }
-            error.to_string()
         })
     }
 

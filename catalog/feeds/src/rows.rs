@@ -39,7 +39,7 @@ impl RowBuilder {
     /// `Decryption::prepare` first.
     pub fn build(&mut self, site: &ClusterFeedConfig, kv: &KeyValue) -> Option<Decoded> {
         let place = site.layout.parse_key(&kv.key)?;
-        let plaintext = self.decryption.decrypt(place.live_key, kv);
+        let plaintext = self.decryption.decrypt(place.live_key, kv).map_err(|error| error.to_string());
         let origin = Origin {
             cluster: &site.name,
             key: &row_key(&kv.key),

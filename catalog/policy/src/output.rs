@@ -18,44 +18,66 @@ pub struct Cluster {
     pub spec: Value,
 }
 
+/// The reason why the output of a template cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum OutputError {
+    #[error("the name is invalid. Use 1 to 253 lower-case letters and digits, with - or . between them")]
+    InvalidName,
+    #[error("the name exceeds the limit of 253 bytes")]
+    NameTooLong,
+    #[error(
+        "the output is not one YAML document of at most 16 levels, 100,000 values and 1 MiB{}",
+        line.map(|line| format!(" (line {line} of the output)")).unwrap_or_default()
+    )]
+    InvalidYaml { line: Option<u64> },
+    #[error("the output needs a mapping named spec")]
+    NoSpec,
+    #[error("the output's spec has an unknown field. Use only {}", known_fields.join(", "))]
+    UnknownField { known_fields: Vec<&'static str> },
+    #[error("the output's {field} is not base64. Use a Secret's data as it is, or b64enc")]
+    NotBase64 { field: &'static str },
+    #[error("the output has neither apiserver nor kubeconfig. Check the fields that they read")]
+    NoServer,
+    #[error("the output's labels and annotations must be mappings of strings. Use quote")]
+    InvalidMetadata,
+}
+
 /// Reads the name of a lifecycle and its PediaCluster.
-pub fn name(output: &str) -> Result<String, String> {
+pub fn name(output: &str) -> Result<String, OutputError> {
     match output.trim() {
         name if is_dns_subdomain(name) => Ok(name.to_owned()),
-        _ => Err("the name is invalid. Use 1 to 253 lower-case letters and digits, with - or . between them".into()),
+        _ => Err(OutputError::InvalidName),
     }
 }
 
 /// Reads the namespace or name of a reference. Some resources allow any character.
-pub fn reference(output: &str) -> Result<String, String> {
+pub fn reference(output: &str) -> Result<String, OutputError> {
     match output.trim() {
         name if name.len() <= 253 => Ok(name.to_owned()),
-        _ => Err("the name exceeds the limit of 253 bytes".into()),
+        _ => Err(OutputError::NameTooLong),
     }
 }
 
 impl Cluster {
     /// Parses YAML or JSON.
-    pub fn parse(output: &str) -> Result<Cluster, String> {
+    pub fn parse(output: &str) -> Result<Cluster, OutputError> {
         let budget = serde_saphyr::budget! { max_total_scalar_bytes: 1 << 20, max_depth: 16, max_nodes: 100_000 };
         let options = serde_saphyr::options! { budget: budget };
-        let document: Value = serde_saphyr::from_str_with_options(output, options).map_err(|error| {
-            let place = error.location().map(|at| format!(" (line {} of the output)", at.line())).unwrap_or_default();
-            format!("the output is not one YAML document of at most 16 levels, 100,000 values and 1 MiB{place}")
-        })?;
-        let mut spec = document["spec"].as_object().ok_or("the output needs a mapping named spec")?.clone();
+        let document: Value = serde_saphyr::from_str_with_options(output, options)
+            .map_err(|error| OutputError::InvalidYaml { line: error.location().map(|at| at.line()) })?;
+        let mut spec = document["spec"].as_object().ok_or(OutputError::NoSpec)?.clone();
         spec.retain(|_, value| is_set(value));
         let known_fields = [&UPDATABLE_FIELDS[..], &CREATE_ONLY_FIELDS].concat();
         if spec.keys().any(|field| !known_fields.contains(&field.as_str())) {
-            return Err(format!("the output's spec has an unknown field. Use only {}", known_fields.join(", ")));
+            return Err(OutputError::UnknownField { known_fields });
         }
         for field in &UPDATABLE_FIELDS[1..] {
             if spec.get(*field).is_some_and(|value| ByteString::deserialize(value).is_err()) {
-                return Err(format!("the output's {field} is not base64. Use a Secret's data as it is, or b64enc"));
+                return Err(OutputError::NotBase64 { field });
             }
         }
         if !["apiserver", "kubeconfig", "authenticationFrom"].iter().any(|field| spec.contains_key(*field)) {
-            return Err("the output has neither apiserver nor kubeconfig. Check the fields that they read".into());
+            return Err(OutputError::NoServer);
         }
         // Clusterpedia's templates can omit the core group, but the CRD requires the field.
         let entries = spec.get_mut("syncResources").and_then(Value::as_array_mut).into_iter().flatten();
@@ -66,7 +88,7 @@ impl Cluster {
         let is_string_map =
             |map: &Value| map.as_object().map_or(map.is_null(), |map| map.values().all(Value::is_string));
         if !is_string_map(labels) || !is_string_map(annotations) {
-            return Err("the output's labels and annotations must be mappings of strings. Use quote".into());
+            return Err(OutputError::InvalidMetadata);
         }
         Ok(Cluster { metadata: json!({"labels": labels, "annotations": annotations}), spec: spec.into() })
     }
@@ -125,7 +147,7 @@ mod tests {
             (&"- ".repeat(100_000), "16 levels"),
             (&aliases, "1 MiB"),
         ] {
-            let error = Cluster::parse(output).err().unwrap();
+            let error = Cluster::parse(output).err().unwrap().to_string();
             assert!(error.contains(reason) && !error.contains("s3cr3t"), "{error}");
         }
     }

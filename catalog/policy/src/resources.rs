@@ -18,20 +18,37 @@ pub struct Resources {
     pub clusters: Arc<Watch>,
 }
 
+/// The reason why a resource of a policy cannot be watched.
+#[derive(Debug, thiserror::Error)]
+enum DiscoveryError {
+    #[error(transparent)]
+    Request(Box<common_kube::Error>),
+    #[error("the API group {group:?} is not served. Install its CRDs, or correct the name")]
+    GroupNotServed { group: String },
+    #[error("the group {group:?} has no {resource:?} in these versions. See kubectl api-resources")]
+    ResourceNotServed { group: String, resource: String },
+    #[error("{resource:?} cannot be watched. Choose another resource")]
+    NotWatchable { resource: String },
+    #[error("this resource needs a namespaceTemplate")]
+    Namespaced,
+    #[error("this resource takes no namespaceTemplate")]
+    ClusterScoped,
+}
+
 impl Resources {
     /// Reads the discovery data. Watches start only if all resources are served.
     pub async fn open(watches: &Watches, spec: &PolicySpec) -> Result<Resources, Problem> {
-        let refuse = |message| Problem::transient("FailedNegotiateSourceResource", format!("spec.source: {message}"));
+        let refuse = |error| Problem::transient("FailedNegotiateSourceResource", format!("spec.source: {error}"));
         let (source, _) = discover(&watches.local, &spec.source.resource).await.map_err(refuse)?;
         let mut references = Vec::new();
         for (index, reference) in spec.references.iter().enumerate() {
-            let refuse = |message: String| {
-                Problem::transient("FailedNegotiateReferenceResource", format!("spec.references[{index}]: {message}"))
+            let refuse = |error: DiscoveryError| {
+                Problem::transient("FailedNegotiateReferenceResource", format!("spec.references[{index}]: {error}"))
             };
             let (resource, scope) = discover(&watches.local, &reference.resource).await.map_err(refuse)?;
             match (scope, reference.namespace_template.is_empty()) {
-                (Scope::Namespaced, true) => return Err(refuse("this resource needs a namespaceTemplate".into())),
-                (Scope::Cluster, false) => return Err(refuse("this resource takes no namespaceTemplate".into())),
+                (Scope::Namespaced, true) => return Err(refuse(DiscoveryError::Namespaced)),
+                (Scope::Cluster, false) => return Err(refuse(DiscoveryError::ClusterScoped)),
                 _ => references.push(resource),
             }
         }
@@ -60,16 +77,16 @@ impl Resources {
 }
 
 /// Returns the acceptable version that the API server prefers.
-async fn discover(local: &kube::Client, wanted: &ResourceSpec) -> Result<(ApiResource, Scope), String> {
+async fn discover(local: &kube::Client, wanted: &ResourceSpec) -> Result<(ApiResource, Scope), DiscoveryError> {
     let ResourceSpec { group, resource, versions } = wanted;
     let found = match common_kube::request("local cluster", "read the API groups", kube::discovery::group(local, group))
         .await
     {
         Ok(found) => found,
         Err(common_kube::Error::Unreachable { source: kube::Error::Discovery(_), .. }) => {
-            return Err(format!("the API group {group:?} is not served. Install its CRDs, or correct the name"));
+            return Err(DiscoveryError::GroupNotServed { group: group.clone() });
         }
-        Err(error) => return Err(error.to_string()),
+        Err(error) => return Err(DiscoveryError::Request(Box::new(error))),
     };
     let acceptable = |version: &&str| versions.is_empty() || versions.iter().any(|listed| listed == version);
     let served = found.preferred_version().into_iter().chain(found.versions()).filter(acceptable);
@@ -78,7 +95,7 @@ async fn discover(local: &kube::Client, wanted: &ResourceSpec) -> Result<(ApiRes
         Some((served, capabilities)) if capabilities.supports_operation(verbs::WATCH) => {
             Ok((served, capabilities.scope))
         }
-        Some(_) => Err(format!("{resource:?} cannot be watched. Choose another resource")),
-        None => Err(format!("the group {group:?} has no {resource:?} in these versions. See kubectl api-resources")),
+        Some(_) => Err(DiscoveryError::NotWatchable { resource: resource.clone() }),
+        None => Err(DiscoveryError::ResourceNotServed { group: group.clone(), resource: resource.clone() }),
     }
 }

@@ -7,6 +7,7 @@ use serde_json::Value;
 use tokio::sync::Semaphore;
 
 use crate::api::PolicySpec;
+use crate::output::OutputError;
 use crate::status::Problem;
 
 const REFERENCES_MAX: usize = 32;
@@ -62,13 +63,13 @@ impl Field {
     pub async fn render<T: Send + 'static>(
         &self,
         data: &Arc<Value>,
-        read: fn(&str) -> Result<T, String>,
+        read: fn(&str) -> Result<T, OutputError>,
     ) -> Result<T, Problem> {
         let template = self.template.clone();
         let data = data.clone();
         let problem = |reason, message: String| Problem::new(reason, format!("{}: {message}", self.path));
         match blocking(move || template.render(&data).map(|output| read(&output))).await? {
-            Ok(result) => result.map_err(|message| problem("InvalidOutput", message)),
+            Ok(result) => result.map_err(|error| problem("InvalidOutput", error.to_string())),
             Err(error) => {
                 Err(Problem { is_transient: error.is_timeout(), ..problem("FailedRender", error.to_string()) })
             }

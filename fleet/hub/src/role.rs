@@ -49,6 +49,18 @@ enum RoleFrom {
     None,
 }
 
+/// The role ConfigMap has no recent role.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the role in the ConfigMap {namespace}/{} is {}; check that the catalog runs there",
+    role::NAME,
+    if *is_stale { "stale" } else { "missing" }
+)]
+pub struct UnknownRole {
+    namespace: String,
+    is_stale: bool,
+}
+
 impl RoleArgs {
     /// The namespace of the role ConfigMap; `None` if the flags name no pair.
     pub fn namespace(&self) -> Option<&str> {
@@ -87,15 +99,11 @@ pub async fn start(hub: &Hub, args: &RoleArgs) -> impl Future<Output = ()> {
 }
 
 /// Names the role, or the reason why it is unknown.
-pub fn describe(seen: Option<&Observation>, namespace: &str) -> Result<String, String> {
-    let problem = match seen {
-        Some(seen) if seen.is_recent(Timestamp::now()) => {
-            return Ok(format!("the cluster's role is {:?}", seen.role));
-        }
-        Some(_) => "stale",
-        None => "missing",
-    };
-    Err(format!("the role in the ConfigMap {namespace}/{} is {problem}; check that the catalog runs there", role::NAME))
+pub fn describe(seen: Option<&Observation>, namespace: &str) -> Result<String, UnknownRole> {
+    match seen {
+        Some(seen) if seen.is_recent(Timestamp::now()) => Ok(format!("the cluster's role is {:?}", seen.role)),
+        _ => Err(UnknownRole { namespace: namespace.to_owned(), is_stale: seen.is_some() }),
+    }
 }
 
 /// Returns the namespace of the role ConfigMap. If there is none, allows writes, because the catalog publishes that
@@ -136,7 +144,7 @@ async fn follow(hub: &Hub, namespace: &str) {
             hub.writable.send_if_modified(|writable| std::mem::replace(writable, writes_allowed) != writes_allowed);
             let state = describe(seen.as_ref(), namespace);
             hub.set_role_known(state.is_ok());
-            let state = state.unwrap_or_else(|problem| problem);
+            let state = state.unwrap_or_else(|error| error.to_string());
             if last_logged.as_ref() != Some(&state) {
                 info!("{state}; writing {}", if writes_allowed { "all objects" } else { "only cluster-local objects" });
                 last_logged = Some(state);

@@ -74,7 +74,7 @@ impl Buffers {
         let unread: Vec<_> = channels.iter().map(|channel| lock(channel).unread()).collect();
         for (index, limit) in watched.policy.streams_to_reset(self.started.elapsed(), &unread) {
             warn!(unread_bytes = unread[index].bytes, "resetting a tunnel stream: {limit}");
-            lock(&channels[index]).reset(limit.to_string());
+            lock(&channels[index]).reset(limit);
         }
     }
 }

@@ -31,10 +31,15 @@ pub(crate) struct Channel {
     total: Arc<AtomicUsize>,
     waiting_since: Instant,
     /// EOF or the error to return once all chunks are read. `None` while the stream is open.
-    end: Option<Result<(), String>>,
+    end: Option<Result<(), ResetReason>>,
     reader: Option<Waker>,
     is_shut_down: bool,
 }
+
+/// The cause of a reset. It is text because every read returns it, and the errors of h2 and of I/O are not `Clone`.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{0}")]
+struct ResetReason(String);
 
 impl Channel {
     pub(crate) fn new(tunnel: u64, send: SendStream<Bytes>, receive: RecvStream, total: Arc<AtomicUsize>) -> Channel {
@@ -63,7 +68,7 @@ impl Channel {
         if self.end.is_none() {
             match ready!(self.receive.poll_data(cx)) {
                 Some(Ok(data)) => self.push(&data),
-                Some(Err(error)) => self.end = Some(Err(error.to_string())),
+                Some(Err(error)) => self.end = Some(Err(ResetReason(error.to_string()))),
                 None => self.end = Some(Ok(())),
             }
             self.wake_reader();
@@ -124,9 +129,9 @@ impl Channel {
     }
 
     /// Aborts both directions and discards the unread data.
-    pub(crate) fn reset(&mut self, reason: String) {
+    pub(crate) fn reset(&mut self, reason: impl ToString) {
         self.send.send_reset(Reason::CONNECT_ERROR);
-        self.end = Some(Err(reason));
+        self.end = Some(Err(ResetReason(reason.to_string())));
         self.chunks.clear();
         self.release(self.bytes);
         self.wake_reader();

@@ -49,7 +49,7 @@ impl Stream {
         };
         let Err(error) = copy_result else { return Ok(()) };
         sleep(RESET_DELAY).await;
-        lock(&channel).reset(error.to_string());
+        lock(&channel).reset(&error);
         Err(error)
     }
 

@@ -9,6 +9,7 @@ use kube::api::DynamicObject;
 use super::settings::{self, Failure, InvalidCluster, Secrets};
 use super::spec::{DesiredCluster, pedia_clusters};
 use crate::args::Gates;
+use crate::remote::EndpointError;
 
 /// The PediaClusters in the local cluster.
 pub struct PediaClusters {
@@ -43,7 +44,7 @@ pub enum AddressError {
     Transient { name: String, message: String },
     /// The server cannot be verified, or its connection settings are invalid.
     #[error("{0}")]
-    UnusableTarget(String),
+    UnusableTarget(EndpointError),
 }
 
 impl PediaClusters {
@@ -61,7 +62,9 @@ impl PediaClusters {
             Err(Failure::Refused(InvalidCluster { message, .. })) => {
                 Err(AddressError::Invalid { name: name.to_owned(), message })
             }
-            Err(Failure::Transient(message)) => Err(AddressError::Transient { name: name.to_owned(), message }),
+            Err(Failure::Transient(error)) => {
+                Err(AddressError::Transient { name: name.to_owned(), message: error.to_string() })
+            }
         }
     }
 }

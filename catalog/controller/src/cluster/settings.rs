@@ -34,8 +34,16 @@ pub struct Secrets<'a> {
 /// The reason why a PediaCluster has no settings.
 pub enum Failure {
     Refused(InvalidCluster),
-    /// The local API server or the database failed.
-    Transient(String),
+    Transient(TransientError),
+}
+
+/// A failure of the database or the local API server.
+#[derive(Debug, thiserror::Error)]
+pub enum TransientError {
+    #[error(transparent)]
+    Store(#[from] etcd_sync_catalog_store::Error),
+    #[error(transparent)]
+    Secret(#[from] Box<common_kube::Error>),
 }
 
 /// Validates a PediaCluster. The inner error means that it is invalid; the outer error is a temporary failure.
@@ -43,14 +51,13 @@ pub async fn resolve(
     shared: &Shared,
     name: &str,
     desired: &DesiredCluster,
-) -> Result<Result<Settings, InvalidCluster>, String> {
+) -> Result<Result<Settings, InvalidCluster>, TransientError> {
     let settings = async {
         check_name(shared, name).await?;
         let spec = desired.spec().ok_or_else(|| invalid("the spec does not match the schema of the CRD"))?;
         let secrets = Secrets { local: &shared.local, namespace: &shared.namespace };
         let endpoint = endpoint(&secrets, shared.gates, &spec).await?;
-        let selection = selection(shared.gates, spec, desired)
-            .map_err(|message| Failure::Refused(InvalidCluster { reason: "InvalidSyncResources", message }))?;
+        let selection = selection(shared.gates, spec, desired).map_err(Failure::Refused)?;
         Ok(Settings { endpoint, selection })
     };
     match settings.await {
@@ -61,7 +68,7 @@ pub async fn resolve(
 }
 
 async fn check_name(shared: &Shared, name: &str) -> Result<(), Failure> {
-    let feeds = shared.feeds.store.feeds().await.map_err(|error| Failure::Transient(error.to_string()))?;
+    let feeds = shared.feeds.store.feeds().await.map_err(|error| Failure::Transient(error.into()))?;
     let is_taken = [Alias::Primary, Alias::Standby].iter().any(|alias| alias.name() == name)
         || shared.pair_names.iter().any(|pair_name| pair_name == name)
         || feeds.iter().any(|feed| feed.cluster == name && feed.source != Source::Kubernetes);
@@ -123,8 +130,8 @@ async fn secret(secrets: &Secrets<'_>, source: Option<&SecretKey>) -> Result<Opt
     let found =
         match common_kube::request("local cluster", &format!("read the Secret {path}/{name}"), api.get(name)).await {
             Ok(found) => found,
-            Err(error) if error.is_transient() => return Err(Failure::Transient(error.to_string())),
-            Err(error) => return Err(invalid(error.to_string())),
+            Err(error) if error.is_transient() => return Err(Failure::Transient(Box::new(error).into())),
+            Err(error) => return Err(invalid(error)),
         };
     match found.data.and_then(|mut data| data.remove(key)).filter(|value| !value.0.is_empty()) {
         Some(value) => Ok(Some(value.0)),
@@ -132,20 +139,20 @@ async fn secret(secrets: &Secrets<'_>, source: Option<&SecretKey>) -> Result<Opt
     }
 }
 
-fn selection(gates: Gates, spec: Spec, desired: &DesiredCluster) -> Result<Selection, String> {
-    let groups = [spec.sync_resources, desired.listed_resources()?].concat();
+fn selection(gates: Gates, spec: Spec, desired: &DesiredCluster) -> Result<Selection, InvalidCluster> {
+    let groups = [spec.sync_resources, desired.listed_resources().map_err(invalid_selection)?].concat();
     if spec.sync_all_custom_resources && !gates.allow_sync_all_custom_resources {
-        return Err(needs_gate("spec.syncAllCustomResources", "AllowSyncAllCustomResources"));
+        return Err(invalid_selection(needs_gate("spec.syncAllCustomResources", "AllowSyncAllCustomResources")));
     }
     if groups.iter().any(|entry| entry.group == "*") && !gates.allow_sync_all_resources {
-        return Err(needs_gate("the group \"*\"", "AllowSyncAllResources"));
+        return Err(invalid_selection(needs_gate("the group \"*\"", "AllowSyncAllResources")));
     }
     let selection = Selection {
         groups,
         all_custom_resources: spec.sync_all_custom_resources,
         ignore_leases: gates.ignore_sync_lease,
     };
-    selection.check_size()?;
+    selection.check_size().map_err(invalid_selection)?;
     Ok(selection)
 }
 
@@ -153,6 +160,10 @@ fn needs_gate(subject: &str, gate: &str) -> String {
     format!("{subject} needs a feature gate. Start the catalog with --feature-gates={gate}=true")
 }
 
-fn invalid(message: impl Into<String>) -> Failure {
-    Failure::Refused(InvalidCluster { reason: "InvalidConfig", message: message.into() })
+fn invalid_selection(message: impl ToString) -> InvalidCluster {
+    InvalidCluster { reason: "InvalidSyncResources", message: message.to_string() }
+}
+
+fn invalid(message: impl ToString) -> Failure {
+    Failure::Refused(InvalidCluster { reason: "InvalidConfig", message: message.to_string() })
 }

@@ -1,4 +1,4 @@
-//! The custom resources PediaCluster and ClusterSyncResources. No type here implements `Debug`, because specs hold credentials.
+//! The custom resources PediaCluster and ClusterSyncResources. Specs hold credentials, so they lack `Debug`.
 
 use std::sync::Arc;
 
@@ -64,6 +64,15 @@ pub fn cluster_sync_resources() -> ApiResource {
     ApiResource { kind: "ClusterSyncResources".into(), plural: "clustersyncresources".into(), ..pedia_clusters() }
 }
 
+/// The reason why the ClusterSyncResources of a PediaCluster cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum ListError {
+    #[error("the ClusterSyncResources {name:?} does not exist. Create it, or remove spec.syncResourcesRefName")]
+    Missing { name: String },
+    #[error("the ClusterSyncResources {name:?} does not match the schema of its CRD")]
+    SchemaMismatch { name: String },
+}
+
 impl DesiredCluster {
     /// Builds the desired state of a PediaCluster. `find` looks up a ClusterSyncResources object; its outer `None`
     /// means that they are not listed yet.
@@ -106,16 +115,14 @@ impl DesiredCluster {
     }
 
     /// The entries of the ClusterSyncResources. A missing object is an error, so that its rows are not deleted by accident.
-    pub fn listed_resources(&self) -> Result<Vec<GroupSelection>, String> {
+    pub fn listed_resources(&self) -> Result<Vec<GroupSelection>, ListError> {
         let name = list_name(&self.cluster).unwrap_or_default();
         match &self.list {
             List::NotNamed => Ok(Vec::new()),
-            List::Unknown | List::Missing => Err(format!(
-                "the ClusterSyncResources {name:?} does not exist. Create it, or remove spec.syncResourcesRefName"
-            )),
+            List::Unknown | List::Missing => Err(ListError::Missing { name: name.to_owned() }),
             List::Found(list) => Option::deserialize(&list.data["spec"]["syncResources"])
                 .map(Option::unwrap_or_default)
-                .map_err(|_| format!("the ClusterSyncResources {name:?} does not match the schema of its CRD")),
+                .map_err(|_| ListError::SchemaMismatch { name: name.to_owned() }),
         }
     }
 }

@@ -54,7 +54,8 @@ pub async fn run(
         Ok(remote) => {
             join(health::monitor(&remote, name, state), retry(shared, name, &remote, selection, state)).await.0
         }
-        Err(problem) => {
+        Err(error) => {
+            let problem = error.to_string();
             warn!(cluster = name, "{problem}");
             mark_stopped(&shared.store, name, &problem).await;
             state.send_modify(|state| state.health = Health::Rejected(problem));

@@ -39,9 +39,18 @@ pub struct Plan {
     pub single_version: Vec<String>,
 }
 
+/// The limit that a selection exceeds.
+#[derive(Debug, thiserror::Error)]
+pub enum SelectionTooLarge {
+    #[error("syncResources has {count} names, and the limit is {NAMES_MAX}. Use \"*\" for whole groups")]
+    Names { count: usize },
+    #[error("a name in syncResources has {length} bytes, and the limit is 253")]
+    NameLength { length: usize },
+}
+
 impl Selection {
     /// Refuses lists that are too long to be matched quickly.
-    pub fn check_size(&self) -> Result<(), String> {
+    pub fn check_size(&self) -> Result<(), SelectionTooLarge> {
         let names = self.groups.iter().flat_map(|entry| {
             [&entry.group]
                 .into_iter()
@@ -50,12 +59,8 @@ impl Selection {
                 .chain(&entry.events_involved_resources)
         });
         match (names.clone().count(), names.map(String::len).max().unwrap_or(0)) {
-            (count, _) if count > NAMES_MAX => Err(format!(
-                "syncResources has {count} names, and the limit is {NAMES_MAX}. Use \"*\" for whole groups"
-            )),
-            (_, length) if length > 253 => {
-                Err(format!("a name in syncResources has {length} bytes, and the limit is 253"))
-            }
+            (count, _) if count > NAMES_MAX => Err(SelectionTooLarge::Names { count }),
+            (_, length) if length > 253 => Err(SelectionTooLarge::NameLength { length }),
             _ => Ok(()),
         }
     }
@@ -225,6 +230,6 @@ mod tests {
             let groups = vec![GroupSelection { resources: vec!["a".into(); count], ..GroupSelection::default() }];
             Selection { groups, ..Selection::default() }.check_size()
         };
-        assert!(check(NAMES_MAX - 1).is_ok() && check(NAMES_MAX).unwrap_err().contains("2001 names"));
+        assert!(check(NAMES_MAX - 1).is_ok() && check(NAMES_MAX).unwrap_err().to_string().contains("2001 names"));
     }
 }

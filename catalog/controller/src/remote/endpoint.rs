@@ -7,10 +7,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use common_apiserver::proxy::Target;
 use common_runtime::pem;
-use common_text::causes;
 use http::Uri;
 use kube::config::AuthInfo;
 
+use super::EndpointError;
 use super::socket::Socket;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -58,19 +58,15 @@ impl Credentials {
 
 impl Endpoint {
     /// Validates the URL and the credentials. Errors quote neither.
-    pub fn new(url: &str, credentials: Credentials) -> Result<Endpoint, String> {
+    pub fn new(url: &str, credentials: Credentials) -> Result<Endpoint, EndpointError> {
         let url = if url.contains("://") { url.trim().to_owned() } else { format!("https://{}", url.trim()) };
         let is_plain = url.len() <= URL_BYTES_MAX && !url.contains(['@', '?', '#']);
         let parsed = url.parse::<Uri>().ok().filter(|uri| is_plain && uri.host().is_some_and(|host| !host.is_empty()));
         match parsed.as_ref().map(Uri::scheme_str) {
             Some(Some("https")) => {}
             // Plain HTTP would expose the credentials, and would let a PediaCluster send requests to any local service.
-            Some(_) => return Err("the API server's URL must start with https://".to_owned()),
-            None => {
-                return Err(
-                    "the API server's URL must look like https://10.0.0.1:6443, without a user or a query".into()
-                );
-            }
+            Some(_) => return Err(EndpointError::NotHttps),
+            None => return Err(EndpointError::UrlNotPlain),
         }
         let endpoint = Endpoint { url: url.trim_end_matches('/').to_owned(), credentials, socket: None };
         endpoint.config()?;
@@ -78,8 +74,8 @@ impl Endpoint {
     }
 
     /// A child cluster behind the hub's proxy. The hub verifies its certificate.
-    pub fn through_hub(path: &str, credentials: Credentials) -> Result<Endpoint, String> {
-        let token = credentials.token.ok_or("a cluster behind the hub needs a token, not a client certificate")?;
+    pub fn through_hub(path: &str, credentials: Credentials) -> Result<Endpoint, EndpointError> {
+        let token = credentials.token.ok_or(EndpointError::HubNeedsToken)?;
         Ok(Endpoint {
             url: path.to_owned(),
             credentials: Credentials::default(),
@@ -103,38 +99,37 @@ impl Endpoint {
     }
 
     /// The server as the target of forwarded requests, without the credentials.
-    pub fn target(&self) -> Result<Target, String> {
+    pub fn target(&self) -> Result<Target, EndpointError> {
         if !self.is_verified() {
-            return Err("credentials are forwarded only to a verified server; give the PediaCluster a CA".to_owned());
+            return Err(EndpointError::UnverifiedTarget);
         }
         let target = Target::parse(&self.url)
             .and_then(|target| target.with_server_name(self.credentials.server_name.as_deref()));
-        let mut target = target.ok_or("the PediaCluster's URL or TLS server name is invalid")?;
+        let mut target = target.ok_or(EndpointError::InvalidTarget)?;
         target.authorities = self.config()?.root_cert;
         Ok(target)
     }
 
     /// Builds a client that uses no proxy, follows no redirect and accepts no compression.
-    pub(super) fn client(&self) -> Result<kube::Client, String> {
-        common_kube::client_from_config(self.config()?)
-            .map_err(|error| format!("the credentials cannot be used: {}", causes(&error)))
+    pub(super) fn client(&self) -> Result<kube::Client, EndpointError> {
+        common_kube::client_from_config(self.config()?).map_err(|error| EndpointError::Client(Box::new(error)))
     }
 
-    fn config(&self) -> Result<kube::Config, String> {
+    fn config(&self) -> Result<kube::Config, EndpointError> {
         let Credentials { ca, insecure, server_name, token, cert, key, username, password, impersonation } =
             self.credentials.clone();
         let authorities = |ca: Vec<u8>| match pem::certificates(&String::from_utf8_lossy(&ca)) {
             Ok(found) => Ok(found.iter().map(|certificate| certificate.to_vec()).collect()),
-            Err(error) => Err(format!("the CA data cannot be used: {}", causes(&error))),
+            Err(error) => Err(EndpointError::InvalidCa(error)),
         };
         let token = token.map(|token| String::from_utf8_lossy(&token).trim().to_owned());
         if token.as_ref().is_some_and(|token| !token.bytes().all(|byte| byte.is_ascii_graphic())) {
-            return Err("the token has spaces or characters outside ASCII. Check its base64 encoding".to_owned());
+            return Err(EndpointError::TokenNotAscii);
         }
         if cert.is_some() != key.is_some() {
-            return Err("a client certificate and its key must be set together".to_owned());
+            return Err(EndpointError::IncompleteKeyPair);
         }
-        let mut config = kube::Config::new(self.url.parse().map_err(|_| "the API server's URL is invalid")?);
+        let mut config = kube::Config::new(self.url.parse().map_err(|_| EndpointError::InvalidUrl)?);
         config.root_cert = ca.map(authorities).transpose()?;
         config.accept_invalid_certs = insecure;
         config.tls_server_name = server_name;
@@ -168,7 +163,7 @@ mod tests {
         for text in
             ["http://a.example", "unix:///a.sock", "https://u:s3cr3t@a", "https://a/?b", "https://a/#", "", "a b"]
         {
-            assert!(!url(text).unwrap_err().contains("s3cr3t"), "{text}");
+            assert!(!url(text).unwrap_err().to_string().contains("s3cr3t"), "{text}");
         }
     }
 
@@ -180,7 +175,7 @@ mod tests {
             Credentials { ca: data.clone(), ..Credentials::default() },
             Credentials { key: data.clone(), ..Credentials::default() },
         ] {
-            assert!(!Endpoint::new("a", credentials).err().unwrap().contains("s3cr3t"));
+            assert!(!Endpoint::new("a", credentials).err().unwrap().to_string().contains("s3cr3t"));
         }
     }
 }

@@ -55,7 +55,8 @@ pub fn parse(bytes: &[u8]) -> Result<Endpoint, String> {
     if credentials.insecure && credentials.ca.is_some() {
         return Err("the kubeconfig has both a CA and insecure-skip-tls-verify. Remove one of them".to_owned());
     }
-    Endpoint::new(&text(cluster, "server")?.ok_or("the kubeconfig's cluster has no server")?, credentials)
+    let server = text(cluster, "server")?.ok_or("the kubeconfig's cluster has no server")?;
+    Endpoint::new(&server, credentials).map_err(|error| error.to_string())
 }
 
 fn parse_yaml(bytes: &[u8]) -> Result<Value, String> {

@@ -1,6 +1,7 @@
 //! Reads an untrusted API server. Every wait, buffer and rate has a limit, which kube's own list and watch calls lack.
 
 mod endpoint;
+mod endpoint_error;
 mod error;
 mod kubeconfig;
 mod objects;
@@ -19,6 +20,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 pub use self::endpoint::{Credentials, Endpoint};
+pub use self::endpoint_error::EndpointError;
 pub use self::error::Error;
 pub use self::kubeconfig::parse as parse_kubeconfig;
 pub use self::objects::{Event, List};
@@ -45,7 +47,7 @@ pub struct Remote {
 
 impl Remote {
     /// Builds the client. Nothing is sent yet. `local` is used only for a cluster behind the hub.
-    pub fn new(endpoint: &Endpoint, local: &kube::Client) -> Result<Remote, String> {
+    pub fn new(endpoint: &Endpoint, local: &kube::Client) -> Result<Remote, EndpointError> {
         let client = if endpoint.socket.is_some() { local.clone() } else { endpoint.client()? };
         Ok(Remote { client, socket: endpoint.socket.clone(), quota: Quota::default() })
     }

@@ -7,8 +7,10 @@ use common_apiserver::proxy::CHILD_AUTHORIZATION;
 use http::HeaderValue;
 use http::request::{Builder, Request};
 
-const PREFIX: &str = "/apis/proxies.clusternet.io/v1alpha1/sockets/";
-const SUFFIX: &str = "/proxy/direct";
+use super::EndpointError;
+
+pub(super) const PREFIX: &str = "/apis/proxies.clusternet.io/v1alpha1/sockets/";
+pub(super) const SUFFIX: &str = "/proxy/direct";
 
 /// A child's path in the local API server, with the token for the child.
 #[derive(Clone, PartialEq)]
@@ -19,13 +21,13 @@ pub struct Socket {
 
 impl Socket {
     /// Validates the path and the token. Errors quote neither.
-    pub fn new(path: &str, token: &[u8]) -> Result<Socket, String> {
+    pub fn new(path: &str, token: &[u8]) -> Result<Socket, EndpointError> {
         let is_uuid = |id: &str| id.len() == 36 && id.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
         if !path.strip_prefix(PREFIX).and_then(|rest| rest.strip_suffix(SUFFIX)).is_some_and(is_uuid) {
-            return Err(format!("spec.apiserver must be a URL, or the path {PREFIX}<cluster ID>{SUFFIX}"));
+            return Err(EndpointError::InvalidHubPath);
         }
         let mut authorization = HeaderValue::from_bytes(&[b"Bearer ", token.trim_ascii()].concat())
-            .map_err(|_| "the token has control characters. Check its base64 encoding")?;
+            .map_err(|_| EndpointError::InvalidHubToken)?;
         authorization.set_sensitive(true);
         Ok(Socket { path: path.to_owned(), authorization })
     }

@@ -1,6 +1,7 @@
 //! The CAs of client certificates and of the front proxy, from `--client-ca-file` and from the cluster.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -36,7 +37,7 @@ pub struct Trust {
 /// An unusable `--client-ca-file`.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot use --client-ca-file {}: {}", .0.display(), .1)]
-pub struct ClientCaError(PathBuf, String);
+pub struct ClientCaError(PathBuf, io::Error);
 
 /// The client CA and front proxy settings that the cluster publishes in a ConfigMap.
 #[derive(Debug, Default)]
@@ -96,7 +97,7 @@ impl Trust {
                     failed = false;
                 }
                 Err(error) if !std::mem::replace(&mut failed, true) => {
-                    warn!(error, "cannot read --client-ca-file again; keeping its old content");
+                    warn!(error = error.to_string(), "cannot read --client-ca-file again; keeping its old content");
                 }
                 Err(_) => {}
             }
@@ -155,7 +156,7 @@ impl ClusterAuthConfig {
     }
 }
 
-fn read(file: &Path) -> Result<Arc<ClientAuthorities>, String> {
-    let text = pem::read(file).map_err(|error| error.to_string())?;
-    ClientAuthorities::from_pem(&text).map(Arc::new).map_err(|error| error.to_string())
+fn read(file: &Path) -> io::Result<Arc<ClientAuthorities>> {
+    let text = pem::read(file)?;
+    ClientAuthorities::from_pem(&text).map(Arc::new).map_err(io::Error::other)
 }

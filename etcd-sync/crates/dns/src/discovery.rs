@@ -6,11 +6,11 @@ use futures_util::future::join_all;
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::RecordType;
 
-use super::message;
 use super::servers::{Server, first_success};
+use super::{QueryError, message};
 use crate::plan::{Family, NameServer, PORT, ServerKind, is_in_zone, nameservers, parents};
 
-const RESOLV_CONF: &str = "/etc/resolv.conf";
+pub const RESOLV_CONF: &str = "/etc/resolv.conf";
 
 /// The number of NS records of a zone that are used.
 const NAME_SERVERS_MAX: usize = 32;
@@ -36,14 +36,14 @@ pub async fn primary_and_others(primary: Server, zone: &str, resolvers: &[Server
 }
 
 /// The servers in the NS records of `zone`.
-pub async fn servers_of_zone(zone: &str, sources: &[Server]) -> Result<Vec<Server>, String> {
-    lookup(zone, sources).await?.ok_or_else(|| format!("{zone} (--dns-zone) has no NS records"))
+pub async fn servers_of_zone(zone: &str, sources: &[Server]) -> Result<Vec<Server>, QueryError> {
+    lookup(zone, sources).await?.ok_or_else(|| QueryError::NoNsRecords { zone: zone.to_owned() })
 }
 
 /// Finds the servers of the zone that contains `name`, which is `domain` or the name of a drill.
 ///
 /// Resolvers are asked only for the parents of `domain`, which exist. From there, the zones' servers lead the way.
-pub async fn servers_of_name(name: &str, domain: &str, resolvers: &[Server]) -> Result<Vec<Server>, String> {
+pub async fn servers_of_name(name: &str, domain: &str, resolvers: &[Server]) -> Result<Vec<Server>, QueryError> {
     // Starting at a top-level domain would send queries to its servers.
     let candidates = || parents(name).skip(1).filter(|parent| parent.contains('.'));
     let start = candidates().find(|parent| is_in_zone(domain, parent)).or(candidates().next()).unwrap_or(name);
@@ -58,12 +58,11 @@ pub async fn servers_of_name(name: &str, domain: &str, resolvers: &[Server]) -> 
     found
 }
 
-fn host_resolvers() -> Result<Vec<NameServer>, String> {
-    let text = std::fs::read_to_string(RESOLV_CONF)
-        .map_err(|error| format!("cannot read {RESOLV_CONF}: {error}; pass --dns-resolver"))?;
+fn host_resolvers() -> Result<Vec<NameServer>, QueryError> {
+    let text = std::fs::read_to_string(RESOLV_CONF).map_err(QueryError::ResolvConfUnreadable)?;
     let hosts = nameservers(&text);
     if hosts.is_empty() {
-        return Err(format!("{RESOLV_CONF} lists no name server; pass --dns-resolver"));
+        return Err(QueryError::ResolvConfEmpty);
     }
     Ok(hosts.into_iter().map(|host| NameServer { host, port: PORT }).collect())
 }
@@ -72,19 +71,19 @@ fn host_resolvers() -> Result<Vec<NameServer>, String> {
 async fn is_other_server(server: &Server, primary: &Server, zone: &str) -> bool {
     let (Ok(addresses), Ok(known)) = (&server.addresses, &primary.addresses) else { return true };
     match known.iter().find(|known| addresses.iter().any(|address| address.ip() == known.ip())) {
-        Some(same_host) => same_host.port() != PORT && server.has_zone(zone).await == Ok(true),
+        Some(same_host) => same_host.port() != PORT && matches!(server.has_zone(zone).await, Ok(true)),
         None => true,
     }
 }
 
 /// The servers of `name` or of its closest parent that has NS records.
-async fn closest_zone(name: &str, resolvers: &[Server]) -> Result<Vec<Server>, String> {
+async fn closest_zone(name: &str, resolvers: &[Server]) -> Result<Vec<Server>, QueryError> {
     for zone in parents(name) {
         if let Some(servers) = lookup(zone, resolvers).await? {
             return Ok(servers);
         }
     }
-    Err("the resolvers returned no NS records for the zone; pass --dns-authoritative".to_owned())
+    Err(QueryError::ZoneNotFound)
 }
 
 /// The servers of `name`, if it is known to be a zone of its own.
@@ -93,7 +92,7 @@ async fn child_zone(
     is_in_use: bool,
     parent_servers: &[Server],
     resolvers: &[Server],
-) -> Result<Option<Vec<Server>>, String> {
+) -> Result<Option<Vec<Server>>, QueryError> {
     let mut question = message::query(&message::fqdn(name)?, RecordType::NS, false);
     let mut may_be_cached = is_in_use;
     // Ask all servers, because a resolver may choose one that lags.
@@ -116,16 +115,17 @@ async fn child_zone(
 }
 
 /// Asks for the NS records of `zone`. Returns `None` if it has none.
-async fn lookup(zone: &str, sources: &[Server]) -> Result<Option<Vec<Server>>, String> {
+async fn lookup(zone: &str, sources: &[Server]) -> Result<Option<Vec<Server>>, QueryError> {
     let question = message::query(&message::fqdn(zone)?, RecordType::NS, true);
     let answer = first_success(sources, async |source| {
-        source.ask(&question).await.map_err(|why| format!("{} did not return the NS records: {why}", source.label))
+        let answer = source.ask(&question).await;
+        answer.map_err(|why| QueryError::NsQuery { server: source.label.clone(), why: Box::new(why) })
     });
     listed_servers(zone, &answer.await?, sources).await
 }
 
 /// Resolves the servers that `answer` lists for `zone`. Returns `None` if it lists none.
-async fn listed_servers(zone: &str, answer: &Message, sources: &[Server]) -> Result<Option<Vec<Server>>, String> {
+async fn listed_servers(zone: &str, answer: &Message, sources: &[Server]) -> Result<Option<Vec<Server>>, QueryError> {
     let names = message::name_servers(&message::fqdn(zone)?, answer);
     let servers = join_all(names.iter().take(NAME_SERVERS_MAX).map(|name| resolve_with(name, sources))).await;
     Ok(Some(servers).filter(|servers| !servers.is_empty()))
@@ -136,7 +136,7 @@ async fn resolve_with(name: &str, sources: &[Server]) -> Server {
         Ok((_, records)) if !records.addresses.is_empty() => {
             Ok(records.addresses.into_iter().map(|address| SocketAddr::new(address, PORT)).collect())
         }
-        _ => Err("the resolvers returned no address for this server".to_owned()),
+        _ => Err(QueryError::NoAddressRecords),
     });
     Server::new(name, ServerKind::Authoritative, addresses.await)
 }

@@ -60,14 +60,14 @@ impl Dns {
         }
         // A new name makes its parents exist, and a wildcard covers nothing at or below an existing name.
         let is_zone = first_success(&servers.zone, async |server| server.has_zone(name).await).await;
-        let parent = parents(name).nth(1).filter(|_| is_zone != Ok(true));
+        let parent = parents(name).nth(1).filter(|_| !matches!(is_zone, Ok(true)));
         let domain_below = Some(self.domain.as_str()).filter(|domain| is_in_zone(domain, name));
         for other in parent.into_iter().chain(domain_below) {
             let is_wildcard = first_success(&servers.zone, async |server| {
                 let (_, records) = server.records(other, &Family::ALL).await?;
                 server.is_wildcard(other, &records).await
             });
-            if is_wildcard.await.map_err(UnusableName::Unknown)? {
+            if is_wildcard.await.map_err(|why| UnusableName::Unknown(why.to_string()))? {
                 return Err(UnusableName::HidesWildcard(other.to_owned()));
             }
         }

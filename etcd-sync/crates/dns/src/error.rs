@@ -1,10 +1,17 @@
 //! Errors of a DNS switch.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use common_runtime::shell::ShellError;
+use hickory_proto::ProtoError;
+use hickory_proto::dnssec::DnsSecError;
+use hickory_proto::op::ResponseCode;
 
+use crate::discovery::RESOLV_CONF;
+use crate::message::code_text;
 use crate::plan::{KEY_FILE_MAX, KeyFileError, NotInZone, RecordConflict, Rejected};
+use crate::wire::WireError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum DnsError {
@@ -23,7 +30,7 @@ pub enum DnsError {
         "nothing was changed: {server} (--dns-server): {why}. The server must be running, reachable from here, and \
          the primary server of --dns-zone. You can also change the record by hand at your DNS provider"
     )]
-    Server { server: String, why: String },
+    Server { server: String, why: QueryError },
     #[error("nothing was changed: {0}")]
     Rejected(Rejected),
     #[error(
@@ -45,7 +52,7 @@ pub enum DnsError {
         "the update was lost ({why}): {server} is reachable, but does not return the new record. Run the command \
          again (it checks the record first)"
     )]
-    Lost { server: String, why: String },
+    Lost { server: String, why: QueryError },
     #[error(
         "cannot tell whether {server} applied the update (update: {why}; later query: {again}). Check with `etcd-sync \
          dns verify`, then run the command again (it checks the record first, and never applies the update twice)"
@@ -55,7 +62,7 @@ pub enum DnsError {
         /// The error of the update.
         why: String,
         /// The error of the query that followed it.
-        again: String,
+        again: QueryError,
     },
     #[error(
         "--dns-command {0}. Check whether the record changed, then run the command again, with a longer \
@@ -68,4 +75,46 @@ pub enum DnsError {
     NotRemoved { server: String, name: String, zone: String },
     #[error("remove {name} by hand: neither --dns-server nor --dns-command is set")]
     RemoveByHand { name: String },
+}
+
+/// A failure to find a name server, or to exchange a message with it.
+#[derive(Debug, thiserror::Error)]
+pub enum QueryError {
+    #[error(transparent)]
+    Wire(#[from] WireError),
+    #[error(transparent)]
+    Encoding(#[from] ProtoError),
+    #[error(transparent)]
+    Signer(Box<DnsSecError>),
+    #[error("the response has no valid signature: {0}")]
+    Signature(ProtoError),
+    #[error("the server returned an error: {}", code_text(*.0))]
+    Code(ResponseCode),
+    #[error("the server does not resolve names of other zones")]
+    NotRecursive,
+    #[error("the server is not authoritative for the name, and refers to the zone {zone}")]
+    Referral { zone: String },
+    #[error("the server is not authoritative for the zone")]
+    NotAuthoritative,
+    /// The earlier failure to find the server's addresses.
+    #[error(transparent)]
+    Unresolved(#[from] Arc<QueryError>),
+    #[error("the server has no address")]
+    NoAddress,
+    #[error("the resolvers returned no address for this server")]
+    NoAddressRecords,
+    #[error("cannot resolve the server's name: {0}")]
+    Lookup(std::io::Error),
+    #[error("cannot resolve the server's name: this machine's resolver does not answer")]
+    LookupTimeout,
+    #[error("cannot read {RESOLV_CONF}: {0}; pass --dns-resolver")]
+    ResolvConfUnreadable(std::io::Error),
+    #[error("{RESOLV_CONF} lists no name server; pass --dns-resolver")]
+    ResolvConfEmpty,
+    #[error("{server} did not return the NS records: {why}")]
+    NsQuery { server: String, why: Box<QueryError> },
+    #[error("{zone} (--dns-zone) has no NS records")]
+    NoNsRecords { zone: String },
+    #[error("the resolvers returned no NS records for the zone; pass --dns-authoritative")]
+    ZoneNotFound,
 }

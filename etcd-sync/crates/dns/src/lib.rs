@@ -27,9 +27,11 @@ use self::key_file::read_key;
 use self::servers::Server;
 use self::update::Primary;
 use crate::flags::{DnsChange, DnsConfig};
-use crate::plan::{Answer, Change, ChangeMethod, Family, Propagation, Records, Report, ServerKind, Target, is_in_zone};
+use crate::plan::{
+    Answer, Change, ChangeMethod, Family, Propagation, PropagationReport, Records, ServerKind, Target, is_in_zone,
+};
 
-pub use self::error::DnsError;
+pub use self::error::{DnsError, QueryError};
 pub use self::switched::{Switched, SwitchedJson};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -134,8 +136,8 @@ impl Dns {
         self.target.propagation(answers) != Propagation::Incomplete
     }
 
-    pub fn report<'a>(&'a self, answers: &'a [Answer]) -> Report<'a> {
-        Report { target: &self.target, answers }
+    pub fn report<'a>(&'a self, answers: &'a [Answer]) -> PropagationReport<'a> {
+        PropagationReport { target: &self.target, answers }
     }
 
     /// Reads the current records, or `None` if no server answers. With `--dns-server`, that server must answer.
@@ -217,7 +219,7 @@ impl Dns {
         if are_all_found { self.servers.get_or_init(|| servers).clone() } else { servers }
     }
 
-    async fn find_zone_servers(&self, resolvers: &[Server]) -> Result<Vec<Server>, String> {
+    async fn find_zone_servers(&self, resolvers: &[Server]) -> Result<Vec<Server>, QueryError> {
         let given = &self.config.authoritative;
         if !given.is_empty() {
             return Ok(join_all(given.iter().map(|server| Server::resolve(server, ServerKind::Authoritative))).await);

@@ -8,14 +8,15 @@ use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType, TSigVerifier, TSigner};
 
+use crate::QueryError;
 use crate::plan::{Algorithm, Family, Prerequisite, Records, TsigKey, Update};
 
 /// The clock skew that TSIG tolerates, in seconds (RFC 8945, 10).
 pub const FUDGE_S: u16 = 300;
 
 /// Parses a name as fully qualified.
-pub fn fqdn(name: &str) -> Result<Name, String> {
-    let mut name = Name::from_ascii(name).map_err(|error| error.to_string())?;
+pub fn fqdn(name: &str) -> Result<Name, QueryError> {
+    let mut name = Name::from_ascii(name)?;
     name.set_fqdn(true);
     Ok(name)
 }
@@ -35,15 +36,15 @@ pub fn record_type(family: Family) -> RecordType {
 }
 
 /// Fails on any response code but NOERROR and NXDOMAIN.
-pub fn check_code(answer: &Message) -> Result<(), String> {
+pub fn check_code(answer: &Message) -> Result<(), QueryError> {
     match answer.response_code {
         ResponseCode::NoError | ResponseCode::NXDomain => Ok(()),
-        code => Err(format!("the server returned an error: {}", code_text(code))),
+        code => Err(QueryError::Code(code)),
     }
 }
 
 /// Extracts a name's addresses from the response for each of `families`, following CNAMEs.
-pub fn records(name: &Name, families: &[Family], answers: &[Message]) -> Result<Records, String> {
+pub fn records(name: &Name, families: &[Family], answers: &[Message]) -> Result<Records, QueryError> {
     let mut records =
         Records { authoritative: answers.iter().all(|answer| answer.authoritative), ..Records::default() };
     for (family, answer) in families.iter().zip(answers) {
@@ -111,7 +112,7 @@ pub fn name_servers(name: &Name, answer: &Message) -> BTreeSet<String> {
     names.collect()
 }
 
-pub fn update(update: &Update) -> Result<Message, String> {
+pub fn update(update: &Update) -> Result<Message, QueryError> {
     let name = fqdn(&update.name)?;
     let mut message = Message::query();
     message.metadata.message_type = MessageType::Query;
@@ -141,15 +142,15 @@ pub fn update(update: &Update) -> Result<Message, String> {
 }
 
 /// Signs a message, and returns the verifier of its response. The clocks may differ by `fudge_s` seconds.
-pub fn sign(message: &mut Message, key: &TsigKey, fudge_s: u16) -> Result<Option<TSigVerifier>, String> {
+pub fn sign(message: &mut Message, key: &TsigKey, fudge_s: u16) -> Result<Option<TSigVerifier>, QueryError> {
     let algorithm = match key.algorithm {
         Algorithm::HmacSha256 => TsigAlgorithm::HmacSha256,
         Algorithm::HmacSha384 => TsigAlgorithm::HmacSha384,
         Algorithm::HmacSha512 => TsigAlgorithm::HmacSha512,
     };
     let signer = TSigner::new(key.secret.to_vec(), algorithm, fqdn(&key.name)?, fudge_s);
-    let signer = signer.map_err(|error| error.to_string())?;
-    message.finalize(&signer, now_ms().seconds()).map_err(|error| error.to_string())
+    let signer = signer.map_err(|error| QueryError::Signer(Box::new(error)))?;
+    Ok(message.finalize(&signer, now_ms().seconds())?)
 }
 
 /// The response code, and the error of TSIG if there is one.
@@ -158,7 +159,7 @@ pub fn codes(answer: &Message) -> (u16, Option<u16>) {
 }
 
 /// The standard mnemonic of a response code.
-fn code_text(code: ResponseCode) -> String {
+pub fn code_text(code: ResponseCode) -> String {
     match code {
         ResponseCode::FormErr => "FORMERR".into(),
         ResponseCode::ServFail => "SERVFAIL".into(),
@@ -243,7 +244,7 @@ mod tests {
             &[response_with_code(ResponseCode::NoError), response_with_code(ResponseCode::ServFail)],
         )
         .unwrap_err();
-        assert_eq!(error, "the server returned an error: SERVFAIL");
+        assert_eq!(error.to_string(), "the server returned an error: SERVFAIL");
         let none = records(
             &name("a.x"),
             &Family::ALL,

@@ -7,7 +7,7 @@ use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::RecordType;
 
 use super::servers::{Server, first_success};
-use super::{message, wire};
+use super::{QueryError, message, wire};
 use crate::plan::{Rejected, TsigKey};
 
 /// Returns `None` if further queries show nothing beyond the codes in `response`.
@@ -34,11 +34,14 @@ pub async fn find_cause(server: &Server, zone: &str, response: &Message) -> Opti
     }
 }
 
-async fn accepts_signature(server: &Server, question: &Message, key: &TsigKey, fudge_s: u16) -> Result<bool, String> {
+async fn accepts_signature(
+    server: &Server,
+    question: &Message,
+    key: &TsigKey,
+    fudge_s: u16,
+) -> Result<bool, QueryError> {
     let mut signed = question.clone();
     message::sign(&mut signed, key, fudge_s)?;
-    let answer = first_success(server.addresses.clone()?, async |address| {
-        wire::query(address, &signed).await.map_err(|error| error.to_string())
-    });
+    let answer = first_success(server.addresses.clone()?, async |address| Ok(wire::query(address, &signed).await?));
     Ok(answer.await?.response_code != ResponseCode::NotAuth)
 }

@@ -1,6 +1,7 @@
 //! Queries one name server.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{select_ok, try_join_all};
@@ -9,11 +10,8 @@ use hickory_proto::rr::RecordType;
 use tokio::net::lookup_host;
 use tokio::time::{sleep, timeout};
 
-use super::{message, wire};
+use super::{QueryError, message, wire};
 use crate::plan::{Answer, Family, NameServer, QueryResult, Records, ServerKind, TsigKey};
-
-/// The error of a resolver that returns a referral.
-pub const NOT_RECURSIVE: &str = "the server does not resolve names of other zones";
 
 /// The time limit for resolving a server's name. The C library waits 5 s before it asks its second resolver.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(7);
@@ -26,7 +24,7 @@ pub struct Server {
     pub label: String,
     pub kind: ServerKind,
     /// The addresses to try in order, or the error of finding them.
-    pub addresses: Result<Vec<SocketAddr>, String>,
+    pub addresses: Result<Vec<SocketAddr>, Arc<QueryError>>,
     /// The key that signs queries. A server may choose the view by the key, so queries are signed like updates.
     pub key: Option<TsigKey>,
     /// See [`Answer::is_optional`].
@@ -34,8 +32,8 @@ pub struct Server {
 }
 
 impl Server {
-    pub fn new(label: &str, kind: ServerKind, addresses: Result<Vec<SocketAddr>, String>) -> Server {
-        Server { label: label.to_owned(), kind, addresses, key: None, is_optional: false }
+    pub fn new(label: &str, kind: ServerKind, addresses: Result<Vec<SocketAddr>, QueryError>) -> Server {
+        Server { label: label.to_owned(), kind, addresses: addresses.map_err(Arc::new), key: None, is_optional: false }
     }
 
     /// Resolves the addresses of a configured server.
@@ -43,8 +41,8 @@ impl Server {
         let found = timeout(LOOKUP_TIMEOUT, lookup_host((server.host.as_str(), server.port))).await;
         let addresses = match found {
             Ok(Ok(addresses)) => Ok(addresses.collect()),
-            Ok(Err(error)) => Err(format!("cannot resolve the server's name: {error}")),
-            Err(_) => Err("cannot resolve the server's name: this machine's resolver does not answer".to_owned()),
+            Ok(Err(error)) => Err(QueryError::Lookup(error)),
+            Err(_) => Err(QueryError::LookupTimeout),
         };
         Server::new(&server.to_string(), kind, addresses)
     }
@@ -65,7 +63,7 @@ impl Server {
     }
 
     /// Returns the server address that answered, and the records of `name`.
-    pub async fn records(&self, name: &str, families: &[Family]) -> Result<(SocketAddr, Records), String> {
+    pub async fn records(&self, name: &str, families: &[Family]) -> Result<(SocketAddr, Records), QueryError> {
         let name = message::fqdn(name)?;
         let recursive = self.kind == ServerKind::Resolver;
         let questions: Vec<Message> =
@@ -77,18 +75,16 @@ impl Server {
         .await?;
         let records = message::records(&name, families, &answers)?;
         match answers.iter().find_map(message::referral) {
-            Some(_) if recursive => Err(NOT_RECURSIVE.to_owned()),
-            Some(zone) => Err(format!("the server is not authoritative for the name, and refers to the zone {zone}")),
-            None if !recursive && !records.authoritative => {
-                Err("the server is not authoritative for the zone".to_owned())
-            }
+            Some(_) if recursive => Err(QueryError::NotRecursive),
+            Some(zone) => Err(QueryError::Referral { zone }),
+            None if !recursive && !records.authoritative => Err(QueryError::NotAuthoritative),
             None => Ok((address, records)),
         }
     }
 
     /// Whether a wildcard gave these records of `name`. A wildcard covers `x.*.NAME` only if neither `NAME` nor
     /// `*.NAME` exists (RFC 4592, 3.3.1).
-    pub async fn is_wildcard(&self, name: &str, records: &Records) -> Result<bool, String> {
+    pub async fn is_wildcard(&self, name: &str, records: &Records) -> Result<bool, QueryError> {
         if records.is_empty() {
             return Ok(false);
         }
@@ -97,29 +93,27 @@ impl Server {
     }
 
     /// Whether `name` is the top of a zone for which the server is authoritative.
-    pub async fn has_zone(&self, name: &str) -> Result<bool, String> {
+    pub async fn has_zone(&self, name: &str) -> Result<bool, QueryError> {
         let answer = self.ask(&message::query(&message::fqdn(name)?, RecordType::SOA, false)).await?;
         Ok(answer.authoritative && answer.answers.first().is_some_and(|record| record.record_type() == RecordType::SOA))
     }
 
     /// Sends one query. Fails on any response code but NOERROR and NXDOMAIN.
-    pub async fn ask(&self, question: &Message) -> Result<Message, String> {
+    pub async fn ask(&self, question: &Message) -> Result<Message, QueryError> {
         first_success(self.addresses.clone()?, async |address| self.ask_at(address, question).await).await
     }
 
-    fn to_answer(&self, result: Result<(SocketAddr, Records), String>) -> Answer {
+    fn to_answer(&self, result: Result<(SocketAddr, Records), QueryError>) -> Answer {
         let (server, result) = match result {
             Ok((address, records)) => (self.label_with(address), QueryResult::Records(records)),
-            Err(why) => (self.label.clone(), QueryResult::Failed(why)),
+            Err(why) => (self.label.clone(), QueryResult::Failed(why.to_string())),
         };
         Answer { server, kind: self.kind, result, is_optional: self.is_optional }
     }
 
     /// Repeats a rejected query without its signature, because a secondary may not know the key.
-    async fn ask_at(&self, address: SocketAddr, question: &Message) -> Result<Message, String> {
-        let send = async |question: &Message| {
-            Box::pin(wire::query(address, question)).await.map_err(|error| error.to_string())
-        };
+    async fn ask_at(&self, address: SocketAddr, question: &Message) -> Result<Message, QueryError> {
+        let send = async |question: &Message| Box::pin(wire::query(address, question)).await;
         if let Some(key) = &self.key {
             let mut signed = question.clone();
             message::sign(&mut signed, key, message::FUDGE_S)?;
@@ -143,8 +137,8 @@ impl Server {
 /// little time. Returns the first success, or else the last error.
 pub async fn first_success<C, T>(
     candidates: impl IntoIterator<Item = C>,
-    attempt: impl AsyncFn(C) -> Result<T, String>,
-) -> Result<T, String> {
+    attempt: impl AsyncFn(C) -> Result<T, QueryError>,
+) -> Result<T, QueryError> {
     let delayed = async |position: u32, candidate: C| {
         sleep(STAGGER * position).await;
         attempt(candidate).await
@@ -152,7 +146,7 @@ pub async fn first_success<C, T>(
     let attempts: Vec<_> =
         (0..).zip(candidates).map(|(position, candidate)| Box::pin(delayed(position, candidate))).collect();
     if attempts.is_empty() {
-        return Err("the server has no address".to_owned());
+        return Err(QueryError::NoAddress);
     }
     select_ok(attempts).await.map(|(success, _)| success)
 }

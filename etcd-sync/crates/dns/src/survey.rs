@@ -5,8 +5,8 @@ use futures_util::future::join_all;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 
-use super::servers::{NOT_RECURSIVE, Server};
-use super::{Dns, Updater, message};
+use super::servers::Server;
+use super::{Dns, QueryError, Updater, message};
 use crate::plan::{Answer, Family, Obstacle, QueryResult, Records, Survey, families_in_zone, parents};
 
 impl Dns {
@@ -57,9 +57,11 @@ async fn test_resolver(resolver: &Server, name: &str) -> Option<Answer> {
     let response = async { resolver.ask(&message::query(&message::fqdn(name)?, RecordType::SOA, true)).await };
     let result = match response.await {
         Ok(response) if response.response_code == ResponseCode::NXDomain => QueryResult::Records(Records::default()),
-        Ok(response) if message::referral(&response).is_some() => QueryResult::Failed(NOT_RECURSIVE.to_owned()),
+        Ok(response) if message::referral(&response).is_some() => {
+            QueryResult::Failed(QueryError::NotRecursive.to_string())
+        }
         Ok(_) => return None,
-        Err(why) => QueryResult::Failed(why),
+        Err(why) => QueryResult::Failed(why.to_string()),
     };
     Some(Answer { server: resolver.label.clone(), kind: resolver.kind, result, is_optional: false })
 }

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use hickory_proto::op::Message;
 
-use super::error::DnsError;
+use super::error::{DnsError, QueryError};
 use super::servers::Server;
 use super::switched::Switched;
-use super::wire::{self, Sent};
+use super::wire::{self, Sent, WireError};
 use super::{POLL_INTERVAL, message, rejection};
 use crate::plan::{
     Family, NameServer, Records, Rejected, ServerKind, Target, TsigKey, Update, is_in_zone, list, parents,
@@ -24,10 +24,10 @@ pub struct Primary {
     pub apply_timeout: Duration,
 }
 
-enum Outcome {
+enum UpdateResult {
     Done,
     Rejected(Rejected),
-    Unknown(String),
+    Unknown(QueryError),
 }
 
 impl Primary {
@@ -61,12 +61,12 @@ impl Primary {
         }
         let Some(update) = Update::rehearsal(&self.zone, target, &now)? else { return Ok(()) };
         match self.send(&server, &update).await? {
-            Outcome::Done => Ok(()),
-            Outcome::Rejected(Rejected::Changed { .. }) => {
+            UpdateResult::Done => Ok(()),
+            UpdateResult::Rejected(Rejected::Changed { .. }) => {
                 Err(self.failed_prerequisite(&target.name, &now, &self.read_first(&server, &target.name).await?))
             }
-            Outcome::Rejected(rejected) => Err(DnsError::Rejected(rejected)),
-            Outcome::Unknown(why) => Err(DnsError::Server { server: self.server.to_string(), why }),
+            UpdateResult::Rejected(rejected) => Err(DnsError::Rejected(rejected)),
+            UpdateResult::Unknown(why) => Err(DnsError::Server { server: self.server.to_string(), why }),
         }
     }
 
@@ -79,14 +79,14 @@ impl Primary {
         }
         // A query can be answered from another zone or view than the one that is updated. A prerequisite cannot.
         match self.send(&server, &Update::expecting(&self.zone, &target.name, &BTreeSet::new())).await? {
-            Outcome::Done => Ok(()),
-            Outcome::Rejected(Rejected::Changed { .. }) => Err(DnsError::NotRemoved {
+            UpdateResult::Done => Ok(()),
+            UpdateResult::Rejected(Rejected::Changed { .. }) => Err(DnsError::NotRemoved {
                 server: self.server.to_string(),
                 name: target.name.clone(),
                 zone: self.zone.clone(),
             }),
-            Outcome::Rejected(rejected) => Err(DnsError::Rejected(rejected)),
-            Outcome::Unknown(why) => Err(DnsError::Server { server: self.server.to_string(), why }),
+            UpdateResult::Rejected(rejected) => Err(DnsError::Rejected(rejected)),
+            UpdateResult::Unknown(why) => Err(DnsError::Server { server: self.server.to_string(), why }),
         }
     }
 
@@ -96,7 +96,7 @@ impl Primary {
         let server = self.resolve().await;
         for child in parents(name).take_while(|parent| *parent != self.zone && is_in_zone(parent, &self.zone)) {
             // The update itself reports a server that does not answer.
-            if server.has_zone(child).await == Ok(true) {
+            if matches!(server.has_zone(child).await, Ok(true)) {
                 return Err(DnsError::CloserZone { name: name.to_owned(), zone: child.to_owned() });
             }
         }
@@ -116,28 +116,30 @@ impl Primary {
         let deadline = Instant::now() + self.apply_timeout;
         let mut after = self.query(server, name).await;
         let is_pending = |records: &Records| !wanted(records) && records.addresses == before.addresses;
-        while matches!(outcome, Outcome::Done) && after.as_ref().is_ok_and(is_pending) && Instant::now() < deadline {
+        while matches!(outcome, UpdateResult::Done) && after.as_ref().is_ok_and(is_pending) && Instant::now() < deadline
+        {
             tokio::time::sleep(POLL_INTERVAL).await;
             after = self.query(server, name).await;
         }
         let label = self.server.to_string();
         match (outcome, after) {
-            (Outcome::Done | Outcome::Rejected(Rejected::Changed { .. }) | Outcome::Unknown(_), Ok(after))
-                if wanted(&after) =>
-            {
-                Ok(after)
-            }
-            (Outcome::Done, Ok(after)) => {
+            (
+                UpdateResult::Done | UpdateResult::Rejected(Rejected::Changed { .. }) | UpdateResult::Unknown(_),
+                Ok(after),
+            ) if wanted(&after) => Ok(after),
+            (UpdateResult::Done, Ok(after)) => {
                 let found = list(&after.addresses);
                 Err(DnsError::Ignored { server: label, name: name.clone(), found, ttl_s: after.ttl_s() })
             }
-            (Outcome::Rejected(Rejected::Changed { .. }), Ok(after)) => {
+            (UpdateResult::Rejected(Rejected::Changed { .. }), Ok(after)) => {
                 Err(self.failed_prerequisite(name, before, &after))
             }
-            (Outcome::Rejected(rejected), _) => Err(DnsError::Rejected(rejected)),
-            (Outcome::Unknown(why), Ok(_)) => Err(DnsError::Lost { server: label, why }),
-            (Outcome::Unknown(why), Err(again)) => Err(DnsError::Unknown { server: label, why, again }),
-            (Outcome::Done, Err(again)) => {
+            (UpdateResult::Rejected(rejected), _) => Err(DnsError::Rejected(rejected)),
+            (UpdateResult::Unknown(why), Ok(_)) => Err(DnsError::Lost { server: label, why }),
+            (UpdateResult::Unknown(why), Err(again)) => {
+                Err(DnsError::Unknown { server: label, why: why.to_string(), again })
+            }
+            (UpdateResult::Done, Err(again)) => {
                 Err(DnsError::Unknown { server: label, why: "the server reported success".to_owned(), again })
             }
         }
@@ -151,31 +153,31 @@ impl Primary {
         DnsError::Changed { name: name.to_owned(), found }
     }
 
-    async fn send(&self, server: &Server, update: &Update) -> Result<Outcome, DnsError> {
-        let not_sent_error = |why: String| DnsError::Server { server: self.server.to_string(), why };
+    async fn send(&self, server: &Server, update: &Update) -> Result<UpdateResult, DnsError> {
+        let not_sent_error = |why: QueryError| DnsError::Server { server: self.server.to_string(), why };
         let mut message = message::update(update).map_err(not_sent_error)?;
         let mut verifier = None;
         if let Some(key) = &self.key {
             verifier = message::sign(&mut message, key, message::FUDGE_S).map_err(not_sent_error)?;
         }
-        let addresses = server.addresses.as_ref().map_err(|why| not_sent_error(why.clone()))?;
-        let bytes = match wire::update(addresses, &message).await.map_err(|error| not_sent_error(error.to_string()))? {
+        let addresses = server.addresses.as_ref().map_err(|why| not_sent_error(why.clone().into()))?;
+        let bytes = match wire::update(addresses, &message).await.map_err(|error| not_sent_error(error.into()))? {
             Sent::Answered(bytes) => bytes,
-            Sent::Unknown(error) => return Ok(Outcome::Unknown(error.to_string())),
+            Sent::Unknown(error) => return Ok(UpdateResult::Unknown(error.into())),
         };
         let Ok(answer) = Message::from_vec(&bytes) else {
-            return Ok(Outcome::Unknown("the response is not a valid DNS message".to_owned()));
+            return Ok(UpdateResult::Unknown(WireError::InvalidMessage.into()));
         };
         let (rcode, tsig) = message::codes(&answer);
         let key = self.key.as_ref().map(|key| key.name.as_str());
         if let Some(rejected) = Rejected::from_codes(&self.server.to_string(), &self.zone, key, rcode, tsig) {
             let cause = Box::pin(rejection::find_cause(server, &self.zone, &answer)).await;
-            return Ok(Outcome::Rejected(cause.unwrap_or(rejected)));
+            return Ok(UpdateResult::Rejected(cause.unwrap_or(rejected)));
         }
         // A response without a valid signature could be spoofed.
         match verifier.map(|mut verifier| verifier.verify(&bytes)) {
-            None | Some(Ok(_)) => Ok(Outcome::Done),
-            Some(Err(error)) => Ok(Outcome::Unknown(format!("the response has no valid signature: {error}"))),
+            None | Some(Ok(_)) => Ok(UpdateResult::Done),
+            Some(Err(error)) => Ok(UpdateResult::Unknown(QueryError::Signature(error))),
         }
     }
 
@@ -184,15 +186,15 @@ impl Primary {
         self.query(server, name).await.map_err(|why| DnsError::Server { server: self.server.to_string(), why })
     }
 
-    async fn query(&self, server: &Server, name: &str) -> Result<Records, String> {
+    async fn query(&self, server: &Server, name: &str) -> Result<Records, QueryError> {
         let (_, mut records) = server.records(name, &Family::ALL).await?;
         let guess = server.is_wildcard(name, &records).await;
-        if guess != Ok(false) {
+        if !matches!(guess, Ok(false)) {
             // Some servers apply a wildcard below existing names too. Prerequisites never match a wildcard.
             let is_absent = Update::expecting(&self.zone, name, &BTreeSet::new());
             records.is_wildcard = match Box::pin(self.send(server, &is_absent)).await {
-                Ok(Outcome::Done) => true,
-                Ok(Outcome::Rejected(Rejected::Changed { .. })) => false,
+                Ok(UpdateResult::Done) => true,
+                Ok(UpdateResult::Rejected(Rejected::Changed { .. })) => false,
                 _ => guess?,
             };
         }

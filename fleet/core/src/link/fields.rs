@@ -104,6 +104,19 @@ pub struct Report {
     pub problem: Option<String>,
 }
 
+/// The reason why the fields of a Link are discarded.
+#[derive(Debug, thiserror::Error)]
+enum InvalidField {
+    #[error("spec has an invalid value")]
+    Spec,
+    #[error("status has an invalid value")]
+    Status,
+    #[error("{field} is longer than {chars_max} characters")]
+    TooLong { field: &'static str, chars_max: usize },
+    #[error("status.{field} is not a valid time")]
+    Time { field: &'static str },
+}
+
 impl LinkStatus {
     /// The status of a link about which nothing is known.
     pub fn cannot_tell(reason: &str) -> LinkStatus {
@@ -125,7 +138,7 @@ impl LinkStatus {
 impl Report {
     /// Reads the fields of a Link that a child wrote. The result has a bounded size.
     pub fn parse(spec: &Value, status: &Value) -> Report {
-        validate(spec, status).unwrap_or_else(|problem| Report { problem: Some(problem), ..Report::default() })
+        validate(spec, status).unwrap_or_else(|error| Report { problem: Some(error.to_string()), ..Report::default() })
     }
 }
 
@@ -137,10 +150,10 @@ pub fn truncate(text: &str, chars_max: usize) -> String {
     }
 }
 
-fn validate(spec: &Value, status: &Value) -> Result<Report, String> {
+fn validate(spec: &Value, status: &Value) -> Result<Report, InvalidField> {
     // The parser's errors quote the input, which may be huge.
-    let spec = Option::<LinkSpec>::deserialize(spec).map_err(|_| "spec has an invalid value")?.unwrap_or_default();
-    let status = Option::<LinkStatus>::deserialize(status).map_err(|_| "status has an invalid value")?;
+    let spec = Option::<LinkSpec>::deserialize(spec).map_err(|_| InvalidField::Spec)?.unwrap_or_default();
+    let status = Option::<LinkStatus>::deserialize(status).map_err(|_| InvalidField::Status)?;
     let mut status = status.unwrap_or_default();
     for (field, text, chars_max) in [
         ("spec.link", &spec.link, NAME_CHARS_MAX),
@@ -153,15 +166,13 @@ fn validate(spec: &Value, status: &Value) -> Result<Report, String> {
         ("status.message", &status.message, REASON_CHARS_MAX),
     ] {
         if text.as_ref().is_some_and(|text| text.chars().count() > chars_max) {
-            return Err(format!("{field} is longer than {chars_max} characters"));
+            return Err(InvalidField::TooLong { field, chars_max });
         }
     }
     for (field, time) in [("observedAt", &mut status.observed_at), ("verdictAt", &mut status.verdict_at)] {
         if let Some(text) = time {
             // Normalize the timestamp, because browsers accept fewer formats than this parser.
-            *text = common_text::moment(UnixMs(
-                parse_time(text).ok_or_else(|| format!("status.{field} is not a valid time"))?,
-            ));
+            *text = common_text::moment(UnixMs(parse_time(text).ok_or(InvalidField::Time { field })?));
         }
     }
     Ok(Report { spec, status, problem: None })

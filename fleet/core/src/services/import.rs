@@ -31,6 +31,19 @@ struct Source {
     slices: Vec<Object<Endpoints>>,
 }
 
+/// The reason why no Service can be derived from a ServiceImport.
+#[derive(Debug, thiserror::Error)]
+enum InvalidImport {
+    #[error("name the exported Service in the labels {NAMESPACE_LABEL} and {NAME_LABEL}")]
+    NoServiceName,
+    #[error("the exported Service's namespace has more than {NAMESPACE_MAX} characters; use a shorter one")]
+    NamespaceTooLong,
+    #[error("the spec is missing or malformed; correct spec.type and spec.ports")]
+    MalformedSpec,
+    #[error("headless imports are not supported; set spec.type to ClusterSetIP")]
+    Headless,
+}
+
 impl Sources {
     /// An empty collection for these dedicated namespaces.
     pub fn new(namespaces: impl IntoIterator<Item = String>) -> Sources {
@@ -84,14 +97,14 @@ pub fn plan<'a>(
                 Reason::Conflict,
                 "an older ServiceImport in this namespace has the same labels; delete one",
             )),
-            Err(message) => {
+            Err(error) => {
                 let derived_services =
                     stored.services.iter().filter(|old| old.metadata.label(IMPORT_LABEL) == import.metadata.uid);
                 for service in derived_services.filter(|service| claim(service)) {
                     wanted.services.push(service.clone());
                     wanted.slices.extend(slices_of(stored, service).cloned());
                 }
-                Err(NotReady::new(Reason::Invalid, message))
+                Err(NotReady::new(Reason::Invalid, error.to_string()))
             }
         };
         conditions.push((import, readiness));
@@ -101,19 +114,17 @@ pub fn plan<'a>(
 
 /// Builds the Service for a ServiceImport. The API server's defaults are filled in, so that it compares equal to the
 /// stored Service.
-fn derive_service(import: &Object<Declaration>) -> Result<Object<Service>, String> {
+fn derive_service(import: &Object<Declaration>) -> Result<Object<Service>, InvalidImport> {
     let (namespace, name) = import.metadata.exported_service();
     let mut spec = import.body.spec.clone();
     if !is_dns_label(namespace) || !is_dns_label(name) {
-        return Err(format!("name the exported Service in the labels {NAMESPACE_LABEL} and {NAME_LABEL}"));
+        return Err(InvalidImport::NoServiceName);
     } else if namespace.len() > NAMESPACE_MAX {
-        return Err(format!(
-            "the exported Service's namespace has more than {NAMESPACE_MAX} characters; use a shorter one"
-        ));
+        return Err(InvalidImport::NamespaceTooLong);
     } else if spec.r#type.is_empty() {
-        return Err("the spec is missing or malformed; correct spec.type and spec.ports".to_owned());
+        return Err(InvalidImport::MalformedSpec);
     } else if spec.r#type != "ClusterSetIP" {
-        return Err("headless imports are not supported; set spec.type to ClusterSetIP".to_owned());
+        return Err(InvalidImport::Headless);
     }
     spec.r#type = "ClusterIP".to_owned();
     spec.ips.clear();

@@ -218,7 +218,7 @@ async fn published_role(parent: &Cluster, args: &RoleArgs) -> Result<Finding> {
         });
     };
     let seen = parent.request("read the role", common_kube::role::read(parent.client(), namespace)).await?;
-    Ok(role::describe(seen.as_ref(), namespace).map_or_else(Finding::Missing, Finding::Ok))
+    Ok(role::describe(seen.as_ref(), namespace).map_or_else(|error| Finding::Missing(error.to_string()), Finding::Ok))
 }
 
 async fn check_distribution(parent: &Cluster) -> Result<Finding> {

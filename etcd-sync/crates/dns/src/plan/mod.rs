@@ -22,7 +22,7 @@ pub use key_file::{Algorithm, KEY_FILE_MAX, KeyFileError, TsigKey};
 pub use name::{BadName, is_in_zone, name, parents};
 pub use propagation::{AnswerStatus, Propagation, families_in_zone};
 pub use rejected::Rejected;
-pub use report::{Report, ReportJson};
+pub use report::{PropagationReport, ReportJson};
 pub use resolv_conf::nameservers;
 pub use update::{NotInZone, Prerequisite, RecordConflict, Update};
 

@@ -14,12 +14,12 @@ use super::{Answer, AnswerStatus, Propagation, QueryResult, ServerKind, Target, 
 const INDENT: &str = "        ";
 
 #[derive(Clone, Debug)]
-pub struct Report<'a> {
+pub struct PropagationReport<'a> {
     pub target: &'a Target,
     pub answers: &'a [Answer],
 }
 
-impl Report<'_> {
+impl PropagationReport<'_> {
     pub fn propagation(&self) -> Propagation {
         self.target.propagation(self.answers)
     }
@@ -140,7 +140,7 @@ impl Report<'_> {
     }
 }
 
-/// A [`Report`] in a JSON document.
+/// A [`PropagationReport`] in a JSON document.
 #[derive(Serialize)]
 pub struct ReportJson<'a> {
     name: &'a str,
@@ -187,7 +187,7 @@ mod tests {
             answer(ServerKind::Resolver, "10.1.0.53:53", &["10.0.0.1"], 250),
             answer(ServerKind::Resolver, "[fd00::53]:53", &[], 30),
         ];
-        let report = Report { target: &target, answers: &answers };
+        let report = PropagationReport { target: &target, answers: &answers };
         assert_eq!(
             report.text(Palette::PLAIN),
             "\
@@ -219,7 +219,7 @@ answer.
         let target = target(&["10.0.0.2"]);
         let good = answer(ServerKind::Authoritative, "a", &["10.0.0.2"], 60);
         let dead = failed(ServerKind::Resolver, "r", "no answer");
-        let summary = |answers: &[Answer]| Report { target: &target, answers }.summary();
+        let summary = |answers: &[Answer]| PropagationReport { target: &target, answers }.summary();
         assert!(summary(&[]).starts_with("No server could be queried"));
         assert!(summary(std::slice::from_ref(&good)).contains("on every server queried (1)"));
         assert!(summary(&[good.clone(), dead]).contains("no resolver server answered"));
@@ -237,7 +237,7 @@ answer.
             if silent {
                 answers.push(failed(ServerKind::Authoritative, "a", &why));
             }
-            let text = Report { target: &target, answers: &answers }.text(Palette::PLAIN);
+            let text = PropagationReport { target: &target, answers: &answers }.text(Palette::PLAIN);
             prop_assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{}", text);
         }
     }

@@ -14,6 +14,7 @@ use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKey
 use rustls::sign::SingleCertAndKey;
 use x509_parser::pem::Pem;
 
+use super::error::{FileError, SetupError};
 use super::names::is_same_name;
 use super::parse;
 use super::trust::Trust;
@@ -24,7 +25,7 @@ use crate::database::postgres::warn_once;
 const CLIENT_ISSUERS_MAX: usize = 8;
 
 /// Reads the CAs. If their file exists, it is used in every `sslmode`.
-pub(super) fn trust(tls: &Tls) -> Result<Option<Trust>, String> {
+pub(super) fn trust(tls: &Tls) -> Result<Option<Trust>, SetupError> {
     let system = || rustls_native_certs::load_native_certs().certs;
     let explicit_roots = tls.roots.as_ref().filter(|file| file.is_explicit);
     let (certificates, source) = match tls.roots.as_ref().filter(|file| exists(file)) {
@@ -40,7 +41,7 @@ pub(super) fn trust(tls: &Tls) -> Result<Option<Trust>, String> {
         }
         None if tls.mode >= SslMode::VerifyCa => {
             let file = tls.roots.as_ref().map_or("sslrootcert".to_owned(), |file| describe(file, "sslrootcert"));
-            return Err(format!("{file} does not exist: this sslmode needs a file with the root certificate"));
+            return Err(SetupError::NoRootCertificate { file });
         }
         None => {
             if let Some(file) = explicit_roots {
@@ -58,7 +59,7 @@ pub(super) fn trust(tls: &Tls) -> Result<Option<Trust>, String> {
 }
 
 /// Reads the client certificate and its key.
-pub(super) fn identity(tls: &Tls, trust: Option<&Trust>) -> Result<Option<Arc<SingleCertAndKey>>, String> {
+pub(super) fn identity(tls: &Tls, trust: Option<&Trust>) -> Result<Option<Arc<SingleCertAndKey>>, SetupError> {
     let Some(file) = tls.certificate.as_ref().filter(|file| file.is_explicit || exists(file)) else { return Ok(None) };
     if !exists(file) {
         warn_once(format!("no client certificate is sent, because {} does not exist", describe(file, "sslcert")));
@@ -68,10 +69,9 @@ pub(super) fn identity(tls: &Tls, trust: Option<&Trust>) -> Result<Option<Arc<Si
     if let (1, Some(trust)) = (chain.len(), trust) {
         add_issuers(&mut chain, &trust.certificates);
     }
-    let key = tls.key.as_ref().ok_or("sslcert has no key: set sslkey")?;
-    let identity = key_text(key, tls.key_password.as_deref())
-        .and_then(|text| pem::identity(chain, &text).map_err(|error| error.to_string()));
-    identity.map(Some).map_err(|problem| format!("cannot use {}: {problem}", describe(key, "sslkey")))
+    let key = tls.key.as_ref().ok_or(SetupError::NoKey)?;
+    let identity = key_text(key, tls.key_password.as_deref()).and_then(|text| Ok(pem::identity(chain, &text)?));
+    identity.map(Some).map_err(|problem| SetupError::File { file: describe(key, "sslkey"), problem })
 }
 
 /// Completes a client's chain from the trusted certificates, as OpenSSL does.
@@ -110,13 +110,13 @@ fn revocations(tls: &Tls) -> Option<Vec<CertificateRevocationListDer<'static>>> 
 }
 
 /// Reads a key in PEM or DER, decrypts it, and returns it in PEM.
-fn key_text(file: &File, password: Option<&str>) -> Result<String, String> {
+fn key_text(file: &File, password: Option<&str>) -> Result<String, FileError> {
     let mut binary = Vec::new();
     if inline(file).is_none() {
-        let metadata = fs::metadata(&file.path).map_err(|error| error.to_string())?;
+        let metadata = fs::metadata(&file.path)?;
         let forbidden = if metadata.uid() == 0 { 0o037 } else { 0o077 };
         if !metadata.is_file() {
-            return Err("it is not a plain file".to_owned());
+            return Err(FileError::NotPlainFile);
         } else if metadata.mode() & forbidden != 0 {
             // libpq refuses such a key. Only warn here, because 0644 is the default mode in a Secret's volume.
             warn_once(format!(
@@ -124,21 +124,19 @@ fn key_text(file: &File, password: Option<&str>) -> Result<String, String> {
                 describe(file, "sslkey")
             ));
         }
-        binary = read_bytes(&file.path, BUNDLE_BYTES_MAX).map_err(|error| error.to_string())?;
+        binary = read_bytes(&file.path, BUNDLE_BYTES_MAX)?;
     }
-    let text = text(file).map_err(|error| error.to_string())?;
+    let text = text(file)?;
     let block =
         Pem::iter_from_buffer(text.as_bytes()).map_while(Result::ok).find(|block| block.label.starts_with("ENCRYPTED"));
     let binary = block.map_or(binary, |block| block.contents);
     let binary = match (EncryptedPrivateKeyInfoRef::try_from(&binary[..]), password) {
-        (Ok(key), Some(password)) => {
-            key.decrypt(password).map_err(|_| "sslpassword does not decrypt it".to_owned())?.as_bytes().to_vec()
-        }
-        (Ok(_), None) => return Err("it has a passphrase: set sslpassword".to_owned()),
+        (Ok(key), Some(password)) => key.decrypt(password).map_err(|_| FileError::WrongPassword)?.as_bytes().to_vec(),
+        (Ok(_), None) => return Err(FileError::NoPassword),
         (Err(_), _) if text.contains("-----BEGIN") => return Ok(text),
         (Err(_), _) => binary,
     };
-    let label = match PrivateKeyDer::try_from(&binary[..]).map_err(|_| PemError::NoKey.to_string())? {
+    let label = match PrivateKeyDer::try_from(&binary[..]).map_err(|_| PemError::NoKey)? {
         PrivateKeyDer::Pkcs1(_) => " RSA PRIVATE KEY-",
         PrivateKeyDer::Sec1(_) => " EC PRIVATE KEY-",
         _ => " PRIVATE KEY-",
@@ -146,10 +144,10 @@ fn key_text(file: &File, password: Option<&str>) -> Result<String, String> {
     Ok(pem::encode(&[binary]).replace(" CERTIFICATE-", label))
 }
 
-fn certificates(file: &File, parameter: &str) -> Result<Vec<CertificateDer<'static>>, String> {
-    let text = text(file).map_err(|error| error.to_string());
-    let certificates = text.and_then(|text| pem::certificates(&text).map_err(|error| error.to_string()));
-    certificates.map_err(|problem| format!("cannot use {}: {problem}", describe(file, parameter)))
+fn certificates(file: &File, parameter: &str) -> Result<Vec<CertificateDer<'static>>, SetupError> {
+    let text = text(file).map_err(FileError::Io);
+    let certificates = text.and_then(|text| Ok(pem::certificates(&text)?));
+    certificates.map_err(|problem| SetupError::File { file: describe(file, parameter), problem })
 }
 
 /// The value of a parameter that holds PEM text instead of a file's name.

@@ -4,6 +4,7 @@
 //! certificates of version 1. Every chain must also meet OpenSSL's [`rules`].
 
 mod chain;
+mod error;
 mod fallback;
 mod files;
 mod fuzz;
@@ -25,6 +26,7 @@ use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, SignatureSch
 use tokio_rustls::TlsConnector;
 use x509_parser::signature_algorithm::RsaSsaPssParams;
 
+use self::error::SetupError;
 pub use self::fuzz::fuzz_certificates;
 use super::login_error::LoginError;
 use super::socket::Stream;
@@ -48,7 +50,8 @@ pub(super) async fn handshake(io: Box<dyn Io>, tls: &Tls, host: &Host) -> Result
     let settings = tls.clone();
     let name = host.name.clone();
     let config = tokio::task::spawn_blocking(move || client_config(&settings, name)).await;
-    let config = config.unwrap_or_else(|error| Err(error.to_string())).map_err(LoginError::Refused)?;
+    let config =
+        config.unwrap_or_else(|error| Err(error.into())).map_err(|error| LoginError::Refused(error.to_string()))?;
     // rustls uses this name only for SNI, which it does not send for an address.
     let no_name = || ServerName::from(std::net::Ipv4Addr::UNSPECIFIED);
     let name = ServerName::try_from(host.name.clone()).unwrap_or_else(|_| no_name());
@@ -64,10 +67,10 @@ pub(super) async fn handshake(io: Box<dyn Io>, tls: &Tls, host: &Host) -> Result
     Ok(Stream::new(Box::new(stream), hash))
 }
 
-fn client_config(tls: &Tls, host: String) -> Result<ClientConfig, String> {
+fn client_config(tls: &Tls, host: String) -> Result<ClientConfig, SetupError> {
     let host = Some(host).filter(|_| tls.mode == SslMode::VerifyFull);
     if host.as_ref().is_some_and(String::is_empty) {
-        return Err("sslmode=verify-full needs the server's name: set host beside hostaddr".to_owned());
+        return Err(SetupError::NoHostName);
     }
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let trust = files::trust(tls)?;
@@ -75,9 +78,8 @@ fn client_config(tls: &Tls, host: String) -> Result<ClientConfig, String> {
     let verifier = Verifier { trust, host, algorithms: provider.signature_verification_algorithms };
     let versions: Vec<_> =
         [tls.allows_1_3.then_some(&TLS13), tls.allows_1_2.then_some(&TLS12)].into_iter().flatten().collect();
-    let builder = ClientConfig::builder_with_provider(provider).with_protocol_versions(&versions);
-    let builder =
-        builder.map_err(|error| error.to_string())?.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
+    let builder = ClientConfig::builder_with_provider(provider).with_protocol_versions(&versions)?;
+    let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
     let mut config = match identity {
         Some(identity) => builder.with_client_cert_resolver(identity),
         None => builder.with_no_client_auth(),
@@ -123,7 +125,7 @@ impl ServerCertVerifier for Verifier {
         })?;
         tracing::debug!(?verified_by, "verified the certificate chain of PostgreSQL");
         if let Some(host) = &self.host {
-            names::check_host(&leaf, host).map_err(rustls::Error::General)?;
+            names::check_host(&leaf, host).map_err(|error| rustls::Error::General(error.to_string()))?;
         }
         Ok(ServerCertVerified::assertion())
     }

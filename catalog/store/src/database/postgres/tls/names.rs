@@ -12,13 +12,25 @@ use x509_parser::x509::X509Name;
 /// Maximum number of names in an error.
 const NAMES_SHOWN: usize = 5;
 
+/// The reason why a certificate is not accepted for a host.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum HostError {
+    #[error("the server's certificate has damaged names")]
+    DamagedNames,
+    #[error(
+        "the server's certificate is for {}, not for {host:?}: use a name that it has, or sslmode=verify-ca",
+        list(names)
+    )]
+    Mismatch { names: Vec<String>, host: String },
+}
+
 /// Checks that a certificate is for this host. The CN counts only without an alternative name of the host's type.
-pub(super) fn check_host(certificate: &X509Certificate<'_>, host: &str) -> Result<(), String> {
+pub(super) fn check_host(certificate: &X509Certificate<'_>, host: &str) -> Result<(), HostError> {
     let address = host.parse::<IpAddr>().ok();
     let mut texts = Vec::new();
     let mut addresses = Vec::new();
     let mut has_san_of_host_type = false;
-    for name in alternative_names(certificate).map_err(|_| "the server's certificate has damaged names")? {
+    for name in alternative_names(certificate).map_err(|_| HostError::DamagedNames)? {
         match name {
             GeneralName::DNSName(text) => {
                 texts.push(text);
@@ -45,14 +57,11 @@ pub(super) fn check_host(certificate: &X509Certificate<'_>, host: &str) -> Resul
     texts.extend(common_name);
     let names: Vec<_> =
         texts.iter().map(|text| format!("{text:?}")).chain(addresses.iter().map(IpAddr::to_string)).collect();
-    let names = if names.is_empty() {
-        "no host".to_owned()
-    } else {
-        common_text::first(&names, names.len() as u64, NAMES_SHOWN)
-    };
-    Err(format!(
-        "the server's certificate is for {names}, not for {host:?}: use a name that it has, or sslmode=verify-ca"
-    ))
+    Err(HostError::Mismatch { names, host: host.to_owned() })
+}
+
+fn list(names: &[String]) -> String {
+    if names.is_empty() { "no host".to_owned() } else { common_text::first(names, names.len() as u64, NAMES_SHOWN) }
 }
 
 /// Whether webpki finds the host among the alternative names; `None` if it cannot read the certificate or the host.
