@@ -9,11 +9,11 @@ export const HEADROOM_WARN_SECONDS = 120;
 export const OBSERVED_OLD_MS = 15_000;
 
 /**
- * What is wrong with a side that is not `reachable`. One that is another cluster does answer: its error begins so.
- * @param {{error: string | null}} side
+ * What is wrong with a side that is not `reachable`.
+ * @param {{unreadBecause?: "unreachable" | "other-cluster" | null}} side
  */
 export function otherwise(side) {
-  return /^it answers\b/i.test(side.error ?? "") ? "is not the recorded cluster" : "cannot be reached";
+  return side.unreadBecause === "other-cluster" ? "is not the recorded cluster" : "cannot be reached";
 }
 
 /**

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use anyhow::{Result, anyhow};
 use common_runtime::clock::now_ms;
 use common_runtime::logging::DETAIL;
 use common_runtime::retry::Backoff;
@@ -23,7 +24,7 @@ use crate::flags::MonitorConfig;
 use crate::follow::{IncrementalChecker, mismatched};
 use crate::history::{FinishedComparison, History};
 use crate::persist::ResultWriter;
-use crate::view::{CheckResult, Consistency, Running};
+use crate::view::{CheckOutcome, CheckResult, Consistency, Running};
 
 /// The initial back-off until the first comparison succeeds.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
@@ -63,8 +64,7 @@ pub struct CompletedCheck {
     /// The result's ID in the history.
     pub id: u64,
     pub ended_ms: UnixMs,
-    /// The report, or the error message.
-    pub report: Result<Arc<CheckReport>, String>,
+    pub report: CheckOutcome,
 }
 
 /// A handle for requesting comparisons. Cheap to clone.
@@ -244,7 +244,7 @@ impl Worker {
                     Some(self.reset_incremental_baseline(compared).await)
                 }
             };
-            let Some(report) = report.map(|report| report.map(Arc::new)) else {
+            let Some(report) = report.map(|report| report.map(Arc::new).map_err(Arc::new)) else {
                 results.send_replace((number, None));
                 continue;
             };
@@ -268,8 +268,8 @@ impl Worker {
     /// Resets the incremental comparison's baseline, so that it cannot contradict this result.
     async fn reset_incremental_baseline(
         &self,
-        compared: Result<(CheckReport, Option<Baseline>), String>,
-    ) -> Result<CheckReport, String> {
+        compared: Result<(CheckReport, Option<Baseline>)>,
+    ) -> Result<CheckReport> {
         let (report, base) = compared.map_or_else(|error| (Err(error), None), |(report, base)| (Ok(report), base));
         let differing = self.incremental.mismatched();
         if self.mode == CheckMode::Keys || report.iter().flat_map(mismatched).any(|key| !differing.contains(&key)) {
@@ -284,9 +284,9 @@ impl Worker {
         started_ms: UnixMs,
         deep: bool,
         boundaries: &mut PageBoundaries,
-    ) -> Result<(CheckReport, Option<Baseline>), String> {
+    ) -> Result<(CheckReport, Option<Baseline>)> {
         // Reload the encryption configuration, because a key may have been added.
-        let encryption = self.config.shared.encryption().map_err(|error| error.to_string())?;
+        let encryption = self.config.shared.encryption()?;
         let progress = (AtomicU64::new(0), AtomicU64::new(0));
         let limit = self.config.args.check_timeout * if deep { DEEP_TIMEOUT_FACTOR } else { 1 };
         let options = CompareOptions {
@@ -315,8 +315,8 @@ impl Worker {
         loop {
             tokio::select! {
                 compared = &mut compared => return match compared {
-                    Ok(compared) => compared.map(|(report, base)| (report, base.ok())).map_err(|error| error.to_string()),
-                    Err(_) => Err(format!(
+                    Ok(compared) => Ok(compared.map(|(report, base)| (report, base.ok()))?),
+                    Err(_) => Err(anyhow!(
                         "the comparison did not end within {}: raise --check-timeout, --check-keys-per-second or --check-bytes-per-second",
                         humantime::format_duration(limit)
                     )),

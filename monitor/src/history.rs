@@ -10,7 +10,7 @@ use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_model::compare::check::{CappedList, CheckReport, Finding, Replication};
 use etcd_sync_model::verdict::CheckRecord as StoredResult;
 
-use crate::view::{CheckResult, Consistency};
+use crate::view::{CheckOutcome, CheckResult, Consistency};
 
 /// Results to keep: one day, at one per minute.
 pub const RESULTS_MAX: usize = 1_440;
@@ -51,7 +51,7 @@ pub struct FinishedComparison {
     pub took_ms: u64,
     pub deep: bool,
     /// The report, or the error message.
-    pub report: Result<Arc<CheckReport>, String>,
+    pub report: CheckOutcome,
 }
 
 impl History {
@@ -292,7 +292,7 @@ mod tests {
         history.add(ended(now_ms, deep, Ok(report(deep, found)))).clone()
     }
 
-    fn ended(now_ms: u64, deep: bool, report: Result<Arc<CheckReport>, String>) -> FinishedComparison {
+    fn ended(now_ms: u64, deep: bool, report: CheckOutcome) -> FinishedComparison {
         let began = *CLOCK + Duration::from_millis(now_ms);
         FinishedComparison { began, started_ms: UnixMs(now_ms), took_ms: 1, deep, report }
     }
@@ -352,7 +352,7 @@ mod tests {
     fn failed_comparison_keeps_the_previous_differences() {
         let mut history = History::default();
         add(&mut history, 10, false, &[("/a", Difference::Missed)]);
-        let failed_result = ended(20, false, Err("the primary is away".into()));
+        let failed_result = ended(20, false, Err(anyhow::anyhow!("the primary is away").into()));
         assert_eq!(history.add(failed_result).verdict, Consistency::Unknown);
         assert_eq!((history.last_success_ms(), since(&history, "missed", "/a")), (Some(UnixMs(11)), Some(10)));
         let last = |deep| history.last(deep).map(|(id, ended_ms, _)| (id, ended_ms));
@@ -364,7 +364,7 @@ mod tests {
     fn result_of_previous_monitor_is_served_until_replaced_or_invalidated() {
         let mut history = History::default();
         let on_record = StoredResult::of(&report(false, &[("/a", Difference::Missed)]), ClusterId(0xc1), UnixMs(9));
-        history.add(ended(20, false, Err("the primary is away".into())));
+        history.add(ended(20, false, Err(anyhow::anyhow!("the primary is away").into())));
         for _ in 0..2 {
             history.adopt_stored(&on_record);
         }

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use common_etcd::{Error, Identity, Replaced};
+use common_etcd::Replaced;
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::printable;
@@ -13,17 +13,15 @@ use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::compare::check::SourceRole;
 use etcd_sync_model::journal::Loss;
 use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_model::status::{Head, PairStatus, ReadError, StandbyDetails, StandbyDetailsJson, StandbyStatus};
 use etcd_sync_pair::cluster::headroom;
 use etcd_sync_pair::compat::output::StandbyFields;
-use etcd_sync_pair::guards::holds::Holds;
-use etcd_sync_pair::guards::pods::PodBlock;
 use etcd_sync_pair::lag::Lag;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::reversed::is_replicating_in_reverse;
-use etcd_sync_pair::record::role::{former_primary, role};
-use etcd_sync_pair::record::snapshot::read_snapshot;
+use etcd_sync_pair::record::role::role;
 use etcd_sync_pair::situation::Observer;
-use etcd_sync_pair::undo_log;
+use etcd_sync_pair::status::{ANSWER_TIMEOUT, answer_within, read_status};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::board::StatusBoard;
@@ -31,9 +29,6 @@ use crate::flags::MonitorConfig;
 use crate::view;
 
 const INTERVAL: Duration = Duration::from_secs(2);
-
-/// A cluster that takes longer counts as unreachable.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Time limit for computing the advice. It must exceed the observer's own timeout for an unresponsive cluster.
 const ADVICE_TIMEOUT: Duration = Duration::from_secs(6);
@@ -51,55 +46,45 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
     let mut observer = Observer::for_server(&config.shared, pair.clone());
     let search = Arc::new(CompactionSearch::default());
     tokio::spawn(search_compact_revision(pair.clone(), Arc::clone(&config), Arc::clone(&search)));
-    let holds = Holds { etcd: &pair.standby, keys: &pair.keys, encryption: &config.shared.encryption_or_none() };
-    let block = PodBlock::new(&pair.standby, &config.shared.scope);
+    let encryption = config.shared.encryption_or_none();
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
         let started = Instant::now();
-        let mut rewind = None;
-        let standby = with_timeout(async {
-            let record = read_snapshot(&pair.standby, &pair.keys).await?;
-            let (identity, reach) =
-                tokio::join!(pair.standby.identity(), undo_log::reach(&pair.standby, &pair.keys, &record));
-            rewind = reach.ok();
-            Ok((record, identity?))
-        });
+        let read = Box::pin(read_status(&pair, &config.shared.scope, &encryption, ANSWER_TIMEOUT));
         // Read concurrently, because the dashboard treats a long silence as a lost connection.
-        let advice = timeout(ADVICE_TIMEOUT, observer.report());
-        let guards = with_timeout(async { tokio::try_join!(holds.list(), block.exists()) });
-        let (primary, standby, advice, guards) =
-            tokio::join!(with_timeout(pair.primary.identity()), standby, advice, guards);
-        let (holds, pod_block) = guards.ok().map(|(holds, pod_block)| (holds.len() as u64, pod_block)).unzip();
+        let (PairStatus { standby, primary, former_primary }, advice) =
+            tokio::join!(read, timeout(ADVICE_TIMEOUT, observer.report()));
         if let Some(replaced) = pair.primary.replaced().or_else(|| pair.standby.replaced()) {
             return replaced;
         }
-        if let Ok((record, _)) = &standby {
-            board.on_record(record);
+        let mut details = StandbyDetailsJson::default();
+        if let Ok(standby) = &standby {
+            board.on_record(&standby.record);
+            details = standby.details.as_ref().map(StandbyDetails::json).unwrap_or_default();
         }
         seen.update_primary(began.elapsed(), primary);
         seen.standby(standby);
         // After a promotion: the old primary may have become the standby of this cluster.
         if seen.is_promoted() && seen.primary.reachable {
-            seen.old_role = with_timeout(role(&pair.primary)).await.ok();
+            seen.old_role = answer_within(ANSWER_TIMEOUT, role(&pair.primary)).await.ok();
         }
         // Check every cluster that is not a standby, because a primary has no role key before the first switch.
         let is_standby = seen.standby.role.as_deref() == Some("standby");
         seen.is_reversed = if seen.primary.reachable && !is_standby {
-            with_timeout(is_replicating_in_reverse(&pair)).await.ok()
+            answer_within(ANSWER_TIMEOUT, is_replicating_in_reverse(&pair)).await.ok()
         } else {
             Some(false)
         };
         if seen.is_reversed == Some(true) {
             seen.standby.role = Some("primary".to_owned());
         }
-        let source = if seen.primary.reachable && is_standby {
-            Some(with_timeout(source_role(&pair)).await.unwrap_or_else(SourceRole::Unknown))
-        } else {
-            None
-        };
-        seen.update_source_role(source);
+        seen.update_source_role(former_primary.map(|read| match read {
+            Ok(None) => SourceRole::NotDemoted,
+            Ok(Some(_)) => SourceRole::Demoted,
+            Err(error) => SourceRole::Unknown(error.to_string()),
+        }));
         seen.compacted = search.exchange(seen.streaming_revision);
         let advice = advice.ok();
         let state = advice.as_ref().map(|advice| advice.situation.name());
@@ -107,15 +92,9 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
         // A comparison that cannot be stored does not help a failover.
         let is_unrecorded = protected == Some(false) && board.result_writer.has_failed();
         let situation = advice.filter(|advice| advice.is_beyond_comparison() || is_unrecorded);
-        let observed =
-            view::Observed { situation, state, protected, rewind, holds, pod_block, ..seen.view(began.elapsed()) };
+        let observed = view::Observed { situation, state, protected, details, ..seen.view(began.elapsed()) };
         board.record_observation(observed, started);
     }
-}
-
-/// Reads whether the source is no longer the primary.
-async fn source_role(pair: &Pair) -> Result<SourceRole, Error> {
-    Ok(former_primary(pair).await?.map_or(SourceRole::NotDemoted, |_| SourceRole::Demoted))
 }
 
 /// Input and result of the search for the compact revision of the primary.
@@ -155,13 +134,6 @@ async fn search_compact_revision(pair: Pair, config: Arc<MonitorConfig>, search:
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-async fn with_timeout<T>(response: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
-    match timeout(ANSWER_TIMEOUT, response).await {
-        Ok(answer) => answer.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("no answer within {ANSWER_TIMEOUT:?}")),
-    }
 }
 
 /// The state accumulated from all observations.
@@ -219,33 +191,34 @@ impl ObserverState {
         })
     }
 
-    fn update_primary(&mut self, now: Duration, response: Result<Identity, String>) {
+    fn update_primary(&mut self, now: Duration, response: Result<Head, ReadError>) {
         self.primary.reachable = response.is_ok();
+        self.primary.unread_because = response.is_err().then_some(view::UnreadCause::Unreachable);
         match response {
-            Ok(identity) => {
-                let cluster = Some(identity.cluster_id);
+            Ok(head) => {
+                let cluster = Some(head.cluster);
                 if self.primary.cluster != cluster {
                     self.lag = Lag::default();
                     self.compacted = None;
                 }
-                self.lag.record_head(now, PrimaryRevision(identity.revision));
-                if self.primary.revision.is_some_and(|before| before < identity.revision) {
+                self.lag.record_head(now, head.revision);
+                if self.primary.revision.is_some_and(|before| before < head.revision.get()) {
                     self.primary_written_at = Some(now);
                 }
                 self.primary.error = None;
                 self.primary.cluster = cluster;
-                self.primary.revision = Some(identity.revision);
+                self.primary.revision = Some(head.revision.get());
             }
-            Err(error) => self.primary.error = Some(error),
+            Err(error) => self.primary.error = Some(error.to_string()),
         }
     }
 
-    fn standby(&mut self, response: Result<(ClusterSnapshot, Identity), String>) {
-        let (record, identity) = match response {
+    fn standby(&mut self, response: Result<StandbyStatus, ReadError>) {
+        let StandbyStatus { cluster, record, .. } = match response {
             Ok(response) => response,
             Err(error) => {
                 self.standby.reachable = false;
-                self.standby.error = Some(error);
+                self.standby.error = Some(error.to_string());
                 return;
             }
         };
@@ -253,7 +226,7 @@ impl ObserverState {
         self.standby = view::Standby {
             reachable: true,
             error: checkpoint.as_ref().err().map(ToString::to_string),
-            cluster: Some(identity.cluster_id),
+            cluster: Some(cluster),
             revision: Some(record.revision.get()),
             ..standby(&record, checkpoint.as_ref().ok().and_then(Option::as_ref))
         };
@@ -272,6 +245,7 @@ impl ObserverState {
             && self.primary.reachable
         {
             self.primary.reachable = false;
+            self.primary.unread_because = Some(view::UnreadCause::OtherCluster);
             self.primary.error = Some(format!(
                 "it answers, but it is cluster {found}, and the standby was synchronized from cluster {recorded}: check \
                  --primary-endpoints"
@@ -293,9 +267,7 @@ impl ObserverState {
             situation: None,
             state: None,
             protected: None,
-            rewind: None,
-            holds: None,
-            pod_block: None,
+            details: StandbyDetailsJson::default(),
             at_ms: now_ms(),
             primary: self.primary.clone(),
             standby: self.standby.clone(),
@@ -310,7 +282,7 @@ impl ObserverState {
 
 fn standby(record: &ClusterSnapshot, checkpoint: Option<&Checkpoint>) -> view::Standby {
     let leader = record.candidates.first();
-    let copied = record.copied.as_ref().filter(|_| checkpoint.is_none_or(|at| at.phase != Phase::Streaming));
+    let copied = record.copy_progress().filter(|_| checkpoint.is_none_or(|at| at.phase != Phase::Streaming));
     let paused = record.condition.as_ref().map(|condition| view::Paused {
         why: condition.paused.clone(),
         since_ms: condition.since_ms,
@@ -326,10 +298,8 @@ fn standby(record: &ClusterSnapshot, checkpoint: Option<&Checkpoint>) -> view::S
         paused,
         checkpoint: checkpoint
             .map(|checkpoint| view::CheckpointView { revision: checkpoint.revision, written_ms: checkpoint.at_ms }),
-        copied: copied.and_then(|kv| {
-            let copied: serde_json::Value = serde_json::from_slice(&kv.value).ok()?;
-            Some(view::Copied { done: copied["done"].as_u64()?, total: copied["total"].as_u64()? })
-        }),
+        copied: copied
+            .and_then(|copied| Some(view::Copied { done: copied["done"].as_u64()?, total: copied["total"].as_u64()? })),
         primary_contact_ms: record.primary_contact.as_ref().map(|contact| contact.at_ms),
         open_run: record.open_run.is_some(),
         ..view::Standby::default()
@@ -342,8 +312,8 @@ mod tests {
     use common_text::UnixMs;
     use etcd_sync_core::etcd::kv::Revision;
 
-    fn identity(cluster_id: u64, revision: Revision) -> Result<Identity, String> {
-        Ok(Identity { cluster_id: ClusterId(cluster_id), revision, raft_term: 1 })
+    fn identity(cluster_id: u64, revision: Revision) -> Result<Head, ReadError> {
+        Ok(Head { cluster: ClusterId(cluster_id), revision: PrimaryRevision(revision) })
     }
 
     #[test]
@@ -356,12 +326,23 @@ mod tests {
         seen.lag.record_applied(PrimaryRevision(98));
         seen.update_primary(at(1), identity(7, 100));
         assert_eq!(seen.view(at(1)).lag.revisions, Some(2));
-        seen.update_primary(at(3), Err("gone".into()));
+        seen.update_primary(at(3), Err(ReadError::Failed("gone".into())));
         let view = seen.view(at(9));
         assert_eq!((view.primary.reachable, view.primary.revision), (false, Some(100)));
         assert_eq!((view.lag.revisions, view.lag.seconds), (None, Some(8.0)));
-        seen.standby(Err("gone".into()));
+        seen.standby(Err(ReadError::Failed("gone".into())));
         assert_eq!(seen.view(at(9)).lag.seconds, None);
+    }
+
+    #[test]
+    fn cause_of_an_unread_primary_tells_another_cluster_from_an_outage() {
+        let mut seen = ObserverState { recorded_primary_id: Some(ClusterId(7)), ..ObserverState::default() };
+        let outage = Err(ReadError::Failed("it answers with an error".into()));
+        let causes = [identity(7, 1), identity(8, 1), outage, identity(7, 1)].map(|answer| {
+            seen.update_primary(Duration::ZERO, answer);
+            serde_json::json!(seen.view(Duration::ZERO).primary)["unreadBecause"].as_str().map(str::to_owned)
+        });
+        assert_eq!(causes, [None, Some("other-cluster".into()), Some("unreachable".into()), None]);
     }
 
     #[test]
@@ -376,7 +357,7 @@ mod tests {
         assert_eq!([2, 90].map(|now| seen.view(at(now)).old_primary_writes), [Some(true), Some(false)]);
         seen.old_role = Some(Role::Standby);
         assert_eq!(seen.view(at(2)).old_primary_writes, Some(false));
-        seen.update_primary(at(4), Err("gone".into()));
+        seen.update_primary(at(4), Err(ReadError::Failed("gone".into())));
         assert_eq!(seen.view(at(4)).old_primary_writes, None, "nobody can tell");
     }
 
@@ -414,7 +395,7 @@ mod tests {
             };
             seen.update_primary(Duration::ZERO, identity(7, head));
             assert_eq!(seen.possible_loss(), None);
-            seen.update_primary(Duration::ZERO, Err("gone".into()));
+            seen.update_primary(Duration::ZERO, Err(ReadError::Failed("gone".into())));
             let expected = view::PossibleLoss {
                 after_revision: PrimaryRevision(98),
                 after_ms: after_ms.map(UnixMs),

@@ -7,8 +7,8 @@ use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::compare::check::{Basis, CheckReport, ResourceCount, SourceRole};
 use etcd_sync_model::situation;
+use etcd_sync_model::status::StandbyDetailsJson;
 use etcd_sync_pair::compat::output::StandbyFields;
-use etcd_sync_undo_log::Reach;
 use serde::Serialize;
 
 /// The full state, for a newly opened dashboard.
@@ -57,12 +57,8 @@ pub struct Observed {
     pub state: Option<&'static str>,
     /// Whether the pair is protected. `None` if its state is not known.
     pub protected: Option<bool>,
-    /// How far back the undo log reaches. `None` unless the standby has answered.
-    pub rewind: Option<Reach>,
-    /// The number of holds in the standby, also after its promotion. `None` if they could not be read.
-    pub holds: Option<u64>,
-    /// Whether the standby has the pod block, also after its promotion.
-    pub pod_block: Option<bool>,
+    #[serde(flatten)]
+    pub details: StandbyDetailsJson,
 }
 
 /// The writes of the primary that a failover may lose.
@@ -82,11 +78,22 @@ pub struct PossibleLoss {
 #[serde(rename_all = "camelCase")]
 pub struct Primary {
     pub reachable: bool,
+    /// Set unless it is `reachable`.
+    pub unread_because: Option<UnreadCause>,
     pub error: Option<String>,
     /// The etcd cluster ID.
     pub cluster: Option<ClusterId>,
     pub revision: Option<i64>,
     pub compacted_revision: Option<PrimaryRevision>,
+}
+
+/// The reason why the primary is not read.
+#[derive(Clone, Copy, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum UnreadCause {
+    Unreachable,
+    /// A cluster answers, but the standby was synchronized from another one.
+    OtherCluster,
 }
 
 /// The standby's state and the link's record. While it is unreachable, the last known values remain.
@@ -170,6 +177,9 @@ pub struct Running {
     pub total: u64,
 }
 
+/// The report or the error of a comparison, which all its callers share.
+pub type CheckOutcome = Result<Arc<CheckReport>, Arc<anyhow::Error>>;
+
 /// How a comparison ended.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -198,15 +208,9 @@ pub struct CheckResult {
 
 impl CheckResult {
     /// Summarizes a comparison's report or error.
-    pub fn new(
-        id: u64,
-        started_ms: UnixMs,
-        took_ms: u64,
-        deep: bool,
-        found: &Result<Arc<CheckReport>, String>,
-    ) -> Self {
+    pub fn new(id: u64, started_ms: UnixMs, took_ms: u64, deep: bool, found: &CheckOutcome) -> Self {
         let report = found.as_ref().ok();
-        let error = found.as_ref().err().cloned();
+        let error = found.as_ref().err().map(ToString::to_string);
         let count = |count: fn(&CheckReport) -> u64| report.map_or(0, |report| count(report));
         let of_values = |count: fn(&CheckReport) -> u64| report.filter(|_| deep).map(|report| count(report));
         CheckResult {

@@ -91,7 +91,7 @@ test("a lag without a beginning is a warning on its card too, and is said aloud 
 
 test("a primary that is another cluster is not said to be silent", () => {
   const error = "it answers, but it is cluster 8, and the standby was synchronized from cluster 7: check --primary-endpoints";
-  const other = state([result()], {}, { primary: { reachable: false, error } });
+  const other = state([result()], {}, { primary: { reachable: false, unreadBecause: "other-cluster", error } });
   const { tone, title, lines } = verdict(other);
   assert.deepEqual([tone, title], ["warn", "Consistent, but the primary is not the recorded cluster"]);
   assert.ok(!lines.some((line) => line.includes("cluster 8")), "only the notice has the error");

@@ -66,10 +66,11 @@ pub(crate) fn is_promoted(record: &LinkRecord) -> bool {
     record.role() == Role::Primary
 }
 
-/// Whether a synchronizer is running a copy into this standby. A paused or absent one reads nothing.
+/// Whether a synchronizer is running a copy into this standby. A paused or absent one reads nothing, and an
+/// unreadable checkpoint pauses it.
 pub(crate) async fn is_copying(standby: &Etcd, keys: &StateKeys) -> Result<bool, Error> {
     let (checkpoint, _) = standby.get(&keys.checkpoint).await?;
-    let checkpoint = checkpoint.and_then(|kv| Checkpoint::decode(&kv.value).ok());
+    let checkpoint = Checkpoint::read(checkpoint.as_ref()).known();
     Ok(checkpoint.is_some_and(|checkpoint| checkpoint.phase != Phase::Streaming)
         && standby.get(&keys.condition).await?.0.is_none()
         && standby.count(&KeyRange::prefix(&keys.leader_prefix)).await?.0 > 0)
@@ -95,7 +96,8 @@ fn entry_name(key: &[u8]) -> String {
 /// The text to store for a value. It has no hashes of objects, which would let a reader guess redacted values.
 fn storable(keys: &StateKeys, key: &[u8], value: &[u8]) -> Option<String> {
     let value = if key == keys.checkpoint {
-        let mut checkpoint = Checkpoint::decode(value).ok()?;
+        // Keep the entry of an unreadable checkpoint, so that readers do not take the link for a new one.
+        let Ok(mut checkpoint) = Checkpoint::decode(value) else { return Some("unreadable".to_owned()) };
         checkpoint.witness.iter_mut().for_each(|witness| witness.hash = None);
         checkpoint.encode()
     } else if key == keys.history {
@@ -130,6 +132,8 @@ mod tests {
             update(&mut record, &keys, &keys.checkpoint, Some(CHECKPOINT));
             let stored = Checkpoint::decode(record.entries["default/checkpoint"].as_bytes()).unwrap();
             assert_eq!((stored.revision, stored.witness.unwrap().hash), (PrimaryRevision(7), None));
+            update(&mut record, &keys, &keys.checkpoint, Some(b"{}"));
+            assert_eq!(record.entries["default/checkpoint"], "unreadable");
             update(&mut record, &keys, &keys.checkpoint, None);
             assert_eq!(record.entries.contains_key("default/checkpoint"), is_kept);
         }

@@ -118,7 +118,7 @@ async fn last_replicated(
         _ => return Ok(None),
     };
     let page = standby.read(ReadRange::single(site.keys.checkpoint.clone(), false, revision)).await?;
-    let checkpoint = page.kvs.first().and_then(|kv| Checkpoint::decode(&kv.value).ok());
+    let checkpoint = Checkpoint::read(page.kvs.first()).known();
     Ok(checkpoint.filter(|checkpoint| checkpoint.phase != Phase::FirstSync).map(|checkpoint| (revision, checkpoint)))
 }
 

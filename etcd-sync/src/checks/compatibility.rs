@@ -1,13 +1,13 @@
 //! Runs the checks before a copy as a part of the preflight before a switch.
 
-use etcd_sync_core::link::side::Sides;
+use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_model::compare::conflicts::ServedVersions;
 use etcd_sync_model::findings::{Check, Finding, Level, Purpose, WarningId};
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::preflight::Clients;
 use etcd_sync_pair::preflight::copy::{CopyContext, prefix_without_primary, run_checks};
 use etcd_sync_pair::preflight::reads::{ReadFailure, Unfinished, report_unfinished};
 use etcd_sync_pair::preflight::sources::samples::Sample;
+use etcd_sync_pair::preflight::{Clients, FactError};
 
 use super::options::SwitchOptions;
 use super::sources::etcds::Etcds;
@@ -18,7 +18,7 @@ pub struct Compatibility {
     /// Whether each etcd holds Kubernetes data. True if that is unknown.
     pub kubernetes: Sides<bool>,
     /// At least one value of each synchronized resource on the primary.
-    pub samples: Result<Vec<Sample>, String>,
+    pub samples: Result<Vec<Sample>, FactError>,
     pub served: Option<ServedVersions>,
 }
 
@@ -58,8 +58,8 @@ pub async fn compatibility(options: &SwitchOptions<'_>, pair: &Pair, etcds: &Etc
         });
     }
     let samples = match unfinished.iter().find(|unfinished| unfinished.check == Check::Encryption) {
-        Some(unfinished) => Err(format!("the search for resources {}", unfinished.cause)),
-        None if !has_primary => Err("the primary does not answer".to_owned()),
+        Some(unfinished) => Err(FactError::Failed(format!("the search for resources {}", unfinished.cause))),
+        None if !has_primary => Err(FactError::Unreachable(Side::Primary)),
         None => Ok(samples),
     };
     Compatibility { findings, kubernetes, samples, served }
@@ -76,7 +76,7 @@ fn without_standby(reason: &str, purpose: Purpose) -> Compatibility {
     Compatibility {
         findings: findings.into(),
         kubernetes: Sides { primary: true, standby: true },
-        samples: Err(reason.to_owned()),
+        samples: Err(FactError::Failed(reason.to_owned())),
         served: None,
     }
 }

@@ -10,6 +10,11 @@ pub const TOPICS: &[Topic] = &[
         headings: &["Primary etcd", "Standby etcd", "Kubernetes"],
     },
     Topic { name: "scope", summary: "The keys that are synchronized", headings: &["Scope"] },
+    Topic {
+        name: "replication",
+        summary: "Rates, guards and the undo log of a synchronizer",
+        headings: &["Replication", "Guards of replication", "Undo log"],
+    },
     Topic { name: "logging", summary: "Logs and traces", headings: &["Logging"] },
     Topic { name: "checks", summary: "Limits of the checks before a switch", headings: &["Preflight"] },
     Topic { name: "domain", summary: "How a switch changes and verifies DNS", headings: &["DNS"] },

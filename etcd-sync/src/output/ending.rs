@@ -1,5 +1,6 @@
 //! The result of a command.
 
+use std::fmt;
 use std::process::ExitCode;
 
 use anyhow::{Error, Result};
@@ -79,6 +80,11 @@ impl Ending {
         Ending { report: Some(Box::new(report)), result }
     }
 
+    /// Gives a command that stopped before its plan an empty report, so that its JSON document has the usual fields.
+    pub fn or_report(self, report: impl CommandReport + 'static) -> Ending {
+        Ending { report: self.report.or(Some(Box::new(report))), ..self }
+    }
+
     /// The refusal, if the command refused.
     pub fn refusal(&self) -> Option<&Refused> {
         self.result.as_ref().err()?.downcast_ref()
@@ -98,6 +104,27 @@ impl From<CommandOutcome> for Ending {
 
 impl From<Error> for Ending {
     fn from(error: Error) -> Ending {
-        Ending { report: None, result: Err(error) }
+        match error.downcast() {
+            Ok(WithReport { report, error }) => Ending { report: Some(report), result: Err(error) },
+            Err(error) => Ending { report: None, result: Err(error) },
+        }
+    }
+}
+
+/// Adds a report to the error that ends a command. Nothing may wrap the result, or the reporter misses a refusal.
+pub fn with_report(error: Error, report: impl CommandReport + Send + Sync + 'static) -> Error {
+    Error::new(WithReport { report: Box::new(report), error })
+}
+
+#[derive(thiserror::Error)]
+#[error("{error:#}")]
+struct WithReport {
+    report: Box<dyn CommandReport + Send + Sync>,
+    error: Error,
+}
+
+impl fmt::Debug for WithReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.error.fmt(f)
     }
 }

@@ -42,11 +42,17 @@ pub trait OnRefusal {
     fn on_refusal(self, effect: &'static str) -> Self;
 }
 
-impl<T> OnRefusal for Result<T> {
+impl OnRefusal for Error {
     fn on_refusal(mut self, effect: &'static str) -> Self {
-        if let Some(refused) = self.as_mut().err().and_then(Error::downcast_mut::<Refused>) {
+        if let Some(refused) = self.downcast_mut::<Refused>() {
             refused.effect.get_or_insert(effect);
         }
         self
+    }
+}
+
+impl<T> OnRefusal for Result<T> {
+    fn on_refusal(self, effect: &'static str) -> Self {
+        self.map_err(|error| error.on_refusal(effect))
     }
 }

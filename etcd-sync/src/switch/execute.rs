@@ -2,22 +2,21 @@
 
 use std::path::Path;
 
-use anyhow::{Error, Result, bail};
+use anyhow::{Error, Result};
 use common_runtime::interrupt;
 use common_runtime::traces::SPANS;
-use common_text::{UnixMs, causes, wrap};
+use common_text::{UnixMs, causes};
+use etcd_sync_config::Config;
 use etcd_sync_core::link::site_names::SiteNames;
-use etcd_sync_model::journal::{Command, Details, PlannedStep, Run, State, Step, StepOutcome, loss_report};
+use etcd_sync_model::journal::{Command, Details, PlannedStep, Run, Step, StepOutcome};
 use etcd_sync_pair::pair::Pair;
 use tracing::{Instrument, info_span, warn};
 
 use super::journal::{Journal, new_id};
 use super::lock::RunLock;
-use super::plan::{SwitchRefusal, has_urgent_tasks, leased_keys_warning, run_report};
-use super::report::{JournalCopy, SwitchReport};
-use super::{Context, space};
-use crate::output::{self, Ending, OnRefusal, Question, is_refusal, palette, refuse, show};
-use crate::write_back::undo_log::expire_if_promoted;
+use super::plan::{SwitchRefusal, run_report};
+use super::report::JournalCopy;
+use crate::output::{self, is_refusal, palette, refuse, show};
 
 /// The steps of one command.
 pub trait Steps {
@@ -39,10 +38,9 @@ pub trait Steps {
 /// Executes the runs of one command.
 pub struct Executor<'a> {
     pub command: Command,
-    pub link: &'a str,
+    pub config: &'a Config,
     /// Both clusters. The journal is in the standby.
     pub pair: &'a Pair,
-    pub names: SiteNames,
     /// The user and host that run the command.
     pub by: &'a str,
     /// The start of the command.
@@ -59,6 +57,14 @@ pub struct PreparedRun {
     pub run: Run,
 }
 
+impl PreparedRun {
+    /// The earlier attempts, or nothing for a new run.
+    pub fn history_text(&self) -> String {
+        let history = self.journal.as_ref().map(|_| run_report::history_text(&self.run, palette()));
+        history.map(|history| history + "\n").unwrap_or_default()
+    }
+}
+
 /// A run after an attempt.
 pub struct AttemptResult {
     pub run: Run,
@@ -66,11 +72,9 @@ pub struct AttemptResult {
     pub error: Option<Error>,
 }
 
-impl PreparedRun {
-    /// The effect of a refusal, which depends on whether an earlier attempt may have changed something.
-    pub fn refusal_effect(&self) -> &'static str {
-        if self.journal.is_none() { "nothing was changed" } else { "nothing more was changed" }
-    }
+/// The effect of a refusal before an attempt, which depends on whether an earlier one may have changed something.
+pub fn refusal_effect(run: &Run) -> &'static str {
+    if run.attempts.is_empty() { "nothing was changed" } else { "nothing more was changed" }
 }
 
 impl Executor<'_> {
@@ -92,8 +96,8 @@ impl Executor<'_> {
     /// A refusal, if the plan changes a step that precedes the role change.
     pub fn prepare(&self, open: Option<Journal>, plan: Vec<PlannedStep>) -> Result<PreparedRun> {
         let Some(journal) = open else {
-            let SiteNames { primary: primary_name, standby: standby_name } = self.names.clone();
-            let run = Run { primary_name, standby_name, ..Run::new(new_id(), self.command, self.link, plan) };
+            let SiteNames { primary: primary_name, standby: standby_name } = self.config.names();
+            let run = Run { primary_name, standby_name, ..Run::new(new_id(), self.command, &self.config.link, plan) };
             return Ok(PreparedRun { journal: None, run });
         };
         let mut run = journal.run().clone();
@@ -188,86 +192,15 @@ impl Executor<'_> {
         Ok(())
     }
 
+    /// Like [`Executor::open`], but ignores the run of another command.
+    pub async fn own_open_run(&self) -> Result<Option<Journal>> {
+        let open = Journal::open(&self.pair.standby, &self.pair.keys, self.journal_folder).await?;
+        Ok(open.filter(|journal| journal.run().command == self.command))
+    }
+
     /// Finds the copy of a run's journal.
     pub fn journal_copy(&self, run: &Run) -> JournalCopy {
         let path = self.journal_folder.map(|folder| super::journal::copy_path(folder, run));
         JournalCopy(path.filter(|path| path.exists()))
     }
-}
-
-/// Prepares to start or resume a switch, and prints the history of a resumed one.
-pub async fn prepare_switch(
-    context: &Context<'_>,
-    executor: &Executor<'_>,
-    plan: Vec<PlannedStep>,
-) -> Result<PreparedRun> {
-    let mut open = executor.open().await?;
-    if let Some(error) = &context.platform_error {
-        bail!("the standby cannot be read, so nothing was changed. Run the command again: {error}");
-    }
-    if let Some(journal) = &mut open {
-        etcd_sync_pair::compat::plans::upgrade(&mut journal.run, &plan, context.has_platform);
-    }
-    let mut prepared = executor.prepare(open, plan)?;
-    if prepared.journal.is_some() {
-        show(&format!("{}\n", run_report::history_text(&prepared.run, palette())));
-    }
-    prepared.run.without_platform = !context.has_platform;
-    Ok(prepared)
-}
-
-/// Prints the plan of a switch, asks the operator to type the command's name, and executes the steps.
-pub async fn confirm_and_execute(
-    context: &Context<'_>,
-    executor: &Executor<'_>,
-    prepared: PreparedRun,
-    steps: &mut impl Steps,
-) -> Result<Ending> {
-    let confirm = context.procedure.confirm;
-    // Without a prompt, the steps of a failover follow at once, and would repeat the plan.
-    if confirm.dry_run || !confirm.yes || prepared.run.command != Command::Failover {
-        show(&run_report::plan_text(&prepared.run));
-        if prepared.run.command == Command::Failover
-            && let Some(warning) = leased_keys_warning(&prepared.run)
-        {
-            show(&wrap(&warning, "NOTE: ", "      "));
-        }
-        // A rewind has shown its own estimate. The preflight has reported a failed read.
-        if prepared.run.rewind_target().is_none()
-            && let Ok(estimate) = space::estimate_promotion(&context.pair, 0).await
-        {
-            show(&space::text(estimate.as_ref()));
-        }
-    }
-    if confirm.dry_run {
-        return Ok(Ending::new(SwitchReport::DryRun(prepared.run), Ok(output::CommandOutcome::Success)));
-    }
-    let effect = prepared.refusal_effect();
-    if let Err(refusal) = confirm.ask_question(&question(context, &prepared.run))?.or_refuse().on_refusal(effect) {
-        return Ok(Ending::new(SwitchReport::Unconfirmed(prepared.run), Err(refusal)));
-    }
-    let AttemptResult { run, .. } = executor.execute(prepared, steps).await.on_refusal(effect)?;
-    if run.is_finished(Step::Promote) {
-        let finish_waking = async {
-            if run.is_finished(Step::Activate) {
-                context.finish_waking().await;
-            }
-        };
-        tokio::join!(finish_waking, expire_if_promoted(context.config, &context.pair.standby));
-    }
-    let outcome = match run.state {
-        State::Completed if has_urgent_tasks(&run) => output::CommandOutcome::ActionRequired,
-        State::Completed => output::CommandOutcome::Success,
-        State::Open | State::Abandoned | State::Undone => output::CommandOutcome::Differences,
-    };
-    let copy = executor.journal_copy(&run);
-    Ok(Ending::new(SwitchReport::Attempted { run, copy }, Ok(outcome)))
-}
-
-fn question(context: &Context<'_>, run: &Run) -> Question {
-    let labels = context.config.labels();
-    let is_demoted = run.plan.iter().any(|planned| planned.step == Step::StopWriters && !planned.is_skipped());
-    let stop = if is_demoted { format!(", and stops the writes to {}", labels.primary) } else { String::new() };
-    let change = format!("This promotes {}{stop}.", labels.standby);
-    Question::for_word(run.command.name()).after(&format!("{change} {}", loss_report::reminder(&run.account())))
 }

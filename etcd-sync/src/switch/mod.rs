@@ -1,6 +1,7 @@
 //! Changes of roles: journaled runs, and the steps of a switchover and a failover.
 
 pub mod account;
+mod checked;
 mod execute;
 pub mod facts;
 pub mod flags;
@@ -39,8 +40,9 @@ use self::role::{BecomePrimary, DemotedPrimary};
 use crate::checks::liveness::position;
 use crate::kubernetes::lookup::plan::PodRef;
 
-pub use execute::{AttemptResult, Executor, PreparedRun, Steps, confirm_and_execute, prepare_switch};
-pub use report::{JournalCopy, run_json};
+pub use self::checked::{CheckedSwitch, prepare_switch};
+pub use self::execute::{AttemptResult, Executor, PreparedRun, Steps, refusal_effect};
+pub use self::report::{JournalCopy, SwitchReport, run_json};
 
 /// The configuration and the clients that the steps of a switch share.
 pub struct Context<'a> {
@@ -126,9 +128,8 @@ impl<'a> Context<'a> {
     pub fn executor(&self, command: Command) -> Executor<'_> {
         Executor {
             command,
-            link: &self.config.link,
+            config: self.config,
             pair: &self.pair,
-            names: self.config.names(),
             by: &self.procedure.by,
             started_ms: self.started_ms,
             journal_folder: self.procedure.journal_folder.as_deref(),

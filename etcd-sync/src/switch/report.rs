@@ -21,27 +21,28 @@ impl JournalCopy {
     }
 }
 
-/// A switch that has passed its checks.
-pub(super) enum SwitchReport {
-    DryRun(Run),
-    Unconfirmed(Run),
-    Attempted { run: Run, copy: JournalCopy },
+/// The run of a switch that has passed its checks.
+pub struct SwitchReport {
+    pub run: Run,
+    pub(super) stage: Stage,
+}
+
+pub(super) enum Stage {
+    DryRun,
+    NotStarted,
+    Attempted(JournalCopy),
 }
 
 impl CommandReport for SwitchReport {
     fn text(&self) -> String {
-        match self {
-            SwitchReport::DryRun(_) | SwitchReport::Unconfirmed(_) => String::new(),
-            SwitchReport::Attempted { run, copy } => {
-                format!("\n{}{}{}", run_report::end_text(run), copy.text(), manual_tasks_text(run, palette()))
-            }
-        }
+        let SwitchReport { run, stage: Stage::Attempted(copy) } = self else { return String::new() };
+        format!("\n{}{}{}", run_report::end_text(run), copy.text(), manual_tasks_text(run, palette()))
     }
 
     fn json(&self) -> Value {
-        match self {
-            SwitchReport::Unconfirmed(run) => to_json(UnconfirmedJson { plan: &run.plan }),
-            SwitchReport::DryRun(run) | SwitchReport::Attempted { run, .. } => run_json(run),
+        match self.stage {
+            Stage::NotStarted => to_json(UnconfirmedJson { plan: &self.run.plan }),
+            Stage::DryRun | Stage::Attempted(_) => run_json(&self.run),
         }
     }
 }

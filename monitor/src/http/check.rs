@@ -71,7 +71,7 @@ pub async fn check(
         match server.checks.check(request.mode()).await {
             Some(CompletedCheck { id, ended_ms, report: Ok(report) }) => (id, ended_ms, report),
             Some(CompletedCheck { report: Err(error), .. }) => {
-                return unavailable_with_last_result(&server, &request, &error, &url);
+                return unavailable_with_last_result(&server, &request, &error.to_string(), &url);
             }
             None => return unavailable(&request, "the monitor is shutting down: try again in a moment"),
         }
@@ -112,7 +112,7 @@ pub async fn check(
     {
         Ok(document) if request.json => json(status, document),
         Ok(document) => text(status, document),
-        Err(error) => unavailable(&request, &error),
+        Err(error) => unavailable(&request, &error.to_string()),
     }
 }
 

@@ -138,8 +138,8 @@ impl Metrics {
             observed.old_primary_writes.map_or(f64::NAN, f64::from),
         );
         let gauge = |name, value: Option<f64>| self.0.gauge(name, None, value.unwrap_or(f64::NAN));
-        gauge("etcd_sync_monitor_holds", observed.holds.map(|holds| holds as f64));
-        gauge("etcd_sync_monitor_pod_block", observed.pod_block.map(f64::from));
+        gauge("etcd_sync_monitor_holds", observed.details.holds.map(|holds| holds as f64));
+        gauge("etcd_sync_monitor_pod_block", observed.details.pod_block.map(f64::from));
         gauge("etcd_sync_monitor_lag_revisions", observed.lag.revisions.map(|lag| lag as f64));
         gauge("etcd_sync_monitor_lag_seconds", observed.lag.seconds);
         // Report infinite headroom while the primary is idle, because compaction then never passes the checkpoint.

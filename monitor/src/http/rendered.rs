@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
+use anyhow::{Context, Result};
 use axum::body::Bytes;
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 
@@ -33,21 +34,21 @@ impl Default for ReportCache {
 
 impl ReportCache {
     /// Returns the cached report, or renders it. Fails if `render` does, or if too many large reports are in flight.
-    pub async fn get<E: ToString>(
+    pub async fn get<E: Into<anyhow::Error>>(
         &self,
         key: Key,
         render: impl FnOnce() -> Result<Vec<u8>, E>,
-    ) -> Result<Bytes, String> {
+    ) -> Result<Bytes> {
         let mut last = self.last.lock().await;
         let kept = last.as_ref().filter(|(of, _)| *of == key).and_then(|(_, kept)| kept.upgrade());
         let document = match kept {
             Some(document) => document,
             None => {
                 // Rendering can take 100 ms, and must not block other requests.
-                let text = tokio::task::block_in_place(render).map_err(|error| error.to_string())?;
+                let text = tokio::task::block_in_place(render).map_err(Into::into)?;
                 let permit = (text.len() > LARGE).then(|| Arc::clone(&self.large).try_acquire_owned()).transpose();
-                let _permit = permit
-                    .map_err(|_| "other clients are still downloading large reports: try again, or add limit=100")?;
+                let _permit =
+                    permit.context("other clients are still downloading large reports: try again, or add limit=100")?;
                 Arc::new(Document { text, _permit })
             }
         };
@@ -93,7 +94,7 @@ mod tests {
         for id in 0..LARGE_MAX as u64 {
             reading.push(get(id, LARGE + 1).await.unwrap());
         }
-        assert!(get(10, LARGE + 1).await.unwrap_err().contains("limit=100"));
+        assert!(get(10, LARGE + 1).await.unwrap_err().to_string().contains("limit=100"));
         assert!(get(11, LARGE).await.is_ok());
         reading.pop();
         assert!(get(12, LARGE + 1).await.is_ok());

@@ -6,7 +6,6 @@ use common_runtime::Shutdown;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_pair::direction::{self, DirectedConfig, Observation};
 use etcd_sync_session::Start;
 use tokio::sync::watch;
@@ -58,7 +57,8 @@ pub(super) fn restart_if_replaced(config: &Config, ended: Result<()>) -> Result<
 /// Refuses a reversed session unless the standby's checkpoint names the primary. Either cluster may have been rebuilt
 /// since the roles were read.
 pub(super) fn check_reversed(start: &Start) -> Result<(), SessionOutcome> {
-    let checkpoint = start.checkpoint.as_deref().and_then(|value| Checkpoint::decode(value).ok());
+    // The session refuses an unreadable checkpoint, and names that cause.
+    let Ok(checkpoint) = start.checkpoint.get() else { return Ok(()) };
     let is_replica = checkpoint.is_some_and(|checkpoint| checkpoint.primary == start.primary_cluster);
     if is_replica && Role::of(start.role.as_deref()) == Role::Standby {
         return Ok(());

@@ -12,6 +12,7 @@ use etcd_sync_session::{Session, Stats};
 use etcd_sync_undo_log::Reach;
 use tokio::sync::Notify;
 
+use self::Readiness::{NotReady, Ready};
 use super::stall::LastProgress;
 
 #[derive(Debug)]
@@ -87,8 +88,7 @@ pub struct Snapshot {
     /// Copied and total keys of the current copy.
     pub copied: (u64, u64),
     pub is_copying: bool,
-    /// The message of `/readyz`: `Ok` if ready, otherwise `Err`.
-    pub ready: Result<String, String>,
+    pub readiness: Readiness,
 }
 
 impl Health {
@@ -265,7 +265,7 @@ impl Health {
             totals,
             copied: state.current.copied,
             is_copying: state.paused.is_none() && matches!(state.phase, Some(Phase::FirstSync | Phase::Resync)),
-            ready: state.ready(lag, self.ready_lag),
+            readiness: state.readiness(lag, self.ready_lag),
         }
     }
 
@@ -275,46 +275,53 @@ impl Health {
     }
 }
 
+/// The answer of `/readyz`, with its message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Readiness {
+    Ready(String),
+    NotReady(String),
+}
+
 impl State {
-    fn ready(&self, lag: Option<Duration>, lag_max: Duration) -> Result<String, String> {
+    fn readiness(&self, lag: Option<Duration>, lag_max: Duration) -> Readiness {
         if let Some((_, reason)) = &self.paused {
-            return Err(reason.clone());
+            return NotReady(reason.clone());
         }
         if self.is_serving_users {
-            return Ok("waiting: this cluster serves users, and the other one is its standby".into());
+            return Ready("waiting: this cluster serves users, and the other one is its standby".into());
         }
         match (self.role, self.phase) {
-            (Role::Starting, _) => Err("connecting".into()),
-            (Role::Candidate, _) => Ok("standing by: another replica is the leader".into()),
-            (Role::Leader, None) => Err("about to start".into()),
+            (Role::Starting, _) => NotReady("connecting".into()),
+            (Role::Candidate, _) => Ready("standing by: another replica is the leader".into()),
+            (Role::Leader, None) => NotReady("about to start".into()),
             (Role::Leader, Some(Phase::Streaming)) => match lag {
-                None => Err("catching up with the primary".into()),
-                Some(lag) if lag > lag_max => Err(format!("{} s behind the primary", lag.as_secs())),
+                None => NotReady("catching up with the primary".into()),
+                Some(lag) if lag > lag_max => NotReady(format!("{} s behind the primary", lag.as_secs())),
                 Some(_) if self.paused_kinds.has_unreadable_resource() => {
-                    Err(self.paused_kinds.lines().collect::<Vec<_>>().join("; "))
+                    NotReady(self.paused_kinds.lines().collect::<Vec<_>>().join("; "))
                 }
                 Some(_) => self.ready_when_caught_up(),
             },
             (Role::Leader, Some(phase)) => {
                 let (done, total) = self.current.copied;
-                Err(format!("{} in progress: {done} of {total} keys", phase.name()))
+                NotReady(format!("{} in progress: {done} of {total} keys", phase.name()))
             }
         }
     }
 
     /// Readiness of a leader that has caught up. Fails if the primary was demoted or repairs are pending.
-    fn ready_when_caught_up(&self) -> Result<String, String> {
+    fn ready_when_caught_up(&self) -> Readiness {
         if let Some(reason) = &self.demoted_source {
-            return Err(reason.clone());
+            return NotReady(reason.clone());
         }
         let Stats { damaged, contested, .. } = &self.current;
         if damaged.total() > 0 {
-            return Err(format!(
+            return NotReady(format!(
                 "caught up with the primary, but keys that were deleted or changed on the standby are not repaired \
                  yet: {damaged}"
             ));
         }
-        Ok(match contested.total() {
+        Ready(match contested.total() {
             0 => "caught up with the primary".into(),
             _ => format!(
                 "caught up with the primary; repair is delayed for keys that keep changing on the standby: {contested}"

@@ -14,6 +14,7 @@ use tracing::{error, info};
 
 use super::health::Health;
 use super::metrics::Metrics;
+use crate::health::Readiness;
 
 struct Server {
     health: Arc<Health>,
@@ -45,10 +46,12 @@ pub async fn serve(listen: SocketAddr, health: Arc<Health>, certificates: Certif
 /// first sync.
 async fn ready(State(server): State<Arc<Server>>, uri: Uri) -> (StatusCode, String) {
     let snapshot = server.health.snapshot();
-    match snapshot.ready {
-        Ok(how) => (StatusCode::OK, format!("{how}\n")),
-        Err(how) if uri.query() == Some("copying") && snapshot.is_copying => (StatusCode::OK, format!("{how}\n")),
-        Err(why) => {
+    match snapshot.readiness {
+        Readiness::Ready(how) => (StatusCode::OK, format!("{how}\n")),
+        Readiness::NotReady(how) if uri.query() == Some("copying") && snapshot.is_copying => {
+            (StatusCode::OK, format!("{how}\n"))
+        }
+        Readiness::NotReady(why) => {
             let advice = server.health.advice().map(|advice| advice.text()).unwrap_or_default();
             (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n{advice}"))
         }

@@ -35,6 +35,7 @@ mod repair;
 mod retry;
 mod role;
 mod session;
+pub mod settings;
 mod silence;
 mod stall;
 mod term;
@@ -85,7 +86,7 @@ use self::quota::QuotaGuard;
 use self::silence::SilenceRecorder;
 use crate::flags::{LeaseConfig, RunConfig};
 
-pub use health::Health;
+use health::Health;
 pub use repair::repair_keys;
 pub use silence::SilenceProbe;
 
@@ -192,9 +193,9 @@ pub async fn run(config: Config, run: RunConfig, probe: impl SilenceProbe) -> Re
 pub fn run_embedded(
     config: &Config,
     run: RunConfig,
-    health: Arc<Health>,
     stop: Shutdown,
 ) -> Result<impl Future<Output = Result<()>> + Send + use<>> {
+    let health = Arc::new(Health::new(run.ready_lag));
     let daemon = new_daemon(config, run, Arc::clone(&health), stop)?;
     progress::show(health);
     // Boxed, because the future is large.
@@ -217,9 +218,9 @@ fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdo
     common_kms::warn_if_world_readable(config.encryption_config.as_deref());
     let session = SessionConfig {
         limits: BatchLimits::DEFAULT,
-        in_flight_max: run.transactions_in_flight,
-        copy_bytes_per_second: run.copy_bytes_per_second,
-        copy_writes_per_second: run.copy_writes_per_second,
+        in_flight_max: run.settings.transactions_in_flight as usize,
+        copy_bytes_per_second: run.settings.copy_bytes_per_second,
+        copy_writes_per_second: run.settings.copy_writes_per_second,
         part_keys_max: PART_KEYS_MAX,
         range_stream: false,
         buffered_bytes_max: BUFFERED_BYTES_MAX,
@@ -227,9 +228,9 @@ fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdo
         accept_undecryptable: run.allow_unproved_encryption,
         pipeline_from_ms: PIPELINE_FROM_MS,
         backlog_min: RESYNC_BACKLOG_MIN,
-        checkpoint_interval_ms: run.checkpoint_interval.as_millis() as u64,
-        deletion_guard: run.deletions,
-        brake: run.brake,
+        checkpoint_interval_ms: run.settings.checkpoint_interval.as_millis() as u64,
+        deletion_guard: run.settings.deletion_limits.into(),
+        brake: run.settings.brake(),
         undo_log: false,
         detail: config.log.detail,
     };
@@ -237,7 +238,7 @@ fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdo
     if let Some(file) = config.scope.absent_rules_file() {
         warn!(file, "--rules-file has no effect: the file does not exist");
     }
-    let quota = QuotaGuard::new(run.standby_quota_reserve);
+    let quota = QuotaGuard::new(run.settings.standby_quota_reserve);
     // Create the clients now, so that a bad file or endpoint fails at startup.
     let primary = config.primary.etcd()?;
     let standby = config.standby.etcd()?;
@@ -303,7 +304,7 @@ impl Daemon {
                 }
             };
             let prefix = &self.keys.leader_prefix;
-            let ttl = self.run.leader_ttl;
+            let ttl = self.run.settings.leader_ttl;
             let format_suffix = format::suffix(self.run.state_format);
             let elected =
                 campaign(&self.standby, prefix, &format_suffix, holder.as_bytes(), ttl, waiting, self.stop.requested())

@@ -5,7 +5,7 @@
 mod position;
 mod write;
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +26,7 @@ use etcd_sync_pair::damage::{History, ScannedHistory};
 use etcd_sync_pair::record::ledgers::damaged_keys;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_pair::saved::write::SavedStore;
+use etcd_sync_session::{QUIET_MS, RepairSchedule};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
@@ -33,19 +34,6 @@ use self::position::PositionRecorder;
 use crate::quota::QuotaGuard;
 
 pub use self::write::repair_keys;
-
-/// Delay before a deletion is repaired, so that the garbage collector finishes its queued deletions first. Doubles with
-/// each repair.
-const DELETION_DELAY: Duration = Duration::from_millis(400);
-const DELETION_DELAY_MAX: Duration = Duration::from_secs(60);
-
-/// This many repairs of an edited key are immediate. The delay then doubles with each repair.
-const IMMEDIATE_REPAIRS: u32 = 2;
-const PAUSE_FIRST: Duration = Duration::from_secs(1);
-
-/// After this many repairs, a key is contested, and each further repair waits for [`CONTESTED_PAUSE`].
-const CONTESTED_AFTER: u32 = 5;
-const CONTESTED_PAUSE: Duration = Duration::from_secs(300);
 
 /// Delay before a failed repair is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -92,8 +80,9 @@ struct RepairState<'a> {
     /// The revision at which the standby's watch resumes.
     next_revision: StandbyRevision,
     pending: BTreeMap<Bytes, PendingRepair>,
-    /// The number of repairs of each key.
-    repair_counts: HashMap<Bytes, u32>,
+    schedule: RepairSchedule,
+    /// The origin of the schedule's clock.
+    began: Instant,
     /// No part of the history is missing.
     is_complete: bool,
     position: PositionRecorder,
@@ -128,6 +117,8 @@ impl Repair {
         };
         let position = PositionRecorder::new(trail.baseline().classified_until);
         info!("replication is not running; repairing changes made on the standby from its own history");
+        let mut schedule = RepairSchedule::default();
+        known.iter().for_each(|(key, damage)| schedule.set(key, damage.times, 0));
         let mut state = RepairState {
             history,
             tracker: trail,
@@ -138,7 +129,8 @@ impl Repair {
             primary,
             cluster,
             probe_failed_at: None,
-            repair_counts: known.into_iter().map(|(key, damage)| (key, damage.times)).collect(),
+            schedule,
+            began: Instant::now(),
             is_complete,
             position,
         };
@@ -208,7 +200,8 @@ impl RepairState<'_> {
     /// Classifies the changes since the last call, and schedules their repairs.
     async fn schedule_repairs(&mut self) -> Result<()> {
         let damaged = self.history.find_damaged(&mut self.tracker).await?;
-        let RepairState { history, tracker: trail, pending, repair_counts: times, reported, .. } = self;
+        let now_ms = self.now_ms();
+        let RepairState { history, tracker: trail, pending, schedule, reported, .. } = self;
         let mut entries: Vec<(Bytes, Option<Damage>)> = Vec::new();
         for (key, _) in pending.extract_if(.., |key, _| !trail.is_touched(key)) {
             entries.extend(reported.remove(&key).then_some((key, None)));
@@ -216,14 +209,10 @@ impl RepairState<'_> {
         for item in damaged {
             let key = item.before.key.clone();
             let change_kind = item.damage_kind;
-            let times = times.get(&key).copied().unwrap_or(0);
-            let pause = match (change_kind, times) {
-                (DamageKind::Deleted, _) => (DELETION_DELAY * (1 << times.min(16))).min(DELETION_DELAY_MAX),
-                (_, ..IMMEDIATE_REPAIRS) => Duration::ZERO,
-                (_, IMMEDIATE_REPAIRS..CONTESTED_AFTER) => PAUSE_FIRST * (1 << (times - IMMEDIATE_REPAIRS)),
-                _ => CONTESTED_PAUSE,
-            };
-            if pause == CONTESTED_PAUSE && reported.insert(key.clone()) {
+            let quiet_ms = if change_kind == DamageKind::Deleted { QUIET_MS } else { 0 };
+            let pause = Duration::from_millis(schedule.pause_ms(&key, change_kind, now_ms).max(quiet_ms));
+            if schedule.is_contested(&key, change_kind, now_ms) && reported.insert(key.clone()) {
+                let times = schedule.recent_repair_count(&key, now_ms);
                 entries.push((key.clone(), Some(Damage { times, contested: true, ..write::damage(history, &item) })));
             }
             let due = Instant::now() + pause;
@@ -285,6 +274,10 @@ impl RepairState<'_> {
         Ok(())
     }
 
+    fn now_ms(&self) -> u64 {
+        self.began.elapsed().as_millis() as u64
+    }
+
     /// Whether the recorded primary fails to answer a read.
     async fn is_primary_silent(&mut self) -> bool {
         if self.probe_failed_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL) {
@@ -307,9 +300,10 @@ impl RepairState<'_> {
         for Damaged { before, damage_kind: change_kind, .. } in damaged {
             // The repair has replaced the key's ledger entry.
             self.reported.remove(&before.key);
-            let times = self.repair_counts.entry(before.key.clone()).or_default();
-            *times += 1;
-            if *change_kind != DamageKind::Deleted && *times == CONTESTED_AFTER {
+            let now_ms = self.now_ms();
+            let was_contested = self.schedule.is_contested(&before.key, *change_kind, now_ms);
+            self.schedule.record(&before.key, now_ms);
+            if !was_contested && self.schedule.is_contested(&before.key, *change_kind, now_ms) {
                 let key = printable(&before.key);
                 warn!(key, "another client keeps changing this key on the standby; it is not repaired for now");
             }

@@ -13,7 +13,7 @@ use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::paused::Pause;
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::scope::pods::{PodRules, RUN_NAMESPACES_MAX};
 use etcd_sync_pair::api_server::standby_served_versions;
 use etcd_sync_pair::cluster::workload_clusters;
@@ -174,8 +174,9 @@ impl Daemon {
             gathered = try_join(facts, early_preflight) => gathered.map_err(SessionOutcome::Failed)?,
         };
         self.carry_over.primary_reading = start.history.primary.reading;
-        let recorded = start.checkpoint.as_deref().and_then(|value| Checkpoint::decode(value).ok());
-        if recorded.is_none() {
+        let first = !start.checkpoint.exists();
+        let recorded = start.checkpoint.known();
+        if first {
             start.guards = initial_guards(start.guards, self.run.state_format);
         }
         let guards = start.guards.clone();
@@ -208,7 +209,6 @@ impl Daemon {
             counted = self.count_overwrites(&start) => counted.map_err(SessionOutcome::Failed)?,
         };
         let no_role = start.role.is_none();
-        let first = start.checkpoint.is_none();
         let is_log_stored = undo_head.map_err(SessionOutcome::Failed)?.0.is_some();
         self.session.undo_log = self.has_undo_log(&start, is_log_stored).await.map_err(SessionOutcome::Failed)?;
         self.session.range_stream = primary.has_range_stream();

@@ -5,7 +5,6 @@
 pub mod compare;
 pub mod damage;
 pub mod direction;
-pub mod fact;
 pub mod findings;
 pub mod fixture;
 pub mod hook_record;
@@ -16,4 +15,5 @@ pub mod role_change;
 pub mod saved;
 pub mod situation;
 pub mod snapshot;
+pub mod status;
 pub mod verdict;

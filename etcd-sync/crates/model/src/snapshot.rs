@@ -4,6 +4,7 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest};
 use etcd_sync_core::link::band::BandMark;
+use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::history::HistoryRecord;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::provenance::OriginBounds;
@@ -15,7 +16,6 @@ use etcd_sync_core::link::state::{BadRecord, Checkpoint, Condition, PrimaryConta
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 
-use crate::fact::Fact;
 use crate::verdict::CheckRecord;
 
 /// The role of a cluster and its record of one link. The default is a cluster that etcd-sync has never written to.
@@ -89,6 +89,11 @@ impl ClusterSnapshot {
         let role = self.role_entry.as_ref()?;
         let checkpoint = self.checkpoint.known()?;
         self.verdict.known().filter(|verdict| verdict.is_current(role, &checkpoint))
+    }
+
+    /// The stored progress of a running copy. Its fields `done` and `total` count keys.
+    pub fn copy_progress(&self) -> Option<serde_json::Value> {
+        serde_json::from_slice(&self.copied.as_ref()?.value).ok()
     }
 
     /// The last `undo --reclaim`, with its revision.

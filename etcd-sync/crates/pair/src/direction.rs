@@ -11,6 +11,7 @@ use etcd_sync_core::link::side::{Direction, Side, Sides};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_model::direction::{ClusterRecord, OpenRun, Purpose, Roles, Stage, decide, without_follow_roles};
 use etcd_sync_model::journal::Command;
+use etcd_sync_model::status::ReadError;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -21,6 +22,7 @@ use tracing::subscriber::NoSubscriber;
 use crate::compat::records;
 use crate::record::site_names::with_stored_names;
 use crate::record::snapshot::read_snapshot;
+use crate::status::read_error;
 
 /// How often the roles are polled.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -39,7 +41,7 @@ pub struct Observation {
     /// `None` if the cluster could not be read.
     pub clusters: Sides<Option<ClusterRecord>>,
     labels: Sides<String>,
-    errors: Sides<Option<String>>,
+    errors: Sides<Option<ReadError>>,
 }
 
 impl Observation {
@@ -228,7 +230,7 @@ impl ClusterReader {
     /// Reads with the client that answered last. If that fails, tries all endpoints concurrently, so that one
     /// unresponsive member does not block the read. These new clients also accept a cluster that was rebuilt behind the
     /// same endpoints.
-    async fn read(&mut self, keys: &StateKeys, limit: Duration) -> Result<ClusterRecord, String> {
+    async fn read(&mut self, keys: &StateKeys, limit: Duration) -> Result<ClusterRecord, ReadError> {
         if let Some(client) = self.client.take()
             && let Ok((client, record)) = read_in_time(client, keys.clone(), FIRST_TIMEOUT, self.logging).await
         {
@@ -238,9 +240,9 @@ impl ClusterReader {
         let mut reads = JoinSet::new();
         for endpoint in &self.options.endpoints {
             let client = Etcd::new(Options { endpoints: vec![endpoint.clone()], ..self.options.clone() });
-            reads.spawn(read_in_time(client.map_err(|error| error.to_string())?, keys.clone(), limit, self.logging));
+            reads.spawn(read_in_time(client.map_err(read_error)?, keys.clone(), limit, self.logging));
         }
-        let mut last_error = String::new();
+        let mut last_error = ReadError::TimedOut(limit);
         while let Some(read) = reads.join_next().await {
             match common_runtime::task::output(read).await {
                 Ok((client, record)) => {
@@ -259,7 +261,7 @@ async fn read_in_time(
     keys: StateKeys,
     limit: Duration,
     logging: Logging,
-) -> Result<(Etcd, ClusterRecord), String> {
+) -> Result<(Etcd, ClusterRecord), ReadError> {
     let read = async {
         let give_up = async {
             sleep(limit).await;
@@ -279,11 +281,8 @@ async fn read_in_time(
         Logging::Unchanged => read.await,
         Logging::Off => read.with_subscriber(NoSubscriber::new()).await,
     };
-    match read {
-        Ok(Ok(record)) => Ok((client, record)),
-        Ok(Err(error)) => Err(error.to_string()),
-        Err(waited) => Err(format!("no answer within {waited:?}")),
-    }
+    let record = read.map_err(ReadError::TimedOut)?.map_err(read_error)?;
+    Ok((client, record))
 }
 
 async fn read_record(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterRecord, Error> {
@@ -292,8 +291,8 @@ async fn read_record(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterRecord, Err
         Some(open) => {
             let entry = etcd.get(&keys.journal_entry(&printable(&open.value))).await?.0;
             Some(match entry.and_then(|entry| records::run(&entry.value).ok()).map(|run| run.command) {
-                None | Some(Command::Switchover | Command::Failover) => OpenRun::Other,
-                Some(_) => OpenRun::Copy,
+                Some(Command::Rejoin | Command::Discard) => OpenRun::Copy,
+                None | Some(Command::Switchover | Command::Failover | Command::Undo) => OpenRun::Other,
             })
         }
         None => None,

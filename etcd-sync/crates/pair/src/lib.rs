@@ -18,6 +18,7 @@ pub mod preflight;
 pub mod record;
 pub mod saved;
 pub mod situation;
+pub mod status;
 pub mod undo_log;
 pub mod write_back;
 

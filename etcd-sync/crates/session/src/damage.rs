@@ -10,20 +10,11 @@ use etcd_sync_core::link::ledger::Ledger;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
-use super::repair_history::RepairHistory;
-
-/// Number of repairs of a key without delay. After them, the delay doubles each time.
-const IMMEDIATE_REPAIRS: u32 = 2;
-const PAUSE_FIRST_MS: u64 = 1_000;
-
-/// A key is contested if it changes again after this many recent repairs.
-const CONTESTED_AFTER_REPAIRS: u32 = 5;
+use super::repair_schedule::RepairSchedule;
+use crate::repair_schedule::CONTESTED_PAUSE_MS;
 
 /// Maximum number of tracked keys. More damage starts a resync.
 pub(super) const DAMAGED_MAX: usize = 100_000;
-
-/// Interval between repairs of a contested key, in case the other writer has stopped.
-const CONTESTED_PAUSE_MS: u64 = 5 * 60_000;
 
 /// Memory limit for cached values. Beyond it, the correct value is read from the primary when the repair is due.
 pub(super) const CACHED_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -36,7 +27,7 @@ pub(super) struct RepairQueue {
     pub(super) order: BTreeSet<(u64, Bytes)>,
     pub(super) cached_bytes: usize,
     pub(super) reads_in_flight: usize,
-    pub(super) history: RepairHistory,
+    pub(super) history: RepairSchedule,
     /// Keys with a newer write, each with the revision that the standby's watch must reach to show it.
     pub(super) superseded: Vec<(StandbyRevision, Bytes)>,
     /// Edits up to this standby revision may be discarded, because the primary has responded since.
@@ -245,12 +236,10 @@ impl RepairQueue {
 
     /// Returns the repair time for a key that has just changed, and whether the key is contested.
     pub(super) fn due(&self, key: &Bytes, touch: DamageKind, now_ms: u64) -> (u64, bool) {
-        match self.history.recent_repair_count(key, now_ms) {
+        match self.history.pause_ms(key, touch, now_ms) {
             // Deletion marks have priority, because controllers are about to delete the object's contents.
-            ..IMMEDIATE_REPAIRS if touch == DamageKind::Marked => (0, false),
-            ..IMMEDIATE_REPAIRS => (now_ms, false),
-            times @ ..CONTESTED_AFTER_REPAIRS => (now_ms + (PAUSE_FIRST_MS << (times - IMMEDIATE_REPAIRS)), false),
-            _ => (now_ms + CONTESTED_PAUSE_MS, true),
+            0 if touch == DamageKind::Marked => (0, false),
+            pause_ms => (now_ms + pause_ms, self.history.is_contested(key, touch, now_ms)),
         }
     }
 }

@@ -62,8 +62,8 @@ mod overwrites;
 mod pipeline;
 mod planning;
 mod refusal;
-mod repair_history;
 mod repair_log;
+mod repair_schedule;
 mod schema;
 mod shared;
 mod standby;
@@ -86,6 +86,7 @@ pub use overwrite_counter::OverwriteCounter;
 pub use overwrites::{NotNew, Overwrites, SAVED_BYTES_MAX, SAVED_KEYS_MAX, ValueCount};
 pub use pipeline::PIPELINE_FROM_MS;
 pub use refusal::{Encrypted, SessionRefusal};
+pub use repair_schedule::{QUIET_MS, RepairSchedule};
 pub use start::{CarryOver, Diverged, SessionConfig, Start, StartMode, decide_start, init_role, role_allows};
 
 /// Limits on the primary's changes that are queued in memory.

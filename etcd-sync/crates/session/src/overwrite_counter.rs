@@ -7,7 +7,7 @@ use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::approval::{Approval, Evidence, Topic};
 use etcd_sync_core::link::own_revisions::OwnRevisions;
-use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::link::waiting::value_waits;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::StandbyRevision;
@@ -38,9 +38,9 @@ pub struct OverwriteCounter<'a> {
 }
 
 impl<'a> OverwriteCounter<'a> {
-    /// Returns `None` if the link's first sync is complete.
+    /// Returns `None` if the link's first sync is complete, or if no session can start because the checkpoint is unreadable.
     pub fn new(start: &Start, scope: &'a Scope, keyring: &'a Keyring) -> Option<Self> {
-        let recorded = start.checkpoint.as_deref().map(Checkpoint::decode).transpose().ok()?;
+        let recorded = start.checkpoint.get().ok()?;
         if recorded.as_ref().is_some_and(|recorded| recorded.phase != Phase::FirstSync) {
             return None;
         }

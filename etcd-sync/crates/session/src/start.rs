@@ -10,6 +10,7 @@ use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::commit_log::CommitLog;
+use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::finished::Finished;
 use etcd_sync_core::link::foreign::Damage;
@@ -105,8 +106,7 @@ pub struct Start {
     pub fence: Fence,
     /// Value of the role key. `None` is valid only if no link has run on this cluster.
     pub role: Option<Bytes>,
-    /// Value of the checkpoint key.
-    pub checkpoint: Option<Bytes>,
+    pub checkpoint: Fact<Checkpoint>,
     /// The highest `mod_revision` of the `checkpoint` and `copied` keys, or 0 if both are absent.
     pub last_write: StandbyRevision,
     /// The `mod_revision` of the `copied` key, or 0 if it is absent.
@@ -258,7 +258,7 @@ pub fn decide_start(start: &Start, scope_fingerprint: &str) -> Result<StartMode,
     role_allows(
         &start.fence.keys,
         start.role.as_deref(),
-        start.checkpoint.is_some(),
+        start.checkpoint.exists(),
         &start.previous_links,
         &start.diverged,
         start.standby_cluster,
@@ -269,7 +269,7 @@ pub fn decide_start(start: &Start, scope_fingerprint: &str) -> Result<StartMode,
     if !start.primary_standby_links.is_empty() {
         return Err(SessionRefusal::PrimaryIsStandby { links: start.primary_standby_links.join(", ") });
     }
-    let mut recorded = start.checkpoint.as_deref().map(Checkpoint::decode).transpose()?;
+    let mut recorded = start.checkpoint.get()?;
     if recorded.as_ref().is_some_and(Checkpoint::is_rewinding) {
         return Err(SessionRefusal::Rewinding);
     }

@@ -292,7 +292,7 @@ impl Recorder {
 
     fn parse_state(&mut self, kv: &KeyValue, parsed: &mut Parsed) -> Result<(), Ending> {
         if kv.key == self.keys.checkpoint {
-            parsed.checkpoint = Some(Checkpoint::decode(&kv.value).map_err(|_| GapReason::Unrecorded)?);
+            parsed.checkpoint = Checkpoint::read(Some(kv)).get().map_err(|_| GapReason::Unrecorded)?;
             parsed.manifest = parsed.manifest.take().or_else(|| Manifest::from_checkpoint(&kv.value));
         } else if kv.key == self.keys.role && kv.value != ROLE_STANDBY {
             return Err(Ending::Promotion);

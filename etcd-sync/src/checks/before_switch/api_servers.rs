@@ -7,7 +7,7 @@ use common_text::causes;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_model::findings::read_back::REMEDY;
 use etcd_sync_model::findings::{Check, Finding, Level, Purpose, WarningId};
-use etcd_sync_pair::preflight::reads::within;
+use etcd_sync_pair::preflight::reads::read_fact;
 use etcd_sync_pair::preflight::sources::api_servers::{
     ClientResult, PRIMARY_FLAG, STANDBY_FLAG, UNUSABLE_REMEDY, remedy,
 };
@@ -139,7 +139,7 @@ async fn query_readiness(cluster: &ClientResult, flag: &'static str) -> ApiServe
         Ok(request) => request,
         Err(error) => return failed(error.into()),
     };
-    match within(READY_LIMIT, async { Ok::<_, anyhow::Error>(client.request_text(request).await) }).await {
+    match read_fact(READY_LIMIT, async { Ok::<_, anyhow::Error>(client.request_text(request).await) }).await {
         Err(timeout) => failed(anyhow::anyhow!(timeout)),
         Ok(Ok(_)) => ApiServerFact::Answered { url, unready: None },
         Ok(Err(kube::Error::Api(status))) if !matches!(status.code, 401 | 403) => ApiServerFact::Answered {

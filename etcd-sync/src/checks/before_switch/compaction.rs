@@ -41,7 +41,7 @@ pub async fn gather(context: &SwitchContext<'_>) -> Option<Uncompacted> {
         let log = reach(standby, keys, &record).await?;
         let created = record.checkpoint.entry().map_or(0, |kv| kv.create_revision);
         let first = standby.read(ReadRange::single(keys.checkpoint.clone(), false, created)).await?.kvs.pop();
-        let since_ms = first.and_then(|kv| Checkpoint::decode(&kv.value).ok()).map(|checkpoint| checkpoint.at_ms);
+        let since_ms = Checkpoint::read(first.as_ref()).known().map(|checkpoint| checkpoint.at_ms);
         Ok(Some(Uncompacted { is_log_full: log.full_ms.is_some(), since_ms }))
     };
     tokio::time::timeout(CHECK_TIMEOUT, read).await.ok()?.ok()?

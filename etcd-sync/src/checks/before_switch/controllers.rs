@@ -13,7 +13,8 @@ use etcd_sync_model::findings::{Check, Finding, Level, Purpose, WarningId};
 use etcd_sync_pair::guards::holds::{Holds, leases};
 use etcd_sync_pair::guards::pods::{PodBlock, Pods, namespaces_of_both};
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::preflight::reads::within;
+use etcd_sync_pair::preflight::FactError;
+use etcd_sync_pair::preflight::reads::read_fact;
 use etcd_sync_pair::record::snapshot::{RecordError, expected_scope, read_checkpoint};
 use futures_util::TryFutureExt;
 use futures_util::future::try_join_all;
@@ -38,7 +39,7 @@ pub struct ControllersFact {
 }
 
 /// Returns `None` if there is nothing to check: a failover releases the holds in a moment, and plain keys have none.
-pub async fn gather(context: &SwitchContext<'_>) -> Option<Result<ControllersFact, String>> {
+pub async fn gather(context: &SwitchContext<'_>) -> Option<Result<ControllersFact, FactError>> {
     let SwitchContext { options, pair, .. } = context;
     let scope = &options.config.scope;
     let etcds = context.etcds().await;
@@ -47,10 +48,10 @@ pub async fn gather(context: &SwitchContext<'_>) -> Option<Result<ControllersFac
     if context.purpose == Purpose::Failover || !is_reachable || scope.kubernetes_prefixes().next().is_none() {
         return None;
     }
-    Some(within(options.check_timeout(), Box::pin(read(pair, scope, options.encryption))).await)
+    Some(read_fact(options.check_timeout(), Box::pin(read(pair, scope, options.encryption))).await)
 }
 
-pub fn decide(facts: &Facts, found: Option<Result<ControllersFact, String>>) -> Vec<Finding> {
+pub fn decide(facts: &Facts, found: Option<Result<ControllersFact, FactError>>) -> Vec<Finding> {
     match found {
         Some(Ok(ControllersFact { controllers, holds, unserved, lacks_pod_block, unblocked }))
             if facts.kubernetes.standby =>

@@ -9,7 +9,7 @@ use etcd_sync_dns::plan::{
     Answer, Family, Obstacle, QueryResult, Records, ServerKind, Survey, Target, list, without_synthesized,
 };
 use etcd_sync_model::findings::{Check, Finding, Level, Purpose, WarningId};
-use etcd_sync_pair::preflight::reads::within;
+use etcd_sync_pair::preflight::reads::read_fact;
 
 use super::context::SwitchContext;
 use super::facts::Facts;
@@ -36,9 +36,9 @@ pub struct DnsFact {
 pub async fn gather(context: &SwitchContext<'_>) -> Option<DnsFact> {
     let dns = context.options.dns?;
     let limit = if context.purpose == Purpose::Failover { FAILOVER_LIMIT } else { LIMIT };
-    let survey = within(limit, async { anyhow::Ok(dns.survey(context.purpose).await) }).await;
+    let survey = read_fact(limit, async { anyhow::Ok(dns.survey(context.purpose).await) }).await;
     let Survey { answers, obstacles } = survey.unwrap_or_else(|why| {
-        let result = QueryResult::Failed(why);
+        let result = QueryResult::Failed(why.to_string());
         let answer =
             Answer { server: "of the zone".into(), kind: ServerKind::Authoritative, result, is_optional: false };
         Survey { answers: vec![answer], obstacles: Vec::new() }

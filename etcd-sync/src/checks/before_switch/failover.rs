@@ -5,7 +5,8 @@ use etcd_sync_model::findings::comparison::{Compared, LastComparison};
 use etcd_sync_model::findings::{Check, Finding, Purpose, WarningId};
 use etcd_sync_model::verdict::is_old;
 use etcd_sync_pair::damage::History;
-use etcd_sync_pair::preflight::reads::within;
+use etcd_sync_pair::preflight::FactError;
+use etcd_sync_pair::preflight::reads::read_fact;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 
 use super::context::SwitchContext;
@@ -23,7 +24,7 @@ pub struct FailoverFact {
     /// The comparison that a failover would use: the monitor's, or the recorded one.
     pub last: LastComparison,
     /// Whether the standby still has the history that a failover must search for deletions by other clients.
-    pub has_history: Result<bool, String>,
+    pub has_history: Result<bool, FactError>,
     /// The URL of the proxy through which the primary is reached.
     pub proxy: Option<String>,
 }
@@ -45,7 +46,7 @@ pub async fn gather(context: &SwitchContext<'_>) -> Option<FailoverFact> {
         let record = read_snapshot(&pair.standby, &pair.keys).await?;
         anyhow::Ok((is_complete, recorded_comparison(&record)))
     };
-    let (has_history, on_record) = match within(options.check_timeout(), read).await {
+    let (has_history, on_record) = match read_fact(options.check_timeout(), read).await {
         Ok((is_complete, on_record)) => (Ok(is_complete), on_record),
         Err(error) => (Err(error), standby.compared.clone()),
     };

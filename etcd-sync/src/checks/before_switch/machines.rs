@@ -10,7 +10,7 @@ use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::findings::{Check, Finding, WarningId};
-use etcd_sync_pair::preflight::reads::within;
+use etcd_sync_pair::preflight::reads::read_fact;
 use etcd_sync_pair::preflight::sources::api_servers::{ClientResult, PRIMARY_FLAG, STANDBY_FLAG};
 
 use super::context::SwitchContext;
@@ -145,17 +145,17 @@ async fn read_machines(cluster: &ClientResult, flag: &'static str, etcd: &Etcd, 
         Err(error) => return failed(format!("{error:#}")),
         Ok(Some(cluster)) => cluster,
         Ok(None) => {
-            let stored = within(COUNT_LIMIT, count_machines_in_etcd(etcd, scope)).await.ok();
+            let stored = read_fact(COUNT_LIMIT, count_machines_in_etcd(etcd, scope)).await.ok();
             return MachinesFact::NoApiServer { flag, stored };
         }
     };
-    match within(LIMIT, list(cluster)).await {
+    match read_fact(LIMIT, list(cluster)).await {
         Ok(None) => MachinesFact::None,
         Ok(Some(machines)) => {
             let machines = machines.into_iter().map(|machine| Machine { name: machine.name, phase: machine.phase });
             MachinesFact::Found(machines.collect())
         }
-        Err(why) => failed(why),
+        Err(why) => failed(why.to_string()),
     }
 }
 

@@ -7,7 +7,7 @@ use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_model::findings::members::{REMEDY, describe_agreement};
 use etcd_sync_model::findings::{Check, Finding, Purpose, WarningId};
-use etcd_sync_pair::preflight::reads::within;
+use etcd_sync_pair::preflight::reads::read_fact;
 
 use super::context::SwitchContext;
 use super::facts::Facts;
@@ -58,5 +58,5 @@ pub fn decide(facts: &Facts, members: Sides<Agreement>) -> Vec<Finding> {
 }
 
 async fn agreement(etcd: &Etcd) -> Agreement {
-    within(MEMBERS_LIMIT, etcd.members_agree()).await.unwrap_or_else(Agreement::NotCompared)
+    read_fact(MEMBERS_LIMIT, etcd.members_agree()).await.unwrap_or_else(|why| Agreement::NotCompared(why.to_string()))
 }

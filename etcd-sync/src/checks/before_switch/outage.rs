@@ -4,7 +4,7 @@ use anyhow::Result;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_model::findings::{Check, Purpose};
 use etcd_sync_pair::damage::{History, Scanner};
-use etcd_sync_pair::preflight::reads::within;
+use etcd_sync_pair::preflight::reads::read_fact;
 
 use super::context::SwitchContext;
 use super::readiness::Readiness;
@@ -44,11 +44,11 @@ pub async fn gather(context: &SwitchContext<'_>) -> Result<Option<OutageFact>> {
     let SwitchOptions { config, encryption, .. } = options;
     let mut scanner =
         Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope: &config.scope, encryption });
-    let (checks, scan) = tokio::join!(checks, within(options.check_timeout(), Box::pin(scanner.scan_if_short())));
+    let (checks, scan) = tokio::join!(checks, read_fact(options.check_timeout(), Box::pin(scanner.scan_if_short())));
     let history = match scan {
         Ok(Some(scan)) => HistoryCheck::of(&scan.damaged, scan.is_complete),
         Ok(None) => HistoryCheck::Unread("no synchronizer has examined it, and it is too long for a preflight".into()),
-        Err(why) => HistoryCheck::Unread(why),
+        Err(why) => HistoryCheck::Unread(why.to_string()),
     };
     Ok(Some(OutageFact { error: error.to_string(), checks: checks?, history }))
 }

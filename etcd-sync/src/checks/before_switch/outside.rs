@@ -16,7 +16,8 @@ use etcd_sync_model::compare::profiled::{acting_resource, without_profile};
 use etcd_sync_model::findings::{Check, Finding, Level, Purpose, WarningId};
 use etcd_sync_pair::copy::live_kinds::with_live_copies;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::preflight::reads::within;
+use etcd_sync_pair::preflight::FactError;
+use etcd_sync_pair::preflight::reads::read_fact;
 use etcd_sync_pair::preflight::sources::samples::Sample;
 use etcd_sync_pair::record::snapshot::{RecordError, expected_scope};
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -48,16 +49,16 @@ pub struct OutsideFact {
     pub live: Vec<String>,
 }
 
-pub async fn gather(context: &SwitchContext<'_>) -> Result<OutsideFact, String> {
+pub async fn gather(context: &SwitchContext<'_>) -> Result<OutsideFact, FactError> {
     let SwitchContext { options, pair, .. } = context;
     if context.purpose == Purpose::Failover && context.etcds().await.standby.is_ok() {
-        return Err("not checked before a failover".to_owned());
+        return Err(FactError::NotRead("not checked before a failover"));
     }
-    let samples = context.compatibility().await.samples.as_ref()?;
-    within(options.check_timeout(), count_objects(pair, &options.config.scope, options.encryption, samples)).await
+    let samples = context.compatibility().await.samples.as_ref().map_err(Clone::clone)?;
+    read_fact(options.check_timeout(), count_objects(pair, &options.config.scope, options.encryption, samples)).await
 }
 
-pub fn decide(facts: &Facts, outside: Result<OutsideFact, String>) -> Vec<Finding> {
+pub fn decide(facts: &Facts, outside: Result<OutsideFact, FactError>) -> Vec<Finding> {
     let check = Check::Outside;
     let fact = match &outside {
         Ok(fact) => fact,

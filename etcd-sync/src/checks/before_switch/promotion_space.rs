@@ -2,7 +2,8 @@
 
 use etcd_sync_model::findings::{Check, Finding, WarningId};
 use etcd_sync_pair::cluster::space::{SpaceEstimate, SpaceGuard, mebibytes};
-use etcd_sync_pair::preflight::reads::within;
+use etcd_sync_pair::preflight::FactError;
+use etcd_sync_pair::preflight::reads::read_fact;
 use etcd_sync_pair::record::waiting::activation_growth;
 
 use super::context::SwitchContext;
@@ -12,15 +13,15 @@ const FIX: &str = "raise --quota-backend-bytes of the standby's etcd, or free sp
                    etcdctl defrag)";
 
 /// Returns `None` if the growth is negligible, and the reason if the waiting objects cannot be read.
-pub async fn gather(context: &SwitchContext<'_>) -> Result<Option<SpaceEstimate>, String> {
+pub async fn gather(context: &SwitchContext<'_>) -> Result<Option<SpaceEstimate>, FactError> {
     let standby = &context.pair.standby;
     let read = Box::pin(activation_growth(standby, &context.pair.keys));
-    let growth = within(context.options.check_timeout(), read).await?;
+    let growth = read_fact(context.options.check_timeout(), read).await?;
     Ok(SpaceGuard::for_promotion(standby).estimate_unless_negligible(growth).await)
 }
 
 /// Returns nothing about a standby that does not answer, because other checks report that.
-pub fn decide(facts: &Facts, estimate: Result<Option<SpaceEstimate>, String>) -> Vec<Finding> {
+pub fn decide(facts: &Facts, estimate: Result<Option<SpaceEstimate>, FactError>) -> Vec<Finding> {
     let estimate = match estimate {
         _ if facts.standby.is_err() => return Vec::new(),
         Ok(None) => return Vec::new(),

@@ -51,9 +51,9 @@ struct Scenario {
     certificates: Vec<CertificateFact>,
     clocks: Vec<ClockFact>,
     machines: Sides<MachinesFact>,
-    outside: Result<OutsideFact, String>,
+    outside: Result<OutsideFact, FactError>,
     conflicts: Result<ConflictsFact, ReadFailure>,
-    users: Sides<Result<Accounts, String>>,
+    users: Sides<Result<Accounts, FactError>>,
     dns: Option<DnsFact>,
     ports: Vec<PortFact>,
 }
@@ -571,7 +571,7 @@ fn inconsistent_etcd_members_block_switchover_but_not_failover() {
 
 #[test]
 fn preflight_lists_resources_with_external_effects_and_warns_about_unclassified_ones() {
-    let text_of = |outside: Result<OutsideFact, String>| {
+    let text_of = |outside: Result<OutsideFact, FactError>| {
         let is_known = outside.as_ref().is_ok_and(|fact| fact.without_profile.is_empty());
         let case = with(|case| case.outside = outside);
         assert_eq!(worst(&decide_all(&case)), if is_known { Level::Pass } else { Level::Warn });
@@ -584,7 +584,7 @@ fn preflight_lists_resources_with_external_effects_and_warns_about_unclassified_
     assert!(text_of(Ok(OutsideFact::default())).starts_with("no live object"));
     let unknown = OutsideFact { without_profile: vec!["widgets.example.com".into()], ..OutsideFact::default() };
     assert!(text_of(Ok(unknown)).starts_with("widgets.example.com have no profile"));
-    assert!(text_of(Err("no answer".into())).contains("not known"));
+    assert!(text_of(Err(FactError::Failed("no answer".into()))).contains("not known"));
 }
 
 #[test]
@@ -711,7 +711,7 @@ fn preflight_warns_about_conditions_that_would_block_a_later_failover() {
             ["lists 1 missing key", "next comparison"],
         ),
         (FailoverFact { has_history: Ok(false), ..ready() }, ["compacted history", "--accept-unchecked"]),
-        (FailoverFact { has_history: Err("denied".into()), ..ready() }, ["not known", "denied"]),
+        (FailoverFact { has_history: Err(FactError::Failed("denied".into())), ..ready() }, ["not known", "denied"]),
         (FailoverFact { proxy: Some("http://hub".into()), ..ready() }, ["http://hub", "--despite-live-primary"]),
     ] {
         assert_found(&case(fact), Check::Failover, Level::Warn, &parts);

@@ -1,10 +1,11 @@
 //! Checks that the standby's etcd has the primary's users and roles. They are not keys, so they are not synchronized.
 
-use common_etcd::{Error, Etcd};
+use common_etcd::Error;
 use etcd_sync_core::etcd::accounts::Accounts;
-use etcd_sync_core::link::side::Sides;
+use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_model::findings::{Check, Finding, Level, WarningId};
-use etcd_sync_pair::preflight::reads::within;
+use etcd_sync_pair::preflight::FactError;
+use etcd_sync_pair::preflight::reads::read_fact;
 
 use super::context::SwitchContext;
 use super::facts::Facts;
@@ -15,13 +16,13 @@ const NAMED_MAX: usize = 10;
 /// The name prefix of etcd-sync's own roles (docs/security.md), which differ between the clusters on purpose.
 const OWN_ROLES: &str = "etcd-sync";
 
-pub async fn gather(context: &SwitchContext<'_>) -> Sides<Result<Accounts, String>> {
+pub async fn gather(context: &SwitchContext<'_>) -> Sides<Result<Accounts, FactError>> {
     let etcds = context.etcds().await;
     let pair = &context.pair;
-    let read = async |etcd: &Etcd, answers: bool| {
-        let side = etcd.labels().cluster;
+    let read = async |side: Side, answers: bool| {
+        let etcd = pair.etcd(side);
         if !answers {
-            return Err(format!("the {side} does not answer"));
+            return Err(FactError::Unreachable(side));
         }
         let accounts = async {
             match etcd.accounts().await {
@@ -29,16 +30,16 @@ pub async fn gather(context: &SwitchContext<'_>) -> Sides<Result<Accounts, Strin
                 other => other.map(Some),
             }
         };
-        within(CHECK_TIMEOUT, accounts)
+        read_fact(CHECK_TIMEOUT, accounts)
             .await?
-            .ok_or(format!("the {side}'s user lacks the root role, which is needed to list them"))
+            .ok_or(FactError::Failed(format!("the {side}'s user lacks the root role, which is needed to list them")))
     };
     let (primary, standby) =
-        tokio::join!(read(&pair.primary, etcds.primary.is_ok()), read(&pair.standby, etcds.standby.is_ok()));
+        tokio::join!(read(Side::Primary, etcds.primary.is_ok()), read(Side::Standby, etcds.standby.is_ok()));
     Sides { primary, standby }
 }
 
-pub fn decide(facts: &Facts, users: Sides<Result<Accounts, String>>) -> Vec<Finding> {
+pub fn decide(facts: &Facts, users: Sides<Result<Accounts, FactError>>) -> Vec<Finding> {
     let check = Check::Users;
     let (primary, standby) = match (&users.primary, &users.standby) {
         (Ok(primary), Ok(standby)) => (primary, standby),

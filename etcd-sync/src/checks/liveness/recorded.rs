@@ -20,9 +20,10 @@ use super::servers::{probe_api_server, probe_member};
 pub async fn read_addresses(Pair { standby, keys, .. }: &Pair) -> Result<Option<PrimaryAddresses>> {
     let reply = standby.get_all([keys.primary_addresses.clone(), keys.checkpoint.clone()]).await;
     let reply = reply.context("the primary's recorded addresses cannot be read")?;
-    let [Some(addresses), Some(checkpoint)] = &reply.gets[..] else { return Ok(None) };
+    let [Some(addresses), checkpoint] = &reply.gets[..] else { return Ok(None) };
     let addresses = PrimaryAddresses::decode(&addresses.value)?;
-    Ok((addresses.primary == Checkpoint::decode(&checkpoint.value)?.primary).then_some(addresses))
+    let primary = Checkpoint::read(checkpoint.as_ref()).get()?.map(|checkpoint| checkpoint.primary);
+    Ok((Some(addresses.primary) == primary).then_some(addresses))
 }
 
 /// Probes the recorded addresses that are not configured, with the configured credentials.

@@ -19,7 +19,7 @@ use etcd_sync_pair::compare::follow::FollowError;
 use etcd_sync_pair::compare::page_boundaries::PageBoundaries;
 use etcd_sync_pair::compare::verdict::remove_arrived;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::preflight::reads::{FactError, ReadFailure, read_fact, within};
+use etcd_sync_pair::preflight::reads::{FactError, ReadFailure, read_fact};
 use futures_util::future::maybe_done;
 use kube::client::Body;
 use serde_json::Value;
@@ -126,9 +126,10 @@ pub async fn last_comparison(
         (last, _) => last,
     };
     if let (LastComparison::Available(comparison), Ok(_)) = (&mut last, &etcds.standby)
-        && let Err(error) = within(context.check_timeout(), remove_arrived(&pair.standby, &pair.keys, comparison)).await
+        && let Err(error) =
+            read_fact(context.check_timeout(), remove_arrived(&pair.standby, &pair.keys, comparison)).await
     {
-        warn!(error, "cannot check whether the missing keys have arrived since the last comparison");
+        warn!(%error, "cannot check whether the missing keys have arrived since the last comparison");
     }
     last
 }

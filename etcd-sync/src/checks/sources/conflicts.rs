@@ -12,7 +12,7 @@ use etcd_sync_core::scope::content::CRDS;
 use etcd_sync_core::walk::Chunk;
 use etcd_sync_model::compare::conflicts::{ConflictReport, ServedVersions};
 use etcd_sync_pair::SampleTarget;
-use etcd_sync_pair::cluster::sample::{self, read_sample};
+use etcd_sync_pair::cluster::sample::read_sample;
 use etcd_sync_pair::copy::plan::Planning;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::preflight::reads::ReadFailure;

@@ -6,7 +6,7 @@ use etcd_sync_core::link::side::Sides;
 use etcd_sync_model::journal::VolumePods;
 use etcd_sync_pair::cluster::reconnect::retry_broken;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::preflight::reads::within;
+use etcd_sync_pair::preflight::reads::read_fact;
 
 use super::etcds::Etcds;
 use crate::checks::options::SwitchOptions;
@@ -31,18 +31,20 @@ pub async fn read(options: &SwitchOptions<'_>, pair: &Pair, etcds: &Etcds) -> Vo
     let limit = if options.is_emergency { EMERGENCY_TIMEOUT } else { options.check_timeout() };
     let (pods, cordons) = tokio::join!(
         read_pods(reader, pair, etcds.primary.is_ok(), limit),
-        within(limit, retry_broken(|| reader.cordons(&pair.standby)))
+        read_fact(limit, retry_broken(|| reader.cordons(&pair.standby)))
     );
     VolumesFact { pods, standby_cordons: cordons.unwrap_or_else(|_| Cordons::unknown()) }
 }
 
 async fn read_pods(reader: VolumeReader<'_>, pair: &Pair, has_primary: bool, limit: Duration) -> Sides<VolumePods> {
-    let Ok(claims) = within(limit, retry_broken(|| reader.waiting_claims(pair))).await else { return unknown_pods() };
+    let Ok(claims) = read_fact(limit, retry_broken(|| reader.waiting_claims(pair))).await else {
+        return unknown_pods();
+    };
     if claims.pod_directories().is_empty() {
         return Sides::default();
     }
     let read = async |etcd| {
-        within(limit, retry_broken(|| reader.pods(etcd, &claims))).await.unwrap_or_else(|_| VolumePods::unknown())
+        read_fact(limit, retry_broken(|| reader.pods(etcd, &claims))).await.unwrap_or_else(|_| VolumePods::unknown())
     };
     let read_primary = async { if has_primary { read(&pair.primary).await } else { VolumePods::unknown() } };
     let (primary, standby) = tokio::join!(read_primary, read(&pair.standby));

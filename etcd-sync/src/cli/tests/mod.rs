@@ -97,12 +97,15 @@ fn run_has_the_documented_defaults() {
     assert_eq!(parsed.scope.fingerprint(), Scope::new(&ScopeConfig::default()).unwrap().fingerprint());
     let run = run(&["run", "--holder=me"], &env(&[]));
     assert_eq!(run.listen.to_string(), "0.0.0.0:8080");
-    assert_eq!(run.leader_ttl, Duration::from_secs(10));
-    assert_eq!(run.transactions_in_flight, 8);
-    assert_eq!(run.checkpoint_interval, Duration::from_secs(2));
+    assert_eq!(run.settings.leader_ttl, Duration::from_secs(10));
+    assert_eq!(run.settings.transactions_in_flight, 8);
+    assert_eq!(run.settings.checkpoint_interval, Duration::from_secs(2));
     assert_eq!(run.ready_lag, Duration::from_secs(30));
-    assert_eq!((run.deletions.percent, run.deletions.count), (10, 100));
-    assert_eq!(run.brake, BrakeLimits::DEFAULT);
+    assert_eq!(
+        (run.settings.deletion_limits.deletion_limit_percent, run.settings.deletion_limits.deletion_limit_count),
+        (10, 100)
+    );
+    assert_eq!(run.settings.brake(), BrakeLimits::DEFAULT);
     assert!(!run.allow_unproved_encryption);
     assert_eq!((parsed.encryption_config, parsed.api_servers), (None, ApiServers::default()));
 }
@@ -121,10 +124,10 @@ fn flag_wins_over_environment_over_file_over_default() {
     assert!(config(&args, &env(&[])).unwrap().log.detail);
     assert!(!config(&args, &env(&[("ETCD_SYNC_DETAIL", "no")])).unwrap().log.detail);
     assert!(!config(&["run", &flag, "--detail=false"], &env(&[])).unwrap().log.detail);
-    assert_eq!(run(&["run", &flag, "--leader-ttl", "40s"], &environment).leader_ttl, Duration::from_secs(40));
-    assert_eq!(run(&args, &environment).leader_ttl, Duration::from_secs(30));
-    assert_eq!(run(&args, &env(&[])).leader_ttl, Duration::from_secs(20));
-    assert_eq!(run(&args, &env(&[])).transactions_in_flight, 16);
+    assert_eq!(run(&["run", &flag, "--leader-ttl", "40s"], &environment).settings.leader_ttl, Duration::from_secs(40));
+    assert_eq!(run(&args, &environment).settings.leader_ttl, Duration::from_secs(30));
+    assert_eq!(run(&args, &env(&[])).settings.leader_ttl, Duration::from_secs(20));
+    assert_eq!(run(&args, &env(&[])).settings.transactions_in_flight, 16);
 }
 
 #[test]
@@ -421,7 +424,7 @@ fn help_ignores_invalid_config_and_lists_variables_and_defaults() {
 #[test]
 fn monitor_settings_in_the_config_file_are_ignored() {
     let file = File::new("check-interval: 30s\nleader-ttl: 20s\nlink: filed\ndeep-check-interval: 0\n");
-    assert_eq!(run(&["run", &file.flag()], &env(&[])).leader_ttl, Duration::from_secs(20));
+    assert_eq!(run(&["run", &file.flag()], &env(&[])).settings.leader_ttl, Duration::from_secs(20));
 }
 
 #[test]

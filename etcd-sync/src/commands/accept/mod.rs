@@ -5,7 +5,7 @@ pub mod plan;
 
 use std::time::Duration;
 
-use anyhow::{Context, Error, Result, bail};
+use anyhow::{Context, Result, bail};
 use common_etcd::WriteError;
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
@@ -53,7 +53,7 @@ const NOT_APPROVED: &str = "nothing was approved";
 pub async fn run(config: Config, options: AcceptArgs) -> Result<Ending> {
     let command =
         Accept { pair: &Pair::new(&config)?, encryption: &OnceCell::new(), config: &config, options: &options };
-    change::run(&command, options.confirm).await
+    Ok(change::run(&command, options.confirm).await.or_report(AcceptReport::default()))
 }
 
 #[derive(Default)]
@@ -108,8 +108,6 @@ impl<'a> Change for Accept<'a> {
     type Facts = Option<Losses<'a>>;
     type Plan = AcceptReport;
 
-    const ON_REFUSAL: Option<&'static str> = Some(NOT_APPROVED);
-
     async fn read(&self) -> Result<Self::Facts> {
         if !self.options.confirm.dry_run {
             self.backup().check_terminal().on_refusal(NOT_APPROVED)?;
@@ -149,7 +147,7 @@ impl<'a> Change for Accept<'a> {
         }
     }
 
-    async fn question(&self, losses: &mut Self::Facts, report: &AcceptReport) -> Result<Option<Question>> {
+    async fn question(&self, losses: &mut Self::Facts, report: &mut AcceptReport) -> Result<Option<Question>> {
         if let Some(losses) = losses {
             self.backup().show_and_check_space(self.pair, losses.saved_growth).await?;
         }
@@ -174,8 +172,8 @@ impl<'a> Change for Accept<'a> {
         Ok(CommandOutcome::Success)
     }
 
-    fn ending_without_plan(error: Error) -> Ending {
-        Ending::new(AcceptReport::default(), Err(error))
+    fn refusal_effect(_: &Self::Plan) -> Option<&'static str> {
+        Some(NOT_APPROVED)
     }
 }
 

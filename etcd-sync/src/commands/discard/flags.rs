@@ -8,6 +8,7 @@ use common_runtime::config::Environment;
 use common_runtime::flags::{Switch, duration, non_empty_text};
 use etcd_sync_config::environment::{operator_name, service_host, state_folder};
 use etcd_sync_daemon::flags::holder;
+use etcd_sync_daemon::settings::SynchronizerArgs;
 
 use crate::commands::rejoin::flags::RejoinArgs;
 use crate::flags::confirm::ConfirmArgs;
@@ -82,6 +83,9 @@ pub struct DiscardArgs {
     /// Number of keys to show per list (0: all)
     #[arg(long, value_name = "KEYS", default_value = "100", value_parser = limit, help_heading = "Output")]
     pub limit: usize,
+
+    #[command(flatten)]
+    pub settings: SynchronizerArgs,
 }
 
 #[derive(Clone, Debug)]
@@ -101,11 +105,8 @@ impl DiscardConfig {
         let shared = RejoinArgs {
             backup: args.save_to,
             accept_other_history: args.accept_other_history,
-            accept_other_cluster: false,
             allow_unproved_encryption: args.allow_unproved_encryption,
-            already_switched: false,
-            switched_back: false,
-            loser: None,
+            settings: args.settings,
             timeout: args.timeout,
             journal_folder: args.journal_folder.or_else(|| state_folder(environment)),
             confirm: args.confirm,
@@ -113,6 +114,7 @@ impl DiscardConfig {
             in_pod: service_host(environment).is_some(),
             holder: format!("discard-{}", holder(environment)),
             by: operator_name(environment),
+            ..RejoinArgs::default()
         };
         DiscardConfig {
             cluster: args.cluster,

@@ -11,7 +11,7 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::link::waiting::WAITING_KEYS_MAX;
 use etcd_sync_model::journal::{Command, Details, Run, SkipReason, State as RunState, Step, StepOutcome};
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_model::switch_steps;
+use etcd_sync_model::{switch_steps, undo_steps};
 use etcd_sync_pair::record::role::role;
 
 use super::flags::DiscardConfig;
@@ -70,14 +70,6 @@ impl<'a> DiscardSteps<'a> {
     /// Adds the input of the steps before the role change.
     pub fn starting_with(self, plan: &'a DiscardPlan) -> Self {
         DiscardSteps { plan: Some(plan), ..self }
-    }
-
-    pub fn rejoin_outcome(&self) -> &RejoinResult {
-        &self.copy.done
-    }
-
-    pub fn rejoin_outcome_mut(&mut self) -> &mut RejoinResult {
-        &mut self.copy.done
     }
 
     /// Compares again, because both clusters may have changed since the plan, and saves the differences.
@@ -206,6 +198,12 @@ impl<'a> DiscardSteps<'a> {
     }
 }
 
+impl AsMut<RejoinResult> for DiscardSteps<'_> {
+    fn as_mut(&mut self) -> &mut RejoinResult {
+        &mut self.copy.done
+    }
+}
+
 impl Steps for DiscardSteps<'_> {
     // No check is needed, because every write fails if the role has changed.
     async fn check_preconditions(&mut self) -> Result<()> {
@@ -227,7 +225,9 @@ impl Steps for DiscardSteps<'_> {
             Step::TakeRole => unless_interrupted(stop, Box::pin(self.take_role(journal))).await,
             Step::ClearDemotion => unless_interrupted(stop, Box::pin(self.clear_demotion())).await,
             Step::Converge | Step::Prove => self.copy.execute(step, journal).await,
-            Step::FindDivergence | switch_steps!() => bail!("{} is not a step of this command", step.name()),
+            Step::FindDivergence | switch_steps!() | undo_steps!() => {
+                bail!("{} is not a step of this command", step.name())
+            }
         }
     }
 

@@ -32,7 +32,7 @@ use crate::switch::account::{add_preflight, add_repairs, link_state};
 use crate::switch::partition::probe_workloads;
 use crate::switch::plan::{MissingKeys, MissingKeysRefusal, SwitchRefusal, WorkloadReachability, decide};
 use crate::switch::preflight::{run_preflight, run_preflight_without_primary};
-use crate::switch::{Context, Executor, facts};
+use crate::switch::{Context, facts};
 
 /// The maximum number of damaged keys that are listed.
 const DAMAGED_SHOWN: usize = 20;
@@ -43,7 +43,6 @@ const EARLY_PREFLIGHT_AGE_MAX: Duration = Duration::from_secs(15);
 pub(super) struct Guards<'a> {
     pub context: &'a Context<'a>,
     pub flags: &'a FailoverFlags,
-    pub executor: &'a Executor<'a>,
 }
 
 /// The ways in which a rewind changes the checks.
@@ -167,7 +166,7 @@ impl Guards<'_> {
         account: &mut Account,
         rewound: Option<&Rewound<'_>>,
     ) -> Evidence {
-        let mut state = link_state(&self.context.pair, self.executor.link, account).await;
+        let mut state = link_state(&self.context.pair, &self.context.config.link, account).await;
         // Scan the history last, because etcd blocks the standby's writes while it loads the history.
         let mut history = self.scan_history(scanner).await;
         add_repairs(&mut state.ledgers, scanner);

@@ -6,9 +6,9 @@ use etcd_sync_model::journal::{Loss, Run};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::output::{CommandReport, Ending, OnRefusal, Refused, palette, to_json};
-use crate::switch::PreparedRun;
+use crate::output::{CommandReport, OnRefusal, Refused, palette, to_json, with_report};
 use crate::switch::plan::{MissingKeys, MissingKeysRefusal, SwitchRefusal};
+use crate::switch::refusal_effect;
 
 struct Stopped {
     run: Run,
@@ -18,16 +18,15 @@ struct Stopped {
     was_asked: bool,
 }
 
-/// Ends a failover with the refusal or the error of a check.
-pub(super) fn stopped(prepared: PreparedRun, error: Error) -> Ending {
+/// Adds the report to the refusal or the error of a check.
+pub(super) fn stopped(run: &Run, error: Error) -> Error {
     let (missing, was_asked) = match error.downcast_ref::<Refused>().and_then(Refused::as_ref) {
         Some(SwitchRefusal::Missed { missing, why }) => {
             (Some(MissingKeys::clone(missing)), matches!(why, MissingKeysRefusal::Declined(_)))
         }
         _ => (None, false),
     };
-    let result = Err(error).on_refusal(prepared.refusal_effect());
-    Ending::new(Stopped { run: prepared.run, missing, was_asked }, result)
+    with_report(error.on_refusal(refusal_effect(run)), Stopped { run: run.clone(), missing, was_asked })
 }
 
 impl CommandReport for Stopped {

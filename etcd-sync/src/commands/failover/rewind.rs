@@ -1,6 +1,8 @@
 //! `etcd-sync failover --to`: promotes the standby as it was at an earlier moment.
 
 use anyhow::Result;
+use common_text::wrap;
+use etcd_sync_config::Config;
 use etcd_sync_model::findings::Finding;
 use etcd_sync_model::journal::{Command, RewindTarget, Run, Step};
 use etcd_sync_model::rewind::RewindPlan;
@@ -12,25 +14,26 @@ use super::flags::RewindFlags;
 use super::guards::{Guards, Rewound};
 use super::report;
 use crate::checks::liveness::{PRIMARY_TIMEOUT, position};
-use crate::output::{Ending, refuse, show};
+use crate::output::{refuse, show};
 use crate::switch::plan::{SwitchRefusal, rewind_text};
 use crate::switch::steps::{self, Planned, RewindSteps, SwitchKind, SwitchSteps};
-use crate::switch::{Context, PreparedRun, confirm_and_execute, facts, prepare_switch};
+use crate::switch::{CheckedSwitch, Context, PreparedRun, facts, prepare_switch};
 use crate::write_back::undo_log;
 
-/// Starts a rewind, or continues the one with the target `resumed`.
-pub(super) async fn run(guards: Guards<'_>, flags: &RewindFlags, resumed: Option<RewindTarget>) -> Result<Ending> {
-    let Guards { context, executor, .. } = guards;
-    let title =
-        format!("FAILOVER of link {} to an earlier moment of {}.", executor.link, context.config.standby.label());
-    show(&common_text::wrap(&title, "", ""));
-    let (mut prepared, steps, log) = prepare(&guards, flags, resumed).await?;
-    let findings = match check(&guards, &steps, log, &mut prepared.run).await {
-        Ok(findings) => findings,
-        Err(error) => return Ok(report::stopped(prepared, error)),
-    };
+/// Checks a new rewind, or the one with the target `resumed`.
+pub(super) async fn read<'a>(
+    guards: &Guards<'a>,
+    flags: &'a RewindFlags,
+    resumed: Option<RewindTarget>,
+) -> Result<CheckedSwitch<'a>> {
+    let context = guards.context;
+    let Config { link, standby, .. } = context.config;
+    show(&wrap(&format!("FAILOVER of link {link} to an earlier moment of {}.", standby.label()), "", ""));
+    let (mut prepared, steps, log) = prepare(guards, flags, resumed).await?;
+    let checked = check(guards, &steps, log, &mut prepared.run).await;
+    let findings = checked.map_err(|error| report::stopped(&prepared.run, error))?;
     let kind = SwitchKind::Rewind(Box::new(steps));
-    confirm_and_execute(context, executor, prepared, &mut SwitchSteps { context, findings, kind }).await
+    Ok(CheckedSwitch { prepared, steps: SwitchSteps { context, findings, kind } })
 }
 
 /// Finds the target, and plans the run. Also returns the undo log if it had to be read.
@@ -39,7 +42,7 @@ async fn prepare<'a>(
     flags: &'a RewindFlags,
     resumed: Option<RewindTarget>,
 ) -> Result<(PreparedRun, RewindSteps<'a>, Option<LoadedLog>)> {
-    let Guards { context, executor, .. } = *guards;
+    let context = guards.context;
     let destroyed_max = flags.accept_destroyed;
     let (target, log) = match (&flags.to, resumed) {
         (to, Some(target)) if to.as_ref().is_none_or(|to| to.to_string() == target.given) => {
@@ -57,7 +60,7 @@ async fn prepare<'a>(
     let steps = RewindSteps::new(target, stops_primary.then_some(&flags.writers), flags.backup.clone(), flags.in_pod);
     let mut plan = steps::plan(context, Command::Failover, None);
     steps.add_to(context, &mut plan);
-    Ok((prepare_switch(context, executor, plan).await?, steps, log))
+    Ok((prepare_switch(context, Command::Failover, plan).await?, steps, log))
 }
 
 /// Whether the recorded primary's etcd answers, so that the run can demote it and see its writers stop.

@@ -187,6 +187,14 @@ async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -
             }
             _ => "This cluster is still promoted, and its data is unchanged.",
         });
+    } else if run.command == Command::Undo {
+        append(match record.role() {
+            Role::Standby => {
+                "This cluster is already the standby. Make sure that your domain points at the old primary, and that its \
+                 API servers run. The synchronizer restores the guards."
+            }
+            _ => "This cluster is still promoted, and its data is unchanged.",
+        });
     } else if promoted_by.as_ref() == Some(&run.id) {
         let remaining = run.plan.iter().map(|planned| planned.step).filter(|step| !run.is_finished(*step));
         let remaining: Vec<&str> = remaining.map(Step::name).collect();

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use common_runtime::flags::non_empty_text;
-use etcd_sync_daemon::flags::DeletionLimitArgs;
+use etcd_sync_daemon::settings::DeletionLimitArgs;
 
 use crate::flags::output::{TableOutput, limit};
 

@@ -51,7 +51,7 @@ pub async fn run(config: Config, options: PruneArgs) -> Result<Ending> {
     let mut pair = Pair::new(&config)?;
     pair.keys = keys_for_writes(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let command = Prune { encryption: config.encryption()?, config: &config, options: &options, pair };
-    change::run(&command, options.confirm).await
+    Ok(change::run(&command, options.confirm).await)
 }
 
 struct Prune<'a> {
@@ -64,8 +64,6 @@ struct Prune<'a> {
 impl Change for Prune<'_> {
     type Facts = (Vec<Candidate>, PlannedAt);
     type Plan = PruneReport;
-
-    const ON_REFUSAL: Option<&'static str> = Some("nothing was deleted");
 
     async fn read(&self) -> Result<Self::Facts> {
         let Prune { config, options, pair, encryption } = self;
@@ -97,7 +95,7 @@ impl Change for Prune<'_> {
         report.plan.text(self.options.limit)
     }
 
-    async fn question(&self, _: &mut Self::Facts, report: &PruneReport) -> Result<Option<Question>> {
+    async fn question(&self, _: &mut Self::Facts, report: &mut PruneReport) -> Result<Option<Question>> {
         let count = report.plan.count();
         may_delete(count, self.options.deletion_limit, self.options.accept_deletions).or_else(refuse)?;
         let saved_growth = growth(report.plan.selected.iter().map(|row| row.candidate.size_bytes));
@@ -118,6 +116,10 @@ impl Change for Prune<'_> {
             delete_all(&self.pair, self.config, saved, location, done).await?;
         }
         Ok(CommandOutcome::success_if(done.is_complete()))
+    }
+
+    fn refusal_effect(_: &Self::Plan) -> Option<&'static str> {
+        Some("nothing was deleted")
     }
 }
 

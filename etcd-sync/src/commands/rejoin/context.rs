@@ -47,9 +47,8 @@ impl<'a> Rejoin<'a> {
     pub fn executor(&self) -> Executor<'_> {
         Executor {
             command: self.command,
-            link: &self.config.link,
+            config: self.config,
             pair: &self.pair,
-            names: self.config.names(),
             by: &self.options.by,
             started_ms: self.started_ms,
             journal_folder: self.options.journal_folder.as_deref(),

@@ -1,28 +1,28 @@
 //! Copies the differences with an embedded synchronizer, and runs the final comparison.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use common_runtime::retry::{self, Retryable};
 use common_runtime::{Shutdown, ShutdownGuard};
-use etcd_sync_core::link::format;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::PrimaryRevision;
-use etcd_sync_daemon::Health;
-use etcd_sync_daemon::flags::{RewindConfig, RunConfig};
+use etcd_sync_daemon::flags::RunConfig;
 use etcd_sync_pair::cluster::space::PROMOTION_RESERVE_PERCENT;
 use etcd_sync_pair::compare::timed::compare;
 use etcd_sync_pair::record::snapshot::read_snapshot;
-use etcd_sync_session::{BrakeLimits, DeletionGuard};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use tracing::info;
 
 use super::context::Rejoin;
+use super::flags::RejoinArgs;
 use super::plan::FinalComparison;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The command waits for a checkpoint, which only this interval writes on an idle link.
+const CHECKPOINT_INTERVAL_MAX: Duration = Duration::from_millis(500);
 
 /// A pause that lasts this long needs the operator.
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -41,28 +41,13 @@ pub struct Synchronizer {
 
 impl Synchronizer {
     pub fn start(rejoin: &Rejoin, stop: &Shutdown) -> Result<Synchronizer> {
-        let run = RunConfig {
-            state_format: format::NEWEST,
-            rewind: RewindConfig::DEFAULT,
-            listen: ([127, 0, 0, 1], 0).into(),
-            holder: rejoin.options.holder.clone(),
-            console: None,
-            lease: None,
-            leader_ttl: Duration::from_secs(10),
-            transactions_in_flight: 8,
-            copy_bytes_per_second: 0,
-            copy_writes_per_second: 0,
-            checkpoint_interval: Duration::from_millis(500),
-            ready_lag: Duration::from_secs(30),
-            deletions: DeletionGuard { percent: 10, count: 100 },
-            brake: BrakeLimits::DEFAULT,
-            standby_quota_reserve: PROMOTION_RESERVE_PERCENT,
-            allow_unproved_encryption: rejoin.options.allow_unproved_encryption,
-            accept_flags: Vec::new(),
-        };
+        let RejoinArgs { holder, mut settings, allow_unproved_encryption, .. } = rejoin.options.clone();
+        // The plan has checked the space against this reserve, so the copy must not pause earlier.
+        settings.standby_quota_reserve = settings.standby_quota_reserve.min(PROMOTION_RESERVE_PERCENT);
+        settings.checkpoint_interval = settings.checkpoint_interval.min(CHECKPOINT_INTERVAL_MAX);
+        let run = RunConfig::embedded(holder, settings, allow_unproved_encryption);
         let (shutdown_guard, stop) = stop.child();
-        let health = Arc::new(Health::new(run.ready_lag));
-        let task = tokio::spawn(etcd_sync_daemon::run_embedded(rejoin.config, run, health, stop)?);
+        let task = tokio::spawn(etcd_sync_daemon::run_embedded(rejoin.config, run, stop)?);
         Ok(Synchronizer { task, shutdown_guard })
     }
 

@@ -3,11 +3,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, FromArgMatches};
 use common_runtime::config::Environment;
 use common_runtime::flags::{Switch, duration, non_empty_text};
 use etcd_sync_config::environment::{operator_name, service_host, state_folder};
 use etcd_sync_daemon::flags::holder;
+use etcd_sync_daemon::settings::SynchronizerArgs;
 
 use crate::flags::confirm::ConfirmArgs;
 use crate::flags::output::{FileOrStdout, file_or_stdout, limit};
@@ -91,6 +92,9 @@ pub struct RejoinArgs {
     #[arg(long, value_name = "KEYS", value_parser = limit, help_heading = "Output")]
     pub limit: Option<usize>,
 
+    #[command(flatten)]
+    pub settings: SynchronizerArgs,
+
     /// The command runs in a pod, where files outside volumes are lost.
     #[arg(skip)]
     pub in_pod: bool,
@@ -100,6 +104,13 @@ pub struct RejoinArgs {
     /// The user and host that run the command.
     #[arg(skip)]
     pub by: String,
+}
+
+impl Default for RejoinArgs {
+    fn default() -> Self {
+        let matches = RejoinArgs::augment_args(clap::Command::default()).get_matches_from(["rejoin"]);
+        RejoinArgs::from_arg_matches(&matches).expect("no flag is required")
+    }
 }
 
 impl RejoinArgs {

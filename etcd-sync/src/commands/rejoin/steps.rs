@@ -5,7 +5,7 @@ use common_runtime::Shutdown;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_model::journal::{Details, Step, StepOutcome};
-use etcd_sync_model::switch_steps;
+use etcd_sync_model::{switch_steps, undo_steps};
 use serde_json::json;
 
 use super::context::Rejoin;
@@ -168,6 +168,12 @@ impl<'a> RejoinSteps<'a> {
     }
 }
 
+impl AsMut<RejoinResult> for RejoinSteps<'_> {
+    fn as_mut(&mut self) -> &mut RejoinResult {
+        &mut self.done
+    }
+}
+
 impl Steps for RejoinSteps<'_> {
     // No check is needed, because the role transaction fails if the role has changed.
     async fn check_preconditions(&mut self) -> Result<()> {
@@ -197,7 +203,7 @@ impl Steps for RejoinSteps<'_> {
             (Step::Converge, _) => Box::pin(self.converge(journal)).await,
             (Step::Prove, _) => unless_interrupted(stop, Box::pin(self.prove(journal))).await,
             (Step::FindDivergence | Step::StopWriters | Step::ReturnToWaiting | Step::ClearDemotion, _)
-            | (switch_steps!(), _) => {
+            | (switch_steps!() | undo_steps!(), _) => {
                 let message = format!("{} is not a step of this command", step.name());
                 Ok(StepOutcome::failed(Details::MessageOnly, message))
             }

@@ -1,6 +1,8 @@
 //! Completes a manual switch, after which the new primary still has the standby role.
 
 use anyhow::{Context, Result};
+use common_runtime::interrupt;
+use common_text::wrap;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::side::{Direction, Side, Sides};
 use etcd_sync_core::link::state::Checkpoint;
@@ -9,8 +11,9 @@ use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 
 use super::context::Rejoin;
+use super::flags::RejoinArgs;
 use super::plan::{ManualSwitch, RejoinRefusal};
-use crate::output::refuse;
+use crate::output::{self, Confirmation, PARTLY_DONE, Unconfirmed, refuse, show};
 use crate::switch::role::{BecomePrimary, PromotionRequest};
 
 const NEEDS_BOTH: &str = "a rejoin needs both clusters, and one cannot be read";
@@ -50,6 +53,31 @@ impl Rejoin<'_> {
                 labels.get(side.other())
             )
         }))
+    }
+
+    /// Promotes the cluster that users were switched to by hand, if there is one.
+    pub(super) async fn complete_manual_switch(&self) -> Result<()> {
+        let RejoinArgs { already_switched, confirm, .. } = self.options;
+        let Some(switched) = self.detect_manual_switch().await? else { return Ok(()) };
+        let prompt = wrap(&format!("WARNING: {switched}."), "", "")
+            + "Type switched if users work on that cluster now, or press Enter to cancel: ";
+        if confirm.dry_run {
+            return refuse(RejoinRefusal::NotSwitched { switched, why: "A dry run does not promote it".to_owned() });
+        }
+        match output::confirm(&prompt, "switched", *already_switched)? {
+            Confirmation::Yes => {}
+            Confirmation::No(why) => {
+                let why = match why {
+                    Unconfirmed::OtherAnswer { .. } => why.to_string(),
+                    _ => "There is no terminal to confirm this on. Pass --already-switched with --yes".to_owned(),
+                };
+                return refuse(RejoinRefusal::NotSwitched { switched, why });
+            }
+        }
+        interrupt::set_note(PARTLY_DONE);
+        let done = self.promote_switched().await?;
+        show(&wrap(&done, "", ""));
+        Ok(())
     }
 
     /// Detects a new primary that is still this cluster's standby. Refuses if a synchronizer is running there.

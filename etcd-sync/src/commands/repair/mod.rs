@@ -43,7 +43,7 @@ pub async fn run(config: Config, options: ConfirmArgs) -> Result<Ending> {
     let keys = keys_for_writes(&etcd, &StateKeys::new(&config.link)).await;
     let keys = keys.context("the standby's record cannot be read")?;
     let history = History { standby: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption };
-    change::run(&Repair { history, label: config.standby.label() }, options).await
+    Ok(change::run(&Repair { history, label: config.standby.label() }, options).await)
 }
 
 struct Repair<'a> {
@@ -78,7 +78,7 @@ impl Change for Repair<'_> {
         text(&report.found, KEYS_SHOWN) + note + &space::text(report.space.as_ref())
     }
 
-    async fn question(&self, _: &mut Self::Facts, report: &RepairReport) -> Result<Option<Question>> {
+    async fn question(&self, _: &mut Self::Facts, report: &mut RepairReport) -> Result<Option<Question>> {
         space::check(report.space.as_ref())?;
         let question = Question::for_keys(report.found.len() as u64, "repair them");
         let loss = "The changes that other clients made to these keys are reverted.";

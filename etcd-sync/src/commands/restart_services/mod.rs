@@ -21,7 +21,7 @@ const NO_API_SERVER: &str = "no API server is configured for the standby: pass -
 /// Restarts the pods. Exits with code 1 if refused, or if pods are not ready in time. An unreachable cluster is an
 /// error, but the others are still restarted.
 pub async fn run(config: Config, options: RestartServicesConfig) -> Result<Ending> {
-    change::run(&RestartServices { config: &config, restart: &options.restart }, options.confirm).await
+    Ok(change::run(&RestartServices { config: &config, restart: &options.restart }, options.confirm).await)
 }
 
 struct RestartServices<'a> {
@@ -32,8 +32,6 @@ struct RestartServices<'a> {
 impl Change for RestartServices<'_> {
     type Facts = (Search, RestartPlan);
     type Plan = ServicesReport;
-
-    const ON_REFUSAL: Option<&'static str> = Some("nothing was restarted");
 
     async fn read(&self) -> Result<Self::Facts> {
         let RestartConfig { labels, workload_labels, workload_kubeconfigs, namespace, .. } = self.restart;
@@ -54,7 +52,7 @@ impl Change for RestartServices<'_> {
         report.plan.text()
     }
 
-    async fn question(&self, _: &mut Self::Facts, report: &ServicesReport) -> Result<Option<Question>> {
+    async fn question(&self, _: &mut Self::Facts, report: &mut ServicesReport) -> Result<Option<Question>> {
         let count = report.plan.count();
         let prompt = format!("Type the number of pods ({count}) to restart them, anything else to cancel: ");
         Ok((count > 0).then(|| Question { prompt, expected: count.to_string() }))
@@ -69,6 +67,10 @@ impl Change for RestartServices<'_> {
 
     fn outcome_of_plan(&self, report: &ServicesReport) -> Result<CommandOutcome> {
         outcome(&report.plan, None)
+    }
+
+    fn refusal_effect(_: &Self::Plan) -> Option<&'static str> {
+        Some("nothing was restarted")
     }
 }
 

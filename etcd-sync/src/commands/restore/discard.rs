@@ -19,8 +19,6 @@ impl Change for DiscardSaved<'_> {
     type Facts = Vec<String>;
     type Plan = DiscardReport;
 
-    const ON_REFUSAL: Option<&'static str> = Some("nothing was deleted");
-
     async fn read(&self) -> Result<Vec<String>> {
         Ok(self.source.items.iter().map(|item| printable(&item.key)).collect())
     }
@@ -33,7 +31,7 @@ impl Change for DiscardSaved<'_> {
         report.plan_text(self.limit)
     }
 
-    async fn question(&self, saved: &mut Vec<String>, _: &DiscardReport) -> Result<Option<Question>> {
+    async fn question(&self, saved: &mut Vec<String>, _: &mut DiscardReport) -> Result<Option<Question>> {
         Ok((!saved.is_empty()).then(|| Question::for_keys(saved.len() as u64, "delete the saved values permanently")))
     }
 
@@ -42,5 +40,9 @@ impl Change for DiscardSaved<'_> {
         let discarded = self.source.values.clear(&self.source.place, 0..saved.len()).await?;
         report.discarded = Some(discarded);
         Ok(CommandOutcome::success_if(discarded == saved.len() as u64))
+    }
+
+    fn refusal_effect(_: &Self::Plan) -> Option<&'static str> {
+        Some("nothing was deleted")
     }
 }

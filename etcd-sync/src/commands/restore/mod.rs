@@ -51,11 +51,8 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Ending> {
     let scope = scope.context("this cluster's record cannot be read")?;
     let source = Source::read(&pair, &role, &scope, &encryption, &options.source).await?;
     if options.source == (RestoreSource::Saved { discard: true }) {
-        return change::run(
-            &DiscardSaved { source: &source, limit: options.limit.unwrap_or(KEYS_SHOWN) },
-            options.confirm,
-        )
-        .await;
+        let discard = DiscardSaved { source: &source, limit: options.limit.unwrap_or(KEYS_SHOWN) };
+        return Ok(change::run(&discard, options.confirm).await);
     }
     if let Some(from) = source.misplaced_lost_writes.clone() {
         let refusal = RestoreRefusal::LostWrites { from };
@@ -80,7 +77,7 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Ending> {
         has_conflict: Default::default(),
     };
     let restore = Restore { restorer, source: &source, options: &options, config: &config };
-    change::run(&restore, options.confirm).await
+    Ok(change::run(&restore, options.confirm).await)
 }
 
 /// Finds the primary of a standby, whose keys are not restored.
@@ -117,8 +114,6 @@ impl Change for Restore<'_> {
     type Facts = Facts;
     type Plan = RestoreReport;
 
-    const ON_REFUSAL: Option<&'static str> = Some(NOT_RESTORED);
-
     async fn read(&self) -> Result<Facts> {
         self.restorer.plan().await?;
         let obstacle = Box::pin(self.restorer.check()).await.err();
@@ -149,7 +144,7 @@ impl Change for Restore<'_> {
         text
     }
 
-    async fn question(&self, facts: &mut Facts, _: &RestoreReport) -> Result<Option<Question>> {
+    async fn question(&self, facts: &mut Facts, _: &mut RestoreReport) -> Result<Option<Question>> {
         let Restore { restorer, source, .. } = self;
         if let Some(obstacle) = facts.obstacle.take() {
             return Err(obstacle);
@@ -188,6 +183,10 @@ impl Change for Restore<'_> {
 
     fn outcome_of_plan(&self, report: &RestoreReport) -> Result<CommandOutcome> {
         Ok(CommandOutcome::success_if(report.plan.is_good()))
+    }
+
+    fn refusal_effect(_: &Self::Plan) -> Option<&'static str> {
+        Some(NOT_RESTORED)
     }
 }
 

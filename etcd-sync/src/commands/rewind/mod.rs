@@ -13,6 +13,7 @@ mod list_snapshot;
 mod logs;
 pub mod plan;
 mod restore;
+mod restore_report;
 mod show;
 mod snapshot;
 mod source;

@@ -1,5 +1,6 @@
 //! `etcd-sync rewind restore`: plans, asks, saves the values that it replaces, and writes the earlier ones to the primary.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
@@ -14,29 +15,28 @@ use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::object::key_value;
 use etcd_sync_model::saved::{Location, SavedBy};
-use etcd_sync_pair::cluster::space::{SpaceEstimate, SpaceGuard, growth_by};
-use etcd_sync_undo_log::Moment;
-use serde::Serialize;
-use serde_json::Value;
+use etcd_sync_pair::cluster::space::{SpaceGuard, growth_by};
 
 use super::earlier::read_offer;
 use super::flags::{RestoreArgs, SectionAction};
+use super::restore_report::RestoreReport;
 use super::snapshot::OpenSnapshot;
-use super::source::{Offer, SnapshotFacts, resolve_kinds};
+use super::source::{Offer, resolve_kinds};
 use super::target::{Peer, Target};
 use super::write::write;
 use super::{from_saved, from_snapshot};
+use crate::commands::change::{self, Change};
 use crate::output::{
-    CommandOutcome, CommandReport, Confirmation, Ending, OnRefusal, Question, SetOnFailure, Unconfirmed, confirm,
-    refuse, show, to_json,
+    CommandOutcome, Confirmation, Ending, OnRefusal, Question, Unconfirmed, confirm, refuse, show, with_report,
 };
 use crate::saved::backup::Backup;
 use crate::write_back::Selection;
 use crate::write_back::plan::{
-    ItemJson, NO_ADMISSION, Options, PrimaryFacts, Section, State, WriteBackPlan, WriteBackRefusal,
+    Candidate, NO_ADMISSION, Options, PrimaryFacts, Section, State, WriteBackPlan, WriteBackRefusal,
 };
 use crate::write_back::target::Primary;
 
+const NOT_RESTORED: &str = "nothing was restored";
 const UNREADABLE: &str = "the primary cannot be read";
 
 #[derive(Debug, thiserror::Error)]
@@ -65,126 +65,185 @@ enum RewindRestoreRefusal {
     Undecryptable { key: String, why: String },
 }
 
-#[derive(Default)]
-struct RestoreReport {
-    /// The endpoints of the cluster that is written to.
-    target: Option<String>,
-    moment: Option<Moment>,
-    snapshot: Option<SnapshotFacts>,
-    notes: Vec<String>,
-    paused_kinds: Vec<String>,
-    /// The commands that keep the disks of terminating claims.
-    protect_disks: Vec<String>,
-    /// The plan before any section was declined. It is encoded, because the restore changes it.
-    plan: Option<Vec<ItemJson>>,
-    space: Option<SpaceEstimate>,
-    saved_in: Option<Location>,
-    /// The plan, with the result for each object.
-    result: Option<(WriteBackPlan, Arc<Scope>)>,
-    /// The number of keys per outcome in the text.
-    limit: Option<usize>,
-}
-
-impl CommandReport for RestoreReport {
-    fn text(&self) -> String {
-        let text = |(plan, scope): &(WriteBackPlan, Arc<Scope>)| format!("\nResult:\n{}", plan.text(scope, self.limit));
-        self.result.as_ref().map(text).unwrap_or_default()
-    }
-
-    fn json(&self) -> Value {
-        let RestoreReport { target, moment, notes, paused_kinds, protect_disks, plan, saved_in, result, .. } = self;
-        to_json(RestoreJson {
-            target: target.as_deref(),
-            moment: moment.as_ref(),
-            snapshot: self.snapshot.as_ref(),
-            notes,
-            paused_kinds,
-            protect_disks,
-            plan: plan.as_deref(),
-            space: self.space,
-            refused: SetOnFailure,
-            error: SetOnFailure,
-            saved_in: saved_in.as_ref(),
-            result: result.as_ref().map(|(plan, _)| plan.json()),
-        })
-    }
-}
-
 /// Exits with code 1 if refused, if a selected object was not restored, or if the source has a gap.
 pub(super) async fn run(config: &Config, options: &RestoreArgs) -> Result<Ending> {
-    let mut report = RestoreReport { limit: options.limit, ..RestoreReport::default() };
-    let result = Box::pin(restore(config, options, &mut report)).await.on_refusal("nothing was restored");
-    Ok(Ending::new(report, result))
+    let ending = Box::pin(restore(config, options)).await.on_refusal(NOT_RESTORED);
+    Ok(ending.unwrap_or_else(Ending::from).or_report(RestoreReport::default()))
 }
 
-async fn restore(config: &Config, options: &RestoreArgs, report: &mut RestoreReport) -> Result<CommandOutcome> {
-    let encryption = config.encryption()?;
-    let keyring = &encryption.keyring;
-    let target = Target::find(config).await?;
-    report.target = Some(target.endpoints.clone());
-    let (mut offer, scope, selection) = Box::pin(read_source(config, &encryption, &target, options)).await?;
-    show_title(&target, &mut offer, report);
-    let scope = &scope;
-    let primary = Primary { etcd: &target.pair.primary, scope, encryption: &encryption };
-    let mut plan = select(primary, &mut offer, selection, options).await?;
-    let facts = primary.check(&mut plan, PrimaryFacts::default()).await.context(UNREADABLE)?;
-    for (section, _) in sections(options).into_iter().filter(|(_, action)| *action == Some(SectionAction::Skip)) {
-        plan.decline(section, scope, keyring, &facts);
-    }
-    show_plan(&plan, scope, report);
-    let check_safety = |plan: &WriteBackPlan, facts: &PrimaryFacts| match plan.refusal(
-        scope,
-        keyring,
-        facts,
-        options.allow_unproved_encryption,
-    ) {
-        Some(WriteBackRefusal::KeyNotInUse { key }) if offer.snapshot.is_some() => {
-            refuse(RewindRestoreRefusal::UnprovedEncryption(key))
+/// Finds the cluster to write to, and opens the source.
+async fn restore(config: &Config, options: &RestoreArgs) -> Result<Ending> {
+    let encryption = &config.encryption()?;
+    let target = &Target::find(config).await?;
+    let source = Box::pin(read_source(config, encryption, target, options)).await.on_refusal(NOT_RESTORED);
+    let with_target = RestoreReport { target: Some(target.endpoints.clone()), ..RestoreReport::default() };
+    let (mut offer, scope, selection) = source.map_err(|error| with_report(error, with_target))?;
+    show_title(target, &mut offer);
+    let candidates = Cell::new(std::mem::take(&mut offer.candidates));
+    let command = Restore { config, options, encryption, target, offer, candidates, scope, selection };
+    Ok(change::run(&command, options.confirm).await.or_report(command.empty_report()))
+}
+
+struct Restore<'a> {
+    config: &'a Config,
+    options: &'a RestoreArgs,
+    encryption: &'a Encryption,
+    target: &'a Target,
+    offer: Offer,
+    /// The offer's values. The plan takes them, because they can be large.
+    candidates: Cell<Vec<Candidate>>,
+    scope: Arc<Scope>,
+    selection: Selection,
+}
+
+impl Change for Restore<'_> {
+    type Facts = (WriteBackPlan, PrimaryFacts);
+    type Plan = RestoreReport;
+
+    async fn read(&self) -> Result<Self::Facts> {
+        let mut plan = self.select().await.on_refusal(NOT_RESTORED)?;
+        let facts = self.primary().check(&mut plan, PrimaryFacts::default()).await.context(UNREADABLE)?;
+        for (section, _) in
+            sections(self.options).into_iter().filter(|(_, action)| *action == Some(SectionAction::Skip))
+        {
+            plan.decline(section, &self.scope, &self.encryption.keyring, &facts);
         }
-        Some(WriteBackRefusal::Undecryptable { key, why }) if offer.snapshot.is_some() => {
-            refuse(RewindRestoreRefusal::Undecryptable { key, why })
+        Ok((plan, facts))
+    }
+
+    fn decide(&self, (plan, _): &Self::Facts) -> Result<RestoreReport> {
+        let mut report = RestoreReport { plan: Some(plan.clone()), ..self.empty_report() };
+        report.notes.extend(self.admission_note(plan).map(str::to_owned));
+        report.is_complete = self.is_complete(plan);
+        Ok(report)
+    }
+
+    fn plan_text(&self, report: &RestoreReport) -> String {
+        let Some(plan) = &report.plan else { return String::new() };
+        let note = self.admission_note(plan).map(|note| wrap(note, "NOTE: ", "      "));
+        note.unwrap_or_default() + &plan.text(&self.scope, report.limit)
+    }
+
+    async fn question(&self, (plan, facts): &mut Self::Facts, report: &mut RestoreReport) -> Result<Option<Question>> {
+        let Restore { options, target, .. } = *self;
+        self.check_safety(plan, facts)?;
+        if !options.confirm.dry_run {
+            confirm_sections(plan, self.primary(), facts, options)?;
+            report.is_complete = self.is_complete(plan);
         }
-        harm => harm.map_or(Ok(()), refuse),
-    };
-    check_safety(&plan, &facts)?;
-    if !options.confirm.dry_run {
-        confirm_sections(&mut plan, primary, &facts, options)?;
+        let planned = plan.planned().count() as u64;
+        if planned == 0 {
+            show("Nothing to restore.\n");
+            return Ok(None);
+        }
+        let estimate = SpaceGuard::new(&target.pair.primary).estimate(planned_growth(plan, target, options)).await;
+        show(&wrap(&estimate.text(), "", ""));
+        report.space.insert(estimate).check().or_else(refuse)?;
+        if !options.confirm.dry_run {
+            confirm_target(target, options)?;
+            confirm_other_cluster(&self.offer, options)?;
+        }
+        let loss = match plan.planned().filter(|item| item.state == State::ToRevert).count() {
+            0 => "Nothing is deleted or overwritten.".to_owned(),
+            values => format!("It loses {} that the plan reverts, saved first.", count(values as u64, "value")),
+        };
+        Ok(Some(Question::for_keys(planned, "write them to the primary").changing(&target.label, &loss)))
     }
-    let outcome = |plan: &WriteBackPlan| CommandOutcome::success_if(plan.is_complete() && !offer.is_incomplete);
-    let planned = plan.planned().count() as u64;
-    if planned == 0 {
-        show("Nothing to restore.\n");
-        return Ok(outcome(&plan));
+
+    async fn execute(&self, (mut plan, facts): Self::Facts, report: &mut RestoreReport) -> Result<CommandOutcome> {
+        let Restore { config, options, target, .. } = *self;
+        // The clusters may have changed while the prompts waited.
+        if !options.confirm.yes {
+            target.verify(config).await?;
+        }
+        let facts = self.primary().check(&mut plan, facts).await.context(UNREADABLE)?;
+        self.check_safety(&plan, &facts)?;
+        let space = SpaceGuard::new(&target.pair.primary);
+        space.estimate(planned_growth(&plan, target, options)).await.check().or_else(refuse)?;
+        report.saved_in = save_replaced(config, target, &plan, options).await?;
+        let plan = report.result.insert(plan);
+        write(target, &space, &self.scope, &self.encryption.keyring, plan).await?;
+        if let Err(error) = from_saved::delete_restored(&self.offer.entries, plan).await {
+            tracing::warn!(error = format!("{error:#}"), "the restored values also stay among the saved ones");
+        }
+        Ok(CommandOutcome::success_if(self.is_complete(plan)))
     }
-    let space = SpaceGuard::new(&target.pair.primary);
-    let estimate = report.space.insert(space.estimate(planned_growth(&plan, &target, options)).await);
-    show(&wrap(&estimate.text(), "", ""));
-    estimate.check().or_else(refuse)?;
-    if options.confirm.dry_run {
-        return Ok(outcome(&plan));
+
+    fn outcome_of_plan(&self, report: &RestoreReport) -> Result<CommandOutcome> {
+        Ok(CommandOutcome::success_if(report.is_complete))
     }
-    confirm_target(&target, options)?;
-    confirm_other_cluster(&offer, options)?;
-    let loss = match plan.planned().filter(|item| item.state == State::ToRevert).count() {
-        0 => "Nothing is deleted or overwritten.".to_owned(),
-        values => format!("It loses {} that the plan reverts, saved first.", count(values as u64, "value")),
-    };
-    let question = Question::for_keys(planned, "write them to the primary").changing(&target.label, &loss);
-    options.confirm.ask_question(&question)?.or_refuse()?;
-    // The clusters may have changed while the prompts waited.
-    if !options.confirm.yes {
-        target.verify(config).await?;
+
+    fn refusal_effect(_: &RestoreReport) -> Option<&'static str> {
+        Some(NOT_RESTORED)
     }
-    let facts = primary.check(&mut plan, facts).await.context(UNREADABLE)?;
-    check_safety(&plan, &facts)?;
-    space.estimate(planned_growth(&plan, &target, options)).await.check().or_else(refuse)?;
-    report.saved_in = save_replaced(config, &target, &plan, options).await?;
-    let (plan, _) = report.result.insert((plan, Arc::clone(scope)));
-    write(&target, &space, scope, keyring, plan).await?;
-    if let Err(error) = from_saved::delete_restored(&offer.entries, plan).await {
-        tracing::warn!(error = format!("{error:#}"), "the restored values also stay among the saved ones");
+}
+
+impl Restore<'_> {
+    fn primary(&self) -> Primary<'_> {
+        Primary { etcd: &self.target.pair.primary, scope: &self.scope, encryption: self.encryption }
     }
-    Ok(outcome(plan))
+
+    fn empty_report(&self) -> RestoreReport {
+        RestoreReport {
+            target: Some(self.target.endpoints.clone()),
+            moment: self.offer.moment,
+            snapshot: self.offer.snapshot.clone(),
+            notes: self.offer.notes.clone(),
+            scope: Some(Arc::clone(&self.scope)),
+            limit: self.options.limit,
+            ..RestoreReport::default()
+        }
+    }
+
+    fn is_complete(&self, plan: &WriteBackPlan) -> bool {
+        plan.is_complete() && !self.offer.is_incomplete
+    }
+
+    fn admission_note(&self, plan: &WriteBackPlan) -> Option<&'static str> {
+        plan.planned().any(|item| self.scope.split(&item.earlier.key).is_some()).then_some(NO_ADMISSION)
+    }
+
+    fn check_safety(&self, plan: &WriteBackPlan, facts: &PrimaryFacts) -> Result<()> {
+        match plan.refusal(&self.scope, &self.encryption.keyring, facts, self.options.allow_unproved_encryption) {
+            Some(WriteBackRefusal::KeyNotInUse { key }) if self.offer.snapshot.is_some() => {
+                refuse(RewindRestoreRefusal::UnprovedEncryption(key))
+            }
+            Some(WriteBackRefusal::Undecryptable { key, why }) if self.offer.snapshot.is_some() => {
+                refuse(RewindRestoreRefusal::Undecryptable { key, why })
+            }
+            harm => harm.map_or(Ok(()), refuse),
+        }
+    }
+
+    /// Takes the offer's candidates, and keeps the selected ones that differ from the primary.
+    async fn select(&self) -> Result<WriteBackPlan> {
+        let Restore { offer, options, .. } = self;
+        let primary = self.primary();
+        let mut selection = self.selection.clone();
+        let Primary { etcd, scope, encryption } = primary;
+        let mut candidates = self.candidates.take();
+        primary.add_current(&mut candidates).await.context(UNREADABLE)?;
+        let earlier = candidates.iter().filter_map(|one| Some(key_value(&one.key, one.earlier.as_ref()?)));
+        resolve_kinds(&mut selection, etcd, scope, encryption, earlier).await.context(UNREADABLE)?;
+        if !candidates.iter().any(|one| selection.matches(scope, &one.key)) && !offer.paused.lacks_objects() {
+            match options.source.from {
+                None => return refuse(RewindRestoreRefusal::NoChanges),
+                Some(_) if !selection.is_empty() => return refuse(RewindRestoreRefusal::NotSaved),
+                Some(_) => {}
+            }
+        }
+        let options = Options {
+            scope,
+            keyring: &encryption.keyring,
+            selection: &selection,
+            revert_edits: options.revert_edits,
+            paused: &offer.paused,
+            now_ms: now_ms(),
+        };
+        let plan = WriteBackPlan::new(options, candidates);
+        // A snapshot offers only some of its other keys, so their number would mislead.
+        Ok(if offer.snapshot.is_some() { WriteBackPlan { unselected: 0, ..plan } } else { plan })
+    }
 }
 
 /// Returns the source's values, with the scope and the selection that apply to them.
@@ -204,7 +263,7 @@ async fn read_source(
 }
 
 /// Prints the title of the plan with all notes.
-fn show_title(target: &Target, offer: &mut Offer, report: &mut RestoreReport) {
+fn show_title(target: &Target, offer: &mut Offer) {
     if let Peer::Unreadable(error) = &target.other {
         offer.notes.push(format!("The other cluster cannot be read, so it may have taken over. {error}."));
     }
@@ -213,52 +272,6 @@ fn show_title(target: &Target, offer: &mut Offer, report: &mut RestoreReport) {
     }
     show(&wrap(&format!("RESTORE on the primary {}, {}.", target.label, offer.description), "", ""));
     offer.notes.iter().for_each(|note| show(&wrap(note, "NOTE: ", "      ")));
-    report.moment = offer.moment;
-    report.snapshot = offer.snapshot.clone();
-    report.notes = offer.notes.clone();
-}
-
-/// Takes the offer's candidates, and keeps the selected ones that differ from the primary.
-async fn select(
-    primary: Primary<'_>,
-    offer: &mut Offer,
-    mut selection: Selection,
-    options: &RestoreArgs,
-) -> Result<WriteBackPlan> {
-    let Primary { etcd, scope, encryption } = primary;
-    let mut candidates = std::mem::take(&mut offer.candidates);
-    primary.add_current(&mut candidates).await.context(UNREADABLE)?;
-    let earlier = candidates.iter().filter_map(|one| Some(key_value(&one.key, one.earlier.as_ref()?)));
-    resolve_kinds(&mut selection, etcd, scope, encryption, earlier).await.context(UNREADABLE)?;
-    if !candidates.iter().any(|one| selection.matches(scope, &one.key)) && !offer.paused.lacks_objects() {
-        match options.source.from {
-            None => return refuse(RewindRestoreRefusal::NoChanges),
-            Some(_) if !selection.is_empty() => return refuse(RewindRestoreRefusal::NotSaved),
-            Some(_) => {}
-        }
-    }
-    let options = Options {
-        scope,
-        keyring: &encryption.keyring,
-        selection: &selection,
-        revert_edits: options.revert_edits,
-        paused: &offer.paused,
-        now_ms: now_ms(),
-    };
-    let plan = WriteBackPlan::new(options, candidates);
-    // A snapshot offers only some of its other keys, so their number would mislead.
-    Ok(if offer.snapshot.is_some() { WriteBackPlan { unselected: 0, ..plan } } else { plan })
-}
-
-fn show_plan(plan: &WriteBackPlan, scope: &Scope, report: &mut RestoreReport) {
-    if plan.planned().any(|item| scope.split(&item.earlier.key).is_some()) {
-        show(&wrap(NO_ADMISSION, "NOTE: ", "      "));
-        report.notes.push(NO_ADMISSION.to_owned());
-    }
-    show(&plan.text(scope, report.limit));
-    report.plan = Some(plan.json());
-    report.paused_kinds = plan.paused_kinds.clone();
-    report.protect_disks = plan.protecting_commands();
 }
 
 /// The growth of the target by the planned values, and by the replaced ones if they are saved there.
@@ -359,22 +372,4 @@ fn confirm_sections(
         }
     }
     Ok(())
-}
-
-/// The JSON document of `rewind restore`.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct RestoreJson<'a> {
-    target: Option<&'a str>,
-    moment: Option<&'a Moment>,
-    snapshot: Option<&'a SnapshotFacts>,
-    notes: &'a [String],
-    paused_kinds: &'a [String],
-    protect_disks: &'a [String],
-    plan: Option<&'a [ItemJson]>,
-    space: Option<SpaceEstimate>,
-    refused: SetOnFailure,
-    error: SetOnFailure,
-    saved_in: Option<&'a Location>,
-    result: Option<Vec<ItemJson>>,
 }

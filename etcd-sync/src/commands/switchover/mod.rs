@@ -20,8 +20,11 @@ use serde::Serialize;
 use self::flags::SwitchoverConfig;
 use crate::checks::text::readiness_text;
 use crate::checks::{Readiness, ReadinessJson};
+use crate::commands::change::{self, Change};
 use crate::output::guards::pods;
-use crate::output::{CommandReport, Ending, OnRefusal, palette, refuse, show, to_json};
+use crate::output::{
+    CommandOutcome, CommandReport, Ending, OnRefusal, Question, palette, refuse, show, to_json, with_report,
+};
 use crate::switch::account::{add_preflight, link_state};
 use crate::switch::flags::SwitchoverFlags;
 use crate::switch::incremental::IncrementalComparison;
@@ -29,60 +32,95 @@ use crate::switch::plan::decide;
 use crate::switch::preflight::run_preflight;
 use crate::switch::role::ending_pods;
 use crate::switch::steps::{self, SwitchKind, SwitchSteps};
-use crate::switch::{Context, confirm_and_execute, facts, prepare_switch};
+use crate::switch::{CheckedSwitch, Context, SwitchReport, facts, prepare_switch, refusal_effect};
 
 /// Runs the checks, shows the plan, and executes the steps. Exits with 1 if refused or if a step fails.
 pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending> {
     let (config, notice) = direction::choose(config, &mut options).await?;
     let SwitchoverConfig { procedure, flags, .. } = &options;
     let context = Context::new(&config, procedure).await?;
-    let executor = context.executor(Command::Switchover);
     let Sides { primary, standby } = config.labels();
     show(&wrap(&format!("SWITCHOVER of link {}: from {primary} to {standby}.", config.link), "", ""));
     if let Some(notice) = notice {
         show(&format!("{}\n", wrap(&notice, "", "")));
     }
-    let planned = steps::plan(&context, Command::Switchover, Some(flags));
-    let mut prepared = prepare_switch(&context, &executor, planned).await?;
-    if !prepared.run.steps.is_empty() {
-        direction::check_not_reclaimed(&context.pair, &prepared.run.id).await?;
+    Ok(change::run(&Switchover { context: &context, flags }, procedure.confirm).await)
+}
+
+struct Switchover<'a> {
+    context: &'a Context<'a>,
+    flags: &'a SwitchoverFlags,
+}
+
+impl<'a> Change for Switchover<'a> {
+    type Facts = CheckedSwitch<'a>;
+    type Plan = SwitchReport;
+
+    async fn read(&self) -> Result<CheckedSwitch<'a>> {
+        let Switchover { context, flags } = *self;
+        let Context { config, procedure, .. } = context;
+        let planned = steps::plan(context, Command::Switchover, Some(flags));
+        let mut prepared = prepare_switch(context, Command::Switchover, planned).await?;
+        if !prepared.run.steps.is_empty() {
+            direction::check_not_reclaimed(&context.pair, &prepared.run.id).await?;
+        }
+        let is_promoted = steps::is_promoted(context, &prepared.run).await?;
+        let mut findings = None;
+        let mut streaming = BTreeSet::new();
+        let mut incremental = IncrementalComparison::default();
+        if !is_promoted {
+            facts::check_api_server(context).await?;
+            facts::check_role(context).await?;
+            let (primary_bytes, preflight) = tokio::join!(
+                Box::pin(history_size::bytes_in_use(&context.pair.primary)),
+                Box::pin(run_preflight(context, Purpose::Switchover))
+            );
+            let preflight = preflight?;
+            show(&readiness_text(Command::Switchover, &preflight.findings, &procedure.accept, palette()));
+            let effect = refusal_effect(&prepared.run);
+            if let Err(refusal) = accept(context, flags, &preflight, &mut prepared.run).on_refusal(effect) {
+                return Err(with_report(refusal, NotReady(preflight)));
+            }
+            virtual_ip::check_members_are_reachable(context).await.on_refusal(effect)?;
+            let mut account = Account::default();
+            let state = link_state(&context.pair, &config.link, &mut account).await;
+            add_preflight(&mut account, &state, &preflight);
+            show(&loss_report::brief(&account));
+            if flags.writers.mark_primary_demoted {
+                let guards = steps::guards_of_demoted(context).await?;
+                let pods = ending_pods(config, &context.pair.primary, &context.encryption, &guards).await?;
+                show(&pods::ending_text(&config.labels().primary, &pods));
+            }
+            prepared.run.set_account(account);
+            findings = Some(preflight.findings);
+            streaming.extend(preflight.facts.filtered.iter().flat_map(FilteredFact::streaming_links));
+            if !procedure.confirm.dry_run {
+                incremental = IncrementalComparison::start(context, preflight.base, primary_bytes);
+            }
+        }
+        let kind = SwitchKind::Switchover { flags, streaming, incremental: Box::new(incremental) };
+        Ok(CheckedSwitch { prepared, steps: SwitchSteps { context, findings, kind } })
     }
-    let is_promoted = steps::is_promoted(&context, &prepared.run).await?;
-    let mut findings = None;
-    let mut streaming = BTreeSet::new();
-    let mut incremental = IncrementalComparison::default();
-    if !is_promoted {
-        facts::check_api_server(&context).await?;
-        facts::check_role(&context).await?;
-        let (primary_bytes, preflight) = tokio::join!(
-            Box::pin(history_size::bytes_in_use(&context.pair.primary)),
-            Box::pin(run_preflight(&context, Purpose::Switchover))
-        );
-        let preflight = preflight?;
-        show(&readiness_text(Command::Switchover, &preflight.findings, &procedure.accept, palette()));
-        let effect = prepared.refusal_effect();
-        if let Err(refusal) = accept(&context, flags, &preflight, &mut prepared.run).on_refusal(effect) {
-            return Ok(Ending::new(NotReady(preflight), Err(refusal)));
-        }
-        virtual_ip::check_members_are_reachable(&context).await.on_refusal(effect)?;
-        let mut account = Account::default();
-        let state = link_state(&context.pair, &config.link, &mut account).await;
-        add_preflight(&mut account, &state, &preflight);
-        show(&loss_report::brief(&account));
-        if flags.writers.mark_primary_demoted {
-            let guards = steps::guards_of_demoted(&context).await?;
-            let pods = ending_pods(&config, &context.pair.primary, &context.encryption, &guards).await?;
-            show(&pods::ending_text(&primary, &pods));
-        }
-        prepared.run.set_account(account);
-        findings = Some(preflight.findings);
-        streaming.extend(preflight.facts.filtered.iter().flat_map(FilteredFact::streaming_links));
-        if !procedure.confirm.dry_run {
-            incremental = IncrementalComparison::start(&context, preflight.base, primary_bytes);
-        }
+
+    fn decide(&self, switch: &CheckedSwitch<'a>) -> Result<SwitchReport> {
+        Ok(switch.report())
     }
-    let kind = SwitchKind::Switchover { flags, streaming, incremental: Box::new(incremental) };
-    confirm_and_execute(&context, &executor, prepared, &mut SwitchSteps { context: &context, findings, kind }).await
+
+    fn plan_text(&self, report: &SwitchReport) -> String {
+        self.context.plan_text(&report.run)
+    }
+
+    async fn question(&self, switch: &mut CheckedSwitch<'a>, _: &mut SwitchReport) -> Result<Option<Question>> {
+        Ok(Some(switch.question().await))
+    }
+
+    async fn execute(&self, switch: CheckedSwitch<'a>, report: &mut SwitchReport) -> Result<CommandOutcome> {
+        switch.execute(report).await
+    }
+
+    fn refusal_effect(report: &SwitchReport) -> Option<&'static str> {
+        Some(refusal_effect(&report.run))
+    }
 }
 
 /// The report of a switchover that the preflight has stopped.

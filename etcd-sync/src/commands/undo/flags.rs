@@ -53,10 +53,6 @@ pub struct ReclaimArgs {
     /// If none of them is reachable, this site may be the one that is cut off. Comma-separated or repeated.
     #[arg(long, value_name = "FILE,...", value_delimiter = ',', help_heading = "Reclaim")]
     pub workload_kubeconfig: Vec<PathBuf>,
-
-    /// The user and host that run the command.
-    #[arg(skip)]
-    pub by: String,
 }
 
 #[derive(Clone, Debug)]
@@ -64,13 +60,20 @@ pub struct UndoConfig {
     pub confirm: ConfirmArgs,
     /// The domain, with the addresses of the promoted cluster.
     pub dns: DnsConfig,
+    /// The user and host that run the command.
+    pub by: String,
     /// Set with `--reclaim`.
     pub reclaim: Option<ReclaimArgs>,
 }
 
 impl UndoConfig {
     pub fn new(args: UndoArgs, environment: &Environment) -> Result<UndoConfig, ConfigError> {
-        let reclaim = args.reclaim.reclaim.then(|| ReclaimArgs { by: operator_name(environment), ..args.reclaim });
-        Ok(UndoConfig { confirm: args.confirm, dns: DnsConfig::new(args.dns)?, reclaim })
+        let reclaim = args.reclaim.reclaim.then_some(args.reclaim);
+        Ok(UndoConfig {
+            confirm: args.confirm,
+            dns: DnsConfig::new(args.dns)?,
+            by: operator_name(environment),
+            reclaim,
+        })
     }
 }

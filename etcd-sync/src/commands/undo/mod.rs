@@ -1,5 +1,6 @@
 //! `etcd-sync undo`: reverses a promotion, so that the promoted cluster is the old primary's standby again.
 
+mod context;
 mod dns;
 pub mod flags;
 mod history;
@@ -9,43 +10,22 @@ mod reclaim;
 mod report;
 mod steps;
 
-use anyhow::{Context, Error, Result};
-use common_kms::Encryption;
+use anyhow::{Context, Result};
 use common_text::{count, moment, wrap};
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::request::Op;
-use etcd_sync_core::link::fence::{is_standby, other_role};
+use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::passive::Guards;
-use etcd_sync_core::link::pods::PodList;
 use etcd_sync_core::link::role::{Promotion, Role};
-use etcd_sync_core::link::state::Checkpoint;
-use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_model::journal::{Run, State, VolumePods};
-use etcd_sync_model::role_change::RoleChange;
-use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_pair::cluster::space::SpaceEstimate;
-use etcd_sync_pair::compat::{plans, records};
-use etcd_sync_pair::direction::{FIRST_TIMEOUT, observe};
-use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::record::links::others;
-use etcd_sync_pair::record::role_change::Committed;
-use etcd_sync_pair::record::snapshot::read_snapshot;
+use etcd_sync_model::journal::{Action, Command, PlannedStep, Run, SkipReason, Step};
 
-use self::dns::{DnsRestore, restore_dns};
+use self::context::{Promoted, Undo};
 use self::flags::UndoConfig;
-use self::history::HistorySincePromotion;
-use self::old_primary::{check_data, is_superseded, old_primary};
-use self::plan::{ChangedKey, UndoRefusal, text};
 use self::report::{UndoReport, Undone};
-use crate::commands::change::{self, Change};
-use crate::kubernetes::volumes;
-use crate::output::task::ManualTask;
-use crate::output::{CommandOutcome, Ending, Question, refuse, show};
-use crate::switch::journal::Journal;
-use crate::switch::lock::RunLock;
-use crate::switch::role::{BecomeStandby, DemotedPrimary, ending_pods};
-use crate::switch::space;
-use crate::switch::steps::clear_without_waking;
+use self::steps::UndoSteps;
+use super::change::{self, Change};
+use crate::output::{CommandOutcome, Ending, Question, show};
+use crate::switch::plan::run_report;
+use crate::switch::{AttemptResult, PreparedRun, space};
 
 /// The maximum number of keys that are listed.
 const SHOWN: usize = 20;
@@ -54,222 +34,128 @@ const SHOWN: usize = 20;
 /// manual tasks remain.
 pub async fn run(config: Config, options: UndoConfig) -> Result<Ending> {
     if let Some(reclaim) = &options.reclaim {
-        return Box::pin(reclaim::run(config, reclaim, options.confirm)).await;
+        return Box::pin(reclaim::run(config, reclaim, &options)).await;
     }
-    let pair = Pair::new(&config)?;
-    let encryption = match config.encryption() {
-        Ok(encryption) => encryption,
-        Err(error) => return Ok(Undo::ending_without_plan(error.into())),
+    let ending = match Undo::new(&config, &options) {
+        Ok(undo) => change::run(&undo, options.confirm).await,
+        Err(error) => error.into(),
     };
-    let command = Undo { pair, encryption, config: &config, options: &options };
-    change::run(&command, options.confirm).await
+    Ok(ending.or_report(UndoReport::default()))
 }
 
-struct Undo<'a> {
-    config: &'a Config,
-    options: &'a UndoConfig,
-    /// The standby of this pair is the promoted cluster.
-    pair: Pair,
-    encryption: Encryption,
-}
-
-/// The promotion, and the writes since then.
-struct Promoted {
-    record: ClusterSnapshot,
-    promotion: Promotion,
-    /// The promoted cluster's revision at that moment.
-    revision: StandbyRevision,
-    checkpoint: Checkpoint,
-    /// The guards with which it becomes the standby again, and the pods that end then.
-    guards: Guards,
-    ending: PodList,
-    written: Vec<ChangedKey>,
-    space: Option<SpaceEstimate>,
-    /// The role of the old primary.
-    old_role: Role,
+struct Facts {
+    prepared: PreparedRun,
+    /// `None` if an earlier attempt has changed the role.
+    promoted: Option<Promoted>,
     /// The journal's entry of the promotion.
-    run: Option<Run>,
+    promoting_run: Option<Run>,
+    /// The guards with which the cluster becomes the standby again.
+    guards: Guards,
 }
 
 impl Change for Undo<'_> {
-    type Facts = Promoted;
+    type Facts = Facts;
     type Plan = UndoReport;
 
-    async fn read(&self) -> Result<Promoted> {
-        let Undo { config, pair, .. } = self;
-        let record = read_record(config, pair).await?;
-        let promotion = record.promotion.get()?.zip(record.promoted_at());
-        let (Role::Primary, Some((promotion, revision)), Some(checkpoint)) =
-            (record.role(), promotion, record.checkpoint.get()?)
-        else {
-            return refuse(UndoRefusal::NotPromoted(
-                other_role(record.role_value()).unwrap_or_else(|| "standby".into()),
-            ));
+    async fn read(&self) -> Result<Facts> {
+        let record = self.read_record().await?;
+        let open = self.executor().own_open_run().await?;
+        let unfinished = open.as_ref().map(|journal| journal.run()).filter(|_| record.role() == Role::Standby);
+        let (mut plan, promoted) = match unfinished {
+            Some(run) => (run.plan.clone(), None),
+            None => {
+                let promoted = Box::pin(self.read_promoted(record.clone())).await?;
+                (self.plan_role_change(&promoted), Some(promoted))
+            }
         };
-        let old_role = old_primary(pair, promotion.primary).await?;
-        if old_role == Role::Primary && is_superseded(pair, &record).await? {
-            return refuse(UndoRefusal::Superseded);
+        let promoting_run = self.read_run(plan::undone_run(&plan).unwrap_or_default()).await?;
+        let without_kubernetes = promoting_run.as_ref().is_some_and(|run| run.without_kubernetes);
+        // The flags may differ from those of an earlier attempt, so the steps after the role change are planned again.
+        plan.retain(|planned| !matches!(planned.step, Step::RestoreDns | Step::RestoreHolds));
+        plan.push(PlannedStep { step: Step::RestoreDns, action: dns::plan(&self.options.dns, promoting_run.as_ref()) });
+        let action = if without_kubernetes { SkipReason::NoApiServer.into() } else { Action::RestoreGuards };
+        plan.push(PlannedStep { step: Step::RestoreHolds, action });
+
+        let mut prepared = self.executor().prepare(open, plan)?;
+        show(&prepared.history_text());
+        prepared.run.without_kubernetes = without_kubernetes;
+        if promoted.is_some() {
+            prepared.run.repeat(Step::TakeRole);
         }
-        let others = others(&pair.standby, &pair.keys).await.context("the links of this cluster cannot be read")?;
-        if !others.is_empty() {
-            let names: Vec<String> = others.into_iter().map(|link| link.name).collect();
-            return refuse(UndoRefusal::OtherLinks(names.join(", ")));
-        }
-        Box::pin(check_data(config, self.options.confirm)).await?;
-        let written = self.history_since(revision).written().await?;
-        let space = self.history_since(revision).estimate_space(&written).await?;
-        let run = self.read_run(&promotion).await?;
-        let guards = Guards::of(&checkpoint).restarting();
-        let ending = ending_pods(config, &pair.standby, &self.encryption, &guards).await?;
-        Ok(Promoted { record, promotion, revision, checkpoint, guards, ending, written, space, old_role, run })
+        let checkpoint = record.checkpoint.get()?.context("the standby has no checkpoint")?;
+        Ok(Facts { prepared, promoted, promoting_run, guards: Guards::of(&checkpoint).restarting() })
     }
 
-    fn decide(&self, promoted: &Promoted) -> Result<UndoReport> {
-        let plan = Some((promoted.promotion.clone(), promoted.written.clone()));
-        Ok(UndoReport { plan, steps: steps::plan(self, promoted), undone: None })
+    fn decide(&self, Facts { prepared, promoted, .. }: &Facts) -> Result<UndoReport> {
+        let run = &prepared.run;
+        let open_run = promoted.as_ref().and_then(|promoted| promoted.record.open_run.as_ref());
+        Ok(UndoReport {
+            plan: promoted.as_ref().map(|promoted| (promoted.promotion.clone(), promoted.written.clone())),
+            abandoned_run: open_run.map(|open| printable(&open.value)).filter(|id| *id != run.id),
+            ending: promoted.as_ref().map(|promoted| promoted.ending.clone()).unwrap_or_default(),
+            run: Some(run.clone()),
+            undone: None,
+        })
     }
 
     fn plan_text(&self, report: &UndoReport) -> String {
-        let Some((Promotion { run, at_ms, .. }, written)) = &report.plan else { return String::new() };
         let cluster = self.config.standby.label();
-        let when =
-            format!("UNDO the promotion of {} (run {run}): {cluster} becomes the standby again.", moment(*at_ms));
-        let labels = self.config.labels();
-        let steps = (1..)
-            .zip(&report.steps)
-            .map(|(number, step)| wrap(&step.text(&labels), &format!("  {number:2}  "), "      "));
-        format!("{}{}Plan\n{}", wrap(&when, "", ""), text(written, SHOWN), String::from_iter(steps))
+        let mut text = match &report.plan {
+            Some((Promotion { run, at_ms, .. }, written)) => {
+                let when = moment(*at_ms);
+                let title = format!("UNDO the promotion of {when} (run {run}): {cluster} becomes the standby again.");
+                wrap(&title, "", "") + &plan::text(written, SHOWN)
+            }
+            None => "An earlier run made this cluster the standby. Continuing with the remaining steps.\n".to_owned(),
+        };
+        text.extend(report.abandoned_run.iter().map(|run| format!("The unfinished run {run} is abandoned first.\n")));
+        text.extend(report.run.iter().map(run_report::plan_text));
+        if !report.ending.is_empty() {
+            let pods = &report.ending;
+            text += &wrap(&format!("The guards end {pods} on {cluster}, before any object begins to wait."), "", "");
+        }
+        text
     }
 
-    async fn question(&self, promoted: &mut Promoted, _: &UndoReport) -> Result<Option<Question>> {
+    async fn question(&self, facts: &mut Facts, _: &mut UndoReport) -> Result<Option<Question>> {
+        let Some(promoted) = &facts.promoted else { return Ok(None) };
         show(&space::text(promoted.space.as_ref()));
         space::check(promoted.space.as_ref())?;
-        let loss = match steps::replaced_values(promoted) {
+        let loss = match plan::replaced_values(&promoted.written) {
             0 => "No value that users wrote there is replaced.".to_owned(),
             values => format!("It loses {} written since the promotion, saved first.", count(values, "value")),
         };
-        Ok(Some(Question::for_word("undo").changing(&self.config.standby.label(), &loss)))
+        Ok(Some(Question::for_word(Command::Undo.name()).changing(&self.config.standby.label(), &loss)))
     }
 
-    async fn execute(&self, promoted: Promoted, report: &mut UndoReport) -> Result<CommandOutcome> {
-        let Undo { config, pair, encryption, .. } = self;
-        let operation = BecomeStandby { config, pair, encryption, guards: &promoted.guards };
-        let with_volumes = volumes::pods_with_volumes(config, pair).await;
-        let run_lock = RunLock::acquire(&pair.standby, &pair.keys, "etcd-sync undo").await?;
-        let reverted = run_lock.while_locked(self.revert(operation, &promoted)).await;
-        run_lock.release().await;
-        let (old_role, saved, run) = reverted?;
-        let mut tasks = Vec::new();
-        // Pods can take minutes to end, and users must not wait for that.
-        let wake_old_primary = async {
-            if matches!(old_role, Role::Demoted { .. }) && promoted.guards.mode.is_passive() {
-                self.demoted_primary().wake_workloads().await;
-            }
-        };
-        let (stopped, dns, ()) = tokio::join!(
-            Box::pin(operation.stop_programs(is_standby(&pair.keys))),
-            Box::pin(restore_dns(self.options.dns.clone(), run.as_ref())),
-            wake_old_primary
-        );
-        if let Err(error) = stopped {
-            tasks.push(ManualTask::urgent(format!(
-                "This cluster still acts: {error:#}. The synchronizer tries again. Start it, and wait for \"Start Sync \
-                 update\" in its log."
-            )));
+    async fn execute(&self, facts: Facts, report: &mut UndoReport) -> Result<CommandOutcome> {
+        let Facts { prepared, promoted, promoting_run, guards } = facts;
+        let mut steps = UndoSteps::new(self, &prepared.run, promoted.as_ref(), promoting_run.as_ref(), &guards);
+        let AttemptResult { run, error } = Box::pin(self.executor().execute(prepared, &mut steps)).await?;
+        if let Some(error) = error {
+            return Err(error);
         }
-        tasks.extend(self.remaining_tasks(&old_role, dns, with_volumes).await);
-        report.undone = Some(Undone { run: promoted.promotion.run, saved, tasks });
+        report.undone = Some(Undone { tasks: steps.manual_tasks(&run).await, run });
         Ok(CommandOutcome::ActionRequired)
     }
 
-    fn ending_without_plan(error: Error) -> Ending {
-        Ending::new(UndoReport::default(), Err(error))
+    fn is_confirmed(facts: &Facts) -> bool {
+        facts.promoted.is_none()
     }
 }
 
 impl Undo<'_> {
-    fn demoted_primary(&self) -> DemotedPrimary<'_> {
-        DemotedPrimary { config: self.config, pair: &self.pair, encryption: &self.encryption }
-    }
-
-    fn history_since(&self, promoted: StandbyRevision) -> HistorySincePromotion<'_> {
-        HistorySincePromotion { config: self.config, pair: &self.pair, encryption: &self.encryption, promoted }
-    }
-
-    /// Reads the run of a promotion. An entry that this release cannot decode stays as it is, and gives `None`.
-    async fn read_run(&self, promotion: &Promotion) -> Result<Option<Run>> {
-        let key = self.pair.keys.journal_entry(&promotion.run);
-        let (entry, _) = self.pair.standby.get(&key).await.context("the journal cannot be read")?;
-        Ok(entry.and_then(|kv| records::run(&kv.value).ok()))
-    }
-
-    /// Saves the writes, and changes both roles. Returns the old primary's earlier role, the number of saved values,
-    /// and the promoting run.
-    async fn revert(&self, operation: BecomeStandby<'_>, promoted: &Promoted) -> Result<(Role, usize, Option<Run>)> {
-        let Pair { standby, keys, .. } = &self.pair;
-        // Keep an unfinished run from changing the roles later.
-        if let Some(mut journal) = Journal::open(standby, keys, None).await? {
-            journal.abandon().await?;
-        }
-        let history = self.history_since(promoted.revision);
-        let written = history.written().await?;
-        let is_by_user = |one: &&ChangedKey| !one.is_by_controller();
-        if !written.iter().filter(is_by_user).eq(promoted.written.iter().filter(is_by_user)) {
-            return refuse(UndoRefusal::WrittenMeanwhile);
-        }
-        // The old primary may have changed during the prompt.
-        if !self.options.confirm.yes {
-            Box::pin(check_data(self.config, self.options.confirm)).await?;
-        }
-        let prepared = operation.prepare(&promoted.record).await?;
-        let saved = history.save(&written).await?;
-        let old_role = old_primary(&self.pair, promoted.promotion.primary).await?;
-        if let Role::Demoted { token } = &old_role {
-            clear_without_waking(self.demoted_primary(), token).await?;
-        }
-        let key = keys.journal_entry(&promoted.promotion.run);
-        let run = self.read_run(&promoted.promotion).await?.map(|run| Run { state: State::Undone, ..run });
-        let mark_undone = run.as_ref().map(|run| Op::Put { key, value: plans::encode(run), lease: 0 });
-        let change = RoleChange::revert_promotion(keys, &promoted.checkpoint).with_writes(mark_undone);
-        match operation.commit(&prepared, &change).await? {
-            Committed::Applied(_) => Ok((old_role, saved, run)),
-            Committed::Outdated => refuse(UndoRefusal::Changed),
-        }
-    }
-
-    /// The tasks that remain until the old primary serves the users again.
-    async fn remaining_tasks(&self, old_role: &Role, dns: DnsRestore, with_volumes: VolumePods) -> Vec<ManualTask> {
-        let Undo { config, pair, .. } = self;
-        let mut tasks = Vec::new();
-        if matches!(old_role, Role::Demoted { .. }) {
-            tasks.push(ManualTask::urgent("Start the old primary's API servers if they were stopped."));
-        }
-        let stop_pods = volumes::new_standby_tasks(config, pair, with_volumes).await;
-        let uncordon = volumes::cordons(config, &pair.primary).await.uncordon_task("the old primary");
-        tasks.extend(stop_pods.into_iter().chain(uncordon).map(ManualTask::into_urgent));
-        match dns {
-            DnsRestore::Restored(addresses) => {
-                show(&format!("\nThe domain points at the old primary again: {addresses}.\n"))
-            }
-            DnsRestore::Manual(what) => tasks.push(ManualTask::urgent(what)),
-        }
-        tasks.push(ManualTask::later(
-            "Restart the clients that connected to this cluster after the promotion. They may wait for revisions that \
-         the old primary has not reached.",
-        ));
-        tasks
-    }
-}
-
-/// Reads the record of the promoted cluster. If that fails and the old primary is demoted, refuses, because a reclaim
-/// is then the way back.
-async fn read_record(config: &Config, Pair { standby, keys, .. }: &Pair) -> Result<ClusterSnapshot> {
-    let error = match read_snapshot(standby, keys).await {
-        Ok(record) => return Ok(record),
-        Err(error) => error,
-    };
-    match observe(config, FIRST_TIMEOUT).await?.roles.stranded {
-        Some(_) => refuse(UndoRefusal::NewPrimaryUnavailable(error.to_string())),
-        None => Err(error).context("this cluster's record cannot be read"),
+    /// The steps up to the role change.
+    fn plan_role_change(&self, Promoted { written, old_role, promotion, .. }: &Promoted) -> Vec<PlannedStep> {
+        let save = match plan::replaced_values(written) {
+            0 => SkipReason::NothingToSave.into(),
+            values => Action::Save { values, file: format!("the etcd of {}", self.config.standby.label()) },
+        };
+        let clear = match old_role {
+            Role::Demoted { .. } => Action::ClearDemotion { endpoints: Some(self.config.primary.label()) },
+            _ => SkipReason::NotDemoted.into(),
+        };
+        let actions = [save, clear, Action::UndoPromotion { run: promotion.run.clone() }];
+        Command::Undo.steps().iter().zip(actions).map(|(&step, action)| PlannedStep { step, action }).collect()
     }
 }

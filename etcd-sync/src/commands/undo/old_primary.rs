@@ -1,7 +1,5 @@
 //! Checks that the old primary can serve again.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result};
 use common_etcd::Error;
 use etcd_sync_config::Config;
@@ -21,7 +19,6 @@ use crate::commands::discard::state::{Observed, State};
 use crate::commands::rejoin::context::Rejoin;
 use crate::commands::rejoin::flags::RejoinArgs;
 use crate::commands::rejoin::plan::{Origin, StartingPoint};
-use crate::flags::confirm::ConfirmArgs;
 use crate::output::refuse;
 
 /// Reads the old primary's role. Refuses a cluster that is down, is a standby, or has another ID than `cluster`.
@@ -49,8 +46,8 @@ pub async fn is_superseded(Pair { primary, standby, keys }: &Pair, own: &Cluster
 }
 
 /// Compares both clusters as `discard` does, and refuses an old primary that was emptied, rebuilt or restored.
-pub async fn check_data(config: &Config, confirm: ConfirmArgs) -> Result<()> {
-    let options = comparison_options(confirm);
+pub async fn check_data(config: &Config) -> Result<()> {
+    let options = RejoinArgs::default();
     let shared = Rejoin::new(Command::Discard, config, &options)?;
     let Pair { primary, standby, keys } = &shared.pair;
     let (promoted, old) = tokio::try_join!(
@@ -66,24 +63,4 @@ pub async fn check_data(config: &Config, confirm: ConfirmArgs) -> Result<()> {
     });
     compared.await?;
     check_kept(&history, &differences, false).or_else(|refusal| refuse(UndoRefusal::OldPrimaryChanged(refusal)))
-}
-
-/// Settings for a comparison alone, which neither saves nor copies.
-fn comparison_options(confirm: ConfirmArgs) -> RejoinArgs {
-    RejoinArgs {
-        backup: None,
-        accept_other_history: false,
-        accept_other_cluster: false,
-        allow_unproved_encryption: false,
-        already_switched: false,
-        switched_back: false,
-        loser: None,
-        timeout: Duration::ZERO,
-        journal_folder: None,
-        confirm,
-        limit: None,
-        in_pod: false,
-        holder: String::new(),
-        by: String::new(),
-    }
 }

@@ -15,7 +15,7 @@ use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::role_change::Committed;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 
-use super::flags::ReclaimArgs;
+use super::flags::{ReclaimArgs, UndoConfig};
 use super::plan::reclaim::{ReclaimPlan, ReclaimRefusal};
 use super::report::ReclaimReport;
 use crate::checks::liveness::PrimaryProbe;
@@ -31,13 +31,14 @@ use crate::switch::role::{BecomePrimary, DemotedPrimary};
 
 /// Checks that the promoted cluster is down, states the loss, and changes the role after a confirmation. Exits with 3,
 /// because manual tasks remain.
-pub async fn run(config: Config, options: &ReclaimArgs, confirm: ConfirmArgs) -> Result<Ending> {
+pub async fn run(config: Config, options: &ReclaimArgs, undo: &UndoConfig) -> Result<Ending> {
+    let UndoConfig { confirm, ref by, .. } = *undo;
     let observed = observe(&config, FIRST_TIMEOUT).await?;
     let side = side_to_reclaim(&observed)?;
     let config = if side == Side::Primary { config.reversed() } else { config };
     let pair = Pair::new(&config)?;
     let other_role = observed.role(side.other()).cloned();
-    change::run(&ReclaimCommand { config: &config, pair: &pair, options, confirm, other_role }, confirm).await
+    Ok(change::run(&ReclaimCommand { config: &config, pair: &pair, options, confirm, by, other_role }, confirm).await)
 }
 
 struct ReclaimCommand<'a> {
@@ -45,6 +46,7 @@ struct ReclaimCommand<'a> {
     pair: &'a Pair,
     options: &'a ReclaimArgs,
     confirm: ConfirmArgs,
+    by: &'a str,
     /// The role of the cluster at the promoted one's endpoints, if any answers.
     other_role: Option<Role>,
 }
@@ -99,7 +101,7 @@ impl<'a> Change for ReclaimCommand<'a> {
         if report.is_done { String::new() } else { report.plan.text() }
     }
 
-    async fn question(&self, facts: &mut Facts<'a>, report: &ReclaimReport) -> Result<Option<Question>> {
+    async fn question(&self, facts: &mut Facts<'a>, report: &mut ReclaimReport) -> Result<Option<Question>> {
         if report.is_done {
             return Ok(None);
         }
@@ -121,7 +123,7 @@ impl<'a> Change for ReclaimCommand<'a> {
             guard.check(Some(&alive), true)?;
         }
         let encryption = self.config.encryption_or_none();
-        let reclaim = Reclaim::new(&report.plan.run, &self.options.by, now_ms());
+        let reclaim = Reclaim::new(&report.plan.run, self.by, now_ms());
         let guarded = DemotedPrimary { config: self.config, pair: &self.pair.reversed(), encryption: &encryption };
         let was_blocked = Box::pin(guarded.lift_guards(&demoted)).await?;
         match BecomePrimary::new(self.config, self.pair, &encryption).reclaim(&demoted, &reclaim).await? {

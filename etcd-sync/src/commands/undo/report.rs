@@ -1,12 +1,16 @@
 //! The reports of `undo`.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use etcd_sync_core::link::pods::PodList;
 use etcd_sync_core::link::role::Promotion;
+use etcd_sync_model::journal::{Action, Details, Run, Step, StepOutcome};
 use serde::Serialize;
 use serde_json::Value;
 
 use super::plan::reclaim::ReclaimPlan;
-use super::plan::{ChangedKey, PlanJson, plan_json};
-use super::steps::UndoStep;
+use super::plan::{ChangedKey, PlanJson, plan_json, undone_run};
 use crate::output::task::ManualTask;
 use crate::output::{CommandReport, palette, to_json};
 
@@ -14,17 +18,36 @@ use crate::output::{CommandReport, palette, to_json};
 pub(super) struct UndoReport {
     /// The promotion, and the writes since then.
     pub plan: Option<(Promotion, Vec<ChangedKey>)>,
-    /// Everything that the command changes, in order.
-    pub steps: Vec<UndoStep>,
+    /// The unfinished run of another command.
+    pub abandoned_run: Option<String>,
+    /// The pods that the guards end.
+    pub ending: PodList,
+    /// The run before this attempt.
+    pub run: Option<Run>,
     pub undone: Option<Undone>,
 }
 
 pub(super) struct Undone {
-    /// The run whose promotion is undone.
-    pub run: String,
-    /// The number of saved values.
-    pub saved: usize,
+    /// The completed run.
+    pub run: Run,
     pub tasks: Vec<ManualTask>,
+}
+
+impl UndoReport {
+    /// Everything that the command changes, in order.
+    fn steps(&self) -> Vec<StepJson<'_>> {
+        let mut steps = Vec::from_iter(self.abandoned_run.as_deref().map(|run| StepJson::AbandonRun { run }));
+        steps.extend(self.run.iter().flat_map(|run| &run.plan).filter_map(|planned| match &planned.action {
+            Action::Save { .. } => Some(StepJson::Save),
+            Action::ClearDemotion { .. } => Some(StepJson::ClearDemotion),
+            Action::UndoPromotion { .. } => Some(StepJson::TakeRole),
+            Action::RestoreDns { domain, addresses } => Some(StepJson::RestoreDns { domain, addresses }),
+            Action::RestoreGuards => Some(StepJson::RestoreHolds),
+            _ => None,
+        }));
+        steps.extend((!self.ending.is_empty()).then_some(StepJson::EndPods { pods: &self.ending }));
+        steps
+    }
 }
 
 impl CommandReport for UndoReport {
@@ -41,9 +64,12 @@ impl CommandReport for UndoReport {
         let undone = self.undone.as_ref();
         to_json(UndoJson {
             plan: self.plan.as_ref().map(|(promotion, written)| plan_json(&promotion.run, written)),
-            steps: &self.steps,
-            undone: undone.map(|undone| &undone.run),
-            saved: undone.map_or(0, |undone| undone.saved),
+            steps: self.steps(),
+            undone: undone.and_then(|undone| undone_run(&undone.run.plan)),
+            saved: match undone.and_then(|undone| undone.run.outcome(Step::Save)) {
+                Some(StepOutcome { details: Details::Saved { values, .. }, .. }) => *values,
+                _ => 0,
+            },
             left_to_you: undone.map_or(&[][..], |undone| &undone.tasks),
         })
     }
@@ -69,8 +95,21 @@ impl CommandReport for ReclaimReport {
 #[serde(rename_all = "camelCase")]
 struct UndoJson<'a> {
     plan: Option<PlanJson<'a>>,
-    steps: &'a [UndoStep],
-    undone: Option<&'a String>,
-    saved: usize,
+    steps: Vec<StepJson<'a>>,
+    undone: Option<&'a str>,
+    saved: u64,
     left_to_you: &'a [ManualTask],
+}
+
+/// One change that `undo` makes.
+#[derive(Serialize)]
+#[serde(tag = "step", rename_all = "kebab-case")]
+enum StepJson<'a> {
+    AbandonRun { run: &'a str },
+    Save,
+    ClearDemotion,
+    TakeRole,
+    RestoreDns { domain: &'a str, addresses: &'a BTreeSet<IpAddr> },
+    RestoreHolds,
+    EndPods { pods: &'a PodList },
 }

@@ -1,64 +1,202 @@
-//! Lists everything that `undo` changes, for its plan.
+//! The steps of an undo.
 
-use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::future::pending;
 
-use etcd_sync_core::etcd::kv::printable;
-use etcd_sync_core::link::pods::PodList;
+use anyhow::{Context, Result, bail};
+use common_text::count;
+use etcd_sync_core::etcd::request::Op;
+use etcd_sync_core::link::fence::is_standby;
+use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::side::Sides;
-use etcd_sync_dns::plan::list;
-use serde::Serialize;
+use etcd_sync_model::journal::VolumePods;
+use etcd_sync_model::journal::{Command, Details, Place, Run, SkipReason, State, Step, StepOutcome, StepStatus};
+use etcd_sync_model::role_change::RoleChange;
+use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::compat::plans;
+use etcd_sync_pair::record::role_change::Committed;
+use futures_util::future::{LocalBoxFuture, MaybeDone, maybe_done};
+use serde::Deserialize;
 
-use super::plan::ChangeKind;
-use super::{Promoted, Undo, dns};
+use super::context::{Promoted, Undo};
+use super::dns::restore_dns;
+use super::old_primary::{check_data, old_primary};
+use super::plan::{ChangedKey, UndoRefusal};
+use crate::kubernetes::volumes;
+use crate::output::refuse;
+use crate::output::task::ManualTask;
+use crate::switch::Steps;
+use crate::switch::journal::Journal;
+use crate::switch::role::{BecomeStandby, DemotedPrimary};
+use crate::switch::steps::clear_without_waking;
 
-/// One change that `undo` makes.
-#[derive(Debug, Serialize)]
-#[serde(tag = "step", rename_all = "kebab-case")]
-pub(super) enum UndoStep {
-    AbandonRun { run: String },
-    Save,
-    ClearDemotion,
-    TakeRole,
-    RestoreHolds,
-    EndPods { pods: PodList },
-    RestoreDns { domain: String, addresses: BTreeSet<IpAddr> },
+/// The state of one attempt.
+pub(super) struct UndoSteps<'a> {
+    undo: &'a Undo<'a>,
+    /// `None` if an earlier attempt has changed the role.
+    promoted: Option<&'a Promoted>,
+    promoting_run: Option<&'a Run>,
+    operation: BecomeStandby<'a>,
+    /// The writes since the promotion, as read after the confirmation.
+    written: Vec<ChangedKey>,
+    /// The snapshot that guards the role change.
+    decided: Option<ClusterSnapshot>,
+    /// Stops the new standby's programs. It starts with the DNS step, so that neither waits for the other.
+    stopping: MaybeDone<LocalBoxFuture<'a, Result<()>>>,
+    /// The work that a step has left to the operator.
+    tasks: Vec<ManualTask>,
 }
 
-impl UndoStep {
-    /// The line of the plan. `labels` has the names of the old primary and of the promoted cluster.
-    pub(super) fn text(&self, labels: &Sides<String>) -> String {
-        let Sides { primary: old, standby: this } = labels;
-        match self {
-            UndoStep::AbandonRun { run } => format!("abandon the run {run}"),
-            UndoStep::Save => format!("save the changed values in the etcd of {this}"),
-            UndoStep::ClearDemotion => format!("clear the demotion mark of {old}"),
-            UndoStep::TakeRole => format!("make {this} the standby of {old}"),
-            UndoStep::RestoreHolds => format!("restore the guards that {this} had as a standby"),
-            UndoStep::EndPods { pods } => format!("end {pods} on {this}, before any object begins to wait"),
-            UndoStep::RestoreDns { domain, addresses } => format!("point {domain} at {} again", list(addresses)),
+impl<'a> UndoSteps<'a> {
+    pub fn new(
+        undo: &'a Undo<'a>,
+        run: &Run,
+        promoted: Option<&'a Promoted>,
+        promoting_run: Option<&'a Run>,
+        guards: &'a Guards,
+    ) -> Self {
+        let Undo { config, pair, encryption, .. } = undo;
+        let operation = BecomeStandby { config, pair, encryption, guards };
+        let was_blocked = was_demoted(run) && guards.mode.is_passive();
+        let wake_old_primary = async move {
+            if was_blocked {
+                DemotedPrimary { config, pair, encryption }.wake_workloads().await;
+            }
+        };
+        let stopping: LocalBoxFuture<'a, _> =
+            Box::pin(async move { tokio::join!(operation.stop_programs(is_standby(&pair.keys)), wake_old_primary).0 });
+        let stopping = maybe_done(stopping);
+        UndoSteps { undo, promoted, promoting_run, operation, written: vec![], decided: None, stopping, tasks: vec![] }
+    }
+
+    /// The tasks that remain after the completed `run`, until the old primary serves the users again.
+    pub async fn manual_tasks(self, run: &Run) -> Vec<ManualTask> {
+        let Undo { config, pair, .. } = self.undo;
+        let start = "Start the old primary's API servers if they were stopped.";
+        let mut tasks = Vec::from_iter(was_demoted(run).then(|| ManualTask::urgent(start)));
+        let with_volumes = run.note(Step::TakeRole).and_then(|note| VolumePods::deserialize(note).ok());
+        let stop_pods =
+            volumes::new_standby_tasks(config, pair, with_volumes.unwrap_or_else(VolumePods::unknown)).await;
+        let uncordon = volumes::cordons(config, &pair.primary).await.uncordon_task("the old primary");
+        tasks.extend(stop_pods.into_iter().chain(uncordon).map(ManualTask::into_urgent));
+        tasks.extend(self.tasks);
+        tasks.push(ManualTask::later(
+            "Restart the clients that connected to this cluster after the promotion. They may wait for revisions that \
+             the old primary has not reached.",
+        ));
+        tasks
+    }
+
+    async fn save(&mut self, promoted: &Promoted) -> Result<StepOutcome> {
+        self.decided = Some(self.operation.prepare(&promoted.record).await?);
+        Ok(match self.undo.history_since(promoted.revision).save(&self.written).await? as u64 {
+            0 => SkipReason::NothingToSave.into(),
+            values => {
+                let message = format!("{} saved in etcd", count(values, "value"));
+                StepOutcome::done(Details::Saved { values, place: Place::Etcd }, message)
+            }
+        })
+    }
+
+    async fn clear_demotion(&self, promoted: &Promoted) -> Result<StepOutcome> {
+        let Undo { config, pair, encryption, .. } = self.undo;
+        let Role::Demoted { token } = old_primary(pair, promoted.promotion.primary).await? else {
+            return Ok(SkipReason::NotDemoted.into());
+        };
+        clear_without_waking(DemotedPrimary { config, pair, encryption }, &token).await?;
+        Ok(StepOutcome::done(Details::DemotionCleared, "the old primary is no longer marked as demoted"))
+    }
+
+    async fn take_role(&self, promoted: &Promoted, journal: &mut Journal) -> Result<StepOutcome> {
+        let Undo { config, pair, .. } = self.undo;
+        let Promoted { promotion, checkpoint, .. } = promoted;
+        // The pods end after the role change, so a later attempt could not find them.
+        journal.note(serde_json::to_value(volumes::pods_with_volumes(config, pair).await)?).await?;
+        old_primary(pair, promotion.primary).await?;
+        // Read the run again, because this command may have abandoned it.
+        let undone = self.undo.read_run(&promotion.run).await?.map(|run| Run { state: State::Undone, ..run });
+        let key = pair.keys.journal_entry(&promotion.run);
+        let mark_undone = undone.map(|run| Op::Put { key, value: plans::encode(&run), lease: 0 });
+        let change = RoleChange::revert_promotion(&pair.keys, &journal.run().id, checkpoint).with_writes(mark_undone);
+        let decided = self.decided.as_ref().context("the values were not saved yet")?;
+        match self.operation.commit(decided, &change).await? {
+            Committed::Applied(_) => Ok(StepOutcome::done(
+                Details::BecameStandby { primary: promotion.primary },
+                "this cluster is the standby again",
+            )),
+            Committed::Outdated => refuse(UndoRefusal::Changed),
+        }
+    }
+
+    async fn restore_dns(&mut self) -> StepOutcome {
+        let stop_programs = async {
+            (&mut self.stopping).await;
+            pending().await
+        };
+        let restored = tokio::select! {
+            restored = Box::pin(restore_dns(self.undo.options.dns.clone(), self.promoting_run)) => restored,
+            never = stop_programs => never,
+        };
+        restored.unwrap_or_else(|task| {
+            self.tasks.push(task);
+            let reason = SkipReason::Manual;
+            StepOutcome::skipped(Details::Skipped { reason }, "the domain is left to you")
+        })
+    }
+
+    async fn restore_holds(&mut self) -> StepOutcome {
+        (&mut self.stopping).await;
+        let Some(Err(error)) = std::pin::Pin::new(&mut self.stopping).take_output() else {
+            return StepOutcome::done(Details::GuardsRestored, "the guards are in place");
+        };
+        self.tasks.push(ManualTask::urgent(format!(
+            "This cluster still acts: {error:#}. The synchronizer tries again. Start it, and wait for \"Start Sync \
+             update\" in its log."
+        )));
+        StepOutcome::warned(Details::MessageOnly, format!("{error:#}"))
+    }
+}
+
+impl Steps for UndoSteps<'_> {
+    // Both clusters may have changed during the prompt. A refusal here leaves no unfinished run.
+    async fn check_preconditions(&mut self) -> Result<()> {
+        let Some(promoted) = self.promoted else { return Ok(()) };
+        let Undo { config, options, pair, .. } = self.undo;
+        if !options.confirm.yes {
+            Box::pin(check_data(config)).await?;
+        }
+        self.written = self.undo.history_since(promoted.revision).written().await?;
+        let is_by_user = |one: &&ChangedKey| !one.is_by_controller();
+        if !self.written.iter().filter(is_by_user).eq(promoted.written.iter().filter(is_by_user)) {
+            return refuse(UndoRefusal::WrittenMeanwhile);
+        }
+        // Keep an unfinished run of another command from changing the roles later.
+        match Journal::open(&pair.standby, &pair.keys, None).await? {
+            Some(mut journal) if journal.run().command != Command::Undo => journal.abandon().await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn recover_outcome(&mut self, step: Step, _: &mut Journal) -> Result<Option<StepOutcome>> {
+        let is_done = step == Step::TakeRole && self.promoted.is_none();
+        Ok(is_done
+            .then(|| StepOutcome::done(Details::EarlierAttempt, "an earlier attempt made this cluster the standby")))
+    }
+
+    async fn execute(&mut self, step: Step, journal: &mut Journal) -> Result<StepOutcome> {
+        match (step, self.promoted) {
+            (Step::Save, Some(promoted)) => self.save(promoted).await,
+            (Step::ClearDemotion, Some(promoted)) => self.clear_demotion(promoted).await,
+            (Step::TakeRole, Some(promoted)) => self.take_role(promoted, journal).await,
+            (Step::RestoreDns, _) => Ok(self.restore_dns().await),
+            (Step::RestoreHolds, _) => Ok(self.restore_holds().await),
+            _ => bail!("{} is not a step of this attempt", step.name()),
         }
     }
 }
 
-/// The changes, in the order in which the command makes them.
-pub(super) fn plan(undo: &Undo<'_>, promoted: &Promoted) -> Vec<UndoStep> {
-    let has_kubernetes = promoted.run.as_ref().is_none_or(|run| !run.without_kubernetes);
-    let steps = [
-        promoted.record.open_run.as_ref().map(|run| UndoStep::AbandonRun { run: printable(&run.value) }),
-        (replaced_values(promoted) > 0).then_some(UndoStep::Save),
-        matches!(promoted.old_role, Role::Demoted { .. }).then_some(UndoStep::ClearDemotion),
-        Some(UndoStep::TakeRole),
-        has_kubernetes.then_some(UndoStep::RestoreHolds),
-        (!promoted.ending.is_empty()).then(|| UndoStep::EndPods { pods: promoted.ending.clone() }),
-        dns::planned_change(&undo.options.dns, promoted.run.as_ref())
-            .map(|(domain, addresses)| UndoStep::RestoreDns { domain, addresses }),
-    ];
-    steps.into_iter().flatten().collect()
-}
-
-/// The number of values that users wrote since the promotion, and that the primary's values will replace.
-pub(super) fn replaced_values(promoted: &Promoted) -> u64 {
-    promoted.written.iter().filter(|one| one.kind == ChangeKind::Changed && !one.is_by_controller()).count() as u64
+/// Whether the old primary has a demotion mark, or had one until an earlier attempt.
+fn was_demoted(run: &Run) -> bool {
+    let is_planned = run.plan.iter().any(|planned| planned.step == Step::ClearDemotion && !planned.is_skipped());
+    let mut executions = run.steps.iter().filter(|record| record.step == Step::ClearDemotion);
+    is_planned || executions.any(|record| record.status() != Some(StepStatus::Skipped))
 }

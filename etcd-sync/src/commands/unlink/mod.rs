@@ -47,7 +47,7 @@ pub async fn run(config: Config, options: UnlinkArgs) -> Result<Ending> {
         encryption: config.encryption_or_none(),
         link: options.name,
     };
-    change::run(&command, options.confirm).await
+    Ok(change::run(&command, options.confirm).await)
 }
 
 struct Unlink {
@@ -95,7 +95,7 @@ impl Change for Unlink {
         report.plan.text()
     }
 
-    async fn question(&self, _: &mut Self::Facts, _: &UnlinkReport) -> Result<Option<Question>> {
+    async fn question(&self, _: &mut Self::Facts, _: &mut UnlinkReport) -> Result<Option<Question>> {
         let prompt = format!("Type {} to remove this record, anything else to cancel: ", self.link);
         let question = Question { prompt, expected: self.link.clone() };
         Ok(Some(question.changing(&self.label, "It loses the record of the link, and keeps the synchronized keys.")))

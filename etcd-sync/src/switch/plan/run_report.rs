@@ -67,7 +67,11 @@ fn action_text(run: &Run, action: &Action) -> String {
         }
         (Action::StopDiscardedWriters { endpoints, .. }, _, Some(name))
         | (Action::ClearDemotion { endpoints: Some(endpoints) }, Some(name), _) => *endpoints = name,
-        (Action::BecomeStandby { .. } | Action::ReversePromotion { .. }, Some(primary), Some(standby)) => {
+        (
+            Action::BecomeStandby { .. } | Action::ReversePromotion { .. } | Action::UndoPromotion { .. },
+            Some(primary),
+            Some(standby),
+        ) => {
             return format!("make {standby} the standby of {primary}");
         }
         (Action::BecomeStandby { cluster: Some(_), .. }, ..) => return "make the old primary the standby".into(),

@@ -56,9 +56,10 @@ pub enum WriteBackRefusal {
     )]
     Undecryptable { key: String, why: String },
     #[error(
-        "the primary's current values do not use the encryption key of the earlier value of {key}. If the primary's API \
-         server has lost that key, the whole resource would become unreadable. Check its encryption configuration, then \
-         pass --allow-unproved-encryption"
+        "no live value shows that the API servers can read {key} as it would be written. If they lack its key, or the \
+         provider identity for an unencrypted value, the whole resource becomes unreadable. If that resource has no \
+         object, create one with kubectl and run this command again. Otherwise check their encryption configuration, \
+         then pass --allow-unproved-encryption"
     )]
     KeyNotInUse { key: String },
 }

@@ -11,6 +11,8 @@ use etcd_sync_model::recovery::object::{self, resource};
 use super::{Item, Section, WriteBackPlan};
 use crate::write_back::decodable::StoredType;
 
+const SECRETS: &[u8] = b"secrets";
+
 /// The encryption of a value. A key's name proves nothing, because many clusters call theirs `key1`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Encryption {
@@ -45,15 +47,23 @@ impl WriteBackPlan {
         }
         let has_unknown_key = in_use.values().any(|used| used.contains(&Encryption::UnknownKey));
         // A cluster that encrypts anything encrypts its Secrets, so they show whether the configuration is its own.
-        let has_secrets = in_use.keys().flatten().any(|(_, directory)| *directory == b"secrets");
+        let has_secrets = in_use.keys().flatten().any(|(_, directory)| *directory == SECRETS);
+        // A cluster that encrypts more than these two usual resources may encrypt every one.
+        let encrypts_broadly = in_use.iter().any(|(resource, used)| {
+            resource.is_some_and(|(_, directory)| directory != SECRETS && directory != b"configmaps")
+                && used.iter().any(|encryption| *encryption != Encryption::None)
+        });
         let is_proved = |item: &Item| {
+            let planned = resource(scope, &item.earlier.key);
+            let may_be_encrypted = encrypts_broadly || planned.is_some_and(|(_, directory)| directory == SECRETS);
             let is_encrypted_again = item.snapshot.is_some_and(|value| value.is_encrypted_again);
-            match (Encryption::of(keyring, &item.earlier), in_use.get(&resource(scope, &item.earlier.key))) {
+            match (Encryption::of(keyring, &item.earlier), in_use.get(&planned)) {
                 (Encryption::UnknownKey, _) => false,
                 // A missing or wrong --encryption-config must not turn encrypted values into plain ones.
                 (Encryption::None, _) if is_encrypted_again && has_unknown_key => false,
                 (needed, Some(used)) => used.contains(&needed),
-                (Encryption::None, None) => !is_encrypted_again || has_secrets,
+                // API servers that encrypt a resource read its plain values only with the provider `identity`.
+                (Encryption::None, None) => !may_be_encrypted && (!is_encrypted_again || has_secrets),
                 // Other resources show that the primary has the key. Since a snapshot, this one may have got another.
                 (needed, None) => {
                     (item.snapshot.is_none() || is_encrypted_again)

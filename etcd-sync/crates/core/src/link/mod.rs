@@ -5,6 +5,7 @@ pub mod approval;
 pub mod band;
 pub mod commit_log;
 pub mod drift;
+pub mod fact;
 pub mod fence;
 pub mod finished;
 pub mod foreign;

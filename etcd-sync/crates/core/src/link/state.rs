@@ -298,6 +298,7 @@ impl Checkpoint {
         serde_json::to_vec(self).expect("a checkpoint has only plain fields").into()
     }
 
+    /// Decodes a copy of the value. Read a cluster's key with [`Checkpoint::read`].
     pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
         BadRecord::decode("checkpoint", format::NEWEST, value)
     }

@@ -93,8 +93,7 @@ impl Scope {
             local_lines(&config.profiles),
             &sorted(&config.policy_additions),
             &sorted(&config.policy_removals),
-        )
-        .map_err(ScopeError::UnknownPattern)?;
+        )?;
         let patterns = sorted(lines.iter().map(|line| &line.pattern));
         let mut policy = Policy::default();
         for line in lines {

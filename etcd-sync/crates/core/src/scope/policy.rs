@@ -5,6 +5,7 @@ use foldhash::HashMap;
 use memchr::memmem::Finder;
 use thiserror::Error;
 
+use super::ScopeError;
 use crate::object::object_key::split_first;
 
 /// The [`Line::reason`] of lines from add-on profiles and from the operator's profiles.
@@ -32,11 +33,15 @@ pub enum PatternError {
     Everything,
 }
 
-/// `lines` without `removals` and followed by `additions`. The error is a removal that matches no line.
-pub(super) fn lines_with(mut lines: Vec<Line>, additions: &[String], removals: &[String]) -> Result<Vec<Line>, String> {
+/// `lines` without `removals` and followed by `additions`. Fails if a removal matches no line.
+pub(super) fn lines_with(
+    mut lines: Vec<Line>,
+    additions: &[String],
+    removals: &[String],
+) -> Result<Vec<Line>, ScopeError> {
     let has_pattern = |lines: &[Line], pattern: &String| lines.iter().any(|line| line.pattern == *pattern);
     if let Some(unknown) = removals.iter().find(|pattern| !has_pattern(&lines, pattern)) {
-        return Err(unknown.clone());
+        return Err(ScopeError::UnknownPattern(unknown.clone()));
     }
     lines.retain(|line| !removals.contains(&line.pattern));
     for pattern in additions {

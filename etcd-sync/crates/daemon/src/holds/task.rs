@@ -47,12 +47,16 @@ impl HoldTask {
             }
             sleep(retry::jitter(RETRY_DELAY)).await;
         };
-        let [role, Some(checkpoint)] = &found[..] else { return };
-        let Ok(Checkpoint { mode, primary, .. }) = Checkpoint::decode(&checkpoint.value) else { return };
-        if mode.is_acting() {
-            self.health.set_holds(Some(0));
-        } else if Role::of_key(role.as_ref()) == Role::Standby {
-            self.run(mode.is_passive().then_some(primary)).await;
+        let [role, checkpoint] = [0, 1].map(|index| found[index].as_ref());
+        let source = match Checkpoint::read(checkpoint).get() {
+            Ok(None) => return,
+            Ok(Some(checkpoint)) if checkpoint.mode.is_acting() => return self.health.set_holds(Some(0)),
+            Ok(Some(checkpoint)) => checkpoint.mode.is_passive().then_some(checkpoint.primary),
+            // The mode is not known, so the holds that are in place must not expire.
+            Err(_) => None,
+        };
+        if Role::of_key(role) == Role::Standby {
+            self.run(source).await;
         }
     }
 

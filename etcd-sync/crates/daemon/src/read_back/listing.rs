@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use anyhow::{Context, Result, bail};
 use common_etcd::{Error, Etcd};
 use common_kube::Cluster;
 use common_kube::discovery::{Resource, discover};
@@ -17,7 +18,7 @@ use etcd_sync_core::scope::directory::{directory, resource_name};
 use etcd_sync_pair::api_server::kinds::{KindRead, read_kind};
 use etcd_sync_pair::api_server::own_port;
 use etcd_sync_pair::cluster::api_servers::endpoint_leases;
-use etcd_sync_pair::cluster::sample::{self, ENCRYPTED, read_sample};
+use etcd_sync_pair::cluster::sample::{ENCRYPTED, read_sample};
 use etcd_sync_pair::copy::conversion;
 use etcd_sync_pair::{SampleTarget, resource};
 use tokio::time::sleep;
@@ -35,20 +36,20 @@ pub(super) struct Lister<'a> {
 
 impl Lister<'_> {
     /// Lists what has not passed in `previous`, a result for the same keys. Fails if the check cannot run.
-    pub async fn list(&self, cluster: &Cluster, previous: Option<&ReadBack>) -> Result<ReadBack, String> {
+    pub async fn list(&self, cluster: &Cluster, previous: Option<&ReadBack>) -> Result<ReadBack> {
         let before = previous.filter(|previous| previous.not_asked.is_none() || !previous.unreadable.is_empty());
-        let written = self.directories().await.map_err(|error| error.to_string())?;
+        let written = self.directories().await?;
         let mut found = ReadBack {
             objects: before.map_or(0, |before| before.objects),
             passed_servers: before.map(|before| before.passed_servers.clone()).unwrap_or_default(),
             ..ReadBack::default()
         };
         let mut encrypted = Vec::new();
-        for kind in discover(cluster).await.map_err(|error| error.to_string())?.resources {
+        for kind in discover(cluster).await?.resources {
             let Some(&is_encrypted) = written.get(&directory(&kind.group, &kind.resource)) else { continue };
             // A failed list would not show whether the values are at fault.
             let blocked = conversion::blocked_namespace(self.standby, self.scope, self.keyring, &kind).await;
-            if blocked.map_err(|error| error.to_string())?.is_some() {
+            if blocked?.is_some() {
                 continue;
             }
             let resource = resource_name(&kind.group, &kind.resource);
@@ -56,21 +57,21 @@ impl Lister<'_> {
                 let read = read_with_retries(cluster, &kind).await;
                 match read.error {
                     None => found.objects += read.count,
-                    Some(why) if read.is_access_error => return Err(why),
+                    Some(why) if read.is_access_error => bail!(why),
                     Some(why) => found.unreadable.push(Unreadable { resource, why, servers: Vec::new() }),
                 }
             }
             encrypted.extend(is_encrypted.then_some(kind));
         }
         // Each API server has its own copy of the encryption configuration.
-        for server in self.pending_servers(&found.passed_servers).await.map_err(|error| error.to_string())? {
+        for server in self.pending_servers(&found.passed_servers).await? {
             match list_at(cluster, &server, &encrypted).await {
                 Ok(failures) if failures.is_empty() => {
                     found.passed_servers.insert(server);
                 }
                 Ok(failures) => failures.into_iter().for_each(|failure| add_failure(&mut found, failure)),
                 Err(why) => {
-                    debug!(server, why, "cannot ask this API server of the standby");
+                    debug!(server, %why, "cannot ask this API server of the standby");
                     // A known failure stays until the server passes.
                     let known = before.iter().flat_map(|before| &before.unreadable);
                     for failure in known.filter(|failure| failure.servers.contains(&server)) {
@@ -106,19 +107,19 @@ impl Lister<'_> {
 }
 
 /// Returns the kinds that the API server at this IP address cannot read. Fails if it cannot be asked.
-async fn list_at(cluster: &Cluster, address: &str, kinds: &[Resource]) -> Result<Vec<Unreadable>, String> {
+async fn list_at(cluster: &Cluster, address: &str, kinds: &[Resource]) -> Result<Vec<Unreadable>> {
     let mut failures = Vec::new();
     if kinds.is_empty() {
         return Ok(failures);
     }
-    let ip = address.parse().map_err(|_| "its lease names no IP address")?;
-    let port = own_port(cluster).await.map_err(|error| error.to_string())?.ok_or("its port is not listed")?;
-    let server = cluster.at(SocketAddr::new(ip, port)).await.map_err(|error| error.to_string())?;
+    let ip = address.parse().context("its lease names no IP address")?;
+    let port = own_port(cluster).await?.context("its port is not listed")?;
+    let server = cluster.at(SocketAddr::new(ip, port)).await?;
     for kind in kinds {
         let read = read_with_retries(&server, kind).await;
         match read.error {
             None => {}
-            Some(why) if read.is_access_error => return Err(why),
+            Some(why) if read.is_access_error => bail!(why),
             Some(why) => {
                 let resource = resource_name(&kind.group, &kind.resource);
                 failures.push(Unreadable { resource, why, servers: vec![address.to_owned()] });

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::anyhow;
 use common_etcd::Etcd;
 use etcd_sync_config::ApiServers;
 use etcd_sync_core::etcd::request::{Op, Txn};
@@ -104,11 +105,13 @@ impl Reader {
             Ok(Some(cluster)) => {
                 self.lister().list(&cluster, previous.filter(|previous| keys.is_subset(&previous.keys))).await
             }
-            Ok(None) => Err("no API server of the standby is known: set --standby-api-server".to_owned()),
-            Err(error) => Err(error.to_string()),
+            Ok(None) => Err(anyhow!("no API server of the standby is known: set --standby-api-server")),
+            Err(error) => Err(error.into()),
         };
-        let mut found =
-            listed.unwrap_or_else(|why| ReadBack { not_asked: Some(why), ..previous.cloned().unwrap_or_default() });
+        let mut found = listed.unwrap_or_else(|why| ReadBack {
+            not_asked: Some(why.to_string()),
+            ..previous.cloned().unwrap_or_default()
+        });
         if found.not_asked.is_none() {
             found.keys = previous.map(|previous| previous.keys.clone()).unwrap_or_default();
             found.keys.extend(keys);

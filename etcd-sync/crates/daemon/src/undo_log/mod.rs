@@ -15,16 +15,17 @@ use std::time::Duration;
 use common_etcd::Error;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::{Fence, is_standby};
-use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_session::Start;
 use etcd_sync_undo_log::{Head, LogKeys};
 use tokio::task::JoinSet;
 use tracing::warn;
 
-pub use self::feed::Feed;
 use self::writer::Writer;
 use crate::Daemon;
+
+pub use self::feed::Feed;
 
 /// The time that a stopping leader has to store its last changes.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,7 +38,7 @@ impl Daemon {
             standby: self.standby.clone(),
             fence: fence.clone(),
             scope: Arc::clone(&self.scope),
-            config: self.run.rewind,
+            config: self.run.settings.rewind,
             quota: self.quota.clone(),
             feed: Arc::clone(&self.undo_feed),
             health: Arc::clone(&self.health),
@@ -60,10 +61,10 @@ impl Daemon {
 
     /// Whether the link has an undo log, or gets one now. Without `--rewind-window`, only a new link gets one.
     pub(crate) async fn has_undo_log(&self, start: &Start, is_stored: bool) -> Result<bool, Error> {
-        if let Some(window) = self.run.rewind.window {
+        if let Some(window) = self.run.settings.rewind.window {
             return Ok(!window.is_zero());
         }
-        match start.checkpoint.as_deref().map(Checkpoint::decode) {
+        match start.checkpoint.get().transpose() {
             _ if is_stored => Ok(true),
             None => Ok(true),
             // After a rejoin, the link keeps the setting that it had in the other direction.

@@ -10,7 +10,8 @@ use common_runtime::clock::now_ms;
 use common_runtime::retry;
 use etcd_sync_core::etcd::request::{Compare, Txn};
 use etcd_sync_core::link::fence::Fence;
-use etcd_sync_core::link::state::{Checkpoint, ROLE_STANDBY};
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::record::snapshot::read_checkpoint;
@@ -22,9 +23,9 @@ use tracing::{debug, info, warn};
 use super::feed::{Feed, SEGMENT_BYTES, Unwritten};
 use super::idle::IdleHead;
 use super::space::Space;
-use crate::flags::RewindConfig;
 use crate::health::Health;
 use crate::quota::QuotaGuard;
+use crate::settings::RewindConfig;
 
 /// The interval between two segments, and between two checks of the limits.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -141,9 +142,9 @@ impl Writer {
     async fn open(&self, keys: &LogKeys) -> Result<Option<OpenLog>> {
         let state = &self.fence.keys;
         let found = self.standby.get_all([state.role.clone(), state.checkpoint.clone()]).await?;
-        let value = |index: usize| found.gets.get(index)?.as_ref().map(|kv| &kv.value[..]);
-        let is_rewinding = value(1).map(Checkpoint::decode).transpose()?.is_some_and(|found| found.is_rewinding());
-        if value(0) != Some(ROLE_STANDBY) || is_rewinding {
+        let [role, checkpoint] = [0, 1].map(|index| found.gets[index].as_ref());
+        let is_rewinding = Checkpoint::read(checkpoint).get()?.is_some_and(|found| found.is_rewinding());
+        if Role::of_key(role) != Role::Standby || is_rewinding {
             return Ok(None);
         }
         let Some(stored) = undo_log::read_head(&self.standby, keys, found.revision).await? else { return Ok(None) };

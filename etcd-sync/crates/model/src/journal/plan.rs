@@ -1,6 +1,8 @@
 //! The plan of a run. Actions are stored and compared; their text is only for display.
 
+use std::collections::BTreeSet;
 use std::fmt;
+use std::net::IpAddr;
 
 use common_text::count;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
@@ -66,6 +68,9 @@ pub enum Action {
     ReturnToWaiting { objects: Option<u64> },
     ReversePromotion { discarded: String, kept: String },
     ClearDemotion { endpoints: Option<String> },
+    UndoPromotion { run: String },
+    RestoreDns { domain: String, addresses: BTreeSet<IpAddr> },
+    RestoreGuards,
     Described { text: String },
 }
 
@@ -100,6 +105,8 @@ pub enum SkipReason {
     NotDemoted,
     #[error("the primary is down, or --despite-live-primary is set")]
     PrimaryDown,
+    #[error("it is left to you")]
+    Manual,
     /// The step's client could not be created because of this error. A failover continues without it.
     #[error("{0}")]
     Unusable(String),
@@ -184,6 +191,15 @@ impl fmt::Display for Action {
             Self::ReversePromotion { discarded, kept } => write!(f, "make {discarded} the standby of {kept}"),
             Self::ClearDemotion { endpoints: Some(endpoints) } => write!(f, "clear the demotion mark of {endpoints}"),
             Self::ClearDemotion { .. } => write!(f, "clear the primary's demotion mark, if it has one"),
+            Self::UndoPromotion { .. } => write!(f, "make this cluster the standby of the old primary"),
+            Self::RestoreDns { domain, addresses } => {
+                write!(
+                    f,
+                    "point {domain} at {} again",
+                    Vec::from_iter(addresses.iter().map(IpAddr::to_string)).join(", ")
+                )
+            }
+            Self::RestoreGuards => write!(f, "restore the guards of a standby, and wait for its programs to stop"),
             Self::Described { text } => f.write_str(text),
         }
     }

@@ -162,9 +162,13 @@ impl Run {
     /// The journal format version for `failover --to`. An earlier release must not resume it as a plain failover.
     const REWIND_FORMAT: u32 = 3;
 
+    /// The journal format version for `undo`, whose steps earlier releases do not know.
+    const UNDO_FORMAT: u32 = 4;
+
     pub fn new(id: String, command: Command, link: &str, plan: Vec<PlannedStep>) -> Run {
         let format = match command {
             Command::Discard => Self::DISCARD_FORMAT,
+            Command::Undo => Self::UNDO_FORMAT,
             _ if plan.iter().any(|planned| planned.step == Step::Rewind) => Self::REWIND_FORMAT,
             _ => Self::FORMAT,
         };
@@ -242,7 +246,7 @@ impl Run {
     }
 
     pub fn decode(value: &[u8]) -> Result<Run, BadRecord> {
-        BadRecord::decode("journal", Self::REWIND_FORMAT, value)
+        BadRecord::decode("journal", Self::UNDO_FORMAT, value)
     }
 
     /// The target of a `failover --to`.
@@ -265,7 +269,7 @@ impl Run {
     /// not changed yet.
     pub fn replan(&mut self, plan: &[PlannedStep]) -> Result<(), Step> {
         if !self.command.is_switch() {
-            // The plan of a rejoin or discard only reports the current differences, so it may change freely.
+            // The plan of these commands only reports the current differences, so it may change freely.
             self.plan = plan.to_vec();
             return Ok(());
         }

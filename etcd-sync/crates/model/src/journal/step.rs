@@ -12,6 +12,8 @@ pub enum Command {
     Rejoin,
     /// The promoted cluster drops its own writes and becomes the standby again.
     Discard,
+    /// Like a discard, but from the history since the promotion, and without a copy of its own.
+    Undo,
 }
 
 /// One step of a run. Every step is idempotent.
@@ -61,6 +63,10 @@ pub enum Step {
     Converge,
     /// Compares all keys and values after the copy.
     Prove,
+    /// Points the domain back at the old primary.
+    RestoreDns,
+    /// Restores the guards of a standby, and waits until its programs have stopped.
+    RestoreHolds,
 }
 
 /// A pattern for the steps that only a switchover or failover has. Unlike `_`, it does not hide a new step.
@@ -85,7 +91,7 @@ macro_rules! switch_steps {
     };
 }
 
-/// A pattern for the steps that only a rejoin or discard has.
+/// A pattern for the steps of a rejoin or discard that no switch has.
 #[macro_export]
 macro_rules! rejoin_steps {
     () => {
@@ -96,6 +102,14 @@ macro_rules! rejoin_steps {
             | Step::ClearDemotion
             | Step::Converge
             | Step::Prove
+    };
+}
+
+/// A pattern for the steps that only an undo has.
+#[macro_export]
+macro_rules! undo_steps {
+    () => {
+        Step::RestoreDns | Step::RestoreHolds
     };
 }
 
@@ -111,6 +125,7 @@ impl Command {
             Command::Failover => "failover",
             Command::Rejoin => "rejoin",
             Command::Discard => "discard",
+            Command::Undo => "undo",
         }
     }
 
@@ -123,7 +138,7 @@ impl Command {
     pub fn role_change_step(self) -> Step {
         match self {
             Command::Switchover | Command::Failover => Step::Promote,
-            Command::Rejoin | Command::Discard => Step::TakeRole,
+            Command::Rejoin | Command::Discard | Command::Undo => Step::TakeRole,
         }
     }
 
@@ -152,6 +167,8 @@ impl Command {
             }
             Command::Rejoin => &[FindDivergence, Save, TakeRole, Converge, Prove],
             Command::Discard => &[StopWriters, Save, ReturnToWaiting, TakeRole, ClearDemotion, Converge, Prove],
+            // Programs can take minutes to stop, and users must not wait for that.
+            Command::Undo => &[Save, ClearDemotion, TakeRole, RestoreDns, RestoreHolds],
         }
     }
 }
@@ -204,6 +221,8 @@ impl Step {
             Step::ClearDemotion => ("clear-demotion", Repeat::Never),
             Step::Converge => ("converge", Repeat::Until(Step::Prove)),
             Step::Prove => ("prove", Repeat::Never),
+            Step::RestoreDns => ("restore-dns", Repeat::Until(Step::RestoreHolds)),
+            Step::RestoreHolds => ("restore-holds", Repeat::Never),
         }
     }
 }

@@ -68,11 +68,11 @@ impl RoleChange {
         RoleChange::new(keys, vec![if had_role { put(&keys.role, ROLE_PRIMARY) } else { delete(&keys.role) }])
     }
 
-    /// Makes a promoted cluster the standby again. It starts with a resync from its last `checkpoint`.
-    pub fn revert_promotion(keys: &StateKeys, checkpoint: &Checkpoint) -> RoleChange {
+    /// Makes a promoted cluster the standby again, for the run of an undo. It starts with a resync from its last `checkpoint`.
+    pub fn revert_promotion(keys: &StateKeys, run: &str, checkpoint: &Checkpoint) -> RoleChange {
         let next = Checkpoint { phase: Phase::Resync, writes: checkpoint.writes + 1, ..checkpoint.clone() };
         let next = Guards::of(checkpoint).restarting().record_in(next, checkpoint.base_format());
-        let change = RoleChange { open_run: OpenRun::None, ..RoleChange::to_standby(keys) };
+        let change = RoleChange { open_run: OpenRun::Own(run.to_owned()), ..RoleChange::to_standby(keys) };
         change.with_writes([put(&keys.checkpoint, next.encode()), delete(&keys.verdict)])
     }
 

@@ -2,12 +2,12 @@ use std::collections::HashSet;
 
 use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
+use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::role::PromotionKind;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
 use super::*;
-use crate::fact::Fact;
 use crate::fixture::checkpoint;
 
 fn keys() -> StateKeys {
@@ -60,7 +60,7 @@ fn every_change() -> Vec<RoleChange> {
         RoleChange::reclaim(keys, &Reclaim::new("r1", "ada", UnixMs(1))),
         RoleChange::demote(keys, "r1"),
         RoleChange::clear_demotion(keys, &ClusterSnapshot::default()),
-        RoleChange::revert_promotion(keys, &checkpoint()),
+        RoleChange::revert_promotion(keys, "r1", &checkpoint()),
         rejoin().with_reset_of(&StateKeys::new("other")),
         rejoin().with_rejoin_of(&StateKeys::new("other"), "r2", &rejoining(), &resync()),
         RoleChange::unlink(keys, None, true),

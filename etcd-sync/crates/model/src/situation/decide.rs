@@ -328,7 +328,9 @@ impl View<'_> {
         let resume = resume(run, side);
         match (run.command, self.peer) {
             _ if run.is_executing => only(situation, [resume]),
-            (RunCommand::Unknown, _) | (RunCommand::Rejoin | RunCommand::Discard, Some(_)) => only(situation, [resume]),
+            (RunCommand::Unknown, _) | (RunCommand::Rejoin | RunCommand::Discard | RunCommand::Undo, Some(_)) => {
+                only(situation, [resume])
+            }
             (RunCommand::Failover, _) | (RunCommand::Switchover, Some(_)) => {
                 several(situation, vec![choice(Premise::Finish, [resume]), choice(Premise::Cancel, [abandon])])
             }
@@ -350,6 +352,10 @@ impl View<'_> {
         let resume = resume(run, side);
         if run.is_executing || run.command == RunCommand::Unknown {
             return only(situation, [resume]);
+        }
+        let can_undo = matches!(self.cluster.role, ClusterRole::Primary(Some(promoted)) if promoted.can_undo);
+        if run.command == RunCommand::Undo && !(can_undo && self.peer.is_some()) {
+            return only(situation, [Action::Abandon.on(side)]);
         }
         let (finish, cancel) = match run.command {
             RunCommand::Switchover | RunCommand::Failover => (Premise::Finish, Premise::UsersOn(other)),
@@ -404,6 +410,7 @@ fn resume(run: OpenRun, side: Side) -> Step {
         RunCommand::Failover => Action::ResumeFailover.on(side),
         RunCommand::Rejoin => Action::Rejoin(Switched::ByPromotion).on(side),
         RunCommand::Discard => Action::Discard.on(side),
+        RunCommand::Undo => Action::Undo.on(side),
         RunCommand::Unknown => Task::UseNewerRelease.on(side),
     }
 }

@@ -118,6 +118,7 @@ pub enum RunCommand {
     Failover,
     Rejoin,
     Discard,
+    Undo,
     /// The run's journal entry is missing, or a newer release wrote it.
     Unknown,
 }

@@ -314,6 +314,7 @@ fn run_name(command: RunCommand) -> &'static str {
         RunCommand::Failover => "A failover",
         RunCommand::Rejoin => "A rejoin",
         RunCommand::Discard => "The discarding of a promotion",
+        RunCommand::Undo => "An undo",
         RunCommand::Unknown => "A run whose journal entry cannot be read",
     }
 }

@@ -290,7 +290,7 @@ impl Follower {
             }
         } else if *key == keys.checkpoint {
             // This also detects a new primary or scope, because both start a copy.
-            let checkpoint = now.and_then(|kv| Checkpoint::decode(&kv.value).ok());
+            let checkpoint = Checkpoint::read(now).known();
             inconclusive_if(checkpoint.is_none_or(|checkpoint| checkpoint.phase != Phase::Streaming), COPYING)?;
         } else if let Some(key) = keys.local_key(key) {
             update(&key, MetadataUpdate::Local(now.is_some_and(|entry| entry.value != UNKNOWN_ORIGIN)));

@@ -72,7 +72,8 @@ async fn is_copy(sides: &Sides<&Etcd>, keys: &StateKeys, scope: &Scope, key: &By
     let wanted = [key.clone(), keys.waiting_entry(key), keys.local_entry(key), keys.checkpoint.clone()];
     let ((primary, _), reply) = tokio::try_join!(sides.primary.get(key), sides.standby.get_all(wanted))?;
     let (Some(primary), [Some(standby), None, None, checkpoint]) = (primary, &reply.gets[..]) else { return Ok(false) };
-    let checkpoint = checkpoint.as_ref().and_then(|kv| Checkpoint::decode(&kv.value).ok());
+    // If the checkpoint is unreadable, assume a copy, so that the object stays live.
+    let Ok(checkpoint) = Checkpoint::read(checkpoint.as_ref()).get() else { return Ok(true) };
     let checkpoint = checkpoint.filter(|checkpoint| checkpoint.phase != Phase::FirstSync);
     // The ledger lists all local keys created up to `seen`, so an unlisted one is a copy.
     if checkpoint

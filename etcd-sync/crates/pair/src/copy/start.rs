@@ -27,7 +27,7 @@ use tokio::time::timeout;
 
 use super::live_kinds::live_kinds;
 use crate::SampleTarget;
-use crate::cluster::sample::{self, read_sample};
+use crate::cluster::sample::read_sample;
 use crate::guards::pods::wanted_guards;
 use crate::pair::Pair;
 use crate::record::ledgers::{commit_log, damaged_keys, edited_keys, finished_keys, local_keys, verify_witness};
@@ -116,7 +116,7 @@ pub async fn gather(
         commit_log,
         overwrites: Overwrites::default(),
         role: record.role_entry.map(|kv| kv.value),
-        checkpoint: record.checkpoint.entry().map(|kv| kv.value.clone()),
+        checkpoint: record.checkpoint.clone(),
         local_keys: local_keys.into_iter().collect(),
         edited_keys,
         damaged,

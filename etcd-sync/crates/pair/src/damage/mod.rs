@@ -299,7 +299,7 @@ impl<'a> History<'a> {
             match result {
                 Past::Read(Some(one)) => damaged.push(one),
                 Past::Read(None) => tracker.forget(key),
-                Past::Compacted => {
+                Past::Unknown => {
                     tracker.forget(key);
                     tracker.add_gap();
                 }
@@ -365,7 +365,7 @@ impl<'a> History<'a> {
         )?;
         let (Past::Read(before), Past::Read(local_entry), Past::Read(checkpoint)) = past else {
             let is_local = self.is_local_now(tracker, key, revision).await?;
-            return Ok(if is_local { Past::Read(None) } else { Past::Compacted });
+            return Ok(if is_local { Past::Read(None) } else { Past::Unknown });
         };
         // A new or local key is not a synchronized object.
         let Some(before) = before.filter(|_| local_entry.is_none()) else { return Ok(Past::Read(None)) };
@@ -375,7 +375,7 @@ impl<'a> History<'a> {
         let read_edited_entry = async || get_current(self.standby, self.keys.edited_entry(key)).await;
         let may_be_copy =
             tracker.may_be_copy(StandbyRevision(created)) || read_edited_entry().await?.is_some_and(is_for_this_object);
-        let checkpoint = checkpoint.and_then(|kv| Checkpoint::decode(&kv.value).ok());
+        let Ok(checkpoint) = Checkpoint::read(checkpoint.as_ref()).get() else { return Ok(Past::Unknown) };
         if !may_be_copy || self.is_unlisted_local(&before, checkpoint.as_ref()).await? {
             return Ok(Past::Read(None));
         }
@@ -431,12 +431,13 @@ impl<'a> History<'a> {
 /// A result that depends on a past revision.
 enum Past<T> {
     Read(Option<T>),
-    Compacted,
+    /// The revision is compacted, or its checkpoint is unreadable.
+    Unknown,
 }
 
 async fn read_past(standby: &Etcd, key: Bytes, revision: Revision) -> Result<Past<KeyValue>> {
     match standby.read(ReadRange::single(key, false, revision)).await {
-        Err(Error::Compacted { .. }) => Ok(Past::Compacted),
+        Err(Error::Compacted { .. }) => Ok(Past::Unknown),
         page => Ok(Past::Read(page.context("the standby cannot be read")?.kvs.into_iter().next())),
     }
 }

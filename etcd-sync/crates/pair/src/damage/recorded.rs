@@ -82,7 +82,7 @@ impl<'a> History<'a> {
         let mut was_absent = false;
         for _ in 0..STEPS_MAX {
             let version = match read_past(self.standby, key.clone(), at.get()).await? {
-                Past::Compacted => return Ok(first.map_or(FirstChange::Compacted(kind), FirstChange::At)),
+                Past::Unknown => return Ok(first.map_or(FirstChange::Compacted(kind), FirstChange::At)),
                 Past::Read(Some(version)) => version,
                 Past::Read(None) if may_be_absent && at > StandbyRevision(1) => {
                     next_change = Some(at);

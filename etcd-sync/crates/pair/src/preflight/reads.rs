@@ -7,7 +7,6 @@ use common_etcd::Error;
 use common_text::causes;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_model::findings::{Check, Finding, Level, WarningId};
-use futures_util::TryFutureExt;
 
 /// A check whose reads failed or timed out.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,6 +82,9 @@ pub enum FactError {
     /// Nothing was requested, because an earlier read of this cluster had failed.
     #[error("the {} does not answer", .0.name())]
     Unreachable(Side),
+    /// Nothing was requested, for this other reason.
+    #[error("{0}")]
+    NotRead(&'static str),
 }
 
 /// Reads a fact within a time limit.
@@ -94,14 +96,6 @@ pub async fn read_fact<T, E: Into<anyhow::Error>>(
         Ok(answer) => answer.map_err(|error| FactError::Failed(causes(error.into().as_ref()))),
         Err(_) => Err(FactError::TimedOut(limit)),
     }
-}
-
-/// Like [`read_fact`], for a check that only prints the error.
-pub fn within<T, E: Into<anyhow::Error>>(
-    limit: Duration,
-    request: impl Future<Output = Result<T, E>>,
-) -> impl Future<Output = Result<T, String>> {
-    read_fact(limit, request).map_err(|error| error.to_string())
 }
 
 /// Replaces the passing findings of each unfinished check with the cause. Other checks keep their findings. Before a

@@ -6,13 +6,14 @@ use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, from_printable};
 use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::overlap::{self, OtherLink, Overlap, ScopeRecord};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::fact::Fact;
 use etcd_sync_model::situation::is_receiving;
 use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_model::status::former_primary_text;
 use futures_util::future::try_join_all;
 
 use super::role::{former_primary, link_names, role};
@@ -116,15 +117,7 @@ pub async fn standby_links(etcd: &Etcd) -> Result<Vec<String>, Error> {
 
 /// An explanation for the operator, if a switch to another standby has demoted the source or made it a standby.
 pub async fn demoted_source(pair: &Pair) -> Result<Option<String>, Error> {
-    let cause = match former_primary(pair).await? {
-        None => return Ok(None),
-        Some(Role::Demoted { token }) => format!("a switchover has demoted it (run {token})"),
-        Some(_) => "it has become a standby".to_owned(),
-    };
-    Ok(Some(format!(
-        "the source of this link is no longer the primary: {cause}. Set --primary-endpoints to the new primary, unless \
-         you are switching to this cluster manually"
-    )))
+    Ok(former_primary(pair).await?.as_ref().map(former_primary_text))
 }
 
 /// The names of the links that have a checkpoint, regardless of the cluster's current role.

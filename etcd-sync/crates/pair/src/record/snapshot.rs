@@ -1,4 +1,4 @@
-//! Reads the [`ClusterSnapshot`]. No other code decodes a cluster's role or record for a decision.
+//! Reads the [`ClusterSnapshot`].
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -10,6 +10,7 @@ use common_runtime::retry::{self, Retryable};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::band::BandMark;
+use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::history::HistoryRecord;
 use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::pause_reason::PauseReason;
@@ -20,7 +21,6 @@ use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, Condition, StateKeys};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::fact::Fact;
 use etcd_sync_model::snapshot::{Candidate, ClusterSnapshot};
 use etcd_sync_model::verdict::CheckRecord;
 use futures_util::future::try_join_all;
@@ -57,7 +57,7 @@ pub async fn read_snapshot(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterSnaps
 /// Reads the checkpoint alone, in one request.
 pub async fn read_checkpoint(etcd: &Etcd, keys: &StateKeys) -> Result<Fact<Checkpoint>, Error> {
     let (entry, _) = etcd.get(&keys.checkpoint).await?;
-    Ok(Fact::decode(entry, Checkpoint::decode))
+    Ok(Checkpoint::read(entry.as_ref()))
 }
 
 /// Reads the checkpoint, and returns the scope as the link applies it.
@@ -128,7 +128,7 @@ async fn read_once(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterSnapshot, Err
     Ok(ClusterSnapshot {
         revision: StandbyRevision(revision),
         role_entry: roles.role().cloned(),
-        checkpoint: Fact::decode(take(&keys.checkpoint), Checkpoint::decode),
+        checkpoint: Checkpoint::read(take(&keys.checkpoint).as_ref()),
         promotion: Fact::decode(roles.promotion().cloned(), Promotion::decode),
         reclaim: Fact::decode(take(&reclaim_key), Reclaim::decode),
         rejoin: Fact::decode(take(&keys.rejoin), Rejoining::decode),

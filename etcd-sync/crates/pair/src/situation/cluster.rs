@@ -6,13 +6,13 @@ use common_etcd::{Error, Etcd, Identity};
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision, printable};
 use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::direction::{ClusterRecord, is_promoted_later};
-use etcd_sync_model::fact::Fact;
 use etcd_sync_model::journal::{Command, Run, State};
 use etcd_sync_model::situation::{
     ClusterRole, ClusterState, LastCheck, OpenRun, PairState, Pause, Promoted, RunCommand, Source, is_stalled,
@@ -215,6 +215,7 @@ impl<'a> ClusterReading<'a> {
             Command::Failover => RunCommand::Failover,
             Command::Rejoin => RunCommand::Rejoin,
             Command::Discard => RunCommand::Discard,
+            Command::Undo => RunCommand::Undo,
         });
         Ok(Some(OpenRun { command, is_executing: !lock_holders.kvs.is_empty() }))
     }

@@ -135,9 +135,7 @@ async fn read_state(
     revision: StandbyRevision,
 ) -> Result<Result<Recorder, Ending>, LogError> {
     let value = async |key: &Bytes| {
-        Ok::<_, Error>(
-            standby.read(ReadRange::single(key.clone(), false, revision.get())).await?.kvs.pop().map(|kv| kv.value),
-        )
+        Ok::<_, Error>(standby.read(ReadRange::single(key.clone(), false, revision.get())).await?.kvs.pop())
     };
     let local = async {
         let range = KeyRange::prefix(&keys.local_prefix);
@@ -153,13 +151,13 @@ async fn read_state(
             Err(Error::Compacted { .. }) => return Ok(Err(GapReason::Compaction.into())),
             read => read?,
         };
-    let checkpoint = checkpoint.map(|value| Checkpoint::decode(&value)).transpose()?;
-    if role.is_some_and(|role| role != ROLE_STANDBY) {
+    let checkpoint = Checkpoint::read(checkpoint.as_ref()).get()?;
+    if role.is_some_and(|role| role.value != ROLE_STANDBY) {
         return Ok(Err(Ending::Promotion));
     }
     let Some(checkpoint) = checkpoint.filter(|checkpoint| checkpoint.phase != Phase::FirstSync) else {
         return Ok(Err(GapReason::Copy.into()));
     };
-    let contact = contact.and_then(|value| serde_json::from_slice(&value).ok());
+    let contact = contact.and_then(|kv| serde_json::from_slice(&kv.value).ok());
     Ok(Ok(Recorder::new(Arc::clone(scope), keys, revision, checkpoint, contact, local)))
 }

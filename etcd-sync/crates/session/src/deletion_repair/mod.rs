@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::request::{Compare, Page};
+use etcd_sync_core::link::foreign::DamageKind;
 use etcd_sync_core::link::side::Side;
 
 use self::round::{Round, Step};
@@ -24,9 +25,10 @@ use super::context::Context;
 use super::flight::Purpose;
 use super::foreign::RepairHandler;
 use super::output::Output;
-use super::repair_history::RepairHistory;
+use super::repair_schedule::RepairSchedule;
 use super::{Ended, ReadFailure};
 use crate::batch::Write;
+use crate::repair_schedule::QUIET_MS;
 
 /// Maximum number of queued keys. More deletions start a resync.
 const LOST_MAX: usize = 100_000;
@@ -34,17 +36,11 @@ const LOST_MAX: usize = 100_000;
 /// Keys per round, not counting their owners. Both values of each are kept in memory.
 const ROUND_MAX: usize = 32;
 
-/// A round starts after this time without deletions, so that the garbage collector can empty its queue first.
-/// `QUIET_MAX_MS` limits the total delay.
-const QUIET_MS: u64 = 400;
+/// A round starts after [`QUIET_MS`] without deletions, and at the latest after this time.
 const QUIET_MAX_MS: u64 = 1_500;
 
 /// Delay between recreating an owner that has owners itself, and its dependents.
 const GENERATION_MS: u64 = 500;
-
-/// Initial delay of the exponential back-off per key.
-const PAUSE_FIRST_MS: u64 = 100;
-const PAUSE_MAX_MS: u64 = 60_000;
 
 /// A key is reported after this many recent repairs.
 const REPORT_AFTER_REPAIRS: u32 = 5;
@@ -62,7 +58,7 @@ pub(super) struct DeletionRepair {
     /// Time of the first deletion since the last round.
     first_loss_ms: Option<u64>,
     last_loss_ms: u64,
-    history: RepairHistory,
+    history: RepairSchedule,
     round: Option<Round>,
 }
 
@@ -81,10 +77,7 @@ impl DeletionRepair {
     }
 
     fn pause_ms(&self, key: &Bytes, now_ms: u64) -> u64 {
-        match self.history.recent_repair_count(key, now_ms) {
-            0 => PAUSE_FIRST_MS,
-            times => (PAUSE_FIRST_MS << (times + 1).min(16)).min(PAUSE_MAX_MS),
-        }
+        self.history.pause_ms(key, DamageKind::Deleted, now_ms)
     }
 
     /// Whether a key was recreated so recently that the garbage collector may not have seen it.

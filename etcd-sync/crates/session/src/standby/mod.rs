@@ -64,7 +64,7 @@ impl StandbyState {
         StandbyState {
             origins: Origins::new(start, &checkpoint),
             checkpoint,
-            checkpoint_value: start.checkpoint.take(),
+            checkpoint_value: start.checkpoint.entry().map(|entry| entry.value.clone()),
             ledger: Ledger::new(take(&mut start.local_keys)),
             edited: Ledger::new(take(&mut start.edited_keys)),
             repairs: RepairQueue::default(),

@@ -14,7 +14,7 @@ use etcd_sync_core::link::foreign::Damage;
 use etcd_sync_core::link::history::{HistoryRecord, KeyState, Observer, RaftMark};
 use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::side::{Side, Sides};
-use etcd_sync_core::link::state::{Phase, StateKeys};
+use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
@@ -208,7 +208,7 @@ impl Daemon {
             skew: Default::default(),
             fence: Fence { keys: self.keys.clone(), leader_key, epoch: StandbyRevision(epoch) },
             role: record(&self.keys.role).map(|kv| kv.value),
-            checkpoint: marks[0].as_ref().map(|kv| kv.value.clone()),
+            checkpoint: Checkpoint::read(marks[0].as_ref()),
             last_write: StandbyRevision(marks.iter().flatten().map(|kv| kv.mod_revision).max().unwrap_or(0)),
             copied_revision: marks[1].as_ref().map_or(StandbyRevision::ZERO, |kv| StandbyRevision(kv.mod_revision)),
             local_keys: entries(&self.keys.local_prefix),

@@ -1,9 +1,13 @@
 use common_text::UnixMs;
 use common_text::style::{Palette, Tone};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::approval::{Evidence, Topic};
+use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::foreign::DamageKind;
+use etcd_sync_core::link::state::PrimaryContact;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::fixture::checkpoint;
+use etcd_sync_model::snapshot::Candidate;
 use serde_json::json;
 
 use super::*;
@@ -20,37 +24,40 @@ fn contact(revision: i64, stalled: bool) -> Option<PrimaryContact> {
     Some(PrimaryContact { revision: PrimaryRevision(revision), at_ms: UnixMs(2_000), stalled })
 }
 
+fn entry(value: &'static str) -> Option<KeyValue> {
+    Some(KeyValue { key: "key".into(), value: value.into(), create_revision: 1, mod_revision: 1, lease: 0 })
+}
+
+fn fact<T: Clone>(value: T) -> Fact<T> {
+    Fact::decode(entry(""), |_| Ok(value))
+}
+
+fn record() -> ClusterSnapshot {
+    let candidate =
+        |holder: &str, epoch| Candidate { key: "key".into(), holder: holder.into(), epoch: StandbyRevision(epoch) };
+    ClusterSnapshot {
+        revision: StandbyRevision(40),
+        role_entry: entry("standby"),
+        candidates: vec![candidate("pod-a", 7), candidate("pod-b", 9)],
+        copied: entry(r#"{"done": 3, "total": 8}"#),
+        primary_contact: contact(153, false),
+        ..ClusterSnapshot::default()
+    }
+}
+
 fn streaming() -> Status {
     Status {
         link: "main".into(),
         others: vec![],
-        role: Role::Standby,
-        role_text: Some("standby".into()),
+        record: record(),
         checkpoint: Some(Checkpoint { revision: PrimaryRevision(153), at_ms: UnixMs(1_000), ..checkpoint() }),
-        promotion: None,
-        candidates: vec![
-            Candidate { holder: "pod-a".into(), epoch: StandbyRevision(7) },
-            Candidate { holder: "pod-b".into(), epoch: StandbyRevision(9) },
-        ],
-        condition: None,
-        approval_request: None,
-        approval: None,
-        read_back: None,
-        paused_kinds: Paused::default(),
-        demoted_source: None,
-        last_check: None,
+        details: StandbyDetails::default(),
+        primary: Ok(Head { cluster: ClusterId(0xc1), revision: PrimaryRevision(160) }),
+        former_primary: None,
         saved: 0,
         reverted: RevertedEdits::default(),
         damage: BTreeMap::new(),
         waiting: 0,
-        holds: Vec::new(),
-        has_gate: false,
-        has_pod_block: false,
-        rewind: Reach::default(),
-        copied: Some(json!({ "done": 3, "total": 8 })),
-        primary: Ok(Head { cluster: ClusterId(0xc1), revision: PrimaryRevision(160) }),
-        contact: contact(153, false),
-        standby_revision: StandbyRevision(40),
         now_ms: UnixMs(2_500),
     }
 }
@@ -87,7 +94,7 @@ Revisions     clients with watches must be restarted after a switch. A resumed
 
 #[test]
 fn link_with_a_silent_primary_is_not_replicating() {
-    let unreachable_status = Status { primary: Err(HeadError::Failed("refused".into())), ..streaming() };
+    let unreachable_status = Status { primary: Err(ReadError::Failed("refused".into())), ..streaming() };
     assert!(unreachable_status.is_replicating(), "the synchronizer has seen it just now");
     let silent = Status { now_ms: UnixMs(62_000), ..unreachable_status };
     assert!(!silent.is_replicating());
@@ -100,8 +107,8 @@ fn link_with_a_silent_primary_is_not_replicating() {
 
 #[test]
 fn last_primary_contact_time_falls_back_to_the_checkpoint_time() {
-    let started = Status { contact: None, ..streaming() };
-    let unreachable = Status { primary: Err(HeadError::Failed("refused".into())), ..started.clone() };
+    let started = Status { record: ClusterSnapshot { primary_contact: None, ..record() }, ..streaming() };
+    let unreachable = Status { primary: Err(ReadError::Failed("refused".into())), ..started.clone() };
     for (status, row) in [(started, "STALLED"), (unreachable, "SILENT")] {
         assert!(status.is_replicating(), "{}", status.table(Palette::PLAIN));
         let later = Status { now_ms: UnixMs(62_000), ..status };
@@ -116,7 +123,11 @@ fn last_primary_contact_time_falls_back_to_the_checkpoint_time() {
 #[test]
 fn status_shows_full_copy_as_stalled_while_the_leader_reports_a_stall() {
     let resync = Checkpoint { phase: Phase::Resync, revision: PrimaryRevision(160), ..checkpoint() };
-    let stalled = Status { checkpoint: Some(resync), contact: contact(160, true), ..streaming() };
+    let stalled = Status {
+        checkpoint: Some(resync),
+        record: ClusterSnapshot { primary_contact: contact(160, true), ..record() },
+        ..streaming()
+    };
     assert!(!stalled.is_replicating());
     assert!(stalled.table(Palette::PLAIN).contains("STALLED"), "{}", stalled.table(Palette::PLAIN));
     let later = Status { now_ms: UnixMs(62_000), ..stalled };
@@ -134,8 +145,8 @@ fn paused_copy_shows_its_cause_and_progress() {
     };
     let status = Status {
         checkpoint: Some(copying),
-        condition: Some(paused),
-        primary: Err(HeadError::Failed("no answer".into())),
+        record: ClusterSnapshot { condition: Some(paused), ..record() },
+        primary: Err(ReadError::Failed("no answer".into())),
         ..streaming()
     };
     assert!(!status.is_replicating());
@@ -176,7 +187,11 @@ fn status_shows_approvals_and_saved_values() {
         given_ms: UnixMs(1_500),
         by: "me".into(),
     };
-    let pending = Status { approval_request: Some(request.clone()), saved: 1, ..streaming() };
+    let pending = Status {
+        record: ClusterSnapshot { approval_request: fact(request.clone()), ..record() },
+        saved: 1,
+        ..streaming()
+    };
     for row in [
         "APPROVAL other-history, for 2.0 s: run `etcd-sync accept` to see the possible loss and approve it\n",
         "Saved values 1, saved before they were deleted or replaced: see `etcd-sync restore --saved`\n",
@@ -185,7 +200,10 @@ fn status_shows_approvals_and_saved_values() {
     }
     let json = json!(pending.json());
     assert_eq!((&json["question"]["topic"], &json["saved"]), (&json!("other-history"), &json!(1)));
-    let approved = Status { approval: Some(approval.clone()), ..pending.clone() };
+    let approved = Status {
+        record: ClusterSnapshot { approval: fact(approval.clone()), ..pending.record.clone() },
+        ..pending.clone()
+    };
     assert!(
         approved.table(Palette::PLAIN).contains("other-history, for 2.0 s: accepted by me 1.0 s ago"),
         "{}",
@@ -198,7 +216,9 @@ fn status_shows_approvals_and_saved_values() {
         },
         Approval { primary: ClusterId(0xc2), ..approval },
     ] {
-        let table = Status { approval: Some(other), ..pending.clone() }.table(Palette::PLAIN);
+        let table =
+            Status { record: ClusterSnapshot { approval: fact(other), ..pending.record.clone() }, ..pending.clone() }
+                .table(Palette::PLAIN);
         assert!(table.contains("run `etcd-sync accept`"), "{table}");
     }
 }
@@ -225,14 +245,7 @@ fn status_lists_keys_that_other_clients_changed_or_keep_changing() {
 
 #[test]
 fn new_link_shows_that_nothing_has_run() {
-    let nothing = Status {
-        role: Role::None,
-        role_text: None,
-        checkpoint: None,
-        candidates: Vec::new(),
-        copied: None,
-        ..streaming()
-    };
+    let nothing = Status { record: ClusterSnapshot::default(), checkpoint: None, ..streaming() };
     assert!(!nothing.is_replicating());
     let expected = "\
 Direction none
@@ -251,9 +264,15 @@ fn lag_is_a_time_and_never_claims_more_than_the_record_shows() {
     for (status, lag) in [
         (Status { primary: head(153), ..streaming() }, "0 s"),
         (streaming(), "at most 0.5 s"),
-        (Status { contact: contact(158, false), ..streaming() }, "at least 0.5 s"),
+        (
+            Status { record: ClusterSnapshot { primary_contact: contact(158, false), ..record() }, ..streaming() },
+            "at least 0.5 s",
+        ),
         (Status { primary: head(100), ..streaming() }, "not known; the standby was last written 1.5 s ago"),
-        (Status { contact: None, ..streaming() }, "not known; the standby was last written 1.5 s ago"),
+        (
+            Status { record: ClusterSnapshot { primary_contact: None, ..record() }, ..streaming() },
+            "not known; the standby was last written 1.5 s ago",
+        ),
     ] {
         let table = status.table(Palette::PLAIN);
         assert!(table.contains(&format!("\nLag {lag}\n")), "{table}");

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use common_text::style::{Palette, Tone, width};
 use common_text::{age, ago, count, wrap};
+use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::approval::ApprovalRequest;
 use etcd_sync_core::link::foreign::DamageKind;
 use etcd_sync_core::link::role::Role;
@@ -11,6 +12,7 @@ use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::{Checkpoint, Condition, Phase, STALLED_MS};
 use etcd_sync_model::findings::read_back;
 use etcd_sync_model::situation::AdviceReport;
+use etcd_sync_model::status::former_primary_text;
 
 use super::{Head, Status};
 use crate::checks::revisions::Revisions;
@@ -46,11 +48,11 @@ impl Status {
     pub(super) fn overview(&self, direction: Option<&Sides<String>>, palette: Palette) -> Vec<Row> {
         let direction = direction.map(|Sides { primary, standby }| format!("{primary} -> {standby}"));
         let mut rows = vec![row("Direction", direction.unwrap_or_else(|| "none".into()))];
-        if self.role != Role::Standby {
+        if self.record.role() != Role::Standby {
             return rows;
         }
         rows.push(row("Lag", self.lag_text()));
-        let check = self.last_check.as_ref().map(|check| {
+        let check = self.record.current_verdict().map(|check| {
             let missed = format!("{} missed", count(check.missed.count, "key"));
             let missed = if check.missed.count > 0 { palette.paint(Tone::Bad, &missed) } else { missed };
             format!("{}: {missed}, {} compared", ago(self.now_ms, check.ended_ms), count(check.keys, "key"))
@@ -70,8 +72,8 @@ impl Status {
         let since = |at_ms| age(self.now_ms.since(at_ms));
         let last_change = format!("not known; the standby was last written {} ago", since(checkpoint.at_ms));
         let is_other_primary = self.primary.is_ok() && self.lag().is_none_or(|lag| lag < 0);
-        match &self.contact {
-            _ if is_other_primary || self.condition.is_some() => last_change,
+        match &self.record.primary_contact {
+            _ if is_other_primary || self.record.condition.is_some() => last_change,
             Some(seen) if seen.revision <= checkpoint.applied() => format!("at most {}", since(seen.at_ms)),
             Some(seen) => format!("at least {}", since(seen.at_ms)),
             None => last_change,
@@ -82,7 +84,7 @@ impl Status {
     pub(super) fn problems(&self, palette: Palette) -> Vec<Row> {
         let bad = |label: &str, text: String| (palette.paint(Tone::Bad, label), text);
         let mut rows = Vec::new();
-        if let Some(Condition { paused, since_ms, holder, .. }) = &self.condition {
+        if let Some(Condition { paused, since_ms, holder, .. }) = &self.record.condition {
             let duration = age(self.now_ms.since(*since_ms));
             rows.push(bad("PAUSED", format!("{paused} (for {duration}, reported by {holder})")));
         }
@@ -90,26 +92,26 @@ impl Status {
             let text = format!("no contact with the primary for {}", age(Duration::from_millis(silent)));
             rows.push((palette.paint(Tone::Warning, "SILENT"), text));
         }
-        rows.extend(self.approval_request.as_ref().map(|request| row("APPROVAL", self.approval_text(request))));
-        rows.extend(self.demoted_source.clone().map(|reason| row("DEMOTED SOURCE", reason)));
+        rows.extend(self.record.approval_request.known().map(|request| row("APPROVAL", self.approval_text(&request))));
+        rows.extend(self.former_primary.as_ref().map(former_primary_text).map(|reason| row("DEMOTED SOURCE", reason)));
         if self.is_stalled() {
             let seconds = STALLED_MS / 1_000;
             let text = format!("replication has made no progress for {seconds} s or more: see the leader's log");
             rows.push(bad("STALLED", text));
         }
-        rows.extend(self.paused_kinds.lines().map(|line| row("Paused kind", line)));
-        let needs_guards = matches!(self.role, Role::Standby | Role::Demoted { .. });
-        if !self.holds.is_empty() && !needs_guards {
-            rows.push(bad("HOLDS LEFT", left_after_promotion(&self.holds)));
+        rows.extend(self.record.paused_kinds.lines().map(|line| row("Paused kind", line)));
+        let needs_guards = matches!(self.record.role(), Role::Standby | Role::Demoted { .. });
+        if !self.details.holds.is_empty() && !needs_guards {
+            rows.push(bad("HOLDS LEFT", left_after_promotion(&self.details.holds)));
         }
-        if self.has_pod_block && !needs_guards {
+        if self.details.has_pod_block && !needs_guards {
             rows.push(bad("PODS BLOCKED", pods::left_after_promotion()));
         }
-        if self.has_gate && self.role == Role::Primary {
+        if self.details.has_gate && self.record.role() == Role::Primary {
             rows.push(bad("GATE LEFT", gate::left_after_promotion()));
         }
-        if self.role == Role::Standby && self.checkpoint.is_some() {
-            rows.extend(self.rewind.warning().map(|warning| row("UNDO LOG FULL", warning)));
+        if self.record.role() == Role::Standby && self.checkpoint.is_some() {
+            rows.extend(self.details.rewind.warning().map(|warning| row("UNDO LOG FULL", warning)));
         }
         rows.extend(self.primary.as_ref().err().map(|error| row("Primary now", format!("not known: {error}"))));
         rows
@@ -119,13 +121,13 @@ impl Status {
         let phase = self.checkpoint.as_ref().map(|checkpoint| self.phase(checkpoint));
         let mut rows = vec![
             row("Link", &self.link),
-            row("Role", self.role_text.as_deref().unwrap_or("none yet: nothing has run")),
+            row("Role", self.record.role_value().map(printable).unwrap_or_else(|| "none yet: nothing has run".into())),
             row("Phase", phase.unwrap_or_else(|| "nothing was ever synchronized".into())),
         ];
         if !self.others.is_empty() {
             rows.push(row("Other links", self.others.join(", ")));
         }
-        match self.candidates.split_first() {
+        match self.record.candidates.split_first() {
             None => rows.push(row("Leader", "none: no synchronizer is running")),
             Some((leader, others)) => {
                 rows.push(row("Leader", &leader.holder));
@@ -133,15 +135,16 @@ impl Status {
                 rows.extend((!others.is_empty()).then(|| row("Standing by", others.join(", "))));
             }
         }
-        rows.extend(self.read_back.as_ref().map(|read| row("Read back", read_back::summary(read, self.now_ms))));
+        rows.extend(self.record.read_back.as_ref().map(|read| row("Read back", read_back::summary(read, self.now_ms))));
         if self.waiting > 0 {
             rows.push(row("Waiting", format!("{} (such as volumes), activated at the promotion", self.waiting)));
         }
-        if !self.holds.is_empty() && self.role == Role::Standby {
-            let controllers = count(self.holds.len() as u64, "controller");
+        if !self.details.holds.is_empty() && self.record.role() == Role::Standby {
+            let controllers = count(self.details.holds.len() as u64, "controller");
             rows.push(row("Holds", format!("{controllers}, released at the promotion")));
         }
-        if let Some(checkpoint) = self.checkpoint.as_ref().filter(|_| self.has_pod_block && self.role == Role::Standby)
+        if let Some(checkpoint) =
+            self.checkpoint.as_ref().filter(|_| self.details.has_pod_block && self.record.role() == Role::Standby)
         {
             rows.push(row("Pods", pods::status_text(&checkpoint.pods)));
         }
@@ -156,15 +159,16 @@ impl Status {
         ] {
             rows.extend(self.damaged_keys_text(contested).map(|keys| row(label, format!("{description}: {keys}"))));
         }
-        if self.role == Role::Standby && self.checkpoint.is_some() {
-            rows.push(row("Rewind", self.rewind.to_string()));
+        if self.record.role() == Role::Standby && self.checkpoint.is_some() {
+            rows.push(row("Rewind", self.details.rewind.to_string()));
         }
         rows
     }
 
     /// The epoch, the cluster ID and the revisions.
     pub(super) fn positions(&self) -> Vec<Row> {
-        let mut rows = Vec::from_iter(self.candidates.first().map(|leader| row("Epoch", leader.epoch.to_string())));
+        let mut rows =
+            Vec::from_iter(self.record.candidates.first().map(|leader| row("Epoch", leader.epoch.to_string())));
         if let Some(checkpoint) = &self.checkpoint {
             let offset = match checkpoint.offset {
                 0 => String::new(),
@@ -175,9 +179,12 @@ impl Status {
             rows.push(row("Primary ID", checkpoint.primary.to_string()));
         }
         if let Ok(Head { cluster, revision }) = self.primary {
-            rows.push(row("Primary now", primary_now(self.checkpoint.as_ref(), &self.role, cluster, revision)));
-            if self.role == Role::Standby {
-                rows.push(row("Revisions", Revisions { primary: revision, standby: self.standby_revision }.line()));
+            rows.push(row(
+                "Primary now",
+                primary_now(self.checkpoint.as_ref(), &self.record.role(), cluster, revision),
+            ));
+            if self.record.role() == Role::Standby {
+                rows.push(row("Revisions", Revisions { primary: revision, standby: self.record.revision }.line()));
             }
         }
         rows
@@ -202,7 +209,7 @@ impl Status {
     fn approval_text(&self, request: &ApprovalRequest) -> String {
         let since = age(self.now_ms.since(request.asked_ms));
         let topic = name(request.topic);
-        let approval = self.approval.as_ref().filter(|approval| approval.approves(request, self.now_ms));
+        let approval = self.record.approval.known().filter(|approval| approval.approves(request, self.now_ms));
         match approval {
             Some(approval) => {
                 format!("{topic}, for {since}: accepted by {} {}", approval.by, ago(self.now_ms, approval.given_ms))
@@ -212,11 +219,11 @@ impl Status {
     }
 
     fn phase(&self, checkpoint: &Checkpoint) -> String {
-        if let Some(ended) = end_of_replication(&self.role, self.promotion.as_ref()) {
+        if let Some(ended) = end_of_replication(&self.record.role(), self.record.promotion.known().as_ref()) {
             return ended;
         }
         let name = checkpoint.phase.name();
-        let number = |field: &str| self.copied.as_ref().and_then(|copied| copied[field].as_u64());
+        let number = |field: &str| self.record.copy_progress()?[field].as_u64();
         match (checkpoint.phase, number("done"), number("total")) {
             _ if checkpoint.is_rewinding() => "stopped for the rewind of a failover".into(),
             (Phase::Streaming, ..) => name.into(),

@@ -8,6 +8,7 @@ use etcd_sync_core::link::foreign::{DamageKind, classify_damage, manager};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_model::journal::{Action, PlannedStep};
 use etcd_sync_model::situation::Obstacle;
 use serde::Serialize;
 
@@ -175,6 +176,19 @@ pub fn text(written: &[ChangedKey], limit: usize) -> String {
         );
     }
     text
+}
+
+/// The number of values that users wrote since the promotion, and that the primary's values will replace.
+pub fn replaced_values(written: &[ChangedKey]) -> u64 {
+    written.iter().filter(|one| one.kind == ChangeKind::Changed && !one.is_by_controller()).count() as u64
+}
+
+/// The run whose promotion this plan reverses.
+pub fn undone_run(plan: &[PlannedStep]) -> Option<&str> {
+    plan.iter().find_map(|planned| match &planned.action {
+        Action::UndoPromotion { run } => Some(run.as_str()),
+        _ => None,
+    })
 }
 
 /// The promoting run and all changed keys, without their values.

@@ -48,7 +48,7 @@ async fn undo_resumes_the_old_link_without_loss() -> Result<()> {
     let undone = link.run("undo", &["--yes"]).await?;
     ensure!(undone.code == Some(3) && undone.stdout.contains("LEFT TO YOU"), "{undone:?}");
     let states: Vec<State> = journal(&link).await?.iter().map(|run| run.state).collect();
-    ensure!(states == [State::Undone], "the journal says {states:?}");
+    ensure!(states == [State::Undone, State::Completed], "the journal says {states:?}");
 
     link.await_caught_up(WAIT_TIMEOUT).await?;
     await_until("only what was made there differs", WAIT_TIMEOUT, || async {

@@ -69,6 +69,16 @@ async fn holds_are_restored_and_renewed_while_the_primary_is_down() -> Result<()
 }
 
 #[tokio::test]
+async fn holds_are_renewed_while_the_checkpoint_is_unreadable() -> Result<()> {
+    let link = start_pair().await?;
+    stream(&link, &[]).await?.terminate(WAIT_TIMEOUT).await?;
+    link.standby.put(&link.keys.checkpoint, r#"{"format": 99}"#).await?;
+    let daemon = link.daemon(&[])?;
+    await_ready(&daemon, 503, "format 99", WAIT_TIMEOUT).await?;
+    await_renewal(&link.standby).await.with_context(|| daemon.tail())
+}
+
+#[tokio::test]
 async fn new_lease_is_held_and_its_hold_ends_only_with_its_namespace() -> Result<()> {
     const LATER: &str = "/registry/leases/later/operator";
     const ITS_NAMESPACE: &str = "/registry/namespaces/later";

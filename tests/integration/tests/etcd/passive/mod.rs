@@ -6,6 +6,7 @@ mod pod_block;
 mod pod_endings;
 mod reserve;
 pub mod switches;
+mod undo;
 
 use anyhow::{Context, Result};
 use etcd_sync_core::etcd::kv::{Event, Revision, printable};

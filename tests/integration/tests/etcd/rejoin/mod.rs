@@ -276,6 +276,29 @@ async fn the_embedded_synchronizer_logs_only_warnings_unless_a_level_is_set() ->
 
 /// The resync deletion limit applies to deletions beyond the confirmed ones.
 #[tokio::test(flavor = "multi_thread")]
+async fn embedded_synchronizer_obeys_the_settings_of_the_configuration_file() -> Result<()> {
+    let link = start_failed_over_link(10).await?;
+    for index in 0..1_000 {
+        link.primary.put(key(&format!("bulk-{index}")), "new").await?;
+    }
+    let folder = tempfile::tempdir()?;
+    let file = folder.path().join("config.yaml");
+    std::fs::write(&file, "copy-writes-per-second: 1\n")?;
+    let config = format!("--config={}", file.display());
+    let backup = format!("--backup={}", folder.path().join("saved").display());
+    let limited = rejoin(&link, &["--yes", &backup, &config, "--timeout=3s"]).await?;
+    ensure!(limited.code == Some(2) && limited.contains_text("the copy took longer than --timeout"), "{limited:?}");
+
+    link.expire_leader().await?;
+    std::fs::write(&file, "rewind-window: 2h\n")?;
+    let finished = rejoin(&link, &["--yes", &config]).await?;
+    ensure!(finished.code == Some(0), "{finished:?}");
+    let status = json_of(&link.run("status", &["-o", "json"]).await?)?;
+    ensure!(status["rewind"]["windowMs"] == 7_200_000, "{:#}", status["rewind"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn rejoin_applies_deletion_limit_to_deletions_beyond_those_confirmed() -> Result<()> {
     let link = start_failed_over_link(1_000).await?;
     delete_all(&link.primary.client(), &config_keys(400)).await?;

@@ -122,6 +122,8 @@ pub enum Details {
     LinksNotSaved { links: Vec<String> },
     /// The cluster is the standby of the cluster with the ID `primary`.
     BecameStandby { primary: ClusterId },
+    /// The new standby has its guards, and its programs have stopped.
+    GuardsRestored,
     /// The copy reached the primary's `revision`. The other fields describe clients' writes during the command.
     Converged {
         revision: PrimaryRevision,

@@ -87,6 +87,10 @@ fn run(action: Action, this: &mut ClusterState, peer: &mut Option<ClusterState>,
             *this = standby();
             *peer = promoted(9, false);
         }
+        Action::Undo if is_standby => {
+            require(open == Some(RunCommand::Undo));
+            this.open_run = None;
+        }
         Action::Undo | Action::Discard => {
             require(open == Some(RunCommand::Discard) || (is_promoted(this) && peer.is_some()));
             require(

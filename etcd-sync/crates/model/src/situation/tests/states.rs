@@ -20,8 +20,14 @@ const TOPICS: [Topic; 7] = [
     Topic::Brake,
 ];
 
-const COMMANDS: [RunCommand; 5] =
-    [RunCommand::Switchover, RunCommand::Failover, RunCommand::Rejoin, RunCommand::Discard, RunCommand::Unknown];
+const COMMANDS: [RunCommand; 6] = [
+    RunCommand::Switchover,
+    RunCommand::Failover,
+    RunCommand::Rejoin,
+    RunCommand::Discard,
+    RunCommand::Undo,
+    RunCommand::Unknown,
+];
 
 /// Every state of one cluster with every state of its peer, in both orders. A peer varies only in the fields that
 /// `advise` reads of it.

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use common_kube::{Cluster, Error};
 use etcd_sync_config::ApiServers;
@@ -10,11 +11,12 @@ use etcd_sync_model::findings::Check;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use kube::api::{DeleteParams, ObjectMeta, PostParams};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::CopyReport;
 use super::encryption::{Probe, decide, lacks_proof};
 use crate::preflight::options::Clients;
+use crate::preflight::reads::{FactError, read_fact};
 use crate::preflight::sources::samples::{Sample, sample};
 
 /// The API request timeout, so that a hung server cannot block replication.
@@ -29,7 +31,7 @@ const PROBE: &str = "etcd-sync-encryption-probe";
 /// Creates the test Secret, and caches the result.
 #[derive(Debug, Default)]
 pub struct Prober {
-    last: Option<(Instant, Result<Sample, String>)>,
+    last: Option<(Instant, Result<Sample, FactError>)>,
 }
 
 impl Prober {
@@ -41,17 +43,14 @@ impl Prober {
         }
         let result = match self.last.take().filter(|(at, _)| at.elapsed() < INTERVAL) {
             Some(last) => last,
-            None => {
-                let result = timeout(TIMEOUT, probe(clients, &namespace(clients.api_servers))).await;
-                (Instant::now(), result.unwrap_or_else(|_| Err(format!("no answer within {TIMEOUT:?}"))))
-            }
+            None => (Instant::now(), read_fact(TIMEOUT, probe(clients, &namespace(clients.api_servers))).await),
         };
         match self.last.insert(result).1.clone() {
             Ok(sample) => {
                 input.probe = Probe::Created;
                 input.standby_samples.push(sample);
             }
-            Err(why) => input.probe = Probe::Failed(why),
+            Err(why) => input.probe = Probe::Failed(why.to_string()),
         }
         report.findings.retain(|finding| finding.check != Check::Encryption);
         report.findings.splice(..0, decide(input));
@@ -68,25 +67,24 @@ fn namespace(servers: &ApiServers) -> String {
         .unwrap_or_else(|| "kube-system".to_owned())
 }
 
-async fn probe(clients: Clients<'_>, namespace: &str) -> Result<Sample, String> {
-    let cluster = clients.api_servers.standby_cluster().await.map_err(|error| error.to_string())?;
-    let cluster = cluster.ok_or("the address of the standby's API server is not set")?;
+async fn probe(clients: Clients<'_>, namespace: &str) -> Result<Sample> {
+    let cluster = clients.api_servers.standby_cluster().await?;
+    let cluster = cluster.context("the address of the standby's API server is not set")?;
     let stored = with_probe(&cluster, namespace, read_stored(clients, namespace)).await;
-    stored.map_err(|error| error.to_string())?
+    stored?
 }
 
 /// Reads the test Secret from the standby's etcd.
-async fn read_stored(clients: Clients<'_>, namespace: &str) -> Result<Sample, String> {
+async fn read_stored(clients: Clients<'_>, namespace: &str) -> Result<Sample> {
     for prefix in clients.scope.kubernetes_prefixes() {
         let key = Bytes::from(format!("{prefix}secrets/{namespace}/{}", PROBE));
-        if let Some(kv) = clients.standby.get(&key).await.map_err(|error| error.to_string())?.0 {
+        if let Some(kv) = clients.standby.get(&key).await?.0 {
             clients.encryption.unwrap_keys(std::slice::from_ref(&kv)).await;
             return sample(prefix, &kv, true, clients.encryption)
-                .ok_or_else(|| "the test Secret's key is not that of a Kubernetes object".to_owned());
+                .context("the test Secret's key is not that of a Kubernetes object");
         }
     }
-    Err("the test Secret did not appear in the standby's etcd, so this API server belongs to another cluster"
-        .to_owned())
+    bail!("the test Secret did not appear in the standby's etcd, so this API server belongs to another cluster")
 }
 
 /// Creates an empty Secret, awaits `inspect`, and deletes the Secret.

@@ -121,6 +121,25 @@ fn terminating_namespace_and_undecryptable_value_refuse_the_whole_restore() {
     assert!(matches!(refusal(encrypted, &[]), Some(WriteBackRefusal::Undecryptable { .. })));
 }
 
+#[test]
+fn unencrypted_value_needs_a_live_one_as_proof_if_its_resource_may_be_encrypted() {
+    let encrypted = |relative| KeyValue { value: "k8s:enc:aescbc:v1:key1:0123456789abcdef".into(), ..plain(relative) };
+    for (restored, live, is_proved) in [
+        ("secrets/shop/a", None, false),
+        ("secrets/shop/a", Some(encrypted("secrets/shop/b")), false),
+        ("secrets/shop/a", Some(plain("secrets/shop/b")), true),
+        ("deployments/shop/a", None, true),
+        ("deployments/shop/a", Some(encrypted("secrets/shop/b")), true),
+        ("deployments/shop/a", Some(encrypted("serviceaccounts/shop/default")), false),
+    ] {
+        let primary = PrimaryFacts { samples: Vec::from_iter(live), ..primary_with(&[plain("namespaces/shop")]) };
+        let plan = plan(&Selection::default(), vec![deleted(plain(restored))], &primary);
+        let refusal = |allow_unproved| plan.refusal(&scope(), &Keyring::none(), &primary, allow_unproved);
+        assert_eq!(refusal(false).is_none(), is_proved, "{restored} beside {:?}", primary.samples);
+        assert!(refusal(true).is_none());
+    }
+}
+
 fn plan_with(revert_edits: bool, paused: &Paused, candidates: Vec<Candidate>) -> WriteBackPlan {
     let scope = &scope();
     let keyring = &Keyring::none();

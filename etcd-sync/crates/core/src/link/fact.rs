@@ -1,7 +1,7 @@
 //! A fact that a cluster stores under one key.
 
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
-use etcd_sync_core::link::state::BadRecord;
+use super::state::{BadRecord, Checkpoint};
+use crate::etcd::kv::{KeyValue, Revision};
 
 /// A stored value, its absence, or a value that this release cannot decode.
 ///
@@ -19,6 +19,13 @@ pub enum Fact<T> {
         problem: Box<BadRecord>,
         entry: Box<KeyValue>,
     },
+}
+
+impl Checkpoint {
+    /// The one reader of a cluster's checkpoint key.
+    pub fn read(entry: Option<&KeyValue>) -> Fact<Checkpoint> {
+        Fact::decode(entry.cloned(), Checkpoint::decode)
+    }
 }
 
 impl<T: Clone> Fact<T> {

@@ -1,0 +1,91 @@
+//! The status of a pair, as `etcd-sync status` and the monitor show it.
+
+use std::time::Duration;
+
+use etcd_sync_core::etcd::cluster_id::ClusterId;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::revision::PrimaryRevision;
+use etcd_sync_undo_log::Reach;
+use serde::Serialize;
+
+use crate::snapshot::ClusterSnapshot;
+
+/// One reading of both clusters.
+#[derive(Clone, Debug)]
+pub struct PairStatus {
+    pub standby: Result<StandbyStatus, ReadError>,
+    pub primary: Result<Head, ReadError>,
+    /// The role of a source that a switch to another standby has replaced. It is read only from a standby's source.
+    pub former_primary: Option<Result<Option<Role>, ReadError>>,
+}
+
+#[derive(Clone, Debug)]
+pub struct StandbyStatus {
+    pub cluster: ClusterId,
+    pub record: ClusterSnapshot,
+    pub details: Result<StandbyDetails, ReadError>,
+}
+
+/// The facts outside the link's record. The guards count also after a promotion, which must have lifted them.
+#[derive(Clone, Debug, Default)]
+pub struct StandbyDetails {
+    /// The names of the holds that are in place.
+    pub holds: Vec<String>,
+    pub has_gate: bool,
+    pub has_pod_block: bool,
+    /// How far back the undo log reaches.
+    pub rewind: Reach,
+}
+
+/// [`StandbyDetails`] in a JSON document. The default has `null` for each, and means that they could not be read.
+#[derive(Clone, Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StandbyDetailsJson {
+    pub holds: Option<usize>,
+    pub gate: Option<bool>,
+    pub pod_block: Option<bool>,
+    pub rewind: Option<Reach>,
+}
+
+/// The newest revision of a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Head {
+    pub cluster: ClusterId,
+    pub revision: PrimaryRevision,
+}
+
+/// The reason why a cluster was not read.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReadError {
+    #[error("no answer within {0:?}")]
+    TimedOut(Duration),
+    /// The etcd user lacks a permission, which this error names.
+    #[error("{0}")]
+    Denied(String),
+    /// A request failed, with this error.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl StandbyDetails {
+    pub fn json(&self) -> StandbyDetailsJson {
+        StandbyDetailsJson {
+            holds: Some(self.holds.len()),
+            gate: Some(self.has_gate),
+            pod_block: Some(self.has_pod_block),
+            rewind: Some(self.rewind.clone()),
+        }
+    }
+}
+
+/// Explains that a switch to another standby has given a link's source this role.
+pub fn former_primary_text(role: &Role) -> String {
+    let cause = match role {
+        Role::Demoted { token } => format!("a switchover has demoted it (run {token})"),
+        _ => "it has become a standby".to_owned(),
+    };
+    format!(
+        "the source of this link is no longer the primary: {cause}. Set --primary-endpoints to the new primary, unless \
+         you are switching to this cluster manually"
+    )
+}

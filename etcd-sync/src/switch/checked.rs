@@ -1,0 +1,97 @@
+//! The plan, the confirmation and the execution that a switchover and a failover share.
+
+use anyhow::{Result, bail};
+use common_text::wrap;
+use etcd_sync_model::journal::{Command, PlannedStep, Run, State, Step, loss_report};
+
+use super::execute::{AttemptResult, PreparedRun};
+use super::plan::{has_urgent_tasks, leased_keys_warning, run_report};
+use super::report::{Stage, SwitchReport};
+use super::steps::SwitchSteps;
+use super::{Context, space};
+use crate::output::{CommandOutcome, Question, show};
+use crate::write_back::undo_log::expire_if_promoted;
+
+/// A switch that has passed its checks.
+pub struct CheckedSwitch<'a> {
+    pub prepared: PreparedRun,
+    pub steps: SwitchSteps<'a>,
+}
+
+/// Prepares to start or resume a switch, and prints the history of a resumed one.
+pub async fn prepare_switch(context: &Context<'_>, command: Command, plan: Vec<PlannedStep>) -> Result<PreparedRun> {
+    let executor = context.executor(command);
+    let mut open = executor.open().await?;
+    if let Some(error) = &context.platform_error {
+        bail!("the standby cannot be read, so nothing was changed. Run the command again: {error}");
+    }
+    if let Some(journal) = &mut open {
+        etcd_sync_pair::compat::plans::upgrade(&mut journal.run, &plan, context.has_platform);
+    }
+    let mut prepared = executor.prepare(open, plan)?;
+    show(&prepared.history_text());
+    prepared.run.without_platform = !context.has_platform;
+    Ok(prepared)
+}
+
+impl Context<'_> {
+    pub fn plan_text(&self, run: &Run) -> String {
+        if !self.shows_plan(run) {
+            return String::new();
+        }
+        let warning = leased_keys_warning(run).filter(|_| run.command == Command::Failover);
+        run_report::plan_text(run) + &warning.map(|warning| wrap(&warning, "NOTE: ", "      ")).unwrap_or_default()
+    }
+
+    /// Without a prompt, the steps of a failover follow at once, and would repeat the plan.
+    fn shows_plan(&self, run: &Run) -> bool {
+        let confirm = self.procedure.confirm;
+        confirm.dry_run || !confirm.yes || run.command != Command::Failover
+    }
+}
+
+impl CheckedSwitch<'_> {
+    pub fn report(&self) -> SwitchReport {
+        let stage = if self.steps.context.procedure.confirm.dry_run { Stage::DryRun } else { Stage::NotStarted };
+        SwitchReport { run: self.prepared.run.clone(), stage }
+    }
+
+    /// Shows the space that the promotion needs, and asks for the command's name.
+    pub async fn question(&self) -> Question {
+        let context = self.steps.context;
+        let run = &self.prepared.run;
+        // A rewind has shown its own estimate. The preflight has reported a failed read.
+        if context.shows_plan(run)
+            && run.rewind_target().is_none()
+            && let Ok(estimate) = space::estimate_promotion(&context.pair, 0).await
+        {
+            show(&space::text(estimate.as_ref()));
+        }
+        let labels = context.config.labels();
+        let is_demoted = run.plan.iter().any(|planned| planned.step == Step::StopWriters && !planned.is_skipped());
+        let stop = if is_demoted { format!(", and stops the writes to {}", labels.primary) } else { String::new() };
+        let change = format!("This promotes {}{stop}.", labels.standby);
+        Question::for_word(run.command.name()).after(&format!("{change} {}", loss_report::reminder(&run.account())))
+    }
+
+    pub async fn execute(mut self, report: &mut SwitchReport) -> Result<CommandOutcome> {
+        let context = self.steps.context;
+        let executor = context.executor(report.run.command);
+        let AttemptResult { run, .. } = executor.execute(self.prepared, &mut self.steps).await?;
+        if run.is_finished(Step::Promote) {
+            let finish_waking = async {
+                if run.is_finished(Step::Activate) {
+                    context.finish_waking().await;
+                }
+            };
+            tokio::join!(finish_waking, expire_if_promoted(context.config, &context.pair.standby));
+        }
+        let outcome = match run.state {
+            State::Completed if has_urgent_tasks(&run) => CommandOutcome::ActionRequired,
+            State::Completed => CommandOutcome::Success,
+            State::Open | State::Abandoned | State::Undone => CommandOutcome::Differences,
+        };
+        *report = SwitchReport { stage: Stage::Attempted(executor.journal_copy(&run)), run };
+        Ok(outcome)
+    }
+}
