@@ -5,6 +5,7 @@ pub mod addresses;
 pub mod bind;
 pub mod black_hole;
 pub mod browser;
+pub mod cases;
 #[cfg(feature = "catalog")]
 pub mod catalog;
 pub mod certs;

@@ -10,10 +10,9 @@ mod rollouts;
 mod volumes;
 
 use std::collections::BTreeSet;
-use std::pin::Pin;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use etcd_sync_core::etcd::kv::{Event, Revision, printable};
 use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::kube::{ControlPlane, KubePair, Kwok, NODE, PairOptions};
@@ -23,21 +22,6 @@ use serde_json::{Value, json};
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(30);
 /// A repair must stay stable for this long, to catch delayed controller reactions.
 const STABLE_PERIOD: Duration = Duration::from_secs(8);
-
-type Scenario<'a> = (&'static str, Pin<Box<dyn Future<Output = Result<()>> + 'a>>);
-
-/// Runs scenarios concurrently, prints their durations, and reports all failures.
-async fn run_concurrently(scenarios: Vec<Scenario<'_>>) -> Result<()> {
-    let scenarios = scenarios.into_iter().map(|(name, scenario)| async move {
-        let begun = Instant::now();
-        let failure = scenario.await.err().map(|error| format!("{name}: {error:#}"));
-        println!("{name}: {} s{}", begun.elapsed().as_secs(), if failure.is_some() { ", FAILED" } else { "" });
-        failure
-    });
-    let failed: Vec<String> = futures_util::future::join_all(scenarios).await.into_iter().flatten().collect();
-    ensure!(failed.is_empty(), "{}", failed.join("\n\n"));
-    Ok(())
-}
 
 /// Starts a pair with a kwok node in each cluster.
 async fn pair(options: PairOptions) -> Result<(KubePair, [Kwok; 2])> {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use etcd_sync_harness::cases::{Case, run_concurrently};
 use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::exact::{WAIT_TIMEOUT, default_scope};
@@ -10,7 +11,7 @@ use etcd_sync_harness::kube::objects::{config_map, key_of, namespace};
 use etcd_sync_harness::kube::{KubePair, PairOptions, path};
 use serde_json::json;
 
-use super::{REPAIR_TIMEOUT, STABLE_PERIOD, deleted, deployment, object, pair, run_concurrently, template};
+use super::{REPAIR_TIMEOUT, STABLE_PERIOD, deleted, deployment, object, pair, template};
 
 /// Time limit until a repeatedly edited object counts as contested.
 const CONTESTED_TIMEOUT: Duration = Duration::from_secs(60);
@@ -41,11 +42,11 @@ async fn standby_changes_are_reverted_except_repeated_edits_and_finished_job_cle
     pair.caught_up().await?;
     // Pause the primary's node, so that Jobs complete only on the standby.
     nodes[0].pause()?;
-    let outcome = run_concurrently(vec![
-        ("a namespace is deleted", Box::pin(namespace_deleted(&pair))),
-        ("a person scales and edits", Box::pin(check_edits_are_reverted(&pair))),
-        ("a controller rewrites a label", Box::pin(check_repeated_edits(&pair, &daemon))),
-        ("a Job ends and is removed", Box::pin(check_finished_job_is_not_rerun(&pair))),
+    let outcome = run_concurrently([
+        Case::new("a namespace is deleted", namespace_deleted(&pair)),
+        Case::new("a person scales and edits", check_edits_are_reverted(&pair)),
+        Case::new("a controller rewrites a label", check_repeated_edits(&pair, &daemon)),
+        Case::new("a Job ends and is removed", check_finished_job_is_not_rerun(&pair)),
     ])
     .await;
     pair.explain(Some(&daemon), outcome)

@@ -3,6 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, ensure};
+use etcd_sync_harness::cases::{Case, run_concurrently};
 use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::kube::objects::namespace;
@@ -11,9 +12,7 @@ use etcd_sync_harness::tools::KubernetesVersion;
 use serde_json::{Value, json};
 
 use super::finalizer::finalizer_removed_on_standby;
-use super::{
-    REPAIR_TIMEOUT, await_no_differences, deployment, every_pod_has_its_owner, object, pair, run_concurrently, template,
-};
+use super::{REPAIR_TIMEOUT, await_no_differences, deployment, every_pod_has_its_owner, object, pair, template};
 
 const DEPLOYMENTS: usize = 5;
 const ROLLOUTS: usize = 3;
@@ -35,9 +34,9 @@ async fn rollouts_converge_on_a_newer_standby() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollouts_converge_on_a_standby_of_the_same_version() -> Result<()> {
     let (pair, _nodes, daemon) = start_synchronized_pair(KubernetesVersion::default()).await?;
-    let outcome = run_concurrently(vec![
-        ("Deployments and CronJobs", Box::pin(check_rollouts(&pair, 6))),
-        ("a finalizer holds it on the primary only", Box::pin(finalizer_removed_on_standby(&pair))),
+    let outcome = run_concurrently([
+        Case::new("Deployments and CronJobs", check_rollouts(&pair, 6)),
+        Case::new("a finalizer holds it on the primary only", finalizer_removed_on_standby(&pair)),
     ]);
     pair.explain(Some(&daemon), outcome.await)
 }
