@@ -78,6 +78,14 @@ pub fn key_of(object: &Value) -> Result<Bytes> {
     Ok(etcd_key(group, plural, meta["namespace"].as_str(), name).into())
 }
 
+/// Creates a namespace, unless an earlier case has created it.
+pub async fn create_namespace_if_missing(api: &Api, name: &str) -> Result<()> {
+    if api.get(&format!("/api/v1/namespaces/{name}")).await?.is_none() {
+        api.create(&namespace(name)).await?;
+    }
+    Ok(())
+}
+
 /// Creates the CRDs `Widget` and `Apple`, and waits until they are served. Apples sort before the Widgets that own
 /// them.
 pub async fn create_crds(api: &Api) -> Result<()> {

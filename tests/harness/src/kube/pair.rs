@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use super::options::PlaneOptions;
 use super::plane::ControlPlane;
+use crate::cases::Case;
 use crate::compare::{await_until, dump};
 use crate::daemon::{Daemon, run_command};
 use crate::etcd::ClusterOptions;
@@ -57,6 +58,15 @@ impl KubePair {
         let primary = Arc::new(primary);
         let standby = Arc::new(standby);
         Ok(KubePair { primary, standby, link })
+    }
+
+    /// Returns a case that has a link of its own, so that its synchronizer starts with a first sync. The objects of
+    /// earlier cases stay in both clusters, and their synchronizers must have ended.
+    pub fn with_new_link<'a>(&'a self, name: &'static str, work: impl Future<Output = Result<()>> + 'a) -> Case<'a> {
+        Case::new(name, async move {
+            self.link.standby.etcdctl(&["del", "--prefix", "/etcd-sync/"]).await?;
+            work.await
+        })
     }
 
     /// Adds the last lines of all logs to an error.

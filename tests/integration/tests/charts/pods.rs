@@ -5,6 +5,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use etcd_sync_harness::cases::{Case, run_in_turn};
 use etcd_sync_harness::certs::Certs;
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::etcd::ClusterOptions;
@@ -69,8 +70,22 @@ fn status(daemon: &Daemon, field: &str) -> Result<String> {
 async fn pods_replicate_with_only_the_chart_permissions() -> Result<()> {
     let (pair, pki) = (tls_pair().await?, tempfile::tempdir()?);
     let node = node(pki.path());
-    node_files(pair.link.standby.certs().context("the standby has certificates")?, pki.path())?;
     let release = install(&pair, &node).await?;
+    run_in_turn([
+        Case::new(
+            "missing or wrong certificates",
+            bootstrap_reports_missing_or_wrong_certificates(&pair, &release, pki.path()),
+        ),
+        Case::new("replication", replicate(&pair, &release, pki.path())),
+    ])
+    .await
+}
+
+async fn replicate(pair: &KubePair, release: &Release<'_>, pki: &Path) -> Result<()> {
+    // The bootstrap Job may have stored the wrong certificates of the earlier case.
+    let stored = format!("/api/v1/namespaces/{NAMESPACE}/secrets/etcd-sync-standby-etcd");
+    pair.standby.api().request("DELETE", &stored, None).await?;
+    node_files(pair.link.standby.certs().context("the standby has certificates")?, pki)?;
     let printed = release.bootstrap_with_retries().await?;
     ensure!(printed.contains("Secret cpaas-system/etcd-sync-standby-etcd: created"), "{printed}");
     ensure!(printed.contains("pass  etcd-versions"), "{printed}");
@@ -78,7 +93,7 @@ async fn pods_replicate_with_only_the_chart_permissions() -> Result<()> {
     let first = release.synchronizer("etcd-sync-7d9c5-aaaaa").await?;
     first.wait_line("Acquired leader lease", WAIT_TIMEOUT).await?;
     first.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
-    await_holder(&pair, "etcd-sync-7d9c5-aaaaa").await?;
+    await_holder(pair, "etcd-sync-7d9c5-aaaaa").await?;
     ensure!(status(&first, "Uid")?.split_whitespace().all(|id| id == "65532"), "{}", status(&first, "Uid")?);
     ensure!(status(&first, "CapEff")?.trim_start_matches('0').is_empty(), "{}", status(&first, "CapEff")?);
     let mounts = std::fs::read_to_string(format!("/proc/{}/mountinfo", first.id()))?;
@@ -92,10 +107,10 @@ async fn pods_replicate_with_only_the_chart_permissions() -> Result<()> {
     ensure!(code == 200 && report.contains("LOCAL ETCD missed keys: 0"), "{code} {report}");
     first.terminate(WAIT_TIMEOUT).await?;
     second.wait_line("Acquired leader lease", WAIT_TIMEOUT).await?;
-    await_holder(&pair, "etcd-sync-7d9c5-bbbbb").await?;
+    await_holder(pair, "etcd-sync-7d9c5-bbbbb").await?;
 
     // Uninstalling keeps the link's state, so a new installation resumes from the checkpoint.
-    let recorded = || async { anyhow::Ok((pair.link.checkpoint().await?.context("a record")?, role(&pair).await?)) };
+    let recorded = || async { anyhow::Ok((pair.link.checkpoint().await?.context("a record")?, role(pair).await?)) };
     second.terminate(WAIT_TIMEOUT).await?;
     let before = recorded().await?;
     for object in release.non_workloads() {
@@ -141,16 +156,16 @@ async fn pods_replicate_with_only_the_chart_permissions() -> Result<()> {
 }
 
 /// The install fails with the reason, before anything is copied.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bootstrap_reports_missing_or_wrong_certificates() -> Result<()> {
-    let (pair, pki) = (tls_pair().await?, tempfile::tempdir()?);
-    let node = node(pki.path());
-    let release = install(&pair, &node).await?;
+async fn bootstrap_reports_missing_or_wrong_certificates(
+    pair: &KubePair,
+    release: &Release<'_>,
+    pki: &Path,
+) -> Result<()> {
     let missing = release.bootstrap().await?;
     let printed = String::from_utf8_lossy(&missing.stderr).into_owned();
     ensure!(missing.status.code() == Some(2) && printed.contains("/host/pki/ca.crt"), "{printed}");
     // Give the standby's node the primary's certificates, which its etcd does not accept.
-    node_files(pair.link.primary.certs().context("certificates")?, pki.path())?;
+    node_files(pair.link.primary.certs().context("certificates")?, pki)?;
     let wrong = release.bootstrap().await?;
     let printed = String::from_utf8_lossy(&wrong.stderr).into_owned();
     ensure!(!wrong.status.success() && printed.contains("--standby-cacert"), "{printed}");

@@ -5,27 +5,25 @@ use std::time::Instant;
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::kube::objects::{APPS, GROUP, crd, custom, namespace};
-use etcd_sync_harness::kube::{KubePair, PairOptions, path};
+use etcd_sync_harness::kube::objects::{APPS, GROUP, crd, create_namespace_if_missing, custom};
+use etcd_sync_harness::kube::{KubePair, path};
 use serde_json::{Value, json};
 
 const OBJECTS: usize = 20;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn standby_follows_crd_creation_update_and_deletion() -> Result<()> {
-    let pair = KubePair::start(PairOptions::new()).await?;
+pub async fn standby_follows_crd_creation_update_and_deletion(pair: &KubePair) -> Result<()> {
     let primary = pair.primary.api();
-    primary.create(&namespace(APPS)).await?;
-    create_crd(&pair, "Former").await?;
-    fill(&pair, "Former").await?;
+    create_namespace_if_missing(primary, APPS).await?;
+    create_crd(pair, "Former").await?;
+    fill(pair, "Former").await?;
     let daemon = pair.sync(&[]).await?;
     let outcome = async {
-        await_on_standby(&pair, "CRDs and objects of the first sync", || await_served(&pair, "formers", "v1", OBJECTS))
+        await_on_standby(pair, "CRDs and objects of the first sync", || await_served(pair, "formers", "v1", OBJECTS))
             .await?;
 
-        create_crd(&pair, "Later").await?;
-        fill(&pair, "Later").await?;
-        await_on_standby(&pair, "a new CRD with objects", || await_served(&pair, "laters", "v1", OBJECTS)).await?;
+        create_crd(pair, "Later").await?;
+        fill(pair, "Later").await?;
+        await_on_standby(pair, "a new CRD with objects", || await_served(pair, "laters", "v1", OBJECTS)).await?;
         // kubectl needs discovery, which another controller updates later.
         await_until("kubectl shows them", WAIT_TIMEOUT, || async {
             let shown = pair.standby.kubectl(&["get", "laters", "-n", APPS, "-o", "name"]).await;
@@ -34,20 +32,20 @@ async fn standby_follows_crd_creation_update_and_deletion() -> Result<()> {
         })
         .await?;
 
-        add_storage_version(&pair).await?;
+        add_storage_version(pair).await?;
         let coloured = format!("/apis/{GROUP}/v2/namespaces/{APPS}/laters/coloured");
-        await_on_standby(&pair, "a new version and a new field", || async {
+        await_on_standby(pair, "a new version and a new field", || async {
             let object = pair.standby.api().get(&coloured).await?.context("it is not served")?;
             ensure!(object["spec"]["colour"] == "green", "the field is absent");
             Ok(())
         })
         .await?;
-        await_on_standby(&pair, "all objects in the new version", || await_served(&pair, "laters", "v2", OBJECTS + 1))
+        await_on_standby(pair, "all objects in the new version", || await_served(pair, "laters", "v2", OBJECTS + 1))
             .await?;
 
         let name = path(&crd("Later", "Namespaced"))?;
         primary.delete(&name).await?;
-        await_on_standby(&pair, "the end of a CRD", || async {
+        await_on_standby(pair, "the end of a CRD", || async {
             ensure!(primary.get(&name).await?.is_none(), "the primary still has it");
             ensure!(pair.standby.api().get(&name).await?.is_none(), "the standby still has it");
             let served = pair.standby.api().get(&format!("/apis/{GROUP}/v1/laters")).await?;
@@ -60,7 +58,7 @@ async fn standby_follows_crd_creation_update_and_deletion() -> Result<()> {
             !remaining_keys.keys().any(|key| key.starts_with(b"/registry/dr.example.com/laters/")),
             "objects are left"
         );
-        await_served(&pair, "formers", "v1", OBJECTS).await?;
+        await_served(pair, "formers", "v1", OBJECTS).await?;
         pair.await_same(WAIT_TIMEOUT).await
     };
     pair.explain(Some(&daemon), outcome.await)

@@ -3,15 +3,10 @@
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::certs::issue_version_1;
 use etcd_sync_harness::daemon::run_command;
-use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
-use etcd_sync_harness::kube::{ControlPlane, PlaneOptions};
+use etcd_sync_harness::kube::ControlPlane;
 use serde_json::json;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_token_file_with_a_newline_and_a_version_1_certificate_work() -> Result<()> {
-    let etcd = Cluster::start(ClusterOptions::default()).await?;
-    let plane =
-        ControlPlane::start("standby", &etcd, PlaneOptions { controllers: false, ..Default::default() }).await?;
+pub async fn token_file_and_version_1_certificate_work(plane: &ControlPlane) -> Result<()> {
     plane.kubectl(&["create", "serviceaccount", "operator"]).await?;
     let subjects = ["--user=ada", "--serviceaccount=default:operator"];
     plane

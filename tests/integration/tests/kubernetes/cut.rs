@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::daemon::{Output, run_command_with};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::kube::{ControlPlane, KubePair, PairOptions, PlaneOptions};
+use etcd_sync_harness::kube::{ControlPlane, KubePair, PlaneOptions};
 use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_harness::transcript::assert_one_screen;
 use etcd_sync_harness::virtual_ip::VirtualIp;
@@ -71,9 +71,7 @@ async fn failover_reports_workload_cluster_reachability() -> Result<()> {
 }
 
 /// Only the primary's etcd is unreachable, so a promotion would create two primaries.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn primary_with_a_ready_api_server_is_not_considered_down() -> Result<()> {
-    let pair = KubePair::start(PairOptions::new()).await?;
+pub async fn primary_with_a_ready_api_server_is_not_considered_down(pair: &KubePair) -> Result<()> {
     let daemon = pair.sync(&[]).await?;
     pair.caught_up().await?;
     daemon.kill()?;

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
+use etcd_sync_harness::cases::run_in_turn;
 use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::daemon::{Daemon, run_command_with};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
@@ -90,13 +91,26 @@ async fn await_event(plane: &ControlPlane, reason: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn kubernetes_events_on_lease_report_certificate_problems_pauses_and_promotion() -> Result<()> {
+async fn pods_bootstrap_hold_the_lease_and_publish_events_with_minimal_permissions() -> Result<()> {
     let mut options = PairOptions::new();
     (options.primary_etcd.tls, options.primary.controllers, options.standby.controllers) = (true, false, false);
-    let pair = KubePair::start(options).await?;
+    let pair = &KubePair::start(options).await?;
     let (plane, folder) = (&pair.standby, tempfile::tempdir()?);
     plane.api().create(&namespace(NAMESPACE)).await?;
-    let pod = Pod { plane, token: account(plane, folder.path(), "etcd-sync", lease_rules()).await? };
+    let pod = &Pod { plane, token: account(plane, folder.path(), "etcd-sync", lease_rules()).await? };
+    run_in_turn([
+        pair.with_new_link("bootstrap copies host files to Secrets and checks both clusters", check_bootstrap(pair)),
+        pair.with_new_link("the Lease names the leader and is released on exit", check_lease(pair, pod)),
+        // Last, because it promotes the standby.
+        pair.with_new_link("events report certificate problems, pauses and the promotion", check_events(pair, pod)),
+    ])
+    .await
+}
+
+async fn check_events(pair: &KubePair, pod: &Pod<'_>) -> Result<()> {
+    let plane = &pair.standby;
+    // Delete the events of earlier cases.
+    plane.api().delete(&format!("/api/v1/namespaces/{NAMESPACE}/events")).await?;
     let certs = pair.link.primary.certs().expect("it has certificates");
     let exchange = || {
         [(&certs.client_cert, &certs.expired_cert), (&certs.client_key, &certs.expired_key)].into_iter().try_for_each(
@@ -110,7 +124,7 @@ async fn kubernetes_events_on_lease_report_certificate_problems_pauses_and_promo
     // Replication pauses while the source has the standby role.
     pair.link.primary.put(&pair.link.keys.role, "standby").await?;
     exchange()?;
-    let daemon = pod.daemon(&pair, "etcd-sync-7d9c5-aaaaa")?;
+    let daemon = pod.daemon(pair, "etcd-sync-7d9c5-aaaaa")?;
     let outcome = async {
         await_event(plane, "CertificateExpiring").await?;
         exchange()?;
@@ -133,13 +147,9 @@ async fn await_holder(plane: &ControlPlane, holder: &str) -> Result<Value> {
     Ok(plane.api().need(LEASE).await?["spec"].clone())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lease_names_the_leader_and_is_released_on_exit() -> Result<()> {
-    let pair = KubePair::start(PairOptions::new()).await?;
+async fn check_lease(pair: &KubePair, pod: &Pod<'_>) -> Result<()> {
     let (plane, folder) = (&pair.standby, tempfile::tempdir()?);
-    plane.api().create(&namespace(NAMESPACE)).await?;
-    let pod = Pod { plane, token: account(plane, folder.path(), "etcd-sync", lease_rules()).await? };
-    let first = pod.daemon(&pair, "etcd-sync-7d9c5-aaaaa")?;
+    let first = pod.daemon(pair, "etcd-sync-7d9c5-aaaaa")?;
     first.wait_line("Acquired leader lease", WAIT_TIMEOUT).await?;
     let spec = await_holder(plane, "etcd-sync-7d9c5-aaaaa").await?;
     ensure!(spec["leaseTransitions"] == 0 && spec["leaseDurationSeconds"] == 15, "{spec}");
@@ -149,7 +159,7 @@ async fn lease_names_the_leader_and_is_released_on_exit() -> Result<()> {
         Ok((now == renewed).then(|| now.to_string()))
     })
     .await?;
-    let second = pod.daemon(&pair, "etcd-sync-7d9c5-bbbbb")?;
+    let second = pod.daemon(pair, "etcd-sync-7d9c5-bbbbb")?;
     first.kill()?;
     second.wait_line("Acquired leader lease", WAIT_TIMEOUT).await?;
     let spec = await_holder(plane, "etcd-sync-7d9c5-bbbbb").await?;
@@ -159,17 +169,14 @@ async fn lease_names_the_leader_and_is_released_on_exit() -> Result<()> {
 
     // Without the permission, replication continues and reports what is missing.
     let token = account(plane, folder.path(), "nobody", json!([])).await?;
-    let third = Pod { plane, token }.daemon(&pair, "etcd-sync-7d9c5-ccccc")?;
+    let third = Pod { plane, token }.daemon(pair, "etcd-sync-7d9c5-ccccc")?;
     third.wait_line("cannot write the Lease of the leader", WAIT_TIMEOUT).await?;
     third.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bootstrap_copies_host_files_to_secrets_and_checks_both_clusters() -> Result<()> {
-    let pair = KubePair::start(PairOptions::new()).await?;
+async fn check_bootstrap(pair: &KubePair) -> Result<()> {
     let (plane, folder) = (&pair.standby, tempfile::tempdir()?);
-    plane.api().create(&namespace(NAMESPACE)).await?;
     let names = json!(["standby-etcd", "encryption", "foreign"]);
     let rules = json!([
         { "apiGroups": [""], "resources": ["secrets"], "verbs": ["create"] },

@@ -39,6 +39,7 @@ mod restores;
 mod rewind;
 mod rules;
 mod service;
+mod shared_pair;
 mod skew;
 mod snapshot;
 mod throttled;

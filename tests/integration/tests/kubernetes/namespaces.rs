@@ -8,21 +8,19 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::exact::{Keys, WAIT_TIMEOUT};
 use etcd_sync_harness::kube::objects::{APPS, config_map, create_crds, custom, namespace, secret};
-use etcd_sync_harness::kube::{KubePair, PairOptions, path};
+use etcd_sync_harness::kube::{KubePair, path};
 use serde_json::json;
 
 use crate::workloads;
 
 const KEPT: &str = "kept";
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn namespace_deletion_affects_only_that_namespace() -> Result<()> {
-    let pair = KubePair::start(PairOptions::new()).await?;
+pub async fn namespace_deletion_affects_only_that_namespace(pair: &KubePair) -> Result<()> {
     let primary = pair.primary.api();
     primary.create_all(&[namespace(APPS), namespace(KEPT)]).await?;
     create_crds(primary).await?;
-    workloads::create(&pair).await?;
-    workloads::await_dependents(&pair).await?;
+    workloads::create(pair).await?;
+    workloads::await_dependents(pair).await?;
     for name in [APPS, KEPT] {
         let mut blocked = config_map(name, "blocked", &[]);
         blocked["metadata"]["finalizers"] = json!(["example.com/hold"]);

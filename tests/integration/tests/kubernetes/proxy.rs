@@ -2,18 +2,13 @@
 
 use anyhow::{Result, ensure};
 use etcd_sync_harness::daemon::run_command_with;
-use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::kube::{ControlPlane, PlaneOptions};
+use etcd_sync_harness::kube::ControlPlane;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_proxy_is_used_where_kubectl_uses_it() -> Result<()> {
-    let etcd = Cluster::start(ClusterOptions::default()).await?;
-    let plane =
-        ControlPlane::start("standby", &etcd, PlaneOptions { controllers: false, ..PlaneOptions::default() }).await?;
+pub async fn is_used_where_kubectl_uses_it(plane: &ControlPlane) -> Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let (proxy, server) = (format!("http://{}", listener.local_addr()?), plane.address());
     tokio::spawn(async move {

@@ -2,6 +2,7 @@
 //! restore.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -10,23 +11,21 @@ use bytes::Bytes;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::{Output, run_command};
 use etcd_sync_harness::exact::{WAIT_TIMEOUT, default_scope};
-use etcd_sync_harness::kube::objects::{APPS, create_crds, create_families, key_of, namespace};
-use etcd_sync_harness::kube::{KubePair, PairOptions, path as path_of, prepare_garbage_collector};
+use etcd_sync_harness::kube::objects::{APPS, create_families, key_of, namespace};
+use etcd_sync_harness::kube::{KubePair, path as path_of};
 use etcd_sync_harness::saved_keys::read_saved_entries;
 use etcd_sync_harness::soak;
 use serde_json::{Value, json};
 
-const OWNERS: usize = 12;
+/// The numbers of the families that only the standby has.
+const OWNERS: Range<usize> = 100..112;
+/// The namespace of the Deployment that only the standby has.
+const WEB: &str = "web";
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn restored_owners_and_dependents_are_not_garbage_collected() -> Result<()> {
-    let pair = KubePair::start(PairOptions::new()).await?;
-    create_crds(pair.primary.api()).await?;
-    pair.primary.api().create(&namespace(APPS)).await?;
-    prepare_garbage_collector(&pair.standby).await?;
+pub async fn restored_owners_and_dependents_are_not_garbage_collected(pair: &KubePair) -> Result<()> {
     let daemon = pair.sync(&["--checkpoint-interval=200ms"]).await?;
-    let family = create_families(pair.standby.api(), 0..OWNERS).await?;
-    let outcome = prune_and_restore(&pair, &family).await;
+    let family = create_families(pair.standby.api(), OWNERS).await?;
+    let outcome = prune_and_restore(pair, &family).await;
     pair.explain(Some(&daemon), outcome)
 }
 
@@ -82,12 +81,10 @@ async fn prune_and_restore(pair: &KubePair, family: &[Value]) -> Result<()> {
 }
 
 /// If an owner were restored without its dependents, controllers would create new ones.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn restored_deployment_keeps_its_original_replica_set() -> Result<()> {
-    let pair = KubePair::start(PairOptions::new()).await?;
-    pair.primary.api().create(&namespace(APPS)).await?;
-    let daemon = pair.sync(&["--checkpoint-interval=200ms", &format!("--run-namespace={APPS}")]).await?;
-    let outcome = deployment(&pair).await;
+pub async fn restored_deployment_keeps_its_original_replica_set(pair: &KubePair) -> Result<()> {
+    pair.primary.api().create(&namespace(WEB)).await?;
+    let daemon = pair.sync(&["--checkpoint-interval=200ms", &format!("--run-namespace={WEB}")]).await?;
+    let outcome = deployment(pair).await;
     pair.explain(Some(&daemon), outcome)
 }
 
@@ -96,17 +93,17 @@ async fn deployment(pair: &KubePair) -> Result<()> {
     let template = json!({"metadata": {"labels": labels}, "spec": {"containers": [{"name": "c", "image": "none"}]}});
     let created_object = api
         .create(&json!({
-            "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web", "namespace": APPS},
+            "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web", "namespace": WEB},
             "spec": {"replicas": 1, "selector": {"matchLabels": labels}, "template": template},
         }))
         .await?;
     let sets = async || {
-        let found = api.need(&format!("/apis/apps/v1/namespaces/{APPS}/replicasets")).await?;
+        let found = api.need(&format!("/apis/apps/v1/namespaces/{WEB}/replicasets")).await?;
         let uids = found["items"].as_array().into_iter().flatten();
         anyhow::Ok(uids.map(|set| set["metadata"]["uid"].clone()).collect::<Vec<Value>>())
     };
     let pods = async || {
-        let found = api.need(&format!("/api/v1/namespaces/{APPS}/pods")).await?;
+        let found = api.need(&format!("/api/v1/namespaces/{WEB}/pods")).await?;
         anyhow::Ok(found["items"].as_array().map_or(0, Vec::len))
     };
     await_true("the Deployment has its pod", WAIT_TIMEOUT, || async { Ok(pods().await? == 1) }).await?;
@@ -116,7 +113,7 @@ async fn deployment(pair: &KubePair) -> Result<()> {
     let path = folder.path().join("saved").display().to_string();
     // Wait for status updates to stop, because prune skips objects that changed after the plan.
     pair.await_quiet(&default_scope()?, Duration::from_secs(5), WAIT_TIMEOUT).await?;
-    let pruned = run(pair, "prune", &["--yes", &format!("--backup={path}"), &format!("--namespace={APPS}")]).await?;
+    let pruned = run(pair, "prune", &["--yes", &format!("--backup={path}"), &format!("--namespace={WEB}")]).await?;
     ensure!(pruned.code == Some(0), "{}{}", pruned.stdout, pruned.stderr);
     // The result must not depend on whether the garbage collector deleted the ReplicaSet first.
     let saved: Vec<Bytes> = read_saved_entries(Path::new(&path)).into_iter().map(|(key, _)| key).collect();

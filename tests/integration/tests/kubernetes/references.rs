@@ -3,8 +3,8 @@
 use anyhow::{Result, ensure};
 use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::kube::objects::{APPS, config_map, key_of, namespace, secret};
-use etcd_sync_harness::kube::{KubePair, PairOptions, path};
+use etcd_sync_harness::kube::objects::{APPS, config_map, create_namespace_if_missing, key_of, namespace, secret};
+use etcd_sync_harness::kube::{KubePair, path};
 use serde_json::{Value, json};
 
 /// The APIService of a metrics server.
@@ -40,13 +40,12 @@ fn policy() -> [Value; 2] {
     ]
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn objects_that_would_block_the_standby_api_server_are_filtered() -> Result<()> {
-    let pair = KubePair::start(PairOptions::new()).await?;
+pub async fn objects_that_would_block_the_standby_api_server_are_filtered(pair: &KubePair) -> Result<()> {
     let (primary, standby) = (pair.primary.api(), pair.standby.api());
     let [policy, binding] = policy();
     let filtered = [metrics(), binding];
-    primary.create_all(&[namespace(APPS), config_map("kube-system", "limits", &[]), policy.clone()]).await?;
+    create_namespace_if_missing(primary, APPS).await?;
+    primary.create_all(&[config_map("kube-system", "limits", &[]), policy.clone()]).await?;
     primary.create_all(&filtered).await?;
     let daemon = pair.sync(&[]).await?;
     let outcome = async {

@@ -1,4 +1,4 @@
-//! Objects deleted on the standby are repaired.
+//! Objects deleted on the standby are repaired. The cases of `prune` use the same pair.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -6,24 +6,47 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, printable};
+use etcd_sync_harness::cases::run_in_turn;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::kube::objects::{APPS, GROUP, create_crds, key_of};
+use etcd_sync_harness::kube::objects::{APPS, GROUP, create_crds, create_families, key_of, namespace};
 use etcd_sync_harness::kube::{KubePair, PairOptions, path, prepare_garbage_collector};
 use serde_json::Value;
 
-use crate::owners::{ensure_present, prepare};
+use crate::owners::ensure_present;
+use crate::prune;
 
 /// All keys must stay present for this long, because the garbage collector deletes in bursts.
 const STABLE_PERIOD: Duration = Duration::from_secs(4);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn deleted_dependents_are_repaired() -> Result<()> {
-    let (pair, family) = start_with_owners_and_dependents(16).await?;
+async fn repairs_and_restores_outlast_the_garbage_collector() -> Result<()> {
+    let pair = &KubePair::start(PairOptions::new()).await?;
+    create_crds(pair.primary.api()).await?;
+    pair.primary.api().create(&namespace(APPS)).await?;
+    prepare_garbage_collector(&pair.standby).await?;
+    run_in_turn([
+        // First, because it deletes every Widget of the standby.
+        pair.with_new_link("a restart repairs objects deleted during downtime", restart_repairs_objects(pair)),
+        pair.with_new_link("deleted dependents are repaired", deleted_dependents_are_repaired(pair)),
+        pair.with_new_link(
+            "restored owners and dependents are not garbage collected",
+            prune::restored_owners_and_dependents_are_not_garbage_collected(pair),
+        ),
+        pair.with_new_link(
+            "a restored Deployment keeps its ReplicaSet",
+            prune::restored_deployment_keeps_its_original_replica_set(pair),
+        ),
+    ])
+    .await
+}
+
+async fn deleted_dependents_are_repaired(pair: &KubePair) -> Result<()> {
+    let family = create_families(pair.primary.api(), 8..24).await?;
     // The long TTL keeps the leadership across a pause, so that only repair is tested.
     let daemon = pair.sync(&["--leader-ttl=60s"]).await?;
-    let outcome = delete_and_await_repairs(&pair, &daemon, &family).await;
+    let outcome = delete_and_await_repairs(pair, &daemon, &family).await;
     pair.explain(Some(&daemon), outcome)
 }
 
@@ -64,30 +87,22 @@ async fn delete_and_await_repairs(pair: &KubePair, daemon: &Daemon, family: &[Va
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn restart_repairs_objects_deleted_during_downtime() -> Result<()> {
-    let (pair, family) = start_with_owners_and_dependents(8).await?;
+async fn restart_repairs_objects(pair: &KubePair) -> Result<()> {
+    let family = create_families(pair.primary.api(), 0..8).await?;
     let daemon = pair.sync(&[]).await?;
     daemon.terminate(WAIT_TIMEOUT).await?;
     drop(daemon);
+    let before = garbage_collected_count(pair)?;
     // Deleting the owners makes the garbage collector delete whole families.
     let listed = format!("/apis/{GROUP}/v1/namespaces/{APPS}/widgets");
     pair.standby.api().delete(&listed).await?;
     let owners = family.iter().filter(|object| object["kind"] == "Widget").count();
-    let all_collected = || async { Ok(garbage_collected_count(&pair)? >= family.len() - owners) };
+    let all_collected = || async { Ok(garbage_collected_count(pair)? >= before + family.len() - owners) };
     await_true("the collector has taken all dependents", WAIT_TIMEOUT, all_collected).await?;
     let start_revision = pair.link.standby.revision().await?;
     let daemon = pair.sync(&[]).await?;
-    let outcome = await_repaired(&pair, start_revision, &family, "after a restart of the daemon").await;
+    let outcome = await_repaired(pair, start_revision, &family, "after a restart of the daemon").await;
     pair.explain(Some(&daemon), outcome)
-}
-
-async fn start_with_owners_and_dependents(owners: usize) -> Result<(KubePair, Vec<Value>)> {
-    let pair = KubePair::start(PairOptions::new()).await?;
-    create_crds(pair.primary.api()).await?;
-    let family = prepare(&pair, owners).await?;
-    prepare_garbage_collector(&pair.standby).await?;
-    Ok((pair, family))
 }
 
 fn garbage_collected_count(pair: &KubePair) -> Result<usize> {

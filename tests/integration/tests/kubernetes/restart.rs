@@ -7,6 +7,7 @@ use common_kube::Cluster;
 use common_kube::discovery::discover;
 use etcd_sync::tested::{LookupFailure, Machine, RestartPlan, Search, execute, machines, nslookup, restart_coredns};
 use etcd_sync_core::etcd::kv::KeyRange;
+use etcd_sync_harness::cases::{Case, run_in_turn};
 use etcd_sync_harness::compare::{await_true, await_until, dump};
 use etcd_sync_harness::daemon::{Output, run_command_with};
 use etcd_sync_harness::etcd::{Cluster as Etcd, ClusterOptions};
@@ -17,6 +18,8 @@ use etcd_sync_harness::terminal::Terminal;
 use etcd_sync_harness::transcript;
 use etcd_sync_pair::api_server::kinds::{KindRead, read_kind};
 use serde_json::{Value, json};
+
+use crate::{credentials, proxy};
 
 const SYSTEM: &str = "cpaas-system";
 
@@ -38,6 +41,34 @@ impl Site {
 
     pub fn api(&self) -> &Api {
         self.plane.api()
+    }
+
+    /// Returns a case that starts with a running node, and without the workloads of earlier cases.
+    fn case<'a>(&'a self, name: &'static str, work: impl Future<Output = Result<()>> + 'a) -> Case<'a> {
+        Case::new(name, async move {
+            self.kwok.resume()?;
+            self.delete_workloads().await?;
+            work.await
+        })
+    }
+
+    async fn delete_workloads(&self) -> Result<()> {
+        let collections = [
+            format!("/apis/apps/v1/namespaces/{SYSTEM}/deployments"),
+            format!("/apis/apps/v1/namespaces/{SYSTEM}/statefulsets"),
+            format!("/apis/apps/v1/namespaces/{SYSTEM}/replicasets"),
+            format!("/api/v1/namespaces/{SYSTEM}/pods"),
+        ];
+        await_until("the workloads are deleted", WAIT_TIMEOUT, || async {
+            for collection in &collections {
+                if self.api().need(collection).await?["items"][0].is_object() {
+                    self.api().delete(collection).await?;
+                    return Ok(Some(format!("{collection} was not empty")));
+                }
+            }
+            Ok(None)
+        })
+        .await
     }
 
     async fn cluster(&self) -> Result<Cluster> {
@@ -134,10 +165,22 @@ pub const ES: &str = "service_name=cpaas-elasticsearch";
 pub const WARLOCK: &str = "service_name=warlock";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pods_with_stale_state_are_restarted_and_awaited() -> Result<()> {
-    let (site, east) = tokio::try_join!(Site::start("standby"), Site::start("east"))?;
-    let outcome = check_restarts(&site, &east).await;
-    site.explain(east.explain(outcome))
+async fn pods_are_restarted_and_the_api_client_handles_every_request() -> Result<()> {
+    let (site, east) = &tokio::try_join!(Site::start("standby"), Site::start("east"))?;
+    let outcome = run_in_turn([
+        // First, because it expects that no pod was ever deleted.
+        site.case("pods with stale state are restarted and awaited", check_restarts(site, east)),
+        site.case("a terminal prompts, and unready pods are reported", check_prompts(site)),
+        site.case("a repeated plan deletes no replacement pods", execute_twice(site)),
+        site.case("a lookup runs in a pod, and CoreDNS is restarted", check_lookups(site)),
+        site.case("forbidden and unreachable clusters are reported", check_access_errors(site)),
+        site.case("a StatefulSet that waits for a dead node is not restarted", check_dead_node(site)),
+        site.case("unusual credentials work", credentials::token_file_and_version_1_certificate_work(&site.plane)),
+        site.case("the proxy is used where kubectl uses it", proxy::is_used_where_kubectl_uses_it(&site.plane)),
+        // Last, because it leaves a ConfigMap that the API server cannot read.
+        site.case("Machines and every served kind are listed", check_lists(site)),
+    ]);
+    site.explain(east.explain(outcome.await))
 }
 
 async fn check_restarts(site: &Site, east: &Site) -> Result<()> {
@@ -232,13 +275,6 @@ fn with_example_names(text: &str, pods: &[String]) -> String {
     generated_names.zip(ends).fold(text, |text, ((pod, owner), end)| text.replace(pod, &format!("{owner}-{end}")))
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn restart_prompts_on_a_terminal_and_reports_unready_pods() -> Result<()> {
-    let site = Site::start("standby").await?;
-    let outcome = check_prompts(&site).await;
-    site.explain(outcome)
-}
-
 async fn check_prompts(site: &Site) -> Result<()> {
     let empty = restart_services(&[&site.flag(), "--yes"]).await?;
     ensure!(empty.code == Some(0) && empty.stdout.starts_with("No pods to restart."), "{empty:?}");
@@ -264,7 +300,7 @@ async fn check_prompts(site: &Site) -> Result<()> {
     ensure!(site.ready(ES).await? == before, "it was restarted in spite of the answer");
 
     // Without the node, pods no longer terminate or become ready.
-    site.kwok.kill()?;
+    site.kwok.pause()?;
     let mut terminal = Terminal::start(&args)?;
     terminal.wait_for("Type the number of pods (1) to restart them", WAIT_TIMEOUT).await?;
     terminal.type_line("1")?;
@@ -280,13 +316,6 @@ async fn check_prompts(site: &Site) -> Result<()> {
         ensure!(shown.contains(part), "{part}: {shown}");
     }
     Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn repeated_restart_plan_deletes_no_replacement_pods() -> Result<()> {
-    let site = Site::start("standby").await?;
-    let outcome = execute_twice(&site).await;
-    site.explain(outcome)
 }
 
 async fn plan(cluster: &Cluster, labels: &[String]) -> RestartPlan {
@@ -331,13 +360,6 @@ async fn execute_twice(site: &Site) -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn dns_lookup_runs_in_a_pod_and_coredns_can_be_restarted() -> Result<()> {
-    let site = Site::start("standby").await?;
-    let outcome = check_lookups(&site).await;
-    site.explain(outcome)
-}
-
 async fn check_lookups(site: &Site) -> Result<()> {
     let mut dns = workload("Deployment", "coredns", ("k8s-app", "kube-dns"), 2);
     dns["metadata"]["namespace"] = json!("kube-system");
@@ -370,13 +392,6 @@ async fn check_lookups(site: &Site) -> Result<()> {
     let after = site.ready("k8s-app=kube-dns").await?;
     ensure!(after.len() == 2 && after.is_disjoint(&before), "{before:?} {after:?}");
     Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn api_client_lists_machine_objects_and_objects_of_every_served_kind() -> Result<()> {
-    let site = Site::start("standby").await?;
-    let outcome = check_lists(&site).await;
-    site.explain(outcome)
 }
 
 async fn check_lists(site: &Site) -> Result<()> {
@@ -461,13 +476,6 @@ async fn read_every_kind(cluster: &Cluster, is_wanted: fn(&str, &str) -> bool) -
     Ok(reads)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn forbidden_and_unreachable_clusters_are_reported() -> Result<()> {
-    let site = Site::start("standby").await?;
-    let outcome = check_access_errors(&site).await;
-    site.explain(outcome)
-}
-
 async fn check_access_errors(site: &Site) -> Result<()> {
     site.api().create(&workload("Deployment", "alert", ("service_name", "alertmanager"), 1)).await?;
     let before = site.await_ready("service_name=alertmanager", 1).await?;
@@ -504,13 +512,11 @@ async fn check_access_errors(site: &Site) -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pods_of_a_stateful_set_that_waits_for_a_dead_node_are_not_restarted() -> Result<()> {
-    let site = Site::start("standby").await?;
+async fn check_dead_node(site: &Site) -> Result<()> {
     site.api().create(&workload("StatefulSet", "es", ("service_name", "cpaas-elasticsearch"), 3)).await?;
     site.await_ready(ES, 3).await?;
     // Without the node, the deleted pod stays Terminating.
-    site.kwok.kill()?;
+    site.kwok.pause()?;
     site.api().delete(&format!("/api/v1/namespaces/{SYSTEM}/pods/es-0")).await?;
     let serving = site.await_ready(ES, 2).await?;
     let output = restart_services(&[&site.flag(), "--yes", "--restart-timeout=3s"]).await?;

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::objects::{GROUP, config_map, crd, custom, key_of, namespace, owned_by, secret};
-use etcd_sync_harness::kube::{KubePair, PairOptions, path};
+use etcd_sync_harness::kube::{KubePair, path};
 use serde_json::{Value, json};
 
 const PLATFORM: &str = "cpaas-system";
@@ -25,9 +25,7 @@ fn plan(name: &str, cluster: &str, owners: &[Value]) -> Value {
     plan
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rules_include_workload_cluster_objects_but_not_global_cluster_objects() -> Result<()> {
-    let pair = KubePair::start(PairOptions::new()).await?;
+pub async fn rules_include_workload_cluster_objects_but_not_global_cluster_objects(pair: &KubePair) -> Result<()> {
     for plane in [&pair.primary, &pair.standby] {
         plane.api().create(&namespace(PLATFORM)).await?;
     }

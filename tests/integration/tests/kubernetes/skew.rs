@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::kube::objects::{APPS, GROUP, config_map, crd, custom, namespace};
+use etcd_sync_harness::kube::objects::{APPS, GROUP, config_map, crd, create_namespace_if_missing, custom, namespace};
 use etcd_sync_harness::kube::{ControlPlane, KubePair, PairOptions, path};
 use etcd_sync_harness::link::await_ready;
 use serde_json::{Value, json};
@@ -45,18 +45,14 @@ async fn await_paused(pair: &KubePair, resources: &[String]) -> Result<()> {
     .await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn crd_replication_pauses_while_its_versions_conflict_with_the_standby() -> Result<()> {
-    let pair = KubePair::start(PairOptions::new()).await?;
+pub async fn crd_replication_pauses_while_its_versions_conflict_with_the_standby(pair: &KubePair) -> Result<()> {
     let (primary, standby) = (&*pair.primary, &*pair.standby);
     let v1_definition = |kind| definition(kind, &["v1"], &[]);
     let (newer_before, newer_later) =
         (definition("Early", &["v1", "v2"], &[]), definition("Late", &["v1"], &["color"]));
     let (both, shrinking) = (definition("Old", &["v1beta1", "v1"], &[]), definition("Small", &["v1"], &["color"]));
-    primary
-        .api()
-        .create_all(&[namespace(APPS), v1_definition("Early"), v1_definition("Late"), both, shrinking])
-        .await?;
+    create_namespace_if_missing(primary.api(), APPS).await?;
+    primary.api().create_all(&[v1_definition("Early"), v1_definition("Late"), both, shrinking]).await?;
     standby.api().create(&newer_before).await?;
     let plan = pair.link.run("plan", &[]).await?.stdout;
     ensure!(plan.contains("the standby's definition is newer"), "{plan}");
@@ -76,7 +72,7 @@ async fn crd_replication_pauses_while_its_versions_conflict_with_the_standby() -
         let object = custom("Late", APPS, "goes-on", &[]);
         create(primary, &object).await?;
         let paused = ["earlys", "lates", "olds"].map(|plural| format!("{plural}.{GROUP}"));
-        await_paused(&pair, &paused).await?;
+        await_paused(pair, &paused).await?;
 
         // The kinds stay paused after a restart.
         daemon.terminate(WAIT_TIMEOUT).await?;
@@ -103,7 +99,7 @@ async fn crd_replication_pauses_while_its_versions_conflict_with_the_standby() -
             update_crd(primary, crd).await?;
         }
         standby.api().delete(&path(&local_object)?).await?;
-        await_paused(&pair, &[]).await?;
+        await_paused(pair, &[]).await?;
         for crd in &newest {
             ensure!(has(standby, crd).await?, "the standby has not {crd}");
         }
