@@ -22,6 +22,7 @@ async fn search_results_match_reference_evaluator_on_sqlite() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn search_results_match_reference_evaluator_on_postgres() -> Result<()> {
     let postgres = Postgres::start().await?;
     check(Database::at(postgres.url())).await

@@ -30,6 +30,7 @@ async fn commands_work_on_sqlite_while_both_clusters_are_down() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn commands_work_on_postgres_while_both_clusters_are_down() -> Result<()> {
     let postgres = Postgres::start().await?;
     let database = Database::at(postgres.url());

@@ -55,6 +55,7 @@ async fn decoded_objects_match_api_server_with_kms_and_cbor() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn decoded_objects_match_api_server_1_34_with_static_keys() -> Result<()> {
     let site = Site::start(KubernetesVersion::V1_34, STATIC_KEYS, "").await?;
     let compared = site.compare_all(Encoding::Json).await?;

@@ -89,6 +89,7 @@ async fn ensure_history(catalog: &Catalog, events: &[Event]) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
 async fn the_history_stays_within_its_limit_under_load() -> Result<()> {
     const LIMIT: i64 = 100 << 10;
     let cluster = cluster_with_objects(ClusterOptions::default(), 40).await?;

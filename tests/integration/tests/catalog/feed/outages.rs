@@ -65,6 +65,7 @@ async fn feed_works_as_read_only_etcd_user_and_detects_hung_cluster() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
 async fn on_postgresql_a_crash_of_the_database_loses_no_change() -> Result<()> {
     let (cluster, mut server) =
         tokio::try_join!(cluster_with_objects(ClusterOptions::default(), 300), Postgres::start())?;

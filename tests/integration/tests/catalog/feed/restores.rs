@@ -123,6 +123,7 @@ async fn restore_is_detected_from_revision_or_raft_log() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
 async fn restore_is_detected_from_key_differences_alone() -> Result<()> {
     let mut fixture = Fixture::start().await?;
 

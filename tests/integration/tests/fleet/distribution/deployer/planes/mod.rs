@@ -41,5 +41,8 @@ async fn deployments(fixture: &mut Fixture) -> Result<()> {
     limits::invalid_fields_and_timeouts_fail_without_running_a_shell(fixture).await.context("names and time")?;
     limits::check_size_limits(fixture).await.context("sizes")?;
     kills::during_installation(fixture, "killed").await.context("killed installation")?;
-    kills::during_later_steps(fixture, "killed").await.context("killed upgrade")
+    if soak::is_enabled() {
+        kills::during_later_steps(fixture, "killed").await.context("killed upgrade")?;
+    }
+    Ok(())
 }

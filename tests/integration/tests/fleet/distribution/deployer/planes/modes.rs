@@ -25,6 +25,7 @@ const DEPLOYED: [&str; 3] = [
 /// The sync mode, `AppPusher` and `SocketConnection`.
 type Mode = (&'static str, bool, bool);
 
+/// `make test-all` runs only the first round. The other tests of the deployers use Dual mode.
 const ROUNDS: [[Mode; 2]; 6] = [
     [("Push", true, false), ("Pull", true, true)],
     [("Dual", true, true), ("Push", false, false)],
@@ -41,7 +42,7 @@ async fn subscription_deploys_to_two_children_in_push_pull_and_dual_mode() -> Re
         tokio::try_join!(Parent::start(&[]), site(), site(), Repository::start())?;
     let sites = [first, second].map(Arc::new);
     repository.add("mysql", "8.6.2").await?;
-    for (round, modes) in ROUNDS.into_iter().enumerate().take(soak::rounds(2, ROUNDS.len())) {
+    for (round, modes) in ROUNDS.into_iter().enumerate().take(soak::rounds(1, ROUNDS.len())) {
         let children =
             try_join_all(sites.iter().zip(modes).map(|(site, mode)| register(&parent, site, round, mode))).await?;
         subscribe(&parent, &repository, &children).await?;

@@ -11,6 +11,7 @@ use super::fixture::{CONFIG_MAPS, Fixture, SHORT_DELAY, SUBSCRIPTION};
 use crate::distribution::planning::objects::{change, config_map, feeds, layer};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn killing_the_hub_and_the_agent_does_not_change_the_final_state() -> Result<()> {
     let (mut fixture, seed) = (Fixture::start(&[SHORT_DELAY]).await?, soak::seed()?);
     for round in 0..soak::rounds(1, 20) as u64 {

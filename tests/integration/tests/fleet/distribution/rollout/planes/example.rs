@@ -35,13 +35,15 @@ pub async fn installs_upgrades_and_uninstalls(primary: &Primary, standbys: &[Sta
     if pods == Pods::AgentAndHook {
         rollout.without_stages_all_clusters_install_at_once().await?;
     }
-    rollout.upgrade("1.1.0").await?;
-    if pods == Pods::All {
-        rollout.await_phase("Progressing").await?;
-        rollout.await_phase("Complete").await?;
+    if soak::is_enabled() || pods == Pods::All {
+        rollout.upgrade("1.1.0").await?;
+        if pods == Pods::All {
+            rollout.await_phase("Progressing").await?;
+            rollout.await_phase("Complete").await?;
+        }
+        rollout.await_synchronizers(standbys, "1.1.0").await?;
+        rollout.await_completed(3, "").await?;
     }
-    rollout.await_synchronizers(standbys, "1.1.0").await?;
-    rollout.await_completed(3, "").await?;
     if soak::is_enabled() && pods == Pods::AgentAndHook {
         rollout.a_failed_hook_keeps_the_old_version().await?;
         rollout.one_cluster_can_upgrade_first().await?;
