@@ -5,9 +5,9 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::daemon::{Output, run_command_with};
-use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::kube::{ControlPlane, KubePair, PlaneOptions};
+use etcd_sync_harness::kube::{ControlPlane, KubePair};
 use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_harness::transcript::assert_one_screen;
 use etcd_sync_harness::virtual_ip::VirtualIp;
@@ -24,8 +24,8 @@ async fn failover(link: &Link, folder: &Path, kubeconfigs: &[&Path], last: &str)
     Ok((output, printed))
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn failover_reports_workload_cluster_reachability() -> Result<()> {
+/// Uses `plane` as the workload cluster, and kills its API server.
+pub async fn failover_reports_workload_cluster_reachability(plane: &ControlPlane) -> Result<()> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     link.primary.put(&config_keys(1)[0], "first").await?;
     let daemon = link.daemon(&[])?;
@@ -35,8 +35,6 @@ async fn failover_reports_workload_cluster_reachability() -> Result<()> {
     link.expire_leader().await?;
     link.primary.kill_all()?;
 
-    let etcd = Cluster::start(ClusterOptions::default()).await?;
-    let plane = ControlPlane::start("east", &etcd, PlaneOptions { controllers: false, ..Default::default() }).await?;
     let folder = tempfile::tempdir()?;
     let file = |name: &str| folder.path().join(name);
     let (east, again, broken, hangs) =

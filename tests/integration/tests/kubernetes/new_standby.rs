@@ -5,14 +5,12 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
+use etcd_sync_harness::kube::KubePair;
 use etcd_sync_harness::kube::objects::{APPS, config_map, namespace};
-use etcd_sync_harness::kube::{KubePair, PairOptions};
 use etcd_sync_harness::link::await_ready;
 use etcd_sync_pair::Side;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn first_sync_overwrites_only_the_newer_cluster_without_approval() -> Result<()> {
-    let pair = KubePair::start(PairOptions::new()).await?;
+pub async fn first_sync_overwrites_only_the_newer_cluster_without_approval(pair: &KubePair) -> Result<()> {
     let installed: Vec<_> = (0..150).map(|number| config_map(APPS, &format!("settings-{number}"), &[])).collect();
     for plane in [&pair.primary, &pair.standby] {
         plane.api().create(&namespace(APPS)).await?;

@@ -1,30 +1,45 @@
 //! Cluster-local objects of synchronized kinds, and similar objects that must be synchronized.
 
 use anyhow::{Result, ensure};
+use etcd_sync_harness::cases::run_in_turn;
 use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::kube::objects::{APPS, config_map, crd, namespace, owned_by};
+use etcd_sync_harness::kube::objects::{APPS, config_map, crd, create_namespace_if_missing, namespace, owned_by};
 use etcd_sync_harness::kube::{KubePair, PairOptions, path};
 use serde_json::{Value, json};
+
+use crate::new_standby;
 
 const ENDPOINTS: &str = "/api/v1/namespaces/apps/endpoints";
 /// The standby has a pod in one of the copied namespaces.
 const WARM: &str = "--run-namespace=*";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn local_objects_are_kept_and_user_objects_are_synchronized() -> Result<()> {
-    let pair = KubePair::start(PairOptions::new()).await?;
-    pair.primary.api().create(&namespace(APPS)).await?;
+async fn new_standby_is_overwritten_but_keeps_its_local_objects() -> Result<()> {
+    let pair = &KubePair::start(PairOptions::new()).await?;
+    run_in_turn([
+        // First, because it needs clusters that were never synchronized.
+        pair.with_new_link(
+            "a new standby",
+            new_standby::first_sync_overwrites_only_the_newer_cluster_without_approval(pair),
+        ),
+        pair.with_new_link("local objects", local_objects_are_kept_and_user_objects_are_synchronized(pair)),
+    ])
+    .await
+}
+
+async fn local_objects_are_kept_and_user_objects_are_synchronized(pair: &KubePair) -> Result<()> {
+    create_namespace_if_missing(pair.primary.api(), APPS).await?;
     let daemon = pair.sync(&[WARM]).await?;
     let outcome = async {
-        endpoints_and_locks(&pair).await?;
-        owners_out_of_scope(&pair).await?;
-        global_cluster_stays_local(&pair).await?;
+        endpoints_and_locks(pair).await?;
+        owners_out_of_scope(pair).await?;
+        global_cluster_stays_local(pair).await?;
         pair.primary.api().create(&namespace("gone")).await?;
-        await_key(&pair, "/registry/configmaps/gone/kube-root-ca.crt").await?;
+        await_key(pair, "/registry/configmaps/gone/kube-root-ca.crt").await?;
         daemon.terminate(WAIT_TIMEOUT).await?;
-        namespace_deleted_during_downtime(&pair).await?;
-        check_signing_key_mismatch(&pair).await
+        namespace_deleted_during_downtime(pair).await?;
+        check_signing_key_mismatch(pair).await
     };
     pair.explain(Some(&daemon), outcome.await)
 }

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use etcd_sync_harness::cases::run_in_turn;
 use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::daemon::{Daemon, run_command};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
@@ -99,31 +100,40 @@ async fn await_read_back(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn probe_secret_verifies_the_standby_encryption_key() -> Result<()> {
-    let (pair, pod, _folder) = pair(&[OLD], &[OLD]).await?;
-    ensure!(secrets(&pair).await?.is_empty(), "the standby has Secrets of its own");
+async fn standby_key_is_verified_before_and_after_a_rotation() -> Result<()> {
+    let (pair, pod, _folder) = &pair(&[OLD], &[OLD]).await?;
+    run_in_turn([
+        pair.with_new_link("a probe Secret", probe_secret_verifies_the_standby_encryption_key(pair, pod)),
+        // The first case has rotated the primary's key.
+        pair.with_new_link("two API servers", every_api_server_is_asked_or_named(pair, pod)),
+    ])
+    .await
+}
+
+async fn probe_secret_verifies_the_standby_encryption_key(pair: &KubePair, pod: &[String]) -> Result<()> {
+    ensure!(secrets(pair).await?.is_empty(), "the standby has Secrets of its own");
     let outside = pair.daemon(&[])?;
     let outcome = async {
         // Without access to the standby's API server, the key cannot be verified.
         await_ready(&outside, 503, "The standby holds no encrypted value of its own", WAIT_TIMEOUT).await?;
-        ensure!(secrets(&pair).await?.is_empty() && pair.link.checkpoint().await?.is_none(), "something was written");
+        ensure!(secrets(pair).await?.is_empty() && pair.link.checkpoint().await?.is_none(), "something was written");
         ensure!(outside.terminate(WAIT_TIMEOUT).await?.success());
         anyhow::Ok(())
     };
     pair.explain(Some(&outside), outcome.await)?;
 
-    let daemon = daemon(&pair, &pod, &[])?;
+    let daemon = daemon(pair, pod, &[])?;
     let outcome = async {
         daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
-        ensure!(secrets(&pair).await? == [format!("/registry/secrets/{APPS}/password")], "{:?}", secrets(&pair).await?);
-        await_read_back(&pair, WAIT_TIMEOUT, "everything is read back", |read| {
+        ensure!(secrets(pair).await? == [format!("/registry/secrets/{APPS}/password")], "{:?}", secrets(pair).await?);
+        await_read_back(pair, WAIT_TIMEOUT, "everything is read back", |read| {
             read["objects"].as_u64() > Some(0) && read["unreadable"] == json!([]) && read["notAsked"].is_null()
         })
         .await?;
         // Rotate only the primary's key. The synchronizer uses the primary's configuration file.
         pair.primary.change_encryption(&config(&[NEW, OLD])).await?;
         pair.primary.api().create(&secret(APPS, "later", &[])).await?;
-        await_read_back(&pair, WAIT_TIMEOUT, "status names the resource", |read| {
+        await_read_back(pair, WAIT_TIMEOUT, "status names the resource", |read| {
             read["unreadable"][0]["resource"] == "secrets"
                 && read["unreadable"][0]["why"].to_string().contains("secrets/apps/later")
         })
@@ -175,9 +185,8 @@ async fn unreadable_resources_are_reported_until_the_standby_can_read_them() -> 
 
 /// The standby has two API servers. The configured one cannot be reached at its own address, and the other was not
 /// restarted with the new key.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_api_server_is_asked_or_named() -> Result<()> {
-    let (pair, pod, _folder) = pair(&[NEW, OLD], &[OLD]).await?;
+async fn every_api_server_is_asked_or_named(pair: &KubePair, pod: &[String]) -> Result<()> {
+    pair.link.standby.etcdctl(&["del", "--prefix", "/registry/secrets/"]).await?;
     let other = VirtualIp::at("192.0.2.77".parse()?)?;
     let _other_server = pair.standby.start_other_apiserver(other.address())?;
     pair.standby.change_encryption(&config(&[NEW, OLD])).await?;
@@ -185,9 +194,9 @@ async fn every_api_server_is_asked_or_named() -> Result<()> {
         Ok(pair.link.standby.get("/registry/masterleases/192.0.2.77").await?.is_some())
     })
     .await?;
-    let daemon = daemon(&pair, &pod, &[])?;
+    let daemon = daemon(pair, pod, &[])?;
     let outcome = async {
-        await_read_back(&pair, WAIT_TIMEOUT, "status names both servers", |read| {
+        await_read_back(pair, WAIT_TIMEOUT, "status names both servers", |read| {
             read["unreadable"][0]["resource"] == "secrets"
                 && read["unreadable"][0]["servers"] == json!([other.address()])
                 && read["unaskedServers"] == json!([pair.standby.options().advertise_address])

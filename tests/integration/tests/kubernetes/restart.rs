@@ -19,7 +19,7 @@ use etcd_sync_harness::transcript;
 use etcd_sync_pair::api_server::kinds::{KindRead, read_kind};
 use serde_json::{Value, json};
 
-use crate::{credentials, proxy};
+use crate::{credentials, cut, proxy};
 
 const SYSTEM: &str = "cpaas-system";
 
@@ -177,6 +177,7 @@ async fn pods_are_restarted_and_the_api_client_handles_every_request() -> Result
         site.case("a StatefulSet that waits for a dead node is not restarted", check_dead_node(site)),
         site.case("unusual credentials work", credentials::token_file_and_version_1_certificate_work(&site.plane)),
         site.case("the proxy is used where kubectl uses it", proxy::is_used_where_kubectl_uses_it(&site.plane)),
+        Case::new("workload clusters are reachable", cut::failover_reports_workload_cluster_reachability(&east.plane)),
         // Last, because it leaves a ConfigMap that the API server cannot read.
         site.case("Machines and every served kind are listed", check_lists(site)),
     ]);

@@ -5,6 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use etcd_sync_core::link::band::BAND;
 use etcd_sync_harness::bind::{Bind, Key, Zone};
+use etcd_sync_harness::cases::run_in_turn;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::objects::crd;
@@ -13,21 +14,25 @@ use serde_json::{Value, json};
 
 use crate::fixture::{DOMAIN, ZONE};
 
-/// Starts a pair without controllers.
-async fn pair() -> Result<KubePair> {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pair_works_on_upstream_kubernetes() -> Result<()> {
     let mut options = PairOptions::new();
     (options.primary.controllers, options.standby.controllers) = (false, false);
-    KubePair::start(options).await
+    let pair = &KubePair::start(options).await?;
+    run_in_turn([
+        pair.with_new_link("a conversion webhook", standby_keeps_its_own_conversion_webhook_ca(pair)),
+        pair.with_new_link("a failover", failover_omits_platform_steps(pair)),
+    ])
+    .await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn failover_on_upstream_kubernetes_omits_platform_steps() -> Result<()> {
-    let (pair, folder, key) = (pair().await?, tempfile::tempdir()?, Key::new("failover-key")?);
+async fn failover_omits_platform_steps(pair: &KubePair) -> Result<()> {
+    let (folder, key) = (tempfile::tempdir()?, Key::new("failover-key")?);
     let zone =
         Zone::Primary { name: ZONE.into(), records: "global 1 IN A 10.0.0.1\n".into(), update: Some(key.name.clone()) };
     let bind = Bind::start(std::slice::from_ref(&key), &[zone]).await?;
     key.write(&folder.path().join("key"))?;
-    pair.primary.api().create(&crd("Widget", "Namespaced")).await?;
+    pair.primary.api().create(&crd("Gadget", "Namespaced")).await?;
     // Raise the standby's revisions. Otherwise the failover would ask for a restart of the clients.
     let snapshot = folder.path().join("snapshot.db");
     pair.standby.kill_apiserver()?;
@@ -66,9 +71,7 @@ fn injected_ca_fields(plane: &ControlPlane) -> Result<Value> {
     Ok(json!({"strategy": "Webhook", "webhook": {"conversionReviewVersions": ["v1"], "clientConfig": client}}))
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn standby_keeps_its_own_conversion_webhook_ca() -> Result<()> {
-    let pair = pair().await?;
+async fn standby_keeps_its_own_conversion_webhook_ca(pair: &KubePair) -> Result<()> {
     let mut definition = crd("Widget", "Namespaced");
     definition["spec"]["conversion"] = injected_ca_fields(&pair.primary)?;
     let path = path(&pair.primary.api().create(&definition).await?)?;
