@@ -13,7 +13,7 @@ use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::compare::check::SourceRole;
 use etcd_sync_model::journal::Loss;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_model::status::{Head, PairStatus, ReadError, StandbyDetails, StandbyDetailsJson, StandbyStatus};
+use etcd_sync_model::status::{GuardStatus, GuardStatusJson, Head, ReadError, StandbyStatus};
 use etcd_sync_pair::cluster::headroom;
 use etcd_sync_pair::compat::output::StandbyFields;
 use etcd_sync_pair::lag::Lag;
@@ -21,7 +21,7 @@ use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::reversed::is_replicating_in_reverse;
 use etcd_sync_pair::record::role::role;
 use etcd_sync_pair::situation::Observer;
-use etcd_sync_pair::status::{ANSWER_TIMEOUT, answer_within, read_status};
+use etcd_sync_pair::status::{ANSWER_TIMEOUT, answer_within, read_primary_status, read_standby_status};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::board::StatusBoard;
@@ -52,19 +52,23 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
     loop {
         ticks.tick().await;
         let started = Instant::now();
-        let read = Box::pin(read_status(&pair, &config.shared.scope, &encryption, ANSWER_TIMEOUT));
         // Read concurrently, because the dashboard treats a long silence as a lost connection.
-        let (PairStatus { standby, primary, former_primary }, advice) =
-            tokio::join!(read, timeout(ADVICE_TIMEOUT, observer.report()));
+        let (primary, standby, advice) = tokio::join!(
+            read_primary_status(&pair, ANSWER_TIMEOUT),
+            Box::pin(read_standby_status(&pair, &config.shared.scope, &encryption, ANSWER_TIMEOUT)),
+            timeout(ADVICE_TIMEOUT, observer.report())
+        );
         if let Some(replaced) = pair.primary.replaced().or_else(|| pair.standby.replaced()) {
             return replaced;
         }
-        let mut details = StandbyDetailsJson::default();
-        if let Ok(standby) = &standby {
+        let read = standby.as_ref().ok();
+        if let Some(standby) = read {
             board.on_record(&standby.record);
-            details = standby.details.as_ref().map(StandbyDetails::json).unwrap_or_default();
         }
-        seen.update_primary(began.elapsed(), primary);
+        let guards = read.and_then(|standby| standby.guards.as_ref().ok()).map(GuardStatus::json).unwrap_or_default();
+        let rewind = read.and_then(|standby| standby.rewind.clone().ok());
+        let former_role = primary.as_ref().ok().map(|primary| primary.former_role.clone());
+        seen.update_primary(began.elapsed(), primary.map(|primary| primary.head));
         seen.standby(standby);
         // After a promotion: the old primary may have become the standby of this cluster.
         if seen.is_promoted() && seen.primary.reachable {
@@ -80,7 +84,7 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
         if seen.is_reversed == Some(true) {
             seen.standby.role = Some("primary".to_owned());
         }
-        seen.update_source_role(former_primary.map(|read| match read {
+        seen.update_source_role(former_role.filter(|_| is_standby).map(|read| match read {
             Ok(None) => SourceRole::NotDemoted,
             Ok(Some(_)) => SourceRole::Demoted,
             Err(error) => SourceRole::Unknown(error.to_string()),
@@ -92,7 +96,7 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
         // A comparison that cannot be stored does not help a failover.
         let is_unrecorded = protected == Some(false) && board.result_writer.has_failed();
         let situation = advice.filter(|advice| advice.is_beyond_comparison() || is_unrecorded);
-        let observed = view::Observed { situation, state, protected, details, ..seen.view(began.elapsed()) };
+        let observed = view::Observed { situation, state, protected, guards, rewind, ..seen.view(began.elapsed()) };
         board.record_observation(observed, started);
     }
 }
@@ -267,7 +271,8 @@ impl ObserverState {
             situation: None,
             state: None,
             protected: None,
-            details: StandbyDetailsJson::default(),
+            guards: GuardStatusJson::default(),
+            rewind: None,
             at_ms: now_ms(),
             primary: self.primary.clone(),
             standby: self.standby.clone(),

@@ -7,8 +7,9 @@ use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::compare::check::{Basis, CheckReport, ResourceCount, SourceRole};
 use etcd_sync_model::situation;
-use etcd_sync_model::status::StandbyDetailsJson;
+use etcd_sync_model::status::GuardStatusJson;
 use etcd_sync_pair::compat::output::StandbyFields;
+use etcd_sync_undo_log::Reach;
 use serde::Serialize;
 
 /// The full state, for a newly opened dashboard.
@@ -58,7 +59,9 @@ pub struct Observed {
     /// Whether the pair is protected. `None` if its state is not known.
     pub protected: Option<bool>,
     #[serde(flatten)]
-    pub details: StandbyDetailsJson,
+    pub guards: GuardStatusJson,
+    /// How far back the undo log reaches. `None` unless the standby has answered.
+    pub rewind: Option<Reach>,
 }
 
 /// The writes of the primary that a failover may lose.

@@ -44,7 +44,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     MONITOR_PAUSED,
     ("etcd_sync_monitor_holds", "Leases that keep this cluster's controllers from acting"),
     ("etcd_sync_monitor_pod_block", "1 while this cluster refuses the pods of copied workloads"),
-    ("etcd_sync_monitor_open_run", "1 while a switchover, failover or rejoin is unfinished"),
+    ("etcd_sync_monitor_open_run", "1 while a run of a switch, rejoin, discard or undo is unfinished"),
     (
         "etcd_sync_monitor_old_primary_writes",
         "1 while this cluster is promoted and the old primary is still written to",
@@ -138,8 +138,8 @@ impl Metrics {
             observed.old_primary_writes.map_or(f64::NAN, f64::from),
         );
         let gauge = |name, value: Option<f64>| self.0.gauge(name, None, value.unwrap_or(f64::NAN));
-        gauge("etcd_sync_monitor_holds", observed.details.holds.map(|holds| holds as f64));
-        gauge("etcd_sync_monitor_pod_block", observed.details.pod_block.map(f64::from));
+        gauge("etcd_sync_monitor_holds", observed.guards.holds.map(|holds| holds as f64));
+        gauge("etcd_sync_monitor_pod_block", observed.guards.pod_block.map(f64::from));
         gauge("etcd_sync_monitor_lag_revisions", observed.lag.revisions.map(|lag| lag as f64));
         gauge("etcd_sync_monitor_lag_seconds", observed.lag.seconds);
         // Report infinite headroom while the primary is idle, because compaction then never passes the checkpoint.

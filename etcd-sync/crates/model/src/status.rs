@@ -10,41 +10,38 @@ use serde::Serialize;
 
 use crate::snapshot::ClusterSnapshot;
 
-/// One reading of both clusters.
 #[derive(Clone, Debug)]
-pub struct PairStatus {
-    pub standby: Result<StandbyStatus, ReadError>,
-    pub primary: Result<Head, ReadError>,
-    /// The role of a source that a switch to another standby has replaced. It is read only from a standby's source.
-    pub former_primary: Option<Result<Option<Role>, ReadError>>,
+pub struct PrimaryStatus {
+    pub head: Head,
+    /// Its role, if a switch to another standby has replaced it. That matters only to a cluster that still follows it.
+    pub former_role: Result<Option<Role>, ReadError>,
 }
 
 #[derive(Clone, Debug)]
 pub struct StandbyStatus {
     pub cluster: ClusterId,
     pub record: ClusterSnapshot,
-    pub details: Result<StandbyDetails, ReadError>,
+    pub guards: Result<GuardStatus, ReadError>,
+    /// How far back the undo log reaches.
+    pub rewind: Result<Reach, ReadError>,
 }
 
-/// The facts outside the link's record. The guards count also after a promotion, which must have lifted them.
+/// The guards that are in place. They count also after a promotion, which must have lifted them.
 #[derive(Clone, Debug, Default)]
-pub struct StandbyDetails {
-    /// The names of the holds that are in place.
+pub struct GuardStatus {
+    /// The names of the holds.
     pub holds: Vec<String>,
     pub has_gate: bool,
     pub has_pod_block: bool,
-    /// How far back the undo log reaches.
-    pub rewind: Reach,
 }
 
-/// [`StandbyDetails`] in a JSON document. The default has `null` for each, and means that they could not be read.
+/// A [`GuardStatus`] in a JSON document. The default has `null` for each guard, and means that they could not be read.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct StandbyDetailsJson {
+pub struct GuardStatusJson {
     pub holds: Option<usize>,
     pub gate: Option<bool>,
     pub pod_block: Option<bool>,
-    pub rewind: Option<Reach>,
 }
 
 /// The newest revision of a cluster.
@@ -67,13 +64,12 @@ pub enum ReadError {
     Failed(String),
 }
 
-impl StandbyDetails {
-    pub fn json(&self) -> StandbyDetailsJson {
-        StandbyDetailsJson {
+impl GuardStatus {
+    pub fn json(&self) -> GuardStatusJson {
+        GuardStatusJson {
             holds: Some(self.holds.len()),
             gate: Some(self.has_gate),
             pod_block: Some(self.has_pod_block),
-            rewind: Some(self.rewind.clone()),
         }
     }
 }

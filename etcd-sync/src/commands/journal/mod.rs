@@ -193,6 +193,10 @@ async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -
                 "This cluster is already the standby. Make sure that your domain points at the old primary, and that its \
                  API servers run. The synchronizer restores the guards."
             }
+            _ if run.last(Step::ClearDemotion).is_some_and(|step| step.status() != Some(StepStatus::Skipped)) => {
+                "This cluster is still promoted, but the old primary may have lost its demotion mark and its guards. Keep \
+                 that cluster's API servers stopped until `etcd-sync rejoin` or `etcd-sync discard`."
+            }
             _ => "This cluster is still promoted, and its data is unchanged.",
         });
     } else if promoted_by.as_ref() == Some(&run.id) {

@@ -141,10 +141,13 @@ impl Rejoin<'_> {
     ) -> Result<CommandOutcome> {
         if let Some(prepared) = unfinished {
             show("An earlier run was interrupted before it recorded its end. Recording it now.\n");
+            // A failure must not be reported as nothing to do.
+            let skipped = progress.skipped.take();
             let AttemptResult { run, error } = Box::pin(self.executor().execute(prepared, &mut steps)).await?;
             show(&(self.executor().journal_copy(&run).text() + "\n"));
             error.map_or(Ok::<_, Error>(()), Err)?;
             progress.run = Some(run);
+            progress.skipped = skipped;
         }
         Ok(CommandOutcome::success_if(!progress.has_earlier_warnings()))
     }

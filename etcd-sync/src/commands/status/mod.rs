@@ -16,14 +16,14 @@ use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_model::hook_record::HookRecord;
 use etcd_sync_model::journal::VolumePods;
 use etcd_sync_model::situation::{self, AdviceReport};
-use etcd_sync_model::status::{PairStatus, ReadError, StandbyStatus};
+use etcd_sync_model::status::{ReadError, StandbyStatus};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::ledgers::{damaged_keys, waiting_keys};
 use etcd_sync_pair::record::links::{Link, others};
 use etcd_sync_pair::saved::count_saved;
 use etcd_sync_pair::saved::reverted::reverted_edits;
 use etcd_sync_pair::situation::Observer;
-use etcd_sync_pair::status::read_status;
+use etcd_sync_pair::status::{read_primary_status, read_standby_status};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -51,11 +51,11 @@ pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
     let encryption = config.encryption_or_none();
     let observer = Observer::for_command(&config)?;
     // Each request has its own time limit, and a slow standby must still get its report.
-    let PairStatus { standby, primary, former_primary } =
-        Box::pin(read_status(&pair, &config.scope, &encryption, Duration::MAX)).await;
-    let StandbyStatus { record, details, .. } = standby.context("the standby's record cannot be read")?;
+    let standby = Box::pin(read_standby_status(&pair, &config.scope, &encryption, Duration::MAX)).await;
+    let StandbyStatus { record, guards, rewind, .. } = standby.context("the standby's record cannot be read")?;
     let checkpoint = record.checkpoint.get()?;
-    let details = details.context("the standby's guards and undo log cannot be read")?;
+    let guards = guards.context("the standby's guards cannot be read")?;
+    let rewind = rewind.context("the undo log cannot be read")?;
     let saved = count_saved(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
     let damage = damaged_keys(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let reverted = reverted_edits(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
@@ -64,22 +64,25 @@ pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
     let has_volumes = record.role() == Role::Standby && !waiting.is_empty();
     let read_pods = async { if has_volumes { standby_pods(&config, &pair).await } else { VolumePods::default() } };
     let mut observer = observer.with_standby_record(record.clone());
-    let (advice, volume_pods, hook) =
-        tokio::join!(observer.report(), read_pods, pair.standby.get(&pair.keys.uninstall_hook));
+    let read_hook = pair.standby.get(&pair.keys.uninstall_hook);
+    let (primary, advice, volume_pods, hook) =
+        tokio::join!(read_primary_status(&pair, Duration::MAX), observer.report(), read_pods, read_hook);
     let (hook, _) = hook.context("the standby's record cannot be read")?;
     let hook = hook.map(|stored| HookRecord::decode(&stored.value));
-    let (primary, former_primary) = match former_primary {
+    let (primary, former_primary) = match primary.map(|primary| (primary.head, primary.former_role)) {
+        Ok((head, _)) if record.role() != Role::Standby => (Ok(head), None),
+        Ok((head, Ok(role))) => (Ok(head), role),
         // The primary's etcd user may be limited to the synchronized prefixes.
-        None | Some(Err(ReadError::Denied(_))) => (primary, None),
-        Some(Err(error)) => (Err(error), None),
-        Some(Ok(role)) => (primary, role),
+        Ok((head, Err(ReadError::Denied(_)))) => (Ok(head), None),
+        Ok((_, Err(error))) | Err(error) => (Err(error), None),
     };
     let status = Status {
         link: config.link,
         others: others.iter().map(Link::text).collect(),
         record,
         checkpoint,
-        details,
+        guards,
+        rewind,
         primary,
         former_primary,
         saved,

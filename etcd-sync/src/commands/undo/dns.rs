@@ -1,5 +1,8 @@
 //! Points the domain back at the old primary.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use anyhow::Context;
 use etcd_sync_dns::Dns;
 use etcd_sync_dns::flags::{DnsChange, DnsConfig};
@@ -7,6 +10,14 @@ use etcd_sync_dns::plan::list;
 use etcd_sync_model::journal::{Action, Details, Run, SkipReason, StepOutcome};
 
 use crate::output::task::ManualTask;
+
+/// The reason why the operator must point the domain back.
+pub enum DnsLeft {
+    /// The command lacks the domain or its earlier addresses.
+    Manual(ManualTask),
+    /// The change failed, so the run stays unfinished.
+    Failed { task: ManualTask, error: anyhow::Error },
+}
 
 /// The action of [`restore_dns`].
 pub fn plan(config: &DnsConfig, run: Option<&Run>) -> Action {
@@ -19,21 +30,25 @@ pub fn plan(config: &DnsConfig, run: Option<&Run>) -> Action {
     }
 }
 
-/// Restores the addresses that the domain had before the promoting `run`, or leaves that task to the operator.
-pub async fn restore_dns(mut config: DnsConfig, run: Option<&Run>) -> Result<StepOutcome, ManualTask> {
+/// Restores the addresses that the domain had before the promoting `run`. `planned` is the action of the step.
+pub async fn restore_dns(mut config: DnsConfig, run: Option<&Run>, planned: &Action) -> Result<StepOutcome, DnsLeft> {
+    let manual = |task: String| Err(DnsLeft::Manual(ManualTask::urgent(task)));
     let Some(target) = &mut config.target else {
-        return Err(ManualTask::urgent("Make sure that your domain points at the old primary."));
+        return manual(match planned {
+            Action::RestoreDns { domain, addresses } => switch_advice(domain, addresses),
+            _ => "Make sure that your domain points at the old primary.".to_owned(),
+        });
     };
     let Some(previous) = run.and_then(Run::previous_addresses) else {
-        let address_list = list(&target.addresses);
-        return Err(ManualTask::urgent(format!(
-            "Make sure that {} does not point at this cluster ({address_list}). To change it, run `etcd-sync dns switch \
+        return manual(format!(
+            "Make sure that {} does not point at this cluster ({}). To change it, run `etcd-sync dns switch \
              --dns-address ADDRESS` with the old primary's address.",
-            target.name
-        )));
+            target.name,
+            list(&target.addresses)
+        ));
     };
-    let name = target.name.clone();
-    let addresses = list(&previous);
+    let advice = switch_advice(&target.name, &previous);
+    let message = format!("the domain points at the old primary again: {}", list(&previous));
     target.addresses = previous;
     let switched = async {
         let dns = Dns::new(&config)?.context("--domain is not set")?;
@@ -43,13 +58,16 @@ pub async fn restore_dns(mut config: DnsConfig, run: Option<&Run>) -> Result<Ste
         anyhow::Ok(())
     };
     match switched.await {
-        Ok(()) => {
-            let message = format!("the domain points at the old primary again: {addresses}");
-            Ok(StepOutcome::done(Details::DnsChecked { complete: true }, message))
-        }
-        Err(error) => Err(ManualTask::urgent(format!(
-            "Point {name} at the old primary with `etcd-sync dns switch --dns-address {addresses}`. The automatic \
-             change failed: {error:#}"
-        ))),
+        Ok(()) => Ok(StepOutcome::done(Details::DnsChecked { complete: true }, message)),
+        Err(error) => Err(DnsLeft::Failed {
+            task: ManualTask::urgent(format!(
+                "{advice} Then run `etcd-sync undo` again. The automatic change failed: {error:#}"
+            )),
+            error,
+        }),
     }
+}
+
+fn switch_advice(domain: &str, addresses: &BTreeSet<IpAddr>) -> String {
+    format!("Point {domain} at the old primary with `etcd-sync dns switch --dns-address {}`.", list(addresses))
 }

@@ -72,9 +72,9 @@ impl HistorySincePromotion<'_> {
         Ok(space_for_saving(self.pair).await?.keeping_history().estimate_unless_negligible(growth_by(saved)).await)
     }
 
-    /// Saves the values that the resync will replace, for `etcd-sync restore --saved`. Returns their number.
-    pub async fn save(&self, written: &[ChangedKey]) -> Result<usize> {
-        let Pair { primary, keys, .. } = self.pair;
+    /// The values that the resync will replace. Refuses if they are too many to be saved.
+    pub async fn values_to_save<'w>(&self, written: &'w [ChangedKey]) -> Result<Vec<(&'w KeyValue, Reason)>> {
+        let primary = &self.pair.primary;
         let mut replaced = Vec::new();
         let keys_written = written.iter().map(|one| one.kv.key.clone()).collect();
         let on_primary = primary.exist(keys_written).await.context("the old primary cannot be read")?;
@@ -88,14 +88,18 @@ impl HistorySincePromotion<'_> {
             replaced.extend(is_replaced.then_some((kv, Reason::Discarded)));
         }
         space::check(self.estimate_space(written).await?.as_ref())?;
+        if exceeds_limits(replaced.iter().map(|(kv, _)| *kv)) {
+            return refuse(UndoRefusal::TooMany(count(replaced.len() as u64, "key")));
+        }
+        Ok(replaced)
+    }
+
+    /// Saves those values, for `etcd-sync restore --saved`. Returns their number.
+    pub async fn save(&self, written: &[ChangedKey]) -> Result<usize> {
+        let replaced = self.values_to_save(written).await?;
         let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
         let run = format!("undo-{}-{}", self.config.link, now.replace([':', '-'], ""));
-        let outcome = if exceeds_limits(replaced.iter().map(|(kv, _)| *kv)) {
-            SaveOutcome::TooMany
-        } else {
-            save_for_run(self.pair, &is_primary(keys), &run, &replaced).await?
-        };
-        match outcome {
+        match save_for_run(self.pair, &is_primary(&self.pair.keys), &run, &replaced).await? {
             SaveOutcome::Done => Ok(replaced.len()),
             SaveOutcome::TooMany => refuse(UndoRefusal::TooMany(count(replaced.len() as u64, "key"))),
             SaveOutcome::RoleChanged => refuse(UndoRefusal::Changed),

@@ -70,20 +70,28 @@ impl Change for Undo<'_> {
         };
         let promoting_run = self.read_run(plan::undone_run(&plan).unwrap_or_default()).await?;
         let without_kubernetes = promoting_run.as_ref().is_some_and(|run| run.without_kubernetes);
-        // The flags may differ from those of an earlier attempt, so the steps after the role change are planned again.
-        plan.retain(|planned| !matches!(planned.step, Step::RestoreDns | Step::RestoreHolds));
-        plan.push(PlannedStep { step: Step::RestoreDns, action: dns::plan(&self.options.dns, promoting_run.as_ref()) });
-        let action = if without_kubernetes { SkipReason::NoApiServer.into() } else { Action::RestoreGuards };
-        plan.push(PlannedStep { step: Step::RestoreHolds, action });
+        let dns = dns::plan(&self.options.dns, promoting_run.as_ref());
+        match plan.iter_mut().find(|planned| planned.step == Step::RestoreDns) {
+            Some(planned) if matches!(dns, Action::RestoreDns { .. }) => planned.action = dns,
+            // A call without the DNS flags keeps the change of the first one, and leaves it to the operator.
+            Some(_) => {}
+            None => {
+                let guards = if without_kubernetes { SkipReason::NoApiServer.into() } else { Action::RestoreGuards };
+                plan.push(PlannedStep { step: Step::RestoreDns, action: dns });
+                plan.push(PlannedStep { step: Step::RestoreHolds, action: guards });
+            }
+        }
 
         let mut prepared = self.executor().prepare(open, plan)?;
         show(&prepared.history_text());
         prepared.run.without_kubernetes = without_kubernetes;
+        // After the role change, the checkpoint says whether the pods must still end. The synchronizer may have done that.
+        let mut guards = Guards::of(&record.checkpoint.get()?.context("the standby has no checkpoint")?);
         if promoted.is_some() {
+            guards = guards.restarting();
             prepared.run.repeat(Step::TakeRole);
         }
-        let checkpoint = record.checkpoint.get()?.context("the standby has no checkpoint")?;
-        Ok(Facts { prepared, promoted, promoting_run, guards: Guards::of(&checkpoint).restarting() })
+        Ok(Facts { prepared, promoted, promoting_run, guards })
     }
 
     fn decide(&self, Facts { prepared, promoted, .. }: &Facts) -> Result<UndoReport> {

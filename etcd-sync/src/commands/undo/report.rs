@@ -28,7 +28,7 @@ pub(super) struct UndoReport {
 }
 
 pub(super) struct Undone {
-    /// The completed run.
+    /// The run, which is unfinished if the change of DNS has failed.
     pub run: Run,
     pub tasks: Vec<ManualTask>,
 }

@@ -1,6 +1,7 @@
 //! The steps of an undo.
 
 use std::future::pending;
+use std::pin::Pin;
 
 use anyhow::{Context, Result, bail};
 use common_text::count;
@@ -8,8 +9,9 @@ use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_model::journal::VolumePods;
-use etcd_sync_model::journal::{Command, Details, Place, Run, SkipReason, State, Step, StepOutcome, StepStatus};
+use etcd_sync_model::journal::{
+    Command, Details, Place, Run, SkipReason, State, Step, StepOutcome, StepStatus, VolumePods,
+};
 use etcd_sync_model::role_change::RoleChange;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::compat::plans;
@@ -18,7 +20,7 @@ use futures_util::future::{LocalBoxFuture, MaybeDone, maybe_done};
 use serde::Deserialize;
 
 use super::context::{Promoted, Undo};
-use super::dns::restore_dns;
+use super::dns::{DnsLeft, restore_dns};
 use super::old_primary::{check_data, old_primary};
 use super::plan::{ChangedKey, UndoRefusal};
 use crate::kubernetes::volumes;
@@ -68,7 +70,7 @@ impl<'a> UndoSteps<'a> {
         UndoSteps { undo, promoted, promoting_run, operation, written: vec![], decided: None, stopping, tasks: vec![] }
     }
 
-    /// The tasks that remain after the completed `run`, until the old primary serves the users again.
+    /// The tasks that remain after the role change of `run`, until the old primary serves the users again.
     pub async fn manual_tasks(self, run: &Run) -> Vec<ManualTask> {
         let Undo { config, pair, .. } = self.undo;
         let start = "Start the old primary's API servers if they were stopped.";
@@ -127,25 +129,34 @@ impl<'a> UndoSteps<'a> {
         }
     }
 
-    async fn restore_dns(&mut self) -> StepOutcome {
+    async fn restore_dns(&mut self, run: &Run) -> Result<StepOutcome> {
+        let planned = run.plan.iter().find(|planned| planned.step == Step::RestoreDns).context("DNS is not planned")?;
         let stop_programs = async {
             (&mut self.stopping).await;
             pending().await
         };
         let restored = tokio::select! {
-            restored = Box::pin(restore_dns(self.undo.options.dns.clone(), self.promoting_run)) => restored,
+            restored = Box::pin(restore_dns(self.undo.options.dns.clone(), self.promoting_run, &planned.action)) => restored,
             never = stop_programs => never,
         };
-        restored.unwrap_or_else(|task| {
-            self.tasks.push(task);
-            let reason = SkipReason::Manual;
-            StepOutcome::skipped(Details::Skipped { reason }, "the domain is left to you")
+        Ok(match restored {
+            Ok(outcome) => outcome,
+            Err(DnsLeft::Manual(task)) => {
+                self.tasks.push(task);
+                SkipReason::Manual.into()
+            }
+            Err(DnsLeft::Failed { task, error }) => {
+                self.tasks.push(task);
+                // The run stops here, but the programs must stop too.
+                self.restore_holds().await;
+                StepOutcome::failed(Details::DnsChecked { complete: false }, format!("{error:#}"))
+            }
         })
     }
 
     async fn restore_holds(&mut self) -> StepOutcome {
         (&mut self.stopping).await;
-        let Some(Err(error)) = std::pin::Pin::new(&mut self.stopping).take_output() else {
+        let Some(Err(error)) = Pin::new(&mut self.stopping).take_output() else {
             return StepOutcome::done(Details::GuardsRestored, "the guards are in place");
         };
         self.tasks.push(ManualTask::urgent(format!(
@@ -169,6 +180,7 @@ impl Steps for UndoSteps<'_> {
         if !self.written.iter().filter(is_by_user).eq(promoted.written.iter().filter(is_by_user)) {
             return refuse(UndoRefusal::WrittenMeanwhile);
         }
+        self.undo.history_since(promoted.revision).values_to_save(&self.written).await?;
         // Keep an unfinished run of another command from changing the roles later.
         match Journal::open(&pair.standby, &pair.keys, None).await? {
             Some(mut journal) if journal.run().command != Command::Undo => journal.abandon().await,
@@ -187,7 +199,7 @@ impl Steps for UndoSteps<'_> {
             (Step::Save, Some(promoted)) => self.save(promoted).await,
             (Step::ClearDemotion, Some(promoted)) => self.clear_demotion(promoted).await,
             (Step::TakeRole, Some(promoted)) => self.take_role(promoted, journal).await,
-            (Step::RestoreDns, _) => Ok(self.restore_dns().await),
+            (Step::RestoreDns, _) => self.restore_dns(journal.run()).await,
             (Step::RestoreHolds, _) => Ok(self.restore_holds().await),
             _ => bail!("{} is not a step of this attempt", step.name()),
         }

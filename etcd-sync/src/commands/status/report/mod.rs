@@ -17,8 +17,9 @@ use etcd_sync_core::link::state::{Checkpoint, Condition, Phase};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::situation::is_stalled;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_model::status::{Head, ReadError, StandbyDetails, StandbyDetailsJson, former_primary_text};
+use etcd_sync_model::status::{GuardStatus, GuardStatusJson, Head, ReadError, former_primary_text};
 use etcd_sync_model::verdict::CheckRecord;
+use etcd_sync_undo_log::Reach;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -34,7 +35,9 @@ pub struct Status {
     pub record: ClusterSnapshot,
     /// The record's checkpoint, which is readable.
     pub checkpoint: Option<Checkpoint>,
-    pub details: StandbyDetails,
+    pub guards: GuardStatus,
+    /// How far back the undo log reaches.
+    pub rewind: Reach,
     pub primary: Result<Head, ReadError>,
     /// The role of a source that is no longer the primary.
     pub former_primary: Option<Role>,
@@ -116,7 +119,8 @@ impl Status {
             reverted_edits: crate::output::reverted::json(&self.reverted),
             damage: &self.damage,
             waiting: self.waiting,
-            details: self.details.json(),
+            guards: self.guards.json(),
+            rewind: &self.rewind,
             checkpoint: self.checkpoint.as_ref(),
             copied: self.record.copy_progress(),
             demoted_source: self.former_primary.as_ref().map(former_primary_text),
@@ -155,7 +159,8 @@ pub struct StatusJson<'a> {
     damage: &'a BTreeMap<String, Damage>,
     waiting: u64,
     #[serde(flatten)]
-    details: StandbyDetailsJson,
+    guards: GuardStatusJson,
+    rewind: &'a Reach,
     checkpoint: Option<&'a Checkpoint>,
     copied: Option<Value>,
     demoted_source: Option<String>,

@@ -101,17 +101,17 @@ impl Status {
         }
         rows.extend(self.record.paused_kinds.lines().map(|line| row("Paused kind", line)));
         let needs_guards = matches!(self.record.role(), Role::Standby | Role::Demoted { .. });
-        if !self.details.holds.is_empty() && !needs_guards {
-            rows.push(bad("HOLDS LEFT", left_after_promotion(&self.details.holds)));
+        if !self.guards.holds.is_empty() && !needs_guards {
+            rows.push(bad("HOLDS LEFT", left_after_promotion(&self.guards.holds)));
         }
-        if self.details.has_pod_block && !needs_guards {
+        if self.guards.has_pod_block && !needs_guards {
             rows.push(bad("PODS BLOCKED", pods::left_after_promotion()));
         }
-        if self.details.has_gate && self.record.role() == Role::Primary {
+        if self.guards.has_gate && self.record.role() == Role::Primary {
             rows.push(bad("GATE LEFT", gate::left_after_promotion()));
         }
         if self.record.role() == Role::Standby && self.checkpoint.is_some() {
-            rows.extend(self.details.rewind.warning().map(|warning| row("UNDO LOG FULL", warning)));
+            rows.extend(self.rewind.warning().map(|warning| row("UNDO LOG FULL", warning)));
         }
         rows.extend(self.primary.as_ref().err().map(|error| row("Primary now", format!("not known: {error}"))));
         rows
@@ -139,12 +139,12 @@ impl Status {
         if self.waiting > 0 {
             rows.push(row("Waiting", format!("{} (such as volumes), activated at the promotion", self.waiting)));
         }
-        if !self.details.holds.is_empty() && self.record.role() == Role::Standby {
-            let controllers = count(self.details.holds.len() as u64, "controller");
+        if !self.guards.holds.is_empty() && self.record.role() == Role::Standby {
+            let controllers = count(self.guards.holds.len() as u64, "controller");
             rows.push(row("Holds", format!("{controllers}, released at the promotion")));
         }
         if let Some(checkpoint) =
-            self.checkpoint.as_ref().filter(|_| self.details.has_pod_block && self.record.role() == Role::Standby)
+            self.checkpoint.as_ref().filter(|_| self.guards.has_pod_block && self.record.role() == Role::Standby)
         {
             rows.push(row("Pods", pods::status_text(&checkpoint.pods)));
         }
@@ -160,7 +160,7 @@ impl Status {
             rows.extend(self.damaged_keys_text(contested).map(|keys| row(label, format!("{description}: {keys}"))));
         }
         if self.record.role() == Role::Standby && self.checkpoint.is_some() {
-            rows.push(row("Rewind", self.details.rewind.to_string()));
+            rows.push(row("Rewind", self.rewind.to_string()));
         }
         rows
     }

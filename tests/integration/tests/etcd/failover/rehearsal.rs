@@ -92,6 +92,8 @@ async fn second_saved_value_of_a_key_neither_blocks_nor_overwrites() -> Result<(
         link = switch_over(link).await?;
         run_in_pod(&link, "rejoin", &[]).await?;
     }
+    // A live Secret shows that the primary can read unencrypted ones.
+    link.primary.put("/registry/secrets/team-a/live", "1").await?;
     // An earlier release saved this value.
     link.primary.put(link.keys.saved_entry(SECRET.as_bytes()), "1").await?;
     let link = Link { primary: link.standby, standby: link.primary, keys: link.keys };

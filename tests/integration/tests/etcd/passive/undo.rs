@@ -13,6 +13,7 @@ use etcd_sync_harness::tools;
 use super::switches::{FORCED, run};
 use super::{API_SERVER, POD, await_settled, is_passive, pod, start_pair, status, stream};
 
+const RUNNING_POD: &str = "/registry/pods/monitoring/prometheus";
 const DOMAIN: &str = "global.example.com";
 const OLD_PRIMARY: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 10);
 const PROMOTED: Ipv4Addr = Ipv4Addr::new(10, 1, 0, 10);
@@ -36,7 +37,7 @@ async fn undo_restores_dns_before_the_programs_have_stopped_and_continues_after_
     ];
     let dns = dns.each_ref().map(String::as_str);
     let link = start_pair().await?;
-    let _daemon = stream(&link, &[]).await?;
+    let _daemon = stream(&link, &["--run-namespace=monitoring"]).await?;
     let failover = run(&link, "failover", None, &[&FORCED[..], &dns].concat()).await?;
     ensure!(failover.is_complete() && bind.lookup(DOMAIN).await == [PROMOTED], "{failover:?}");
     // No kubelet ends this pod, so the undo waits for it.
@@ -54,11 +55,21 @@ async fn undo_restores_dns_before_the_programs_have_stopped_and_continues_after_
     let situation = status(&link).await?["situation"].clone();
     ensure!(situation["protected"] == false && situation.to_string().contains("etcd-sync undo"), "{situation:#}");
     link.standby.delete(POD).await?;
+    await_settled(&link).await?;
+    let started = link.standby.put(RUNNING_POD, pod("ReplicaSet")).await?;
+
+    // A failed change of DNS leaves the run unfinished too.
+    bind.pause()?;
+    let failed = link.run("undo", &[&dns[..], &["--dns-verify-timeout=0"]].concat()).await?;
+    bind.resume()?;
+    ensure!(failed.code == Some(3) && failed.contains_text("Then run `etcd-sync undo` again"), "{failed:?}");
+
     // The advised command continues the run without a question.
     let resumed = link.run("undo", &dns).await?;
     ensure!(resumed.code == Some(3) && resumed.contains_text("Continuing with the remaining steps"), "{resumed:?}");
     ensure!(resumed.contains_text("the domain points at the old primary again"), "{resumed:?}");
-    await_settled(&link).await?;
+    let running = link.standby.get(RUNNING_POD).await?;
+    ensure!(running.is_some_and(|pod| pod.mod_revision == started), "a pod that may run was ended");
     ensure!(is_passive(&link, &link.standby).await?);
     let journal = link.run("journal", &[]).await?;
     ensure!(journal.code == Some(0) && journal.contains_text("undo completed"), "{journal:?}");

@@ -112,6 +112,11 @@ async fn secret_that_gitops_has_replaced_can_be_restored_after_the_brake_release
     ensure!(skipped.code == Some(1) && skipped.contains_text("kubectl delete secrets/password -n shop"), "{skipped:?}");
     ensure!(link.primary.get(&secret).await?.is_some_and(|kv| kv.value == generated));
     link.primary.delete(&secret).await?;
+    // Without any Secret, nothing shows that the API servers can read an unencrypted one.
+    let unproved = rewind(&link, "restore", &flags).await?;
+    ensure!(unproved.code == Some(1) && unproved.contains_text("create one with kubectl"), "{unproved:?}");
+    ensure!(link.primary.get(&secret).await?.is_none());
+    link.primary.put("/registry/secrets/default/proof", object("default/proof", "new")).await?;
     let output = rewind(&link, "restore", &flags).await?;
     ensure!(output.code == Some(0), "{output:?}");
     ensure!(link.primary.get(&secret).await?.is_some_and(|kv| kv.value == object(&secret, "first")));

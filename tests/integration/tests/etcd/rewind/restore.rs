@@ -149,6 +149,8 @@ async fn time_after_the_synchronizer_stopped_is_refused_and_its_advice_restores(
 
 #[tokio::test]
 async fn yes_does_not_confirm_credentials_or_jobs() -> Result<()> {
+    // The primary has no Secret that could prove its encryption.
+    const NO_SECRETS: &str = "--allow-unproved-encryption";
     let keys = ["configmaps", "secrets", "rolebindings", "jobs"].map(|resource| format!("/registry/{resource}/shop/a"));
     let (link, _daemon) = start_link(&keys, &[]).await?;
     let to = to_now(&link).await?;
@@ -158,7 +160,7 @@ async fn yes_does_not_confirm_credentials_or_jobs() -> Result<()> {
     link.await_caught_up(WAIT_TIMEOUT).await?;
 
     for (flags, missing) in [(&[][..], "--credentials=restore"), (&["--credentials=restore"], "--jobs=restore")] {
-        let output = rewind(&link, "restore", &[&[&to[..], "--yes"], flags].concat()).await?;
+        let output = rewind(&link, "restore", &[&[&to[..], "--yes", NO_SECRETS], flags].concat()).await?;
         ensure!(output.code == Some(1) && output.contains_text(missing), "{output:?}");
         ensure!(snapshot(&link).await?.is_empty(), "the refused command has changed the primary");
     }

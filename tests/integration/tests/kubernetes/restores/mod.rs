@@ -47,6 +47,8 @@ const MISTAKES: [Mistake; 7] = [
 async fn printed_commands_undo_random_mistakes_and_leave_a_working_application() -> Result<()> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     let plane = ControlPlane::start("primary", &link.primary, PlaneOptions::default()).await?;
+    // A live Secret shows that the API server can read unencrypted ones.
+    plane.kubectl(&["create", "secret", "generic", "other", "--namespace=default"]).await?;
     let daemon = link.daemon(&[])?;
     daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
     let mut random = Random::new(soak::seed()?);
