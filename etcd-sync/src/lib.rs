@@ -5,6 +5,8 @@
 mod checks;
 mod cli;
 mod commands;
+#[cfg(test)]
+mod fixture;
 mod flags;
 mod kubernetes;
 mod output;

@@ -7,34 +7,14 @@ use std::time::Duration;
 use clap::Args;
 use common_runtime::flags::{Switch, duration, number};
 
-use super::{Limits, Monitor, ReadinessConfig};
+use super::{Monitor, ReadinessConfig};
 
 /// The preflight flags that `preflight`, `drill` and the switch commands share.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Preflight")]
 pub struct ReadinessArgs {
-    /// How long the standby may take to catch up.
-    ///
-    /// From 100ms to 10m.
-    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration("100ms", "10m"))]
-    pub max_lag: Duration,
-
-    /// Warn if the standby lags by more revisions
-    #[arg(long, value_name = "REVISIONS", default_value = "10000", value_parser = number(0, u64::MAX))]
-    pub max_lag_revisions: u64,
-
-    /// Warn if compaction is this close.
-    ///
-    /// The check warns if the primary, at its current write rate, would compact past the checkpoint within this time.
-    /// From 0s to 1d.
-    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration("0s", "1d"))]
-    pub min_headroom: Duration,
-
-    /// Warn if a certificate expires this soon.
-    ///
-    /// From 0s to 3650d.
-    #[arg(long, value_name = "DURATION", default_value = "30d", value_parser = duration("0s", "3650d"))]
-    pub certificate_warning: Duration,
+    #[command(flatten)]
+    pub limits: Limits,
 
     /// URL of etcd-sync-monitor.
     ///
@@ -60,16 +40,38 @@ pub struct ReadinessArgs {
     pub allow_unproved_encryption: bool,
 }
 
+/// Thresholds for warnings and failures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Args)]
+pub struct Limits {
+    /// How long the standby may take to catch up.
+    ///
+    /// From 100ms to 10m.
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration("100ms", "10m"))]
+    pub max_lag: Duration,
+
+    /// Warn if the standby lags by more revisions
+    #[arg(long, value_name = "REVISIONS", default_value = "10000", value_parser = number(0, u64::MAX))]
+    pub max_lag_revisions: u64,
+
+    /// Warn if compaction is this close.
+    ///
+    /// The check warns if the primary, at its current write rate, would compact past the checkpoint within this time.
+    /// From 0s to 1d.
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration("0s", "1d"))]
+    pub min_headroom: Duration,
+
+    /// Warn if a certificate expires this soon.
+    ///
+    /// From 0s to 3650d.
+    #[arg(long, value_name = "DURATION", default_value = "30d", value_parser = duration("0s", "3650d"))]
+    pub certificate_warning: Duration,
+}
+
 impl ReadinessArgs {
     pub fn into_config(self, timeout: Duration) -> ReadinessConfig {
         let token_file = self.monitor_token_file;
         ReadinessConfig {
-            limits: Limits {
-                lag: self.max_lag,
-                lag_revisions: self.max_lag_revisions,
-                headroom: self.min_headroom,
-                expiry: self.certificate_warning,
-            },
+            limits: self.limits,
             monitor: self.monitor.map(|url| Monitor { url, token_file }),
             dns_from: self.dns_from,
             allow_unproved_encryption: self.allow_unproved_encryption,

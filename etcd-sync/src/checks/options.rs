@@ -9,6 +9,8 @@ use common_kms::Encryption;
 use etcd_sync_config::Config;
 use etcd_sync_dns::Dns;
 
+use super::flags::Limits;
+
 /// The timeout for the reads of one check in a failover, and its minimum otherwise.
 pub const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -49,17 +51,4 @@ pub struct Monitor {
     /// The monitor's base URL, without a trailing slash.
     pub url: String,
     pub token_file: Option<PathBuf>,
-}
-
-/// Thresholds for warnings and failures.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
-    /// The time that the standby may take to catch up.
-    pub lag: Duration,
-    /// The largest lag that causes no warning.
-    pub lag_revisions: u64,
-    /// The minimum history headroom.
-    pub headroom: Duration,
-    /// A certificate that expires within this time causes a warning.
-    pub expiry: Duration,
 }

@@ -10,6 +10,7 @@ use super::liveness::evidence::Alive;
 use super::text::findings_text;
 use super::verdict::Verdict;
 use crate::output::findings::rows;
+use crate::output::text::paragraph;
 
 /// The prediction of a failover, from the checks that it runs itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +35,7 @@ impl Outage {
             }
             _ => format!("A failover is {}", verdict.text(palette)),
         };
-        let mut text = wrap(&format!("{}. {failover}", palette.paint(Tone::Bad, state)), "", "");
+        let mut text = paragraph(&format!("{}. {failover}", palette.paint(Tone::Bad, state)));
         text += &wrap(&format!("A switchover needs the primary: {}", self.error), "", "  ");
         if self.is_detailed {
             return text + &self.details(palette);
@@ -61,7 +62,7 @@ impl Outage {
         names.dedup();
         let mut text = rows(&open, palette);
         if !names.is_empty() {
-            text += &wrap(&format!("Passed: {}.", names.join(", ")), "", "");
+            text += &paragraph(&format!("Passed: {}.", names.join(", ")));
         }
         text
     }

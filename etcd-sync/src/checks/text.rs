@@ -6,6 +6,7 @@ use etcd_sync_model::findings::{Check, Finding, Level};
 use etcd_sync_model::journal::Command;
 
 use super::verdict::{Verdict, effective_level};
+use crate::output::text::paragraph;
 
 /// The indentation of a finding's further lines.
 const INDENT: &str = "      ";
@@ -14,7 +15,7 @@ const INDENT: &str = "      ";
 pub fn readiness_text(command: Command, findings: &[Finding], accepted: &[String], palette: Palette) -> String {
     let verdict = Verdict::of(findings, accepted).text(palette);
     let purpose = if command == Command::Failover { " --for failover" } else { "" };
-    wrap(&format!("{verdict} Full report: `etcd-sync preflight{purpose}`"), "", "")
+    paragraph(&format!("{verdict} Full report: `etcd-sync preflight{purpose}`"))
         + &findings_text(command, findings, accepted, palette)
 }
 

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::Result;
-use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Direction;
 use etcd_sync_dns::flags::DnsConfig;
@@ -16,11 +15,11 @@ use etcd_sync_pair::saved::count_saved;
 use tokio::time::timeout;
 
 use super::invocation::{CommandConfig, Invocation};
-use crate::commands::restore::flags::RestoreSource;
 use crate::commands::switchover::direction::addresses_before;
 use crate::commands::undo::plan::UndoRefusal;
 use crate::flags::output::TableOutput;
 use crate::output::refuse;
+use crate::output::text::paragraph;
 
 /// Time limit for the optional read of the domain's earlier addresses.
 const JOURNAL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -47,7 +46,7 @@ pub async fn apply_follow_roles(Invocation { config, mut command }: Invocation) 
     if config.follow_roles && matches!(command, CommandConfig::Bootstrap(_)) {
         return refuse(FollowRolesRefusal::BoundToCluster);
     }
-    let Some(purpose) = command.purpose().filter(|_| config.follow_roles) else {
+    let Some(purpose) = command.profile().purpose.filter(|_| config.follow_roles) else {
         return Ok(Invocation { config, command });
     };
     let observed = observe(&config, &command).await?;
@@ -58,7 +57,7 @@ pub async fn apply_follow_roles(Invocation { config, mut command }: Invocation) 
     let direction = direction(&config, &command, &observed.roles, purpose).await?;
     if direction == Direction::Reversed {
         for notice in reverse_settings(&config, &mut command).await? {
-            eprintln!("{}", wrap(notice, "", ""));
+            eprintln!("{}", paragraph(notice));
         }
     }
     Ok(Invocation { config: config.with_direction(direction), command })
@@ -85,8 +84,7 @@ async fn observe(config: &Config, command: &CommandConfig) -> Result<Observation
 async fn direction(config: &Config, command: &CommandConfig, roles: &Roles, purpose: Purpose) -> Result<Direction> {
     let direction = roles.for_command(purpose);
     let promoted = roles.for_command(Purpose::Promotion);
-    let restores_saved =
-        matches!(command, CommandConfig::Restore(restore) if matches!(restore.source, RestoreSource::Saved { .. }));
+    let restores_saved = matches!(command, CommandConfig::Restore(restore) if restore.saved);
     if !restores_saved || promoted == direction {
         return Ok(direction);
     }

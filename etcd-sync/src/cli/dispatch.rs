@@ -28,7 +28,7 @@ pub async fn dispatch(mut invocation: Invocation, reporter: Reporter) -> Result<
         Ok(invocation) => invocation,
         Err(error) => return reporter.finish(error.into(), ready(None)).await,
     };
-    let name = invocation.command.advised_name();
+    let name = invocation.command.profile().advised_name;
     let observer = name.and_then(|_| Observer::for_command(&invocation.config).ok());
     let ending = command(invocation).await.unwrap_or_else(Ending::from);
     let obstacle = ending.refusal().map(advice::obstacle);

@@ -11,7 +11,6 @@ use etcd_sync_config::SOURCES;
 
 use super::args::Cli;
 use super::invocation::CommandConfig;
-use crate::commands::check::flags::CheckOutput;
 use crate::commands::rewind::flags::RewindArgs;
 use crate::flags::output::{FileOrStdout, TableOutput};
 use crate::output::Reporter;
@@ -31,41 +30,7 @@ impl CommandConfig {
             _ => &None,
         };
         let streams_data = *backup == Some(FileOrStdout::Stdout);
-        Reporter { format: self.format(), streams_data }
-    }
-
-    fn format(&self) -> TableOutput {
-        use CommandConfig as C;
-        match self {
-            C::Run(_) | C::Bootstrap(_) | C::Sign(_) | C::BeforeUninstall(_) | C::Console | C::Completion(_) => {
-                TableOutput::Table
-            }
-            C::Accept(accept) => accept.confirm.output,
-            C::Activate(activate) => activate.output.output,
-            C::Check(check) => match check.output {
-                CheckOutput::Text => TableOutput::Table,
-                CheckOutput::Json => TableOutput::Json,
-            },
-            C::Config(config) => config.output,
-            C::Discard(discard) => discard.shared.confirm.output,
-            C::Dns(dns) => dns.output,
-            C::Drill(drill) => drill.procedure.confirm.output,
-            C::Failover(failover) => failover.procedure.confirm.output,
-            C::Journal(journal) => journal.output,
-            C::Plan(plan) => plan.output,
-            C::Preflight(preflight) => preflight.output,
-            C::Prune(prune) => prune.confirm.output,
-            C::Rejoin(rejoin) => rejoin.confirm.output,
-            C::Repair(repair) => repair.output,
-            C::RestartServices(restart) => restart.confirm.output,
-            C::Restore(restore) => restore.confirm.output,
-            C::Revisions(revisions) => revisions.output,
-            C::Rewind(rewind) => rewind.output(),
-            C::Status(status) => status.output.output,
-            C::Switchover(switchover) => switchover.procedure.confirm.output,
-            C::Undo(undo) => undo.confirm.output,
-            C::Unlink(unlink) => unlink.confirm.output,
-        }
+        Reporter { format: self.profile().format, streams_data }
     }
 }
 

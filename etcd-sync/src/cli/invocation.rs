@@ -4,38 +4,18 @@ use std::io::IsTerminal;
 
 use common_runtime::config::{ConfigError, Environment};
 use common_runtime::logging::LogLevel;
+use etcd_sync_config::environment::{namespace, operator_name, service_host, state_folder, with_operator_name};
 use etcd_sync_config::host::load_settings;
 use etcd_sync_config::{Config, NeedsEtcd, SOURCES};
 use etcd_sync_daemon::flags::RunConfig;
-use etcd_sync_model::direction::Purpose;
 
 use crate::cli::args::{Cli, CommandArgs};
 use crate::cli::help::HELP;
-use crate::commands::accept::flags::AcceptArgs;
-use crate::commands::activate::ActivateArgs;
-use crate::commands::before_uninstall::flags::BeforeUninstallArgs;
-use crate::commands::bootstrap::flags::BootstrapArgs;
-use crate::commands::check::flags::CheckArgs;
-use crate::commands::completion::CompletionArgs;
-use crate::commands::config::flags::InstalledArgs;
-use crate::commands::discard::flags::DiscardConfig;
-use crate::commands::dns::flags::DnsCommandConfig;
-use crate::commands::drill::flags::DrillConfig;
-use crate::commands::failover::flags::FailoverConfig;
-use crate::commands::journal::flags::JournalArgs;
-use crate::commands::plan::flags::PlanArgs;
-use crate::commands::preflight::flags::PreflightConfig;
-use crate::commands::prune::flags::PruneArgs;
-use crate::commands::rejoin::flags::RejoinArgs;
-use crate::commands::restart_services::flags::RestartServicesConfig;
-use crate::commands::restore::flags::RestoreConfig;
-use crate::commands::revisions::flags::RevisionsArgs;
-use crate::commands::rewind::flags::RewindArgs;
-use crate::commands::sign::flags::SignArgs;
-use crate::commands::status::StatusArgs;
-use crate::commands::switchover::flags::SwitchoverConfig;
-use crate::commands::undo::flags::UndoConfig;
-use crate::commands::unlink::flags::UnlinkArgs;
+use crate::commands::{
+    accept, activate, before_uninstall, bootstrap, check, completion, config, discard, dns, drill, failover, journal,
+    plan, preflight, prune, rejoin, restart_services, restore, revisions, rewind, sign, status, switchover, undo,
+    unlink,
+};
 use crate::flags::confirm::ConfirmArgs;
 use crate::output::PARTLY_DONE;
 
@@ -43,64 +23,39 @@ use crate::output::PARTLY_DONE;
 #[derive(Clone, Debug)]
 pub enum CommandConfig {
     Run(RunConfig),
-    Status(StatusArgs),
-    Plan(PlanArgs),
-    Check(CheckArgs),
-    Preflight(PreflightConfig),
-    Revisions(RevisionsArgs),
-    Bootstrap(BootstrapArgs),
-    Sign(SignArgs),
-    Config(InstalledArgs),
-    BeforeUninstall(BeforeUninstallArgs),
-    Prune(PruneArgs),
-    Restore(RestoreConfig),
-    Accept(AcceptArgs),
-    Switchover(SwitchoverConfig),
-    Failover(FailoverConfig),
-    Rewind(RewindArgs),
-    Activate(ActivateArgs),
-    Drill(DrillConfig),
-    Journal(JournalArgs),
+    Status(status::flags::StatusArgs),
+    Plan(plan::flags::PlanArgs),
+    Check(check::flags::CheckArgs),
+    Preflight(preflight::flags::PreflightConfig),
+    Revisions(revisions::flags::RevisionsArgs),
+    Bootstrap(bootstrap::flags::BootstrapArgs),
+    Sign(sign::flags::SignArgs),
+    Config(config::flags::InstalledArgs),
+    BeforeUninstall(before_uninstall::flags::BeforeUninstallArgs),
+    Prune(prune::flags::PruneArgs),
+    Restore(restore::flags::RestoreArgs),
+    Accept(accept::flags::AcceptArgs),
+    Switchover(switchover::flags::SwitchoverConfig),
+    Failover(failover::flags::FailoverConfig),
+    Rewind(rewind::flags::RewindArgs),
+    Activate(activate::flags::ActivateArgs),
+    Drill(drill::flags::DrillConfig),
+    Journal(journal::flags::JournalArgs),
     Repair(ConfirmArgs),
-    Undo(UndoConfig),
-    Discard(DiscardConfig),
-    Unlink(UnlinkArgs),
-    Dns(DnsCommandConfig),
-    Rejoin(RejoinArgs),
-    RestartServices(RestartServicesConfig),
+    Undo(undo::flags::UndoConfig),
+    Discard(discard::flags::DiscardConfig),
+    Unlink(unlink::flags::UnlinkArgs),
+    Dns(dns::flags::DnsCommandConfig),
+    Rejoin(rejoin::flags::RejoinArgs),
+    RestartServices(restart_services::flags::RestartServicesArgs),
     Console,
-    Completion(CompletionArgs),
+    Completion(completion::CompletionArgs),
 }
 
 impl CommandConfig {
-    /// Selects the command's direction under `--follow-roles`. `None` if it has no direction, or chooses its own.
-    pub fn purpose(&self) -> Option<Purpose> {
-        use CommandConfig as C;
-        Some(match self {
-            C::Run(_)
-            | C::Bootstrap(_)
-            | C::BeforeUninstall(_)
-            | C::Config(_)
-            | C::Sign(_)
-            | C::Undo(UndoConfig { reclaim: Some(_), .. })
-            | C::Completion(_)
-            | C::Console => {
-                return None;
-            }
-            C::Rewind(rewind) if rewind.is_offline() => return None,
-            C::Status(_) | C::Plan(_) | C::Check(_) | C::Preflight(_) | C::Drill(_) => Purpose::Link,
-            C::Accept(_) | C::Prune(_) | C::Repair(_) | C::Restore(_) | C::Rewind(_) | C::Unlink(_) => Purpose::Link,
-            C::Switchover(_) | C::Failover(_) | C::Undo(_) | C::Discard(_) => Purpose::Link,
-            C::Activate(_) | C::Dns(_) | C::RestartServices(_) => Purpose::Promotion,
-            C::Revisions(_) => Purpose::NextStandby,
-            C::Rejoin(rejoin) => Purpose::Rejoin { switched_back: rejoin.switched_back },
-            C::Journal(_) => Purpose::OpenRun,
-        })
-    }
-
     /// Whether the command reads the clusters' stored names for its messages. `run` does that by itself.
     pub fn names_clusters(&self) -> bool {
-        let has_direction = self.purpose().is_some() || matches!(self, CommandConfig::Undo(_));
+        let has_direction = self.profile().purpose.is_some() || matches!(self, CommandConfig::Undo(_));
         has_direction && !matches!(self, CommandConfig::Dns(_) | CommandConfig::RestartServices(_))
     }
 
@@ -115,29 +70,6 @@ impl CommandConfig {
             C::Revisions(revisions) if revisions.prepare => Some(PARTLY_DONE),
             _ => Some("This command has changed nothing."),
         }
-    }
-
-    /// The name of a command whose refusals or errors can be caused by the state of the pair.
-    pub fn advised_name(&self) -> Option<&'static str> {
-        Some(match self {
-            CommandConfig::Accept(_) => "accept",
-            CommandConfig::Activate(_) => "activate",
-            CommandConfig::BeforeUninstall(_) => "before-uninstall",
-            CommandConfig::Check(_) => "check",
-            CommandConfig::Discard(_) => "discard",
-            CommandConfig::Failover(_) => "failover",
-            CommandConfig::Journal(journal) if journal.abandon => "journal",
-            CommandConfig::Preflight(_) => "preflight",
-            CommandConfig::Prune(_) => "prune",
-            CommandConfig::Rejoin(_) => "rejoin",
-            CommandConfig::Repair(_) => "repair",
-            CommandConfig::Restore(_) => "restore",
-            CommandConfig::Revisions(_) => "revisions",
-            CommandConfig::Status(_) => "status",
-            CommandConfig::Switchover(_) => "switchover",
-            CommandConfig::Undo(_) => "undo",
-            _ => return None,
-        })
     }
 }
 
@@ -157,56 +89,54 @@ impl Invocation {
 
     /// Validates the combination of flags. `environment` names this replica and its cluster.
     pub fn new(cli: Cli, environment: &Environment) -> Result<Invocation, ConfigError> {
-        let environment = &etcd_sync_config::environment::with_operator_name(environment, cli.by);
+        let environment = &with_operator_name(environment, cli.by);
+        let in_pod = service_host(environment).is_some();
+        let by = operator_name(environment);
+        let state_folder = state_folder(environment);
         let command = match cli.command {
             CommandArgs::Run(args) => CommandConfig::Run(RunConfig::new(args, environment)),
             CommandArgs::Status(args) => CommandConfig::Status(args),
             CommandArgs::Plan(args) => CommandConfig::Plan(args),
             CommandArgs::Check(args) => CommandConfig::Check(args),
-            CommandArgs::Preflight(args) => CommandConfig::Preflight(PreflightConfig::new(args)?),
-            CommandArgs::Revisions(args) => CommandConfig::Revisions(args.with_environment(environment)),
-            CommandArgs::Bootstrap(args) => CommandConfig::Bootstrap(args.with_environment(environment)),
+            CommandArgs::Preflight(args) => CommandConfig::Preflight(preflight::flags::PreflightConfig::new(args)?),
+            CommandArgs::Revisions(args) => {
+                CommandConfig::Revisions(revisions::flags::RevisionsArgs { state_folder, ..args })
+            }
+            CommandArgs::Bootstrap(args) => {
+                CommandConfig::Bootstrap(bootstrap::flags::BootstrapArgs { namespace: namespace(environment), ..args })
+            }
             CommandArgs::Sign(args) => CommandConfig::Sign(args),
             CommandArgs::Config(args) => CommandConfig::Config(args.with_environment(environment)),
             CommandArgs::BeforeUninstall(args) => CommandConfig::BeforeUninstall(args.with_environment(environment)),
-            CommandArgs::Prune(args) => CommandConfig::Prune(args.with_environment(environment)),
-            CommandArgs::Restore(args) => CommandConfig::Restore(RestoreConfig::new(args)?),
-            CommandArgs::Accept(args) => CommandConfig::Accept(args.with_environment(environment)),
-            CommandArgs::Switchover(args) => CommandConfig::Switchover(SwitchoverConfig::new(args, environment)?),
-            CommandArgs::Failover(args) => CommandConfig::Failover(FailoverConfig::new(args, environment)?),
+            CommandArgs::Prune(args) => CommandConfig::Prune(prune::flags::PruneArgs { in_pod, ..args }),
+            CommandArgs::Restore(args) => CommandConfig::Restore(args.validated()?),
+            CommandArgs::Accept(args) => CommandConfig::Accept(accept::flags::AcceptArgs { in_pod, by, ..args }),
+            CommandArgs::Switchover(args) => {
+                CommandConfig::Switchover(switchover::flags::SwitchoverConfig::new(args, environment)?)
+            }
+            CommandArgs::Failover(args) => {
+                CommandConfig::Failover(failover::flags::FailoverConfig::new(args, environment)?)
+            }
             CommandArgs::Rewind(args) => CommandConfig::Rewind(args.with_environment(environment)),
             CommandArgs::Activate(args) => CommandConfig::Activate(args),
-            CommandArgs::Drill(args) => CommandConfig::Drill(DrillConfig::new(args, environment)?),
-            CommandArgs::Journal(args) => CommandConfig::Journal(args.with_environment(environment)),
-            CommandArgs::Repair(args) => CommandConfig::Repair(args),
-            CommandArgs::Undo(args) => CommandConfig::Undo(UndoConfig::new(args, environment)?),
-            CommandArgs::Discard(args) => CommandConfig::Discard(DiscardConfig::new(args, environment)),
-            CommandArgs::Unlink(args) => CommandConfig::Unlink(args),
-            CommandArgs::Dns(args) => CommandConfig::Dns(DnsCommandConfig::new(args)?),
-            CommandArgs::Rejoin(args) => CommandConfig::Rejoin(args.with_environment(environment)),
-            CommandArgs::RestartServices(args) => CommandConfig::RestartServices(RestartServicesConfig {
-                restart: args.restart.into(),
-                confirm: args.confirm,
+            CommandArgs::Drill(args) => CommandConfig::Drill(drill::flags::DrillConfig::new(args, environment)?),
+            CommandArgs::Journal(args) => CommandConfig::Journal(journal::flags::JournalArgs {
+                journal_folder: args.journal_folder.or(state_folder),
+                by,
+                ..args
             }),
+            CommandArgs::Repair(args) => CommandConfig::Repair(args),
+            CommandArgs::Undo(args) => CommandConfig::Undo(undo::flags::UndoConfig::new(args, environment)?),
+            CommandArgs::Discard(args) => CommandConfig::Discard(discard::flags::DiscardConfig::new(args, environment)),
+            CommandArgs::Unlink(args) => CommandConfig::Unlink(args),
+            CommandArgs::Dns(args) => CommandConfig::Dns(dns::flags::DnsCommandConfig::new(args)?),
+            CommandArgs::Rejoin(args) => CommandConfig::Rejoin(args.with_environment(environment)),
+            CommandArgs::RestartServices(args) => CommandConfig::RestartServices(args),
             CommandArgs::Console => CommandConfig::Console,
             CommandArgs::Completion(args) => CommandConfig::Completion(args),
         };
-        let needs = match &command {
-            _ if cli.global.follow_roles && command.purpose().is_some() => NeedsEtcd::BOTH,
-            CommandConfig::Config(_)
-            | CommandConfig::Completion(_)
-            | CommandConfig::Sign(_)
-            | CommandConfig::Dns(_)
-            | CommandConfig::RestartServices(_)
-            | CommandConfig::Console => NeedsEtcd { primary: false, standby: false },
-            // The journal is stored in the standby, and must be readable without the primary.
-            CommandConfig::Journal(journal) => NeedsEtcd { primary: journal.abandon, standby: true },
-            CommandConfig::Activate(_) | CommandConfig::Repair(_) | CommandConfig::Unlink(_) => {
-                NeedsEtcd { primary: false, standby: true }
-            }
-            CommandConfig::Rewind(rewind) => rewind.needs(),
-            _ => NeedsEtcd::BOTH,
-        };
+        let profile = command.profile();
+        let needs = if cli.global.follow_roles && profile.purpose.is_some() { NeedsEtcd::BOTH } else { profile.needs };
         // One-shot commands report failed endpoints in their output, so these need not be logged too.
         let debug_only: &[&str] =
             if matches!(command, CommandConfig::Run(_)) { &[] } else { &[common_etcd::ENDPOINTS] };

@@ -6,7 +6,7 @@ use common_runtime::flags::Switch;
 use crate::flags::output::TableOutput;
 
 /// Flags for printing and confirming a plan.
-#[derive(Clone, Copy, Debug, Args)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Args)]
 pub struct ConfirmArgs {
     /// Output format.
     ///

@@ -1,11 +1,12 @@
 //! Lists the platform's Machine objects, which must all be running before a failover.
 
-use common_kube::paging::{continue_token, page_params};
 use common_kube::{Cluster, Error};
 use kube::Api;
-use kube::api::DynamicObject;
+use kube::api::{DynamicObject, ListParams};
 use kube::discovery::ApiGroup;
 use kube::error::DiscoveryError;
+
+use super::list::list_all;
 
 const GROUP: &str = "platform.tkestack.io";
 const PLURAL: &str = "machines";
@@ -32,20 +33,11 @@ pub async fn machines(cluster: &Cluster) -> Result<Option<Vec<Machine>>, Error> 
         return Ok(None);
     };
     let api: Api<DynamicObject> = Api::all_with(cluster.client(), &resource);
-    let mut machines = Vec::new();
-    let mut token = None;
-    loop {
-        let params = page_params(token);
-        let mut list = match cluster.request("list machines.platform.tkestack.io", api.list(&params)).await {
-            // The CRD was deleted after discovery.
-            Err(error) if error.status() == Some(404) => return Ok(None),
-            list => list?,
-        };
-        machines.extend(list.items.into_iter().map(machine));
-        token = continue_token(list.metadata.continue_.take());
-        if token.is_none() {
-            return Ok(Some(machines));
-        }
+    let request = async |page: ListParams| cluster.request("list machines.platform.tkestack.io", api.list(&page)).await;
+    match list_all(request, |object| Some(machine(object))).await {
+        // The CRD was deleted after discovery.
+        Err(error) if error.status() == Some(404) => Ok(None),
+        machines => machines.map(Some),
     }
 }
 

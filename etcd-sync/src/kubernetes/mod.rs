@@ -3,6 +3,7 @@
 
 pub mod access;
 pub mod flags;
+pub mod list;
 pub mod lookup;
 pub mod machines;
 pub mod restart;

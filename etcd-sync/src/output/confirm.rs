@@ -4,8 +4,8 @@ use std::io::{IsTerminal, Write};
 
 use anyhow::{Context, Result};
 use common_runtime::interrupt;
-use common_text::wrap;
 
+use super::text::paragraph;
 use super::{Reporter, refuse};
 use crate::flags::confirm::ConfirmArgs;
 
@@ -71,8 +71,8 @@ impl Question {
     }
 
     /// Puts a paragraph before the prompt.
-    pub fn after(self, paragraph: &str) -> Question {
-        Question { prompt: wrap(paragraph, "", "") + &self.prompt, ..self }
+    pub fn after(self, text: &str) -> Question {
+        Question { prompt: paragraph(text) + &self.prompt, ..self }
     }
 }
 

@@ -4,6 +4,8 @@ use common_text::style::{Palette, Tone};
 use common_text::wrap;
 use etcd_sync_model::findings::{Finding, Level, worst};
 
+use super::text::paragraph;
+
 /// The width of the level and check columns.
 const INDENT: &str = "                     ";
 
@@ -41,12 +43,12 @@ fn summary(findings: &[Finding], palette: Palette) -> String {
     let mut text = String::from("\n");
     match worst(findings) {
         Level::Pass => text += &format!("{}.\n", palette.paint(Tone::Good, "Everything passed")),
-        Level::Warn => text += &wrap(&format!("Nothing failed. Warnings: {}.", warned.join(", ")), "", ""),
+        Level::Warn => text += &paragraph(&format!("Nothing failed. Warnings: {}.", warned.join(", "))),
         Level::Fail => {
             let label = palette.paint(Tone::Bad, "FAILED");
-            text += &wrap(&format!("{label}: {}. Fix this before you continue.", failed.join(", ")), "", "");
+            text += &paragraph(&format!("{label}: {}. Fix this before you continue.", failed.join(", ")));
             if !warned.is_empty() {
-                text += &wrap(&format!("Warnings: {}.", warned.join(", ")), "", "");
+                text += &paragraph(&format!("Warnings: {}.", warned.join(", ")));
             }
         }
     }

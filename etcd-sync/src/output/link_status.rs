@@ -75,23 +75,15 @@ pub fn primary_now(
 
 #[cfg(test)]
 mod tests {
-    use common_text::{UnixMs, WIDTH};
-    use etcd_sync_core::link::role::PromotionKind;
+    use common_text::UnixMs;
     use etcd_sync_model::fixture::checkpoint;
 
     use super::*;
+    use crate::fixture::assert_fits_terminal;
+    use crate::fixture::failover;
 
     fn promotion() -> Promotion {
-        Promotion {
-            format: Promotion::FORMAT,
-            promoted_revision: None,
-            run: "20260102T030405Z-123a".into(),
-            how: PromotionKind::Failover,
-            primary: ClusterId(0xc1),
-            revision: PrimaryRevision(7),
-            offset: 0,
-            at_ms: UnixMs::ZERO,
-        }
+        failover("20260102T030405Z-123a", ClusterId(0xc1), PrimaryRevision(7), UnixMs::ZERO)
     }
 
     #[test]
@@ -113,7 +105,7 @@ mod tests {
             let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
             assert!(words.starts_with("PAUSED: ") && words.contains(expected), "{text}");
             assert!(words.contains("`etcd-sync status`"), "{text}");
-            assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
+            assert_fits_terminal(&text);
         }
     }
 

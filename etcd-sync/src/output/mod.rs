@@ -18,4 +18,4 @@ pub mod text;
 pub use confirm::{Confirmation, PARTLY_DONE, Question, Unconfirmed, confirm};
 pub use ending::{CommandOutcome, CommandReport, Ending, SetOnFailure, to_json, with_report};
 pub use refusal::{OnRefusal, Refused, is_refusal, refuse};
-pub use reporter::{Reporter, announce_values_on_stdout, instruct, palette, print, remark, show};
+pub use reporter::{Reporter, announce_values_on_stdout, instruct, palette, print, remark, show, show_paragraph};

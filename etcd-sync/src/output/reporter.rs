@@ -9,6 +9,7 @@ use common_text::style::Palette;
 use etcd_sync_model::situation::AdviceReport;
 use serde_json::{Value, json};
 
+use super::text::paragraph;
 use super::{CommandOutcome, CommandReport, Ending, Refused};
 use crate::flags::output::TableOutput;
 
@@ -124,6 +125,11 @@ pub fn show(text: &str) {
     if !reporter.is_json() {
         reporter.write(text);
     }
+}
+
+/// Like [`show`], for words that must be wrapped.
+pub fn show_paragraph(words: &str) {
+    show(&paragraph(words));
 }
 
 /// Says that stdout has the only copy of saved values. A command that does not succeed says so again at its end.

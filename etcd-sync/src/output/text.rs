@@ -20,6 +20,11 @@ pub fn paragraph(words: &str) -> String {
     common_text::wrap(words, "", "")
 }
 
+/// A paragraph that starts with `label`. Its further lines are indented by the label's width.
+pub fn labelled(label: &str, words: &str) -> String {
+    common_text::wrap(words, label, &" ".repeat(label.len()))
+}
+
 /// The last line of a truncated list, or nothing if all items are shown.
 pub fn remainder(all: u64, shown: usize) -> String {
     match all.saturating_sub(shown as u64) {

@@ -7,7 +7,6 @@ use std::time::SystemTime;
 
 use anyhow::{Context, Result};
 use common_etcd::Etcd;
-use common_text::wrap;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::Compare;
@@ -20,7 +19,7 @@ use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 
 use super::file::{SavedFile, SavedFileWriter};
 use crate::flags::output::FileOrStdout;
-use crate::output::{announce_values_on_stdout, refuse, show};
+use crate::output::{announce_values_on_stdout, refuse, show_paragraph};
 
 /// The maximum number of files from interrupted attempts.
 const FILES_MAX: u32 = 99;
@@ -93,7 +92,7 @@ impl Backup {
             return Ok(());
         }
         let estimate = space_for_saving(pair).await?.estimate(growth).await;
-        show(&wrap(&format!("Saving the values {}.", estimate.summary()), "", ""));
+        show_paragraph(&format!("Saving the values {}.", estimate.summary()));
         estimate.check().or_else(|_| refuse(BackupRefusal::NoRoom))
     }
 

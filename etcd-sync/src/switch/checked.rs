@@ -1,7 +1,6 @@
 //! The plan, the confirmation and the execution that a switchover and a failover share.
 
 use anyhow::{Result, bail};
-use common_text::wrap;
 use etcd_sync_model::journal::{Command, PlannedStep, Run, State, Step, loss_report};
 
 use super::execute::{AttemptResult, PreparedRun};
@@ -9,6 +8,7 @@ use super::plan::{has_urgent_tasks, leased_keys_warning, run_report};
 use super::report::{Stage, SwitchReport};
 use super::steps::SwitchSteps;
 use super::{Context, space};
+use crate::output::text::labelled;
 use crate::output::{CommandOutcome, Question, show};
 use crate::write_back::undo_log::expire_if_promoted;
 
@@ -40,7 +40,7 @@ impl Context<'_> {
             return String::new();
         }
         let warning = leased_keys_warning(run).filter(|_| run.command == Command::Failover);
-        run_report::plan_text(run) + &warning.map(|warning| wrap(&warning, "NOTE: ", "      ")).unwrap_or_default()
+        run_report::plan_text(run) + &warning.map(|warning| labelled("NOTE: ", &warning)).unwrap_or_default()
     }
 
     /// Without a prompt, the steps of a failover follow at once, and would repeat the plan.

@@ -16,12 +16,14 @@ use super::journal::{Journal, new_id};
 use super::lock::RunLock;
 use super::plan::{SwitchRefusal, run_report};
 use super::report::JournalCopy;
-use crate::output::{self, is_refusal, palette, refuse, show};
+use crate::output::{is_refusal, palette, refuse, show};
 
 /// The steps of one command.
 pub trait Steps {
     /// Checks that the run may still start or continue. Called with the run lock taken.
-    async fn check_preconditions(&mut self) -> Result<()>;
+    async fn check_preconditions(&mut self) -> Result<()> {
+        Ok(())
+    }
 
     /// Returns the outcome of a step that an earlier attempt executed but could not record.
     async fn recover_outcome(&mut self, step: Step, journal: &mut Journal) -> Result<Option<StepOutcome>>;

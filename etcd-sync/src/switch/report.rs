@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
-use common_text::wrap;
 use etcd_sync_model::journal::{PlannedStep, Run};
 use serde::Serialize;
 use serde_json::Value;
 
 use super::plan::{manual_tasks_text, run_report};
+use crate::output::text::labelled;
 use crate::output::{CommandReport, palette, to_json};
 
 /// The path of the copy of a run's journal, if there is one.
@@ -17,7 +17,7 @@ pub struct JournalCopy(pub(super) Option<PathBuf>);
 impl JournalCopy {
     pub fn text(&self) -> String {
         let Some(path) = &self.0 else { return String::new() };
-        wrap(&path.display().to_string(), "Journal         ", "                ")
+        labelled("Journal         ", &path.display().to_string())
     }
 }
 

@@ -1,16 +1,16 @@
 //! The part of a plan that says how much space a command needs.
 
 use anyhow::{Context, Result};
-use common_text::wrap;
 use etcd_sync_pair::cluster::space::{SpaceEstimate, SpaceGuard};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::waiting::activation_growth;
 
 use crate::output::refuse;
+use crate::output::text::paragraph;
 
 /// The plan's paragraph. Empty if the growth is negligible.
 pub fn text(estimate: Option<&SpaceEstimate>) -> String {
-    estimate.map(|estimate| wrap(&estimate.text(), "", "")).unwrap_or_default()
+    estimate.map(|estimate| paragraph(&estimate.text())).unwrap_or_default()
 }
 
 /// Refuses a plan that does not fit.

@@ -88,7 +88,7 @@ fn validate(facts: &Facts, fact: &CertificateFact, now_s: i64) -> Option<Finding
         ));
     }
     let left = time_left(certificate, now_s);
-    (left < facts.limits.expiry).then(|| {
+    (left < facts.limits.certificate_warning).then(|| {
         let evidence = format!("{origin} expires on {} (in {}; {subject})", date(certificate.not_after_s), age(left));
         let warning = WarningId::ExpiresSoon.about(&[&origin, &date(certificate.not_after_s), &age(left), &subject]);
         Finding::warn(check, warning, evidence, renew)

@@ -11,7 +11,7 @@ use etcd_sync_model::findings::{Check, Finding, Level, Purpose, Warning};
 use etcd_sync_model::situation::Situation;
 use etcd_sync_pair::preflight::reads::FactError;
 
-use crate::checks::options::Limits;
+use crate::checks::flags::Limits;
 use crate::checks::revisions::Revisions;
 use crate::checks::sources::etcds::{PrimaryFact, StandbyFact};
 

@@ -75,7 +75,7 @@ pub fn decide(facts: &Facts, history: Option<HistoryFact>) -> Vec<Finding> {
     }
     let revisions = count(history.revisions, "revision");
     match history.time {
-        Some(time) if time < facts.limits.headroom => vec![Finding::warn(
+        Some(time) if time < facts.limits.min_headroom => vec![Finding::warn(
             check,
             WarningId::LowHeadroom.about(&[&age(time), &revisions]),
             format!(

@@ -40,7 +40,7 @@ pub async fn gather(context: &SwitchContext<'_>) -> Option<LagFact> {
             }
         }
     };
-    let reached = tokio::time::timeout(context.options.readiness.limits.lag, wait).await.ok();
+    let reached = tokio::time::timeout(context.options.readiness.limits.max_lag, wait).await.ok();
     Some(LagFact { revisions, caught_up_in: reached, waited: began.elapsed() })
 }
 
@@ -60,7 +60,7 @@ pub fn decide(facts: &Facts) -> Vec<Finding> {
         return vec![facts.fail_unless_failover(check, warning, evidence, fix)];
     };
     let behind = count(lag.revisions, "revision");
-    let Some(reached) = lag.caught_up_in.filter(|reached| *reached <= facts.limits.lag) else {
+    let Some(reached) = lag.caught_up_in.filter(|reached| *reached <= facts.limits.max_lag) else {
         let waited = age(lag.caught_up_in.unwrap_or(lag.waited));
         let (warning, evidence) = if lag.waited.is_zero() {
             (
@@ -80,7 +80,7 @@ pub fn decide(facts: &Facts) -> Vec<Finding> {
         0 => "the standby is caught up".to_owned(),
         _ => format!("the standby was {behind} behind, and caught up within {}", age(reached)),
     };
-    if lag.revisions > facts.limits.lag_revisions {
+    if lag.revisions > facts.limits.max_lag_revisions {
         let fix = "the primary receives many writes. Stop the busiest writers before the switch";
         return vec![Finding::warn(check, WarningId::HighLag.about(&[&behind, &age(reached)]), evidence, fix)];
     }

@@ -15,7 +15,7 @@ use etcd_sync_pair::preflight::sources::api_servers::{ClientResult, PRIMARY_FLAG
 
 use super::context::SwitchContext;
 use super::facts::Facts;
-use crate::kubernetes::machines::machines as list;
+use crate::kubernetes::machines::{Machine, machines as list};
 
 const LIMIT: Duration = Duration::from_secs(8);
 const COUNT_LIMIT: Duration = Duration::from_secs(5);
@@ -23,8 +23,6 @@ const COUNT_LIMIT: Duration = Duration::from_secs(5);
 const MACHINES_DIRECTORY: &str = "platform.tkestack.io/machines/";
 /// Maximum number of Machines listed in one finding.
 const NAMED_MAX: usize = 5;
-/// The `.status.phase` of a healthy Machine.
-const RUNNING: &str = "Running";
 
 /// The Machine objects of one cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,13 +42,6 @@ pub enum MachinesFact {
         without_token: Option<&'static str>,
     },
     Found(Vec<Machine>),
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Machine {
-    pub name: String,
-    /// Empty if the Machine has no phase.
-    pub phase: String,
 }
 
 pub async fn gather(context: &SwitchContext<'_>) -> Sides<MachinesFact> {
@@ -106,7 +97,7 @@ pub fn decide(facts: &Facts, machines: Sides<MachinesFact>) -> Vec<Finding> {
                 },
             )),
             MachinesFact::Found(machines) => {
-                let not_running = machines.iter().filter(|machine| machine.phase != RUNNING);
+                let not_running = machines.iter().filter(|machine| !machine.is_running());
                 let not_running: Vec<String> = not_running
                     .map(|machine| {
                         let phase = if machine.phase.is_empty() { "no phase" } else { &machine.phase };
@@ -151,10 +142,7 @@ async fn read_machines(cluster: &ClientResult, flag: &'static str, etcd: &Etcd, 
     };
     match read_fact(LIMIT, list(cluster)).await {
         Ok(None) => MachinesFact::None,
-        Ok(Some(machines)) => {
-            let machines = machines.into_iter().map(|machine| Machine { name: machine.name, phase: machine.phase });
-            MachinesFact::Found(machines.collect())
-        }
+        Ok(Some(machines)) => MachinesFact::Found(machines),
         Err(why) => failed(why.to_string()),
     }
 }

@@ -8,7 +8,6 @@ use etcd_sync_core::etcd::accounts::Accounts;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::band::BAND;
-use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
@@ -17,6 +16,7 @@ use etcd_sync_dns::plan::{Answer, QueryResult, Records, ServerKind, Target};
 use etcd_sync_model::findings::comparison::{Compared, Comparison, LastComparison};
 use etcd_sync_model::findings::filtered::{Cause, FilteredFact};
 use etcd_sync_model::findings::{Check, Finding, Level, Purpose, worst};
+use etcd_sync_model::fixture;
 use etcd_sync_model::situation::Situation;
 use etcd_sync_pair::preflight::reads::{FactError, ReadFailure};
 use etcd_sync_pair::preflight::reviewed::apply_reviews;
@@ -26,16 +26,17 @@ use super::dns::{self, DnsFact};
 use super::facts::{Facts, LagFact};
 use super::failover::{self, FailoverFact};
 use super::headroom::{self, HistoryFact};
-use super::machines::{self, Machine, MachinesFact};
+use super::machines::{self, MachinesFact};
 use super::outside::{self, OutsideFact};
 use super::{
     certificates, client_port, clocks, comparison, conflicts, filtered, lag, members, paused_kinds, revisions, role,
     synchronizer, users,
 };
-use crate::checks::options::Limits;
+use crate::checks::flags::Limits;
 use crate::checks::sources::conflicts::ConflictsFact;
 use crate::checks::sources::connections::{CertificateFact, CertificateUse, ClockFact, PortFact};
 use crate::checks::sources::etcds::{PrimaryFact, StandbyFact};
+use crate::kubernetes::machines::Machine;
 use crate::output::findings::text;
 
 const NOW_S: i64 = 1_800_000_000;
@@ -93,20 +94,13 @@ fn checkpoint(phase: Phase) -> Checkpoint {
         epoch: StandbyRevision(7),
         base: StandbyRevision(1),
         at_ms: UnixMs(NOW_S as u64 * 1_000 - 1_500),
-        format: Checkpoint::FORMAT,
-        offset: 0,
         writes: 1,
-        witness: None,
-        scope: String::new(),
-        seen: StandbyRevision(1),
-        own: Default::default(),
-        accepted_deletions: None,
-        installed_until: None,
-        is_only_installation: false,
-        base_format: None,
-        mode: StandbyMode::Acting,
-        pods: Default::default(),
+        ..fixture::checkpoint()
     }
+}
+
+fn contact_ago(revision: i64, age_ms: u64) -> PrimaryContact {
+    PrimaryContact { revision: PrimaryRevision(revision), at_ms: UnixMs(NOW_S as u64 * 1_000 - age_ms), stalled: false }
 }
 
 fn certificate(place: &str, days: i64) -> CertificateFact {
@@ -133,10 +127,10 @@ fn healthy_scenario() -> Scenario {
     let facts = Facts {
         purpose: Purpose::Standalone,
         limits: Limits {
-            lag: Duration::from_secs(10),
-            lag_revisions: 1_000,
-            headroom: Duration::from_secs(60),
-            expiry: Duration::from_secs(30 * 86_400),
+            max_lag: Duration::from_secs(10),
+            max_lag_revisions: 1_000,
+            min_headroom: Duration::from_secs(60),
+            certificate_warning: Duration::from_secs(30 * 86_400),
         },
         now_ms: UnixMs(NOW_S as u64 * 1_000),
         link: "default".into(),
@@ -331,11 +325,7 @@ fn failed_comparison_falls_back_to_the_monitors_result() {
     let failed_comparison = |last| Compared::Failed { why: "no route to host".into(), last };
     let ended = Some(NOW_S as u64 * 1_000 - 185_000);
     for (purpose, level) in [(Purpose::Standalone, Level::Fail), (Purpose::Failover, Level::Warn)] {
-        let contact = PrimaryContact {
-            revision: PrimaryRevision(9),
-            at_ms: UnixMs(NOW_S as u64 * 1_000 - 165_000),
-            stalled: false,
-        };
+        let contact = contact_ago(9, 165_000);
         let case = |last| {
             with(|case| {
                 case.facts.compared = failed_comparison(last);
@@ -415,11 +405,7 @@ fn unreachable_primary_fails_except_before_a_failover() {
             case.facts.primary = Err(FactError::Failed("no answer within 5s".into()));
             case.facts.lag = None;
             case.history = None;
-            let seen = PrimaryContact {
-                revision: PrimaryRevision(48_220),
-                at_ms: UnixMs(NOW_S as u64 * 1_000 - 60_000),
-                stalled: false,
-            };
+            let seen = contact_ago(48_220, 60_000);
             case.facts.standby.as_mut().unwrap().primary_contact = Some(seen);
         })
     };

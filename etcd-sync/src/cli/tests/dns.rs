@@ -6,6 +6,7 @@ use etcd_sync_dns::plan::NameServer;
 use super::{File, parse_command};
 use crate::cli::invocation::CommandConfig;
 use crate::commands::dns::flags::{DnsAction, DnsCommandConfig};
+use crate::flags::confirm::ConfirmArgs;
 use crate::flags::output::TableOutput;
 
 fn config(args: &[&str], variables: &[(&str, &str)]) -> Result<DnsCommandConfig, String> {
@@ -42,7 +43,8 @@ fn nested_subcommand_reads_flags_variables_and_file() {
     let server = NameServer { host: "fd00::53".into(), port: 5353 };
     assert_eq!(server.to_string(), "[fd00::53]:5353");
     assert_eq!(parsed.dns.change, DnsChange::Update { server, zone: "example.com".into(), key_file: None });
-    assert_eq!((parsed.action, parsed.output), (DnsAction::Switch { dry_run: false, yes: false }, TableOutput::Json));
+    let confirm = ConfirmArgs { output: TableOutput::Json, dry_run: false, yes: false };
+    assert_eq!((parsed.action, parsed.output), (DnsAction::Switch(confirm), TableOutput::Json));
     // The error for an invalid value names its source.
     let error = config(&["verify"], &[("ETCD_SYNC_DNS_TTL", "0")]).unwrap_err();
     assert!(error.starts_with("ETCD_SYNC_DNS_TTL: ") && error.contains("from 1s to 1d"), "{error}");

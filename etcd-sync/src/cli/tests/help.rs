@@ -2,10 +2,11 @@
 
 use clap::Command;
 use clap_complete::Shell;
-use common_runtime::help::{LINES, WIDTH};
+use common_runtime::help::LINES;
 
 use super::*;
 use crate::cli::help::HELP;
+use crate::fixture::assert_fits_terminal;
 
 /// The most lines of a `--help`.
 const LONG_LINES: usize = 90;
@@ -30,7 +31,7 @@ fn every_short_help_fits_one_screen() {
     for (name, _) in all_commands() {
         let text = help(&name, "-h");
         assert!(text.lines().count() <= LINES, "{} lines:\n{text}", text.lines().count());
-        assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
+        assert_fits_terminal(&text);
         assert!(text.contains(&format!("Usage: {name} ")) && text.contains("--help'"), "{text}");
     }
     let failover = help("etcd-sync failover", "-h");
@@ -58,7 +59,7 @@ fn every_long_help_has_its_own_flags_and_the_exit_codes_and_names_a_topic_for_ea
     for (name, command) in all_commands() {
         let text = help(&name, "--help");
         assert!(text.lines().count() <= LONG_LINES, "{} lines:\n{text}", text.lines().count());
-        assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
+        assert_fits_terminal(&text);
         let (_, pointer) = text.rsplit_once("\nMore flags").or(text.rsplit_once("\nHelp topics")).expect(&name);
         let topics = HELP.topics.iter().filter(|topic| pointer.contains(topic.name));
         let described: String = topics.map(|topic| help("etcd-sync help", topic.name)).chain([text.clone()]).collect();

@@ -15,7 +15,10 @@ fn preflight(args: &[&str], variables: &[(&str, &str)]) -> Result<PreflightConfi
 fn preflight_limits_have_the_expected_defaults() {
     let parsed = preflight(&[], &[]).unwrap();
     let limits = parsed.readiness.limits;
-    assert_eq!((limits.lag.as_secs(), limits.headroom.as_secs(), limits.expiry.as_secs()), (10, 60, 30 * 86_400));
+    assert_eq!(
+        (limits.max_lag.as_secs(), limits.min_headroom.as_secs(), limits.certificate_warning.as_secs()),
+        (10, 60, 30 * 86_400)
+    );
     assert_eq!((parsed.purpose, parsed.readiness.timeout.as_secs()), (Purpose::Standalone, 60));
     assert!(parsed.readiness.monitor.is_none() && !parsed.readiness.allow_unproved_encryption);
 }
@@ -29,7 +32,7 @@ fn valid_flags_are_parsed_and_invalid_ones_refused() {
     .unwrap();
     let monitor = parsed.readiness.monitor.unwrap();
     assert_eq!((monitor.url.as_str(), monitor.token_file.is_some()), ("http://[fd00::1]:8081", true));
-    assert_eq!((parsed.purpose, parsed.readiness.limits.lag.as_secs()), (Purpose::Failover, 2));
+    assert_eq!((parsed.purpose, parsed.readiness.limits.max_lag.as_secs()), (Purpose::Failover, 2));
     assert_eq!(parsed.readiness.dns_from.len(), 2);
     for (bad, expected) in [
         ("--monitor=monitor:80", "expected http://HOST"),

@@ -1,36 +1,37 @@
 use super::parse_command;
 use crate::cli::invocation::CommandConfig;
-use crate::commands::restart_services::flags::RestartServicesConfig;
+use crate::flags::confirm::ConfirmArgs;
+use crate::kubernetes::flags::RestartConfig;
 
-fn restart(args: &[&str]) -> RestartServicesConfig {
+fn restart(args: &[&str]) -> (RestartConfig, ConfirmArgs) {
     match parse_command(&["restart-services"], args, &[]) {
-        Ok(CommandConfig::RestartServices(restart)) => restart,
+        Ok(CommandConfig::RestartServices(args)) => (args.restart.into(), args.confirm),
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
 fn restart_defaults_to_the_platform_services_and_needs_no_etcd() {
-    let parsed = restart(&[]);
-    assert_eq!(parsed.restart.labels.len(), 3);
-    assert_eq!(parsed.restart.workload_labels, ["service_name=warlock"]);
-    assert_eq!(parsed.restart.namespace.as_deref(), Some("cpaas-system"));
-    assert_eq!(restart(&["--restart-namespace=all"]).restart.namespace, None);
-    assert_eq!(parsed.restart.lookup_pod.to_string(), "cpaas-system/deployments/sentry");
-    assert_eq!((parsed.confirm.dry_run, parsed.confirm.yes, parsed.restart.timeout.as_secs()), (false, false, 600));
+    let (parsed, confirm) = restart(&[]);
+    assert_eq!(parsed.labels.len(), 3);
+    assert_eq!(parsed.workload_labels, ["service_name=warlock"]);
+    assert_eq!(parsed.namespace.as_deref(), Some("cpaas-system"));
+    assert_eq!(restart(&["--restart-namespace=all"]).0.namespace, None);
+    assert_eq!(parsed.lookup_pod.to_string(), "cpaas-system/deployments/sentry");
+    assert_eq!((confirm.dry_run, confirm.yes, parsed.timeout.as_secs()), (false, false, 600));
 }
 
 #[test]
 fn selectors_keep_their_commas_and_none_clears_the_list() {
-    let parsed = restart(&[
+    let (parsed, _) = restart(&[
         "--restart-labels=a in (b,c),d",
         "--restart-labels=e=f",
         "--workload-restart-labels=none",
         "--workload-kubeconfig=x,y",
         "--standby-kubeconfig=/etc/kubernetes/admin.conf",
     ]);
-    assert_eq!(parsed.restart.labels, ["a in (b,c),d", "e=f"]);
-    assert_eq!((parsed.restart.workload_labels.len(), parsed.restart.workload_kubeconfigs.len()), (0, 2));
+    assert_eq!(parsed.labels, ["a in (b,c),d", "e=f"]);
+    assert_eq!((parsed.workload_labels.len(), parsed.workload_kubeconfigs.len()), (0, 2));
     for (bad, expected) in [
         ("--restart-labels=", "not empty"),
         ("--lookup-pod=sentry", "NAMESPACE/KIND/NAME"),

@@ -2,7 +2,7 @@ use super::{ENDPOINTS, parse_command};
 use crate::cli::invocation::CommandConfig;
 use crate::commands::prune::flags::PruneArgs;
 use crate::commands::prune::plan::{Origin, Selection};
-use crate::commands::restore::flags::{RestoreConfig, RestoreSource};
+use crate::commands::restore::flags::{RestoreArgs, RestoreSource};
 use crate::flags::output::FileOrStdout;
 
 fn config(args: &[&str], variables: &[(&str, &str)]) -> Result<CommandConfig, String> {
@@ -16,7 +16,7 @@ fn prune(args: &[&str], variables: &[(&str, &str)]) -> PruneArgs {
     }
 }
 
-fn restore(args: &[&str], variables: &[(&str, &str)]) -> RestoreConfig {
+fn restore(args: &[&str], variables: &[(&str, &str)]) -> RestoreArgs {
     match config(&[&["restore"], args].concat(), variables) {
         Ok(CommandConfig::Restore(restore)) => restore,
         other => panic!("{other:?}"),
@@ -74,7 +74,7 @@ fn prune_selection_flags_are_parsed_and_validated() {
 fn restore_takes_exactly_one_file_together_with_flags_and_variables() {
     let parsed = restore(&["saved.jsonl", "--yes"], &[("ETCD_SYNC_DRY_RUN", "true"), ("ETCD_SYNC_LINK", "other")]);
     assert_eq!(
-        (parsed.source, parsed.confirm.yes, parsed.confirm.dry_run),
+        (parsed.source(), parsed.confirm.yes, parsed.confirm.dry_run),
         (RestoreSource::File("saved.jsonl".into()), true, true)
     );
     let parsed = restore(&["--", "saved.jsonl"], &[]);
@@ -89,8 +89,8 @@ fn restore_takes_exactly_one_file_together_with_flags_and_variables() {
 
 #[test]
 fn restore_requires_either_a_file_or_the_saved_flag() {
-    assert_eq!(restore(&["--saved"], &[]).source, RestoreSource::Saved { discard: false });
-    assert_eq!(restore(&["--saved", "--discard"], &[]).source, RestoreSource::Saved { discard: true });
+    assert_eq!(restore(&["--saved"], &[]).source(), RestoreSource::Saved { discard: false });
+    assert_eq!(restore(&["--saved", "--discard"], &[]).source(), RestoreSource::Saved { discard: true });
     for (bad, expected) in [
         (&["restore", "f", "--saved"][..], "both set"),
         (&["restore", "f", "--discard"], "does nothing without --saved"),

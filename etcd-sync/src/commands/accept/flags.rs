@@ -1,8 +1,6 @@
 //! The flags of `accept`.
 
 use clap::Args;
-use common_runtime::config::Environment;
-use etcd_sync_config::environment::{operator_name, service_host};
 
 use crate::flags::confirm::ConfirmArgs;
 use crate::flags::output::{FileOrStdout, file_or_stdout, limit};
@@ -34,12 +32,4 @@ pub struct AcceptArgs {
     /// The user and host that run the command.
     #[arg(skip)]
     pub by: String,
-}
-
-impl AcceptArgs {
-    pub fn with_environment(mut self, environment: &Environment) -> Self {
-        self.in_pod = service_host(environment).is_some();
-        self.by = operator_name(environment);
-        self
-    }
 }

@@ -1,9 +1,10 @@
 //! `etcd-sync activate`: activates the objects that still wait after a promotion.
 
+pub mod flags;
+
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use clap::Args;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
@@ -15,27 +16,11 @@ use etcd_sync_pair::record::ledgers::waiting_keys;
 use etcd_sync_pair::record::role::role;
 use tracing::warn;
 
+use self::flags::ActivateArgs;
 use crate::checks::liveness::evidence::{Alive, Liveness, SERVES_NOTHING, Server};
 use crate::checks::liveness::{PrimaryProbe, position};
-use crate::flags::outage::OutageArgs;
-use crate::flags::output::OutputArgs;
 use crate::output::{CommandOutcome, CommandReport, Ending, refuse, to_json};
 use crate::switch::role::{Activated, BecomePrimary};
-
-#[derive(Clone, Debug, Args)]
-pub struct ActivateArgs {
-    /// Continue although the primary responds.
-    ///
-    /// WORDS is "it serves nothing". It is needed only if no switch of this link has promoted this cluster.
-    #[arg(long, value_name = "WORDS", value_parser = [SERVES_NOTHING], hide_possible_values = true)]
-    pub despite_live_primary: Option<String>,
-
-    #[command(flatten)]
-    pub outage: OutageArgs,
-
-    #[command(flatten)]
-    pub output: OutputArgs,
-}
 
 /// The proof that a primary whose role cannot be read is down.
 #[derive(Clone, Copy, Debug)]

@@ -3,9 +3,9 @@
 //! has never worked. Whenever it lets the uninstallation go through, it removes the platform's gate.
 
 pub mod flags;
-pub mod plan;
+mod plan;
 mod record;
-pub mod removable;
+mod removable;
 
 use std::time::{Duration, Instant};
 

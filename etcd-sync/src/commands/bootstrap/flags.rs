@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use common_runtime::config::Environment;
 use common_runtime::flags::{Switch, non_empty_text};
 use serde::de::DeserializeOwned;
 
@@ -99,11 +98,6 @@ pub struct BootstrapArgs {
 }
 
 impl BootstrapArgs {
-    pub fn with_environment(mut self, environment: &Environment) -> Self {
-        self.namespace = etcd_sync_config::environment::namespace(environment);
-        self
-    }
-
     /// The Secrets with the credentials for the primary's etcd. `None` if the user manages them, or outside a pod.
     pub fn primary_secrets(&self) -> Option<SecretNames> {
         Some(SecretNames {

@@ -3,11 +3,11 @@
 
 pub mod credentials;
 pub mod flags;
-pub mod manifests;
+mod manifests;
 mod node_files;
-pub mod plan;
+mod plan;
 mod pod_commands;
-pub mod secrets;
+mod secrets;
 
 use anyhow::{Context, Error, Result};
 use common_runtime::clock::now_ms;

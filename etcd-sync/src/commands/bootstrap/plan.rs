@@ -125,58 +125,47 @@ mod tests {
 
     use super::*;
 
-    const NOW_MS: u64 = 1_000_000;
+    const NOW: UnixMs = UnixMs(1_000_000);
 
-    fn link(role: Role, phase: Phase, contact_ms: Option<u64>) -> Link {
+    fn link(role: Role, phase: Phase, contact_ms: Option<UnixMs>) -> Link {
         let checkpoint = Checkpoint { phase, ..checkpoint() };
-        let contact = contact_ms.map(|at_ms| PrimaryContact {
-            revision: PrimaryRevision(1),
-            at_ms: UnixMs(at_ms),
-            stalled: false,
-        });
+        let contact = contact_ms.map(|at_ms| PrimaryContact { revision: PrimaryRevision(1), at_ms, stalled: false });
         Link { role, checkpoint: Some(checkpoint), contact, has_synchronizer: true }
     }
 
     #[test]
     fn running_link_refuses_a_different_primary() {
-        let running = link(Role::Standby, Phase::Streaming, Some(NOW_MS - 1_000));
+        let running = link(Role::Standby, Phase::Streaming, Some(NOW - 1_000));
         assert!(
-            running.ensure_same_primary(ClusterId(0xc1), UnixMs(NOW_MS)).is_ok()
-                && running.ensure_same_primary(ClusterId(0xc2), UnixMs(NOW_MS)).is_err()
+            running.ensure_same_primary(ClusterId(0xc1), NOW).is_ok()
+                && running.ensure_same_primary(ClusterId(0xc2), NOW).is_err()
         );
-        let silent = link(Role::Standby, Phase::Streaming, Some(NOW_MS - 30_000));
-        assert!(silent.ensure_same_primary(ClusterId(0xc2), UnixMs(NOW_MS)).is_ok());
+        let silent = link(Role::Standby, Phase::Streaming, Some(NOW - 30_000));
+        assert!(silent.ensure_same_primary(ClusterId(0xc2), NOW).is_ok());
         let stopped = Link { has_synchronizer: false, ..running.clone() };
         assert!(
-            stopped.ensure_same_primary(ClusterId(0xc2), UnixMs(NOW_MS)).is_ok()
-                && !stopped.copies_from(ClusterId(0xc1), UnixMs(NOW_MS))
+            stopped.ensure_same_primary(ClusterId(0xc2), NOW).is_ok() && !stopped.copies_from(ClusterId(0xc1), NOW)
         );
-        assert!(
-            running.copies_from(ClusterId(0xc1), UnixMs(NOW_MS))
-                && !running.copies_from(ClusterId(0xc2), UnixMs(NOW_MS))
-        );
+        assert!(running.copies_from(ClusterId(0xc1), NOW) && !running.copies_from(ClusterId(0xc2), NOW));
     }
 
     #[test]
     fn failed_preflight_blocks_install_only_if_replicating_or_about_to_copy() {
         let fails = || Some("it fails".to_owned());
-        let running = link(Role::Standby, Phase::Streaming, Some(NOW_MS));
-        assert_eq!(evaluate_preflight(None, &running, UnixMs(NOW_MS)), Ok(PreflightDecision::Passed));
+        let running = link(Role::Standby, Phase::Streaming, Some(NOW));
+        assert_eq!(evaluate_preflight(None, &running, NOW), Ok(PreflightDecision::Passed));
         assert!(matches!(
-            evaluate_preflight(fails(), &running, UnixMs(NOW_MS)),
+            evaluate_preflight(fails(), &running, NOW),
             Err(BootstrapRefusal::FailsWhileReceiving { .. })
         ));
         let silent = link(Role::Standby, Phase::Streaming, None);
-        assert_eq!(evaluate_preflight(fails(), &silent, UnixMs(NOW_MS)), Ok(PreflightDecision::FailureIgnored));
+        assert_eq!(evaluate_preflight(fails(), &silent, NOW), Ok(PreflightDecision::FailureIgnored));
         assert_eq!(
-            evaluate_preflight(fails(), &link(Role::Primary, Phase::FirstSync, None), UnixMs(NOW_MS)),
+            evaluate_preflight(fails(), &link(Role::Primary, Phase::FirstSync, None), NOW),
             Ok(PreflightDecision::FailureIgnored)
         );
         let copying = link(Role::Standby, Phase::FirstSync, None);
-        assert_eq!(
-            evaluate_preflight(fails(), &copying, UnixMs(NOW_MS)),
-            Err(BootstrapRefusal::Fails("it fails".into()))
-        );
+        assert_eq!(evaluate_preflight(fails(), &copying, NOW), Err(BootstrapRefusal::Fails("it fails".into())));
         let new = Link { role: Role::None, checkpoint: None, contact: None, has_synchronizer: false };
         assert!(new.is_new() && !new.needs_no_copy());
     }

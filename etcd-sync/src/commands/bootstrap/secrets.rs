@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use common_kube::paging::{continue_token, page_params};
 use common_kube::{Cluster, Error};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
-use kube::api::{ObjectMeta, PostParams};
+use kube::api::{ListParams, ObjectMeta, PostParams};
 use zeroize::Zeroizing;
+
+use crate::kubernetes::list::list_all;
 
 /// The ownership label. A Secret without it is never overwritten.
 const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "etcd-sync-bootstrap");
@@ -106,22 +107,15 @@ impl TlsPair {
 /// metadata is read.
 pub async fn etcd_authorities(cluster: &Cluster) -> Result<Vec<TlsPair>, Error> {
     let api = Api::<Secret>::all(cluster.client());
-    let mut named = Vec::new();
-    let mut token = None;
-    loop {
-        let params = page_params(token).labels(CLUSTER_NAME);
-        let mut list = cluster.request("list the Secrets of Cluster API", api.list_metadata(&params)).await?;
-        named.extend(list.items.drain(..).filter_map(|secret| {
-            let namespace = secret.metadata.namespace?;
-            let name = secret.metadata.name?;
-            let cluster_name = secret.metadata.labels?.remove(CLUSTER_NAME)?;
-            (name == format!("{cluster_name}-etcd")).then_some((namespace, name))
-        }));
-        token = continue_token(list.metadata.continue_.take());
-        if token.is_none() {
-            break;
-        }
-    }
+    let what = "list the Secrets of Cluster API";
+    let request = async |page: ListParams| cluster.request(what, api.list_metadata(&page.labels(CLUSTER_NAME))).await;
+    let named = list_all(request, |secret| {
+        let namespace = secret.metadata.namespace?;
+        let name = secret.metadata.name?;
+        let cluster_name = secret.metadata.labels?.remove(CLUSTER_NAME)?;
+        (name == format!("{cluster_name}-etcd")).then_some((namespace, name))
+    })
+    .await?;
     let mut found = Vec::new();
     for (namespace, name) in named {
         let secret = read(cluster, &namespace, &name).await?;

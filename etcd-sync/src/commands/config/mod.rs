@@ -2,7 +2,7 @@
 //! down.
 
 pub mod flags;
-pub mod installed;
+mod installed;
 pub mod plan;
 
 use std::collections::BTreeMap;

@@ -14,7 +14,6 @@ mod writers;
 
 use anyhow::{Context, Result};
 use common_runtime::Shutdown;
-use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::Role;
@@ -37,6 +36,7 @@ use super::rejoin::space::Growth;
 use super::rejoin::steps::EntryPoint;
 use crate::commands::rejoin::plan::{Divergence, StartingPoint};
 use crate::output::task::ManualTask;
+use crate::output::text::paragraph;
 use crate::output::{CommandOutcome, Ending, OnRefusal, Question, palette, refuse, show};
 use crate::switch::journal::Journal;
 use crate::switch::plan::run_report;
@@ -109,7 +109,7 @@ impl Change for Discard<'_> {
         match (&report.plan, &report.progress.prepared_run) {
             (Some(plan), Some(run)) => {
                 let differences = plan.text(options.limit.unwrap_or(KEYS_SHOWN), palette());
-                let dns = self.dns_reminder().map(|text| wrap(&text, "", "")).unwrap_or_default();
+                let dns = self.dns_reminder().map(|text| paragraph(&text)).unwrap_or_default();
                 format!("{differences}{dns}\n{}", run_report::plan_text(run))
             }
             (None, Some(run)) if options.confirm.dry_run => run_report::plan_text(run),

@@ -2,7 +2,6 @@
 
 use anyhow::Result;
 use common_runtime::shell;
-use common_text::wrap;
 use etcd_sync_model::journal::redact::redacted_command;
 use etcd_sync_model::journal::{Details, StepOutcome};
 use etcd_sync_pair::preflight::is_plain_pair;
@@ -11,6 +10,7 @@ use tracing::warn;
 use super::flags::DiscardConfig;
 use crate::commands::rejoin::context::Rejoin;
 use crate::output::task::command_text;
+use crate::output::text::paragraph;
 use crate::output::{Confirmation, instruct};
 use crate::switch::idle::{IDLE_TIME, IdleResult, Stop, await_idle};
 use crate::switch::plan::STOP_API_SERVER;
@@ -23,10 +23,10 @@ pub async fn ask_to_stop(shared: &Rejoin<'_>, options: &DiscardConfig) -> Result
     let cluster = shared.config.standby.label();
     let mut text = "\n".to_owned();
     if is_plain_pair(&shared.pair.standby, &shared.config.scope).await? {
-        text += &wrap(&format!("Now stop every application that writes synchronized keys to {cluster}."), "", "");
+        text += &paragraph(&format!("Now stop every application that writes synchronized keys to {cluster}."));
     } else {
         let stop = format!("Now stop the API servers of {cluster}. On each of its control plane nodes, run:");
-        text += &(wrap(&stop, "", "") + &command_text(STOP_API_SERVER, "  "));
+        text += &(paragraph(&stop) + &command_text(STOP_API_SERVER, "  "));
     }
     text += &format!("The discard continues after {} s without a write.\n", IDLE_TIME.as_secs());
     instruct(&text);

@@ -54,10 +54,7 @@ impl DnsCommandConfig {
     pub fn new(args: DnsCommandArgs) -> Result<DnsCommandConfig, ConfigError> {
         let (action, dns, output) = match args {
             DnsCommandArgs::Verify(args) => (DnsAction::Verify, args.dns, args.output),
-            DnsCommandArgs::Switch(args) => {
-                let ConfirmArgs { output, dry_run, yes } = args.confirm;
-                (DnsAction::Switch { dry_run, yes }, args.dns, output)
-            }
+            DnsCommandArgs::Switch(args) => (DnsAction::Switch(args.confirm), args.dns, args.confirm.output),
         };
         let dns = DnsConfig::new(dns)?;
         if dns.target.is_none() {
@@ -71,10 +68,5 @@ impl DnsCommandConfig {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DnsAction {
     Verify,
-    Switch {
-        /// Stop after showing the change.
-        dry_run: bool,
-        /// Skip the confirmation.
-        yes: bool,
-    },
+    Switch(ConfirmArgs),
 }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use common_text::style::Tone;
-use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_dns::plan::{
@@ -20,7 +19,11 @@ use serde_json::Value;
 use tracing::{info, warn};
 
 use self::flags::{DnsAction, DnsCommandConfig};
-use crate::output::{CommandOutcome, CommandReport, Ending, OnRefusal, SetOnFailure, confirm, palette, show, to_json};
+use crate::flags::confirm::ConfirmArgs;
+use crate::output::text::paragraph;
+use crate::output::{
+    CommandOutcome, CommandReport, Ending, OnRefusal, PARTLY_DONE, SetOnFailure, palette, show, show_paragraph, to_json,
+};
 
 /// The time limit for reading the standby's role.
 const ROLE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -28,14 +31,10 @@ const ROLE_TIMEOUT: Duration = Duration::from_secs(2);
 pub async fn run(config: Config, command: DnsCommandConfig) -> Result<Ending> {
     let dns = Dns::new(&command.dns)?.context("--domain is missing")?;
     if is_standby(&config).await {
-        show(&wrap(
-            &format!(
-                "{}: this cluster is a STANDBY. If {} is its address, users would work on a copy.",
-                palette().paint(Tone::Warning, "WARNING"),
-                list(&dns.target().addresses)
-            ),
-            "",
-            "",
+        show_paragraph(&format!(
+            "{}: this cluster is a STANDBY. If {} is its address, users would work on a copy.",
+            palette().paint(Tone::Warning, "WARNING"),
+            list(&dns.target().addresses)
         ));
     }
     match command.action {
@@ -44,9 +43,9 @@ pub async fn run(config: Config, command: DnsCommandConfig) -> Result<Ending> {
             let outcome = outcome(&dns, &answers);
             Ok(Ending::new(VerifyReport { dns, answers }, Ok(outcome)))
         }
-        DnsAction::Switch { dry_run, yes } => {
+        DnsAction::Switch(confirm) => {
             let mut report = SwitchReport { dns, before: None, switched: None, answers: None };
-            let result = switch(&mut report, dry_run, yes).await;
+            let result = switch(&mut report, confirm).await;
             Ok(Ending::new(report, result))
         }
     }
@@ -112,7 +111,7 @@ async fn is_standby(config: &Config) -> bool {
     }
 }
 
-async fn switch(report: &mut SwitchReport, dry_run: bool, yes: bool) -> Result<CommandOutcome> {
+async fn switch(report: &mut SwitchReport, confirm: ConfirmArgs) -> Result<CommandOutcome> {
     let before = report.dns.current_records().await;
     if let Ok(Some(before)) = &before {
         report.dns.keep_ttl_unless_set(before);
@@ -121,7 +120,7 @@ async fn switch(report: &mut SwitchReport, dry_run: bool, yes: bool) -> Result<C
     // Show the change even if the records cannot be read, so that it can be applied by hand.
     show(&format!("{}\n", dns.describe(before.as_ref().ok().and_then(Option::as_ref)).text()));
     report.before = before?;
-    if dry_run {
+    if confirm.dry_run {
         return Ok(CommandOutcome::Success);
     }
     let target = dns.target();
@@ -132,15 +131,15 @@ async fn switch(report: &mut SwitchReport, dry_run: bool, yes: bool) -> Result<C
     } else {
         if !dns.is_manual() {
             let prompt = format!("Type the name ({}) to change it, anything else to cancel: ", target.name);
-            confirm(&prompt, &target.name, yes)?.or_refuse().on_refusal("nothing was changed")?;
-            common_runtime::interrupt::set_note(crate::output::PARTLY_DONE);
+            confirm.ask(&prompt, &target.name)?.or_refuse().on_refusal("nothing was changed")?;
+            common_runtime::interrupt::set_note(PARTLY_DONE);
         }
         dns.replace(report.before.clone()).await?
     };
     let switched = report.switched.insert(switched);
     // The manual instructions were already shown.
     if !matches!(switched, Switched::Manual(_)) {
-        show(&format!("{}\n", wrap(switched.text(target).trim_end(), "", "")));
+        show(&format!("{}\n", paragraph(switched.text(target).trim_end())));
     }
     let changes_only_ttl = has_addresses && dns.is_ttl_set();
     if changes_only_ttl && !is_set {

@@ -4,7 +4,7 @@ mod dns;
 mod failover;
 pub mod flags;
 mod kinds;
-pub mod report;
+mod report;
 mod restart;
 mod trial;
 
@@ -23,6 +23,7 @@ use self::flags::DrillConfig;
 use self::kinds::kinds;
 use self::report::{Drill, Part, PartName};
 use self::restart::restart;
+use self::trial::part;
 use crate::output::{CommandOutcome, CommandReport, Ending, palette, to_json};
 use crate::switch::preflight::run_preflight;
 use crate::switch::{Context as SwitchContext, steps};
@@ -34,13 +35,7 @@ pub async fn run(config: Config, options: DrillConfig) -> Result<Ending> {
     let at_ms = now_ms();
     let began = Instant::now();
     let preflight = run_preflight(&context, Purpose::Drill).await?;
-    let mut parts = vec![Part {
-        name: PartName::Preflight,
-        took_ms: began.elapsed().as_millis() as u64,
-        trials: preflight.findings.iter().map(Into::into).collect(),
-        skipped: None,
-        applies: true,
-    }];
+    let mut parts = vec![part(PartName::Preflight, began, preflight.findings.iter().map(Into::into).collect())];
     parts.push(kinds(&context, preflight.report.as_ref()).await);
     parts.extend(dns(&context, options.name.as_deref()).await?);
     parts.push(restart(&context).await);

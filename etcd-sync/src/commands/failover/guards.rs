@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use common_runtime::clock::now_ms;
 use common_text::style::Tone;
-use common_text::wrap;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::link::state::StateKeys;
@@ -27,7 +26,8 @@ use crate::checks::liveness::position::{self, FinalPosition};
 use crate::checks::text::readiness_text;
 use crate::checks::unchecked::{UncheckedReason, last_comparison, unchecked_reason};
 use crate::checks::verdict::HistoryCheck;
-use crate::output::{Confirmation, confirm, palette, refuse, show};
+use crate::output::text::paragraph;
+use crate::output::{Confirmation, confirm, palette, refuse, show, show_paragraph};
 use crate::switch::account::{add_preflight, add_repairs, link_state};
 use crate::switch::partition::probe_workloads;
 use crate::switch::plan::{MissingKeys, MissingKeysRefusal, SwitchRefusal, WorkloadReachability, decide};
@@ -210,15 +210,13 @@ impl Guards<'_> {
         run.accepted.serves_nothing = !alive.serves();
         if confirmation == decide::Confirmation::Needed {
             if procedure.confirm.dry_run {
-                show(&wrap(
-                    &format!("POSSIBLY UP: {alive}. A real run asks you to confirm that it serves no users."),
-                    "",
-                    "",
+                show_paragraph(&format!(
+                    "POSSIBLY UP: {alive}. A real run asks you to confirm that it serves no users."
                 ));
             }
             let prompt = format!(
                 "{}If it serves no users, type \"{SERVES_NOTHING}\". Press Enter to stop: ",
-                wrap(&format!("WARNING: {alive}."), "", "")
+                paragraph(&format!("WARNING: {alive}."))
             );
             if let Confirmation::No(why) = confirm(&prompt, SERVES_NOTHING, procedure.confirm.dry_run)? {
                 return refuse(SwitchRefusal::PerhapsAliveDeclined { alive, why: why.to_string() });
@@ -240,9 +238,9 @@ impl Guards<'_> {
         if procedure.confirm.dry_run {
             let warning = palette().paint(Tone::Warning, "WARNING");
             let notice = format!("{warning}: {unknown}. A real run needs your approval or --accept-unchecked.");
-            show(&wrap(&notice, "", ""));
+            show_paragraph(&notice);
         }
-        let prompt = wrap(&format!("WARNING: {unknown}."), "", "")
+        let prompt = paragraph(&format!("WARNING: {unknown}."))
             + "Type unchecked to continue anyway, or press Enter to cancel: ";
         match confirm(&prompt, "unchecked", procedure.confirm.dry_run)? {
             Confirmation::Yes => run.accepted.unchecked = true,
@@ -295,7 +293,7 @@ impl Guards<'_> {
         // A failed scan must not block a failover.
         scanner.scan().await.unwrap_or_else(|error| {
             let notice = format!("NOT KNOWN: other clients may have changed this standby ({error:#}).");
-            show(&wrap(&notice, "", ""));
+            show_paragraph(&notice);
             DamageScan { damaged: vec![], is_complete: false }
         })
     }
@@ -316,7 +314,7 @@ impl Evidence {
     fn show(&self, run: &Run, workloads: Option<WorkloadReachability>, accepted: &[String]) {
         show(&loss_report::brief(&run.account()));
         if let Some(workloads) = workloads {
-            show(&wrap(&workloads.text(palette()), "", ""));
+            show_paragraph(&workloads.text(palette()));
         }
         show(&readiness_text(Command::Failover, &self.preflight.findings, accepted, palette()));
         if !self.history.damaged.is_empty() {

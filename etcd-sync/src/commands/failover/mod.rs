@@ -6,7 +6,6 @@ mod report;
 mod rewind;
 
 use anyhow::Result;
-use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_model::journal::Command;
@@ -14,67 +13,38 @@ use etcd_sync_pair::damage::{History, Scanner};
 
 use self::flags::{FailoverConfig, RewindFlags};
 use self::guards::Guards;
-use crate::commands::change::{self, Change};
-use crate::output::{CommandOutcome, Ending, Question, show};
+use crate::commands::switching;
+use crate::output::text::paragraph;
+use crate::output::{Ending, show};
 use crate::switch::steps::{self, SwitchKind, SwitchSteps};
-use crate::switch::{CheckedSwitch, Context, SwitchReport, prepare_switch, refusal_effect};
+use crate::switch::{CheckedSwitch, Context, prepare_switch};
 
 /// Runs the checks, shows the loss and the plan, and executes the steps. Exits with 1 if refused or if a step fails.
 pub async fn run(config: Config, FailoverConfig { procedure, flags, rewind }: FailoverConfig) -> Result<Ending> {
     let context = Context::for_failover(&config, &procedure).await?;
-    let failover = Failover { guards: Guards { context: &context, flags: &flags }, rewind: &rewind };
-    Ok(change::run(&failover, procedure.confirm).await)
+    let guards = Guards { context: &context, flags: &flags };
+    Ok(switching::run(&context, async || check(&guards, &rewind).await).await)
 }
 
-struct Failover<'a> {
-    guards: Guards<'a>,
-    rewind: &'a RewindFlags,
-}
-
-impl<'a> Change for Failover<'a> {
-    type Facts = CheckedSwitch<'a>;
-    type Plan = SwitchReport;
-
-    async fn read(&self) -> Result<CheckedSwitch<'a>> {
-        let context = self.guards.context;
-        let open = context.executor(Command::Failover).own_open_run().await?;
-        let resumed = open.as_ref().and_then(|journal| journal.run().rewind_target()).cloned();
-        if self.rewind.to.is_some() || resumed.is_some() {
-            return Box::pin(rewind::read(&self.guards, self.rewind, resumed)).await;
-        }
-        show(&title(context.config));
-        let planned = steps::plan(context, Command::Failover, None);
-        let mut prepared = prepare_switch(context, Command::Failover, planned).await?;
-        let Context { pair, scope, encryption, .. } = context;
-        let mut scanner = Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope, encryption });
-        let mut findings = None;
-        if !steps::is_promoted(context, &prepared.run).await? {
-            let checked = self.guards.run(&mut prepared.run, &mut scanner, None).await;
-            findings = Some(checked.map_err(|error| report::stopped(&prepared.run, error))?.findings);
-        }
-        let kind = SwitchKind::Failover { scanner: Box::new(scanner) };
-        Ok(CheckedSwitch { prepared, steps: SwitchSteps { context, findings, kind } })
+async fn check<'a>(guards: &Guards<'a>, rewind: &'a RewindFlags) -> Result<CheckedSwitch<'a>> {
+    let context = guards.context;
+    let open = context.executor(Command::Failover).own_open_run().await?;
+    let resumed = open.as_ref().and_then(|journal| journal.run().rewind_target()).cloned();
+    if rewind.to.is_some() || resumed.is_some() {
+        return Box::pin(rewind::read(guards, rewind, resumed)).await;
     }
-
-    fn decide(&self, switch: &CheckedSwitch<'a>) -> Result<SwitchReport> {
-        Ok(switch.report())
+    show(&title(context.config));
+    let planned = steps::plan(context, Command::Failover, None);
+    let mut prepared = prepare_switch(context, Command::Failover, planned).await?;
+    let Context { pair, scope, encryption, .. } = context;
+    let mut scanner = Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope, encryption });
+    let mut findings = None;
+    if !steps::is_promoted(context, &prepared.run).await? {
+        let checked = guards.run(&mut prepared.run, &mut scanner, None).await;
+        findings = Some(checked.map_err(|error| report::stopped(&prepared.run, error))?.findings);
     }
-
-    fn plan_text(&self, report: &SwitchReport) -> String {
-        self.guards.context.plan_text(&report.run)
-    }
-
-    async fn question(&self, switch: &mut CheckedSwitch<'a>, _: &mut SwitchReport) -> Result<Option<Question>> {
-        Ok(Some(switch.question().await))
-    }
-
-    async fn execute(&self, switch: CheckedSwitch<'a>, report: &mut SwitchReport) -> Result<CommandOutcome> {
-        switch.execute(report).await
-    }
-
-    fn refusal_effect(report: &SwitchReport) -> Option<&'static str> {
-        Some(refusal_effect(&report.run))
-    }
+    let kind = SwitchKind::Failover { scanner: Box::new(scanner) };
+    Ok(CheckedSwitch { prepared, steps: SwitchSteps { context, findings, kind } })
 }
 
 /// Two addresses would not fit the line. The plan and the confirmation show the standby's.
@@ -82,5 +52,5 @@ fn title(config: &Config) -> String {
     let Sides { primary, standby } = config.names();
     let primary = primary.as_deref().unwrap_or("the primary");
     let standby = standby.as_deref().unwrap_or("the standby");
-    wrap(&format!("FAILOVER of link {}: {standby} replaces {primary}.", config.link), "", "")
+    paragraph(&format!("FAILOVER of link {}: {standby} replaces {primary}.", config.link))
 }

@@ -1,7 +1,6 @@
 //! `etcd-sync failover --to`: promotes the standby as it was at an earlier moment.
 
 use anyhow::Result;
-use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_model::findings::Finding;
 use etcd_sync_model::journal::{Command, RewindTarget, Run, Step};
@@ -14,7 +13,7 @@ use super::flags::RewindFlags;
 use super::guards::{Guards, Rewound};
 use super::report;
 use crate::checks::liveness::{PRIMARY_TIMEOUT, position};
-use crate::output::{refuse, show};
+use crate::output::{refuse, show, show_paragraph};
 use crate::switch::plan::{SwitchRefusal, rewind_text};
 use crate::switch::steps::{self, Planned, RewindSteps, SwitchKind, SwitchSteps};
 use crate::switch::{CheckedSwitch, Context, PreparedRun, facts, prepare_switch};
@@ -28,7 +27,7 @@ pub(super) async fn read<'a>(
 ) -> Result<CheckedSwitch<'a>> {
     let context = guards.context;
     let Config { link, standby, .. } = context.config;
-    show(&wrap(&format!("FAILOVER of link {link} to an earlier moment of {}.", standby.label()), "", ""));
+    show_paragraph(&format!("FAILOVER of link {link} to an earlier moment of {}.", standby.label()));
     let (mut prepared, steps, log) = prepare(guards, flags, resumed).await?;
     let checked = check(guards, &steps, log, &mut prepared.run).await;
     let findings = checked.map_err(|error| report::stopped(&prepared.run, error))?;

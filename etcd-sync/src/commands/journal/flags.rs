@@ -3,9 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use common_runtime::config::Environment;
 use common_runtime::flags::Switch;
-use etcd_sync_config::environment::{operator_name, state_folder};
 
 use crate::flags::output::TableOutput;
 
@@ -35,12 +33,4 @@ pub struct JournalArgs {
     /// The user and host that run the command.
     #[arg(skip)]
     pub by: String,
-}
-
-impl JournalArgs {
-    pub fn with_environment(mut self, environment: &Environment) -> Self {
-        self.journal_folder = self.journal_folder.or_else(|| state_folder(environment));
-        self.by = operator_name(environment);
-        self
-    }
 }

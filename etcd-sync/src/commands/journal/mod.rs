@@ -3,7 +3,6 @@
 pub mod flags;
 
 use anyhow::{Context, Result};
-use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::{Promotion, Role};
@@ -19,6 +18,7 @@ use self::flags::JournalArgs;
 use crate::checks::liveness::PRIMARY_TIMEOUT;
 use crate::kubernetes::volumes;
 use crate::output::task::ManualTask;
+use crate::output::text::paragraph;
 use crate::output::{CommandOutcome, CommandReport, Ending, palette, refuse, to_json};
 use crate::switch::journal::{Journal, is_out_of_space};
 use crate::switch::lock::RunLock;
@@ -83,7 +83,7 @@ impl CommandReport for JournalReport {
             JournalReport::All { link, runs, unreadable: None } => table(runs, link),
             JournalReport::All { link, runs, unreadable: Some(error) } => {
                 let note = format!("The other cluster cannot be read, so its runs are not listed: {error}");
-                table(runs, link) + &wrap(&note, "", "")
+                table(runs, link) + &paragraph(&note)
             }
             JournalReport::One(run) => run_report::text(run, palette()),
             JournalReport::Abandoned { message, .. } => message.clone(),
@@ -167,7 +167,7 @@ async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -
     };
     let Some(mut journal) = Journal::open(&pair.standby, &pair.keys, folder).await? else {
         if let Some(note) = rewind_note {
-            return Ok((None, wrap(note, "", "")));
+            return Ok((None, paragraph(note)));
         }
         return clear_stale_mark(config, pair).await;
     };
@@ -177,7 +177,7 @@ async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -
     let record = read_snapshot(&pair.standby, &pair.keys).await?;
     let promoted_by = record.promotion.known().map(|promotion| promotion.run);
     let mut message = format!("Run {} was abandoned.\n", run.id);
-    let mut append = |text: &str| message += &wrap(text, "", "");
+    let mut append = |text: &str| message += &paragraph(text);
     if run.command == Command::Discard {
         append(match record.role() {
             Role::Standby => "This cluster is already the standby. Run `etcd-sync discard` again to finish the copy.",
@@ -252,7 +252,7 @@ async fn clear_stale_mark(config: &Config, pair: &Pair) -> Result<(Option<Run>, 
         return refuse(JournalRefusal::MarkStays { run: token });
     }
     let may_have_guards = run.as_ref().is_some_and(|run| run.last(Step::Promote).is_some());
-    Ok((run, wrap(&clear_mark(config, pair, &token, may_have_guards).await, "", "")))
+    Ok((run, paragraph(&clear_mark(config, pair, &token, may_have_guards).await)))
 }
 
 /// Clears a run's demotion mark on the primary, and describes the result.

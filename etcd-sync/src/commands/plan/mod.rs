@@ -2,21 +2,16 @@
 
 mod explain;
 pub mod flags;
-pub mod report;
-
-use std::sync::Arc;
+mod report;
 
 use anyhow::{Context, Result, bail};
 use common_text::style::Palette;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::passive::Guards;
-use etcd_sync_core::link::pods::PodList;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::Walk;
-use etcd_sync_model::compare::conflicts::ConflictReport;
-use etcd_sync_model::compare::plan::CopyPlan;
-use etcd_sync_model::findings::{Finding, Level};
+use etcd_sync_model::findings::Level;
 use etcd_sync_pair::copy::plan::{Planning, walk_options};
 use etcd_sync_pair::copy::{overwrites, start};
 use etcd_sync_pair::guards::holds;
@@ -26,12 +21,10 @@ use etcd_sync_pair::preflight::{Clients, CopyReport, apply_reviews, before_copy}
 use etcd_sync_pair::record::identity;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_session::{DeletionGuard, Overwrites, SessionRefusal, decide_start};
-use serde::Serialize;
 
 use self::flags::PlanArgs;
-use self::report::{FirstSync, PlanJson};
+use self::report::{FirstSync, PlanReport};
 use crate::output::guards::controllers::Controllers;
-use crate::output::guards::pods;
 use crate::output::{CommandOutcome, CommandReport, Ending, link_status, palette, show, to_json};
 use crate::switch::role::ending_pods;
 
@@ -106,39 +99,12 @@ fn guards_of_next_copy(scope: &Scope, recorded: Option<&Checkpoint>, first: Guar
     if is_due { wanted.restarting() } else { Guards::default() }
 }
 
-struct PlanReport {
-    plan: CopyPlan,
-    scope: Arc<Scope>,
-    conflicts: ConflictReport,
-    first_sync: FirstSync,
-    /// The reason for which replication would pause.
-    paused: Option<String>,
-    phase: Option<&'static str>,
-    findings: Vec<Finding>,
-    controllers: Option<Controllers>,
-    ending_pods: PodList,
-}
-
 impl CommandReport for PlanReport {
     fn text(&self) -> String {
-        let PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings, controllers, ending_pods } = self;
-        let text = report::text(plan, scope, conflicts, first_sync, paused.is_some(), *phase, findings);
-        text + &controllers.as_ref().map(Controllers::text).unwrap_or_default()
-            + &pods::ending_text("the standby", ending_pods)
+        report::text(self)
     }
 
     fn json(&self) -> serde_json::Value {
-        let PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings, controllers, ending_pods } = self;
-        let plan = report::json(plan, scope, conflicts, first_sync, paused.as_deref(), *phase, findings);
-        etcd_sync_pair::compat::output::plan(to_json(PlanReportJson { plan, controllers, ending_pods }))
+        etcd_sync_pair::compat::output::plan(to_json(report::json(self)))
     }
-}
-
-/// The JSON document of `plan`.
-#[derive(Serialize)]
-struct PlanReportJson<'a> {
-    #[serde(flatten)]
-    plan: PlanJson<'a>,
-    controllers: &'a Option<Controllers>,
-    ending_pods: &'a PodList,
 }

@@ -3,10 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use clap::{Args, ValueEnum};
-use common_runtime::config::Environment;
+use clap::Args;
 use common_runtime::flags::{duration, non_empty_text, number};
-use etcd_sync_config::environment::service_host;
 
 use super::plan::{Origin, Selection};
 use crate::flags::confirm::ConfirmArgs;
@@ -43,7 +41,7 @@ pub struct PruneArgs {
 
     /// Only keys of this origin: local or leftover
     #[arg(long, value_name = "ORIGIN", default_value = "all")]
-    pub origin: OriginArg,
+    pub origin: Origin,
 
     /// The plan and the confirmation.
     #[command(flatten)]
@@ -92,34 +90,14 @@ pub struct PruneArgs {
     pub in_pod: bool,
 }
 
-/// Where a surplus key comes from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum OriginArg {
-    /// Any origin.
-    All,
-    /// Created on the standby.
-    Local,
-    /// Synchronized earlier and since deleted on the primary, or of unknown origin.
-    Leftover,
-}
-
 impl PruneArgs {
-    pub fn with_environment(mut self, environment: &Environment) -> Self {
-        self.in_pod = service_host(environment).is_some();
-        self
-    }
-
     pub fn selection(&self) -> Selection {
         Selection {
             below: self.below.clone(),
             namespaces: self.namespace.clone(),
             keys: self.key.clone(),
             older_than_s: self.older_than.map(|age| age.as_secs()),
-            origin: match self.origin {
-                OriginArg::All => Origin::All,
-                OriginArg::Local => Origin::Local,
-                OriginArg::Leftover => Origin::Leftover,
-            },
+            origin: self.origin,
         }
     }
 }

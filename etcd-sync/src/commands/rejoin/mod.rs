@@ -9,7 +9,7 @@ mod handover;
 pub(super) mod late_writes;
 mod order;
 pub mod plan;
-mod report;
+pub(super) mod report;
 mod role;
 pub(super) mod space;
 pub(super) mod state;
@@ -19,7 +19,6 @@ mod switched;
 
 use anyhow::{Context, Result};
 use common_runtime::Shutdown;
-use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::link::rejoining::Rejoining;
@@ -37,7 +36,8 @@ use self::report::RejoinReport;
 use self::state::RejoinState;
 use self::steps::{EntryPoint, RejoinSteps};
 use crate::commands::change::{self, Change};
-use crate::output::{self, CommandOutcome, Ending, OnRefusal, Question, palette, refuse, show, with_report};
+use crate::output::text::labelled;
+use crate::output::{CommandOutcome, Ending, OnRefusal, Question, palette, refuse, show, with_report};
 use crate::switch::journal::Journal;
 use crate::switch::plan::run_report;
 
@@ -184,7 +184,7 @@ impl Rejoin<'_> {
                 "The old primary has keys with a lease: {leased}. If their application still uses this etcd, it will find \
                  the new primary's keys, and may act on them. A Patroni standby cluster would promote itself."
             );
-            show(&wrap(&warning, "NOTE: ", "      "));
+            show(&labelled("NOTE: ", &warning));
         }
         Ok(())
     }

@@ -1,6 +1,5 @@
 //! The report of `rejoin`.
 
-use common_text::wrap;
 use etcd_sync_model::journal::Run;
 use etcd_sync_pair::compat::output::rejoin_plan;
 use serde::Serialize;
@@ -9,6 +8,7 @@ use serde_json::Value;
 use super::attempt::{Attempt, Progress};
 use super::plan::{OutcomeJson, RejoinPlan, WritesOfBoth, WritesOfBothJson};
 use crate::output::task::ManualTask;
+use crate::output::text::{labelled, paragraph};
 use crate::output::{CommandReport, SetOnFailure, palette, to_json};
 
 #[derive(Default)]
@@ -23,32 +23,24 @@ pub struct RejoinReport {
 
 impl CommandReport for RejoinReport {
     fn text(&self) -> String {
-        let Progress { run, skipped, attempt, manual_tasks, .. } = &self.progress;
-        if let Some(reason) = skipped {
-            return self.skipped_text(reason);
-        }
-        let Some(Attempt { done, has_failed, journal_copy }) = attempt else { return String::new() };
-        let status = done.status_text(run.as_ref(), *has_failed);
-        let tasks = ManualTask::text(manual_tasks, palette());
-        format!("\n{}{}\n{status}{tasks}", done.text(palette()), journal_copy.text())
+        let progress = &self.progress;
+        progress.text(self.advice().as_deref(), |attempt| {
+            attempt.done.status_text(progress.run.as_ref(), attempt.has_failed)
+        })
     }
 
     fn json(&self) -> Value {
         to_json(RejoinJson {
             writes: self.writes.as_ref().map(WritesOfBoth::json),
             plan: self.plan.as_ref().map(|plan| rejoin_plan(to_json(plan.json()))),
-            run: self.progress.run.as_ref(),
-            skipped: self.progress.skipped.as_ref(),
-            refused: SetOnFailure,
-            error: SetOnFailure,
-            result: self.progress.attempt.as_ref().map(|attempt| attempt.done.json()),
-            left_to_you: &self.progress.manual_tasks,
+            progress: self.progress.json(),
         })
     }
 }
 
 impl RejoinReport {
-    fn skipped_text(&self, reason: &str) -> String {
+    /// The next steps if there is nothing to do.
+    fn advice(&self) -> Option<String> {
         let mut next = Vec::new();
         if self.progress.has_earlier_warnings() {
             next.push(
@@ -62,19 +54,47 @@ impl RejoinReport {
                  to the standby by hand, run this command with --already-switched --switched-back instead.",
             );
         }
-        if next.is_empty() {
-            next.push("Check replication with `etcd-sync status`.");
+        (!next.is_empty()).then(|| next.join(" "))
+    }
+}
+
+impl Progress {
+    /// The closing text. `advice` replaces the usual next step if there is nothing to do.
+    pub fn text(&self, advice: Option<&str>, status: impl FnOnce(&Attempt) -> String) -> String {
+        if let Some(reason) = &self.skipped {
+            let next = advice.unwrap_or("Check replication with `etcd-sync status`.");
+            return paragraph(&format!("Nothing to do: {reason}.")) + &labelled("Next: ", next);
         }
-        wrap(&format!("Nothing to do: {reason}."), "", "") + &wrap(&next.join(" "), "Next: ", "      ")
+        let Some(attempt) = &self.attempt else { return String::new() };
+        let tasks = ManualTask::text(&self.manual_tasks, palette());
+        format!("\n{}{}\n{}{tasks}", attempt.done.text(palette()), attempt.journal_copy.text(), status(attempt))
+    }
+
+    pub fn json(&self) -> ProgressJson<'_> {
+        ProgressJson {
+            run: self.run.as_ref(),
+            skipped: self.skipped.as_ref(),
+            refused: SetOnFailure,
+            error: SetOnFailure,
+            result: self.attempt.as_ref().map(|attempt| attempt.done.json()),
+            left_to_you: &self.manual_tasks,
+        }
     }
 }
 
 /// The JSON document of `rejoin`.
 #[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
 struct RejoinJson<'a> {
     writes: Option<WritesOfBothJson<'a>>,
     plan: Option<Value>,
+    #[serde(flatten)]
+    progress: ProgressJson<'a>,
+}
+
+/// The fields that the documents of `rejoin` and `discard` share.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ProgressJson<'a> {
     run: Option<&'a Run>,
     skipped: Option<&'a String>,
     refused: SetOnFailure,

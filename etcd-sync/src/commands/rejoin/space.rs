@@ -1,12 +1,12 @@
 //! The space that a rejoin or a discard needs in the cluster that becomes the standby.
 
 use anyhow::Result;
-use common_text::wrap;
 use etcd_sync_model::saved::Location;
 use etcd_sync_pair::cluster::space::{NEGLIGIBLE_GROWTH_BYTES, SpaceGuard, least_growth};
 use etcd_sync_pair::pair::Pair;
 
 use crate::output::show;
+use crate::output::text::labelled;
 use crate::saved::backup::Backup;
 use crate::switch::space;
 
@@ -42,7 +42,7 @@ impl Growth {
         least.growth_bytes = least_growth(most.growth_bytes).max(1);
         space::check(Some(&least))?;
         if most.check().is_err() {
-            show(&wrap(MAY_NOT_FIT, "NOTE: ", "      "));
+            show(&labelled("NOTE: ", MAY_NOT_FIT));
         }
         Ok(())
     }

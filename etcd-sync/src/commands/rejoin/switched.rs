@@ -2,7 +2,6 @@
 
 use anyhow::{Context, Result};
 use common_runtime::interrupt;
-use common_text::wrap;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::side::{Direction, Side, Sides};
 use etcd_sync_core::link::state::Checkpoint;
@@ -13,7 +12,8 @@ use etcd_sync_pair::record::snapshot::read_snapshot;
 use super::context::Rejoin;
 use super::flags::RejoinArgs;
 use super::plan::{ManualSwitch, RejoinRefusal};
-use crate::output::{self, Confirmation, PARTLY_DONE, Unconfirmed, refuse, show};
+use crate::output::text::paragraph;
+use crate::output::{self, Confirmation, PARTLY_DONE, Unconfirmed, refuse, show_paragraph};
 use crate::switch::role::{BecomePrimary, PromotionRequest};
 
 const NEEDS_BOTH: &str = "a rejoin needs both clusters, and one cannot be read";
@@ -59,7 +59,7 @@ impl Rejoin<'_> {
     pub(super) async fn complete_manual_switch(&self) -> Result<()> {
         let RejoinArgs { already_switched, confirm, .. } = self.options;
         let Some(switched) = self.detect_manual_switch().await? else { return Ok(()) };
-        let prompt = wrap(&format!("WARNING: {switched}."), "", "")
+        let prompt = paragraph(&format!("WARNING: {switched}."))
             + "Type switched if users work on that cluster now, or press Enter to cancel: ";
         if confirm.dry_run {
             return refuse(RejoinRefusal::NotSwitched { switched, why: "A dry run does not promote it".to_owned() });
@@ -76,7 +76,7 @@ impl Rejoin<'_> {
         }
         interrupt::set_note(PARTLY_DONE);
         let done = self.promote_switched().await?;
-        show(&wrap(&done, "", ""));
+        show_paragraph(&done);
         Ok(())
     }
 

@@ -1,7 +1,5 @@
 //! `etcd-sync repair`: reverts other clients' changes on the standby from its own history, while the primary is down.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::link::fence::ensure_standby;
@@ -15,6 +13,7 @@ use etcd_sync_pair::record::role::keys_for_writes;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_pair::saved::reverted::reverted_edits;
 use etcd_sync_pair::saved::write::SavedStore;
+use etcd_sync_pair::write_back::{ROUNDS_MAX, SETTLE_TIME};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -31,10 +30,6 @@ const COMPACTION_NOTE: &str = "Earlier deletions by other clients are NOT KNOWN:
 const UNFINISHED: &str = "the repair did not finish; run the command again to continue";
 
 const KEYS_SHOWN: usize = 50;
-/// The delay before checking again, because the garbage collector and the namespace controller finish work that they
-/// have begun.
-const SETTLE_TIME: Duration = Duration::from_secs(4);
-const ROUNDS_MAX: u32 = 5;
 
 /// Repairs the damaged keys. Exits with code 1 if refused, or if any remain damaged.
 pub async fn run(config: Config, options: ConfirmArgs) -> Result<Ending> {
@@ -98,6 +93,7 @@ impl Change for Repair<'_> {
                 let outcome = repair_keys(&self.history, &mut store, Some(&space), some).await;
                 unsaved.extend(outcome.context(UNFINISHED)?);
             }
+            // The garbage collector and the namespace controller finish work that they have begun.
             tokio::time::sleep(SETTLE_TIME).await;
             left = self.scan().await?.damaged;
             if left.iter().all(|one| unsaved.contains(one)) {

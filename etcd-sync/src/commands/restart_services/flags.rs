@@ -3,7 +3,7 @@
 use clap::Args;
 
 use crate::flags::confirm::ConfirmArgs;
-use crate::kubernetes::flags::{RestartArgs, RestartConfig};
+use crate::kubernetes::flags::RestartArgs;
 
 /// `etcd-sync restart-services`.
 #[derive(Clone, Debug, Args)]
@@ -14,11 +14,5 @@ pub struct RestartServicesArgs {
 
     /// The plan and the confirmation.
     #[command(flatten)]
-    pub confirm: ConfirmArgs,
-}
-
-#[derive(Clone, Debug)]
-pub struct RestartServicesConfig {
-    pub restart: RestartConfig,
     pub confirm: ConfirmArgs,
 }

@@ -8,7 +8,7 @@ use etcd_sync_config::Config;
 use serde::Serialize;
 use serde_json::Value;
 
-use self::flags::RestartServicesConfig;
+use self::flags::RestartServicesArgs;
 use crate::commands::change::{self, Change};
 use crate::kubernetes::flags::RestartConfig;
 use crate::kubernetes::restart::plan::{RestartPlan, RestartReport};
@@ -20,8 +20,8 @@ const NO_API_SERVER: &str = "no API server is configured for the standby: pass -
 
 /// Restarts the pods. Exits with code 1 if refused, or if pods are not ready in time. An unreachable cluster is an
 /// error, but the others are still restarted.
-pub async fn run(config: Config, options: RestartServicesConfig) -> Result<Ending> {
-    Ok(change::run(&RestartServices { config: &config, restart: &options.restart }, options.confirm).await)
+pub async fn run(config: Config, options: RestartServicesArgs) -> Result<Ending> {
+    Ok(change::run(&RestartServices { config: &config, restart: &options.restart.into() }, options.confirm).await)
 }
 
 struct RestartServices<'a> {

@@ -56,42 +56,24 @@ pub struct RestoreArgs {
     pub limit: Option<usize>,
 }
 
-#[derive(Clone, Debug)]
-pub struct RestoreConfig {
-    pub source: RestoreSource,
-    pub confirm: ConfirmArgs,
-    pub accept_other_cluster: bool,
-    pub without_primary: bool,
-    pub allow_unproved_encryption: bool,
-    /// The number of keys to show per outcome.
-    pub limit: Option<usize>,
-}
-
-impl RestoreConfig {
-    pub fn new(args: RestoreArgs) -> Result<RestoreConfig, ConfigError> {
-        let RestoreArgs {
-            file,
-            saved,
-            discard,
-            confirm,
-            accept_other_cluster,
-            without_primary,
-            allow_unproved_encryption,
-            limit,
-        } = args;
-        let unusable = |kind, problem: &str| clap::Error::raw(kind, format!("{problem}\n")).into();
-        let source = match (file, saved) {
-            (_, false) if discard => {
-                return Err(ConfigError::Requires { given: "discard".into(), missing: "saved".into() });
+impl RestoreArgs {
+    /// Checks that the flags name exactly one source.
+    pub fn validated(self) -> Result<RestoreArgs, ConfigError> {
+        let unusable = |kind, problem: &str| Err(clap::Error::raw(kind, format!("{problem}\n")).into());
+        match (&self.file, self.saved) {
+            (_, false) if self.discard => {
+                Err(ConfigError::Requires { given: "discard".into(), missing: "saved".into() })
             }
-            (Some(file), false) => RestoreSource::File(file),
-            (None, true) => RestoreSource::Saved { discard },
-            (None, false) => return Err(unusable(ErrorKind::MissingRequiredArgument, "<FILE> or --saved is missing")),
+            (None, false) => unusable(ErrorKind::MissingRequiredArgument, "<FILE> or --saved is missing"),
             (Some(_), true) => {
-                return Err(unusable(ErrorKind::ArgumentConflict, "<FILE> and --saved are both set: omit one of them"));
+                unusable(ErrorKind::ArgumentConflict, "<FILE> and --saved are both set: omit one of them")
             }
-        };
-        Ok(RestoreConfig { source, confirm, accept_other_cluster, without_primary, allow_unproved_encryption, limit })
+            (Some(_), false) | (None, true) => Ok(self),
+        }
+    }
+
+    pub fn source(&self) -> RestoreSource {
+        self.file.clone().map_or(RestoreSource::Saved { discard: self.discard }, RestoreSource::File)
     }
 }
 

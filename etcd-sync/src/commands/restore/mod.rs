@@ -2,10 +2,9 @@
 
 mod discard;
 pub mod flags;
-pub mod plan;
+mod plan;
 mod report;
 mod restorer;
-mod reverted;
 mod saved_values;
 mod source;
 
@@ -24,12 +23,13 @@ use etcd_sync_pair::record::role::{keys_for_writes, role};
 use etcd_sync_pair::record::snapshot::{applied_scope, read_snapshot};
 
 use self::discard::DiscardSaved;
-use self::flags::{RestoreConfig, RestoreSource};
+use self::flags::RestoreArgs;
 use self::plan::{RestoreRefusal, State};
 use self::report::RestoreReport;
 use self::restorer::Restorer;
 use self::source::Source;
 use super::change::{self, Change};
+use crate::output::text::{labelled, paragraph};
 use crate::output::{CommandOutcome, Ending, OnRefusal, Question, refuse, show};
 use crate::write_back::plan::NO_ADMISSION;
 use crate::write_back::primary::PrimaryLookup;
@@ -41,7 +41,7 @@ const NOT_RESTORED: &str = "nothing was restored";
 const UNFINISHED: &str = "the restore did not finish; run the command again to restore the remaining keys";
 
 /// Restores the saved keys. Exits with code 1 if refused, or if a key was not restored.
-pub async fn run(config: Config, options: RestoreConfig) -> Result<Ending> {
+pub async fn run(config: Config, options: RestoreArgs) -> Result<Ending> {
     let mut pair = Pair::new(&config)?;
     let encryption = config.encryption()?;
     let unreadable = "this cluster's role cannot be read";
@@ -49,8 +49,8 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Ending> {
     let role = role(&pair.standby).await.context(unreadable)?;
     let scope = applied_scope(&pair.standby, &pair.keys, &config.scope).await;
     let scope = scope.context("this cluster's record cannot be read")?;
-    let source = Source::read(&pair, &role, &scope, &encryption, &options.source).await?;
-    if options.source == (RestoreSource::Saved { discard: true }) {
+    let source = Source::read(&pair, &role, &scope, &encryption, &options.source()).await?;
+    if options.discard {
         let discard = DiscardSaved { source: &source, limit: options.limit.unwrap_or(KEYS_SHOWN) };
         return Ok(change::run(&discard, options.confirm).await);
     }
@@ -63,14 +63,10 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Ending> {
     }
     let restorer = Restorer {
         pair: &pair,
-        is_primary: source.is_for_primary,
+        source: &source,
         primary: &find_primary(&pair, &config, &source, &options).await?,
         scope: &config.scope,
         encryption: &encryption,
-        values: &source.values,
-        items: &source.items,
-        superseded: &source.superseded,
-        markers: &source.markers,
         allow_unproved_encryption: options.allow_unproved_encryption,
         space: SpaceGuard::new(&pair.standby),
         states: Default::default(),
@@ -85,7 +81,7 @@ async fn find_primary<'a>(
     pair: &'a Pair,
     config: &'a Config,
     source: &Source,
-    options: &RestoreConfig,
+    options: &RestoreArgs,
 ) -> Result<PrimaryLookup<'a>> {
     if source.is_for_primary {
         return Ok(PrimaryLookup::none(&pair.primary, &config.scope));
@@ -100,7 +96,7 @@ async fn find_primary<'a>(
 struct Restore<'a> {
     restorer: Restorer<'a>,
     source: &'a Source,
-    options: &'a RestoreConfig,
+    options: &'a RestoreArgs,
     config: &'a Config,
 }
 
@@ -137,10 +133,10 @@ impl Change for Restore<'_> {
         let Restore { restorer, source, .. } = self;
         let mut text = String::new();
         if source.is_for_primary && source.items.iter().any(|item| restorer.scope.split(&item.key).is_some()) {
-            text += &common_text::wrap(NO_ADMISSION, "NOTE: ", "      ");
+            text += &labelled("NOTE: ", NO_ADMISSION);
         }
         text += &(source.title() + &report.plan.text(&report.scope, report.limit));
-        text.extend(report.space.map(|space| common_text::wrap(&space.text(), "", "")));
+        text.extend(report.space.map(|space| paragraph(&space.text())));
         text
     }
 

@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use super::plan::origins::{OriginJson, Origins};
 use super::plan::{RestoreTally, StateJson};
+use crate::output::text::remainder;
 use crate::output::{CommandReport, SetOnFailure, to_json};
 
 pub(super) struct RestoreReport {
@@ -67,10 +68,7 @@ impl DiscardReport {
     pub fn plan_text(&self, limit: usize) -> String {
         let mut text = format!("{}:\n", count(self.saved.len() as u64, "saved value"));
         text.extend(self.saved.iter().take(limit).map(|key| format!("  {key}\n")));
-        if self.saved.len() > limit {
-            text += &format!("  … and {} more (--limit 0 shows all)\n", self.saved.len() - limit);
-        }
-        text
+        text + &remainder(self.saved.len() as u64, limit)
     }
 }
 

@@ -4,13 +4,11 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 
 use anyhow::{Context, Result};
-use bytes::Bytes;
 use common_etcd::Error;
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::paused::Paused;
-use etcd_sync_core::link::reverted::Marker;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::families;
 use etcd_sync_pair::cluster::space::{SpaceEstimate, SpaceGuard, growth};
@@ -18,8 +16,8 @@ use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::write_back::{Collected, Fence, Sent, Write, WriteOutcome, Writer, put_if_unchanged};
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 
-use super::plan::{Item, RestoreTally, State, check_role, fenced};
-use super::saved_values::SavedValues;
+use super::plan::{RestoreTally, State, check_role, fenced};
+use super::source::Source;
 use crate::output::{refuse, show};
 use crate::write_back::Selection;
 use crate::write_back::plan::{Candidate, Options, PrimaryFacts, WriteBackPlan};
@@ -31,16 +29,10 @@ const READS_AT_ONCE: usize = 128;
 
 pub(super) struct Restorer<'a> {
     pub pair: &'a Pair,
-    /// Whether the keys are restored into a primary.
-    pub is_primary: bool,
+    pub source: &'a Source,
     pub primary: &'a PrimaryLookup<'a>,
     pub scope: &'a Scope,
     pub encryption: &'a Encryption,
-    pub values: &'a SavedValues,
-    pub items: &'a [Item],
-    /// Whether another saved value of the same key is chosen instead, for each item.
-    pub superseded: &'a [bool],
-    pub markers: &'a HashMap<Bytes, Marker>,
     pub allow_unproved_encryption: bool,
     pub space: SpaceGuard<'a>,
     /// The planned action or the result for each item.
@@ -54,10 +46,10 @@ impl Restorer<'_> {
     pub(super) async fn plan(&self) -> Result<()> {
         let state = |(index, found): (usize, Result<Option<KeyValue>, Error>)| async move {
             let found = found?;
-            let on_primary = found.is_none() && self.primary.has(&self.items[index].key).await?;
+            let on_primary = found.is_none() && self.primary.has(&self.source.items[index].key).await?;
             anyhow::Ok(self.state_for(index, found.as_ref(), on_primary))
         };
-        let found = self.pair.standby.get_many(self.items.iter().map(|item| item.key.clone()), 0);
+        let found = self.pair.standby.get_many(self.source.items.iter().map(|item| item.key.clone()), 0);
         let states = found.enumerate().map(state).buffered(READS_AT_ONCE);
         self.states.replace(states.try_collect().await.context("the clusters cannot be read: nothing was restored")?);
         Ok(())
@@ -65,7 +57,7 @@ impl Restorer<'_> {
 
     /// Makes the checks for a serving primary, and skips the objects that fail them.
     pub(super) async fn check(&self) -> Result<()> {
-        if !self.is_primary {
+        if !self.source.is_for_primary {
             return Ok(());
         }
         let Restorer { scope, encryption, .. } = *self;
@@ -73,7 +65,7 @@ impl Restorer<'_> {
         let mut candidates = Vec::new();
         let mut indexes = HashMap::new();
         for index in self.with_state(is_planned) {
-            let KeyValue { key, value, .. } = self.values.read(index)?;
+            let KeyValue { key, value, .. } = self.source.values.read(index)?;
             indexes.insert(key.clone(), index);
             candidates.push(Candidate { key, earlier: Some(value), ..Candidate::default() });
         }
@@ -97,10 +89,10 @@ impl Restorer<'_> {
         if planned.is_empty() {
             return Ok(None);
         }
-        let size = |index| self.values.read(index).map(|kv| kv.key.len() + kv.value.len());
+        let size = |index| self.source.values.read(index).map(|kv| kv.key.len() + kv.value.len());
         let sizes: Vec<usize> = planned.into_iter().map(size).collect::<Result<_, _>>()?;
         let growth = growth(sizes);
-        if self.is_primary {
+        if self.source.is_for_primary {
             return Ok(Some(self.space.estimate(growth).await));
         }
         Ok(self.space.estimate_unless_negligible(growth).await)
@@ -115,12 +107,12 @@ impl Restorer<'_> {
     }
 
     pub(super) fn report(&self) -> RestoreTally {
-        RestoreTally::new(self.items.iter().zip(self.states.borrow().iter().copied()))
+        RestoreTally::new(self.source.items.iter().zip(self.states.borrow().iter().copied()))
     }
 
     /// The indexes of the items whose states match.
     pub(super) fn with_state(&self, matches: impl Fn(State) -> bool) -> Vec<usize> {
-        (0..self.items.len()).filter(|&index| matches(self.state(index))).collect()
+        (0..self.source.items.len()).filter(|&index| matches(self.state(index))).collect()
     }
 
     fn state(&self, index: usize) -> State {
@@ -132,11 +124,11 @@ impl Restorer<'_> {
     }
 
     fn state_for(&self, index: usize, found: Option<&KeyValue>, on_primary: bool) -> State {
-        let item = &self.items[index];
-        match (item.state(self.scope, found, on_primary), self.markers.get(&item.key).zip(found)) {
-            (State::Absent | State::Differs, _) if self.superseded[index] => State::Older,
-            (State::Absent, _) if item.waits && !self.is_primary => State::Waits,
-            (State::Differs, Some(_)) if !self.is_primary => State::AwaitsPromotion,
+        let item = &self.source.items[index];
+        match (item.state(self.scope, found, on_primary), self.source.markers.get(&item.key).zip(found)) {
+            (State::Absent | State::Differs, _) if self.source.superseded[index] => State::Older,
+            (State::Absent, _) if item.waits && !self.source.is_for_primary => State::Waits,
+            (State::Differs, Some(_)) if !self.source.is_for_primary => State::AwaitsPromotion,
             (State::Differs, Some((marker, found))) if marker.matches(self.scope.profiles(), &found.value) => {
                 State::Reverted
             }
@@ -152,7 +144,7 @@ impl Restorer<'_> {
     }
 
     async fn prepare_one(&self, index: usize) -> Result<Option<Write>> {
-        let key = &self.items[index].key;
+        let key = &self.source.items[index].key;
         let mut expected = 0;
         match self.state(index) {
             State::Absent if self.primary.has(key).await? => self.set_state(index, State::OnPrimary),
@@ -167,7 +159,12 @@ impl Restorer<'_> {
         if !is_planned(self.state(index)) {
             return Ok(None);
         }
-        Ok(Some(Write { index, key: key.clone(), value: self.values.read(index)?.value, expected: Some(expected) }))
+        Ok(Some(Write {
+            index,
+            key: key.clone(),
+            value: self.source.values.read(index)?.value,
+            expected: Some(expected),
+        }))
     }
 }
 
@@ -182,12 +179,12 @@ impl Fence for Restorer<'_> {
 
     async fn send<'a>(&self, writes: &mut &'a [Write]) -> Sent<'a> {
         let Pair { standby, keys, .. } = self.pair;
-        standby.txn_batch(writes, |some| fenced(keys, self.is_primary, put_if_unchanged(some))).await
+        standby.txn_batch(writes, |some| fenced(keys, self.source.is_for_primary, put_if_unchanged(some))).await
     }
 
     async fn ensure_intact(&self) -> Result<()> {
         let role = self.pair.standby.get(&self.pair.keys.role).await?.0;
-        Ok(check_role(self.is_primary, role.as_ref())?)
+        Ok(check_role(self.source.is_for_primary, role.as_ref())?)
     }
 
     fn record(&self, index: usize, outcome: WriteOutcome) {
@@ -202,8 +199,9 @@ impl Fence for Restorer<'_> {
 impl Collected for Restorer<'_> {
     fn dependents(&self) -> Vec<usize> {
         let mut restored = self.with_state(|state| state == State::Restored);
-        restored
-            .retain(|&index| self.items[index].may_be_owned() && !self.markers.contains_key(&self.items[index].key));
+        restored.retain(|&index| {
+            self.source.items[index].may_be_owned() && !self.source.markers.contains_key(&self.source.items[index].key)
+        });
         restored
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::slice::from_ref;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use bytes::Bytes;
 use common_kms::Encryption;
 use common_text::quoted;
@@ -17,10 +17,10 @@ use etcd_sync_core::scope::content::{self, Decoded};
 use etcd_sync_model::recovery::families;
 use etcd_sync_model::saved::{FileHeader, SavedBy};
 use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::saved::reverted::saved_entries;
 
 use super::flags::RestoreSource;
 use super::plan::Item;
-use super::reverted;
 use super::saved_values::{SavedValues, are_in_other_cluster};
 use crate::saved::entries::precedence;
 use crate::saved::file::SavedFile;
@@ -91,7 +91,7 @@ impl Source {
                 })
             }
             RestoreSource::Saved { discard } => {
-                let markers = reverted::markers(pair).await?;
+                let markers = markers(pair).await?;
                 // Restore this cluster's reverted edits first. Running the command again restores the other cluster's values.
                 let reads_other_cluster = is_primary && markers.is_empty() && are_in_other_cluster(pair).await?;
                 let place = if reads_other_cluster { pair.reversed() } else { pair.clone() };
@@ -145,4 +145,11 @@ async fn item(scope: &Scope, encryption: &Encryption, kv: &KeyValue) -> Item {
     let mut item = Item::new(kv, header.as_ref(), undecryptable);
     item.waits = waits(scope, &kv.key, header.as_ref());
     item
+}
+
+/// The markers of the edits that were made on the standby of `pair` and reverted by the synchronizer, by key. Unlike other
+/// saved values, they overwrite the current value.
+async fn markers(pair: &Pair) -> Result<HashMap<Bytes, Marker>> {
+    let entries = saved_entries(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
+    Ok(entries.into_iter().filter_map(|(key, entry)| Some((key, entry.marker?))).collect())
 }

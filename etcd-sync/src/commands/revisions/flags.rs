@@ -2,11 +2,10 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, ValueEnum};
-use common_runtime::config::Environment;
+use clap::Args;
 use common_runtime::flags::Switch;
-use etcd_sync_config::environment::state_folder;
 
+use super::plan::Layout;
 use crate::flags::output::{FileOrStdout, TableOutput, file_or_stdout};
 
 /// `etcd-sync revisions`.
@@ -29,7 +28,7 @@ pub struct RevisionsArgs {
     ///
     /// Default: systemd if only plain keys are synchronized, otherwise kubeadm.
     #[arg(long, value_name = "NAME")]
-    pub layout: Option<EtcdLayout>,
+    pub layout: Option<Layout>,
 
     /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "table", help_heading = "Output")]
@@ -38,22 +37,4 @@ pub struct RevisionsArgs {
     /// The default directory of the script.
     #[arg(skip)]
     pub state_folder: Option<PathBuf>,
-}
-
-impl RevisionsArgs {
-    pub fn with_environment(mut self, environment: &Environment) -> Self {
-        self.state_folder = state_folder(environment);
-        self
-    }
-}
-
-/// How an etcd runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum EtcdLayout {
-    /// A static pod created by kubeadm.
-    Kubeadm,
-    /// Embedded in k3s.
-    K3s,
-    /// The systemd service etcd, with its data in or below /var/lib/etcd.
-    Systemd,
 }

@@ -2,7 +2,7 @@
 //! revision.
 
 pub mod flags;
-pub mod plan;
+mod plan;
 
 use std::path::Path;
 
@@ -19,12 +19,10 @@ use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::preflight::is_plain_pair;
 use etcd_sync_pair::record::links::links;
 use etcd_sync_pair::record::snapshot::read_snapshot;
-use serde::Serialize;
 
-use self::flags::{EtcdLayout, RevisionsArgs};
+use self::flags::RevisionsArgs;
 use self::plan::{
-    Layout, Member, RevisionsJson, RevisionsRefusal, SCRIPT_NAME, Script, ScriptOutput, Step, announce_restore_txn,
-    steps,
+    Layout, Member, RevisionsRefusal, SCRIPT_NAME, Script, ScriptOutput, Step, announce_restore_txn, steps,
 };
 use crate::checks::revisions::Revisions;
 use crate::flags::output::FileOrStdout;
@@ -106,7 +104,7 @@ impl CommandReport for RevisionsReport {
             Some(ScriptOutput::File(path)) => Some(path.as_str()),
             _ => None,
         };
-        to_json(RevisionsReportJson { revisions: self.revisions.json(&self.steps, self.is_announced), script })
+        to_json(self.revisions.json(&self.steps, self.is_announced, script))
     }
 }
 
@@ -130,20 +128,10 @@ fn member(MemberEntry { id, name, peer_urls, is_learner }: MemberEntry) -> Membe
     Member { id, name, peer_urls, votes: !is_learner }
 }
 
-async fn layout(config: &Config, standby: &Etcd, given: Option<EtcdLayout>) -> Result<Layout> {
+async fn layout(config: &Config, standby: &Etcd, given: Option<Layout>) -> Result<Layout> {
     Ok(match given {
-        Some(EtcdLayout::Systemd) => Layout::Systemd,
+        Some(layout) => layout,
         None if is_plain_pair(standby, &config.scope).await? => Layout::Systemd,
-        Some(EtcdLayout::Kubeadm) | None => Layout::Kubeadm,
-        Some(EtcdLayout::K3s) => Layout::K3s,
+        None => Layout::Kubeadm,
     })
-}
-
-/// The JSON document of `revisions`.
-#[derive(Serialize)]
-struct RevisionsReportJson<'a> {
-    #[serde(flatten)]
-    revisions: RevisionsJson<'a>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    script: Option<&'a str>,
 }

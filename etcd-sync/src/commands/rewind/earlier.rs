@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use common_kms::Encryption;
-use common_text::{count, wrap};
+use common_text::count;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::scope::Scope;
@@ -19,6 +19,7 @@ use super::snapshot::OpenSnapshot;
 use super::source::{Offer, SnapshotFacts, resolve_kinds};
 use super::target::Target;
 use super::{from_log, from_saved};
+use crate::output::text::labelled;
 use crate::output::{refuse, remark};
 use crate::write_back::Selection;
 
@@ -53,7 +54,7 @@ impl EarlierValues {
     /// Reads the source, and prints its notes on stderr. Only a file can be read without a `target`.
     pub(super) async fn read(config: &Config, target: Option<&Target>, options: &ViewArgs) -> Result<EarlierValues> {
         let values = Box::pin(EarlierValues::read_source(config, target, &options.source)).await?;
-        values.notes.iter().for_each(|note| remark(&wrap(note, "NOTE: ", "      ")));
+        values.notes.iter().for_each(|note| remark(&labelled("NOTE: ", note)));
         let bytes: usize = match &values.values {
             Values::Snapshot(_, index) => index.values().map(|location| location.bytes).sum(),
             Values::Loaded(loaded) => loaded.values().map(Bytes::len).sum(),

@@ -1,7 +1,6 @@
 //! `etcd-sync rewind list`.
 
 use anyhow::{Context, Result};
-use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::paused::Paused;
@@ -22,6 +21,7 @@ use super::logs::Logs;
 use super::plan::bursts::Source;
 use super::plan::list::Listing;
 use super::source::resolve_kinds;
+use crate::output::text::{labelled, paragraph};
 use crate::output::{CommandReport, refuse, to_json};
 use crate::write_back::{Selection, undo_log};
 
@@ -110,8 +110,8 @@ fn unapplied_notes(record: &ClusterSnapshot) -> Vec<String> {
 impl CommandReport for ListReport {
     fn text(&self) -> String {
         let ListReport { link, listing, reach, latest, notes, .. } = self;
-        let mut text = wrap(&format!("Link {link} has applied revision {latest}. Its undo log goes {reach}."), "", "");
-        text.extend(notes.iter().map(|note| wrap(note, "NOTE: ", "      ")));
+        let mut text = paragraph(&format!("Link {link} has applied revision {latest}. Its undo log goes {reach}."));
+        text.extend(notes.iter().map(|note| labelled("NOTE: ", note)));
         format!("{text}\n{}", listing.text())
     }
 

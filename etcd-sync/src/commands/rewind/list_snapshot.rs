@@ -4,7 +4,6 @@ use std::cmp::Reverse;
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use serde::Serialize;
@@ -14,7 +13,7 @@ use super::flags::ListArgs;
 use super::plan::inventory::{Inventory, InventoryJson};
 use super::snapshot::{OpenSnapshot, Request};
 use super::source::SnapshotFacts;
-use crate::output::text::section;
+use crate::output::text::{labelled, paragraph, section};
 use crate::output::{CommandOutcome, CommandReport, Ending, to_json};
 
 struct SnapshotReport {
@@ -77,11 +76,11 @@ async fn deleted_keys(snapshot: &OpenSnapshot) -> Result<Vec<DeletedKey>> {
 
 impl CommandReport for SnapshotReport {
     fn text(&self) -> String {
-        let mut text = wrap(&format!("The snapshot is at {}.", self.facts.description()), "", "");
+        let mut text = paragraph(&format!("The snapshot is at {}.", self.facts.description()));
         if !self.facts.prefixes.is_empty() {
-            text += &wrap(&format!("Its objects are below {}.", self.facts.prefixes.join(" and ")), "", "");
+            text += &paragraph(&format!("Its objects are below {}.", self.facts.prefixes.join(" and ")));
         }
-        text.extend(self.notes.iter().map(|note| wrap(note, "NOTE: ", "      ")));
+        text.extend(self.notes.iter().map(|note| labelled("NOTE: ", note)));
         text += &self.inventory.text(self.limit);
         if !self.deleted.is_empty() {
             let line = |deleted: &DeletedKey| format!("--to revision:{}  {}", deleted.revision, deleted.key);

@@ -11,7 +11,7 @@ mod from_snapshot;
 mod list;
 mod list_snapshot;
 mod logs;
-pub mod plan;
+mod plan;
 mod restore;
 mod restore_report;
 mod show;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
-use common_text::{count, wrap};
+use common_text::count;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::fence::is_standby;
@@ -26,8 +26,10 @@ use super::target::{Peer, Target};
 use super::write::write;
 use super::{from_saved, from_snapshot};
 use crate::commands::change::{self, Change};
+use crate::output::text::{labelled, paragraph};
 use crate::output::{
-    CommandOutcome, Confirmation, Ending, OnRefusal, Question, Unconfirmed, confirm, refuse, show, with_report,
+    CommandOutcome, Confirmation, Ending, OnRefusal, Question, Unconfirmed, confirm, refuse, show, show_paragraph,
+    with_report,
 };
 use crate::saved::backup::Backup;
 use crate::write_back::Selection;
@@ -120,7 +122,7 @@ impl Change for Restore<'_> {
 
     fn plan_text(&self, report: &RestoreReport) -> String {
         let Some(plan) = &report.plan else { return String::new() };
-        let note = self.admission_note(plan).map(|note| wrap(note, "NOTE: ", "      "));
+        let note = self.admission_note(plan).map(|note| labelled("NOTE: ", note));
         note.unwrap_or_default() + &plan.text(&self.scope, report.limit)
     }
 
@@ -137,7 +139,7 @@ impl Change for Restore<'_> {
             return Ok(None);
         }
         let estimate = SpaceGuard::new(&target.pair.primary).estimate(planned_growth(plan, target, options)).await;
-        show(&wrap(&estimate.text(), "", ""));
+        show_paragraph(&estimate.text());
         report.space.insert(estimate).check().or_else(refuse)?;
         if !options.confirm.dry_run {
             confirm_target(target, options)?;
@@ -270,8 +272,8 @@ fn show_title(target: &Target, offer: &mut Offer) {
     if matches!(target.other, Peer::Read(Role::None | Role::Primary)) && target.role.is_some() {
         offer.notes.push("The old primary is up and has not rejoined. If users still work there, cancel now.".into());
     }
-    show(&wrap(&format!("RESTORE on the primary {}, {}.", target.label, offer.description), "", ""));
-    offer.notes.iter().for_each(|note| show(&wrap(note, "NOTE: ", "      ")));
+    show_paragraph(&format!("RESTORE on the primary {}, {}.", target.label, offer.description));
+    offer.notes.iter().for_each(|note| show(&labelled("NOTE: ", note)));
 }
 
 /// The growth of the target by the planned values, and by the replaced ones if they are saved there.
@@ -302,7 +304,7 @@ async fn save_replaced(
     // A second `--from saved` must not swap the values back.
     let reason = if options.source.from.is_some() { Reason::Replaced } else { Reason::Rewound };
     let location = backup.save_all(&pair, &target.pair.primary, &replaced, reason, &role).await?;
-    show(&wrap(&format!("The replaced values are saved in {}.", location.describe()), "", ""));
+    show_paragraph(&format!("The replaced values are saved in {}.", location.describe()));
     Ok(Some(location))
 }
 
@@ -312,11 +314,7 @@ fn confirm_target(target: &Target, options: &RestoreArgs) -> Result<()> {
         return Ok(());
     }
     let prompt = format!("Type primary if users work on {}, or press Enter to cancel: ", target.label);
-    if !options.confirm.yes && confirm(&prompt, "primary", false)? == Confirmation::Yes {
-        Ok(())
-    } else {
-        refuse(RewindRestoreRefusal::Unchecked(target.label.clone()))
-    }
+    require_typed(options, &prompt, "primary", RewindRestoreRefusal::Unchecked(target.label.clone()))
 }
 
 /// Asks about a snapshot of another cluster. `--yes` does not answer for the operator.
@@ -327,11 +325,12 @@ fn confirm_other_cluster(offer: &Offer, options: &RestoreArgs) -> Result<()> {
         return Ok(());
     }
     let prompt = "Type other-cluster to restore from another cluster's snapshot, or press Enter to cancel: ";
-    if !options.confirm.yes && confirm(prompt, "other-cluster", false)? == Confirmation::Yes {
-        Ok(())
-    } else {
-        refuse(RewindRestoreRefusal::OtherCluster)
-    }
+    require_typed(options, prompt, "other-cluster", RewindRestoreRefusal::OtherCluster)
+}
+
+/// Refuses unless the operator types `word`. `--yes` does not cover this.
+fn require_typed(options: &RestoreArgs, prompt: &str, word: &str, refusal: RewindRestoreRefusal) -> Result<()> {
+    if !options.confirm.yes && confirm(prompt, word, false)? == Confirmation::Yes { Ok(()) } else { refuse(refusal) }
 }
 
 fn sections(options: &RestoreArgs) -> [(Section, Option<SectionAction>); 4] {
@@ -359,7 +358,7 @@ fn confirm_sections(
             return refuse(RewindRestoreRefusal::Undecided { section, objects });
         }
         let word = section.flag();
-        let prompt = wrap(&format!("The plan has {}: {}.", count(objects, "object"), section.text()), "", "")
+        let prompt = paragraph(&format!("The plan has {}: {}.", count(objects, "object"), section.text()))
             + &format!("Type {word} to restore them, or press Enter to skip them: ");
         match confirm(&prompt, word, false)? {
             Confirmation::Yes => {}

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use common_text::{count, escape, wrap};
+use common_text::{count, escape};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use serde::Serialize;
@@ -13,6 +13,7 @@ use super::earlier::EarlierValues;
 use super::flags::{ShowArgs, ViewArgs, ViewOutput};
 use super::plan::view::Omission;
 use super::target::Target;
+use crate::output::text::labelled;
 use crate::output::{CommandOutcome, CommandReport, Ending, remark, show, to_json};
 
 /// The JSON document. YAML is printed object by object instead.
@@ -57,7 +58,7 @@ pub(super) async fn run(config: &Config, ShowArgs { view, export }: &ShowArgs) -
     }
     for (reason, (first, keys)) in omissions {
         let note = format!("For {}, such as {first}, {reason}.", count(keys, "object"));
-        remark(&wrap(&note, "NOTE: ", "      "));
+        remark(&labelled("NOTE: ", &note));
         report.notes.push(note);
     }
     if bound_volumes > 0 {
@@ -66,7 +67,7 @@ pub(super) async fn run(config: &Config, ShowArgs { view, export }: &ShowArgs) -
              the controller releases the volume, and may DELETE ITS DISK. Use `etcd-sync rewind restore`, or pass --export.",
             count(bound_volumes, "volume")
         );
-        remark(&wrap(&warning, "WARNING: ", "         "));
+        remark(&labelled("WARNING: ", &warning));
         report.notes.push(warning);
     }
     Ok(Ending::new(report, Ok(CommandOutcome::success_if(is_complete))))

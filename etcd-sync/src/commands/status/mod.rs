@@ -1,14 +1,12 @@
 //! `etcd-sync status`: reads the record in the standby, so it needs no running synchronizer.
 
-pub mod report;
+pub mod flags;
+mod report;
 
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use clap::Args;
 use common_runtime::clock::now_ms;
-use common_runtime::flags::Switch;
-use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
@@ -27,23 +25,12 @@ use etcd_sync_pair::status::{read_primary_status, read_standby_status};
 use serde::Serialize;
 use serde_json::Value;
 
+use self::flags::StatusArgs;
 use self::report::{Status, StatusJson};
-use crate::flags::output::OutputArgs;
 use crate::kubernetes::volumes::plan::{standby_remedy, standby_summary};
 use crate::kubernetes::volumes::standby_pods;
+use crate::output::text::{labelled, paragraph};
 use crate::output::{CommandOutcome, CommandReport, Ending, palette, to_json};
-
-/// `etcd-sync status`.
-#[derive(Clone, Copy, Debug, Args)]
-#[command(next_help_heading = "Output")]
-pub struct StatusArgs {
-    #[command(flatten)]
-    pub output: OutputArgs,
-
-    /// Also show epochs, cluster IDs and revisions
-    #[arg(long, switch = false)]
-    pub verbose: bool,
-}
 
 /// Reports the link's status. Exits with code 1 unless it is replicating.
 pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
@@ -108,12 +95,12 @@ impl CommandReport for StatusReport {
     fn text(&self) -> String {
         let mut text = self.status.text(&self.advice, self.is_verbose, palette());
         match &self.hook {
-            Some(Ok(hook)) => text += &wrap(&hook.text(self.status.now_ms), "", ""),
-            Some(Err(error)) => text += &wrap(&error.to_string(), "WARNING: ", "         "),
+            Some(Ok(hook)) => text += &paragraph(&hook.text(self.status.now_ms)),
+            Some(Err(error)) => text += &labelled("WARNING: ", &error.to_string()),
             None => {}
         }
         if !self.volume_pods.is_empty() {
-            text += &wrap(&standby_summary(&self.volume_pods), "WARNING: ", "         ");
+            text += &labelled("WARNING: ", &standby_summary(&self.volume_pods));
             text += &format!("         -> {}\n", standby_remedy(&self.volume_pods));
         }
         text

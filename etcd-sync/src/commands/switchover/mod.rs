@@ -7,7 +7,6 @@ mod virtual_ip;
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_model::findings::filtered::FilteredFact;
@@ -20,11 +19,10 @@ use serde::Serialize;
 use self::flags::SwitchoverConfig;
 use crate::checks::text::readiness_text;
 use crate::checks::{Readiness, ReadinessJson};
-use crate::commands::change::{self, Change};
+use crate::commands::switching;
 use crate::output::guards::pods;
-use crate::output::{
-    CommandOutcome, CommandReport, Ending, OnRefusal, Question, palette, refuse, show, to_json, with_report,
-};
+use crate::output::text::paragraph;
+use crate::output::{CommandReport, Ending, OnRefusal, palette, refuse, show, show_paragraph, to_json, with_report};
 use crate::switch::account::{add_preflight, link_state};
 use crate::switch::flags::SwitchoverFlags;
 use crate::switch::incremental::IncrementalComparison;
@@ -32,7 +30,7 @@ use crate::switch::plan::decide;
 use crate::switch::preflight::run_preflight;
 use crate::switch::role::ending_pods;
 use crate::switch::steps::{self, SwitchKind, SwitchSteps};
-use crate::switch::{CheckedSwitch, Context, SwitchReport, facts, prepare_switch, refusal_effect};
+use crate::switch::{CheckedSwitch, Context, facts, prepare_switch, refusal_effect};
 
 /// Runs the checks, shows the plan, and executes the steps. Exits with 1 if refused or if a step fails.
 pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending> {
@@ -40,87 +38,56 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending
     let SwitchoverConfig { procedure, flags, .. } = &options;
     let context = Context::new(&config, procedure).await?;
     let Sides { primary, standby } = config.labels();
-    show(&wrap(&format!("SWITCHOVER of link {}: from {primary} to {standby}.", config.link), "", ""));
+    show_paragraph(&format!("SWITCHOVER of link {}: from {primary} to {standby}.", config.link));
     if let Some(notice) = notice {
-        show(&format!("{}\n", wrap(&notice, "", "")));
+        show(&format!("{}\n", paragraph(&notice)));
     }
-    Ok(change::run(&Switchover { context: &context, flags }, procedure.confirm).await)
+    Ok(switching::run(&context, async || check(&context, flags).await).await)
 }
 
-struct Switchover<'a> {
-    context: &'a Context<'a>,
-    flags: &'a SwitchoverFlags,
-}
-
-impl<'a> Change for Switchover<'a> {
-    type Facts = CheckedSwitch<'a>;
-    type Plan = SwitchReport;
-
-    async fn read(&self) -> Result<CheckedSwitch<'a>> {
-        let Switchover { context, flags } = *self;
-        let Context { config, procedure, .. } = context;
-        let planned = steps::plan(context, Command::Switchover, Some(flags));
-        let mut prepared = prepare_switch(context, Command::Switchover, planned).await?;
-        if !prepared.run.steps.is_empty() {
-            direction::check_not_reclaimed(&context.pair, &prepared.run.id).await?;
+async fn check<'a>(context: &'a Context<'a>, flags: &'a SwitchoverFlags) -> Result<CheckedSwitch<'a>> {
+    let Context { config, procedure, .. } = context;
+    let planned = steps::plan(context, Command::Switchover, Some(flags));
+    let mut prepared = prepare_switch(context, Command::Switchover, planned).await?;
+    if !prepared.run.steps.is_empty() {
+        direction::check_not_reclaimed(&context.pair, &prepared.run.id).await?;
+    }
+    let is_promoted = steps::is_promoted(context, &prepared.run).await?;
+    let mut findings = None;
+    let mut streaming = BTreeSet::new();
+    let mut incremental = IncrementalComparison::default();
+    if !is_promoted {
+        facts::check_api_server(context).await?;
+        facts::check_role(context).await?;
+        let (primary_bytes, preflight) = tokio::join!(
+            Box::pin(history_size::bytes_in_use(&context.pair.primary)),
+            Box::pin(run_preflight(context, Purpose::Switchover))
+        );
+        let preflight = preflight?;
+        show(&readiness_text(Command::Switchover, &preflight.findings, &procedure.accept, palette()));
+        let effect = refusal_effect(&prepared.run);
+        if let Err(refusal) = accept(context, flags, &preflight, &mut prepared.run).on_refusal(effect) {
+            return Err(with_report(refusal, NotReady(preflight)));
         }
-        let is_promoted = steps::is_promoted(context, &prepared.run).await?;
-        let mut findings = None;
-        let mut streaming = BTreeSet::new();
-        let mut incremental = IncrementalComparison::default();
-        if !is_promoted {
-            facts::check_api_server(context).await?;
-            facts::check_role(context).await?;
-            let (primary_bytes, preflight) = tokio::join!(
-                Box::pin(history_size::bytes_in_use(&context.pair.primary)),
-                Box::pin(run_preflight(context, Purpose::Switchover))
-            );
-            let preflight = preflight?;
-            show(&readiness_text(Command::Switchover, &preflight.findings, &procedure.accept, palette()));
-            let effect = refusal_effect(&prepared.run);
-            if let Err(refusal) = accept(context, flags, &preflight, &mut prepared.run).on_refusal(effect) {
-                return Err(with_report(refusal, NotReady(preflight)));
-            }
-            virtual_ip::check_members_are_reachable(context).await.on_refusal(effect)?;
-            let mut account = Account::default();
-            let state = link_state(&context.pair, &config.link, &mut account).await;
-            add_preflight(&mut account, &state, &preflight);
-            show(&loss_report::brief(&account));
-            if flags.writers.mark_primary_demoted {
-                let guards = steps::guards_of_demoted(context).await?;
-                let pods = ending_pods(config, &context.pair.primary, &context.encryption, &guards).await?;
-                show(&pods::ending_text(&config.labels().primary, &pods));
-            }
-            prepared.run.set_account(account);
-            findings = Some(preflight.findings);
-            streaming.extend(preflight.facts.filtered.iter().flat_map(FilteredFact::streaming_links));
-            if !procedure.confirm.dry_run {
-                incremental = IncrementalComparison::start(context, preflight.base, primary_bytes);
-            }
+        virtual_ip::check_members_are_reachable(context).await.on_refusal(effect)?;
+        let mut account = Account::default();
+        let state = link_state(&context.pair, &config.link, &mut account).await;
+        add_preflight(&mut account, &state, &preflight);
+        show(&loss_report::brief(&account));
+        if flags.writers.mark_primary_demoted {
+            let guards = steps::guards_of_demoted(context).await?;
+            let pods = ending_pods(config, &context.pair.primary, &context.encryption, &guards).await?;
+            show(&pods::ending_text(&config.labels().primary, &pods));
         }
-        let kind = SwitchKind::Switchover { flags, streaming, incremental: Box::new(incremental) };
-        Ok(CheckedSwitch { prepared, steps: SwitchSteps { context, findings, kind } })
+        prepared.run.set_account(account);
+        findings = Some(preflight.findings);
+        streaming.extend(preflight.facts.filtered.iter().flat_map(FilteredFact::streaming_links));
+        if !procedure.confirm.dry_run {
+            incremental = IncrementalComparison::start(context, preflight.base, primary_bytes);
+        }
     }
-
-    fn decide(&self, switch: &CheckedSwitch<'a>) -> Result<SwitchReport> {
-        Ok(switch.report())
-    }
-
-    fn plan_text(&self, report: &SwitchReport) -> String {
-        self.context.plan_text(&report.run)
-    }
-
-    async fn question(&self, switch: &mut CheckedSwitch<'a>, _: &mut SwitchReport) -> Result<Option<Question>> {
-        Ok(Some(switch.question().await))
-    }
-
-    async fn execute(&self, switch: CheckedSwitch<'a>, report: &mut SwitchReport) -> Result<CommandOutcome> {
-        switch.execute(report).await
-    }
-
-    fn refusal_effect(report: &SwitchReport) -> Option<&'static str> {
-        Some(refusal_effect(&report.run))
-    }
+    let kind = SwitchKind::Switchover { flags, streaming, incremental: Box::new(incremental) };
+    Ok(CheckedSwitch { prepared, steps: SwitchSteps { context, findings, kind } })
 }
 
 /// The report of a switchover that the preflight has stopped.

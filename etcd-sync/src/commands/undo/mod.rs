@@ -11,7 +11,7 @@ mod report;
 mod steps;
 
 use anyhow::{Context, Result};
-use common_text::{count, moment, wrap};
+use common_text::{count, moment};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::passive::Guards;
@@ -23,6 +23,7 @@ use self::flags::UndoConfig;
 use self::report::{UndoReport, Undone};
 use self::steps::UndoSteps;
 use super::change::{self, Change};
+use crate::output::text::paragraph;
 use crate::output::{CommandOutcome, Ending, Question, show};
 use crate::switch::plan::run_report;
 use crate::switch::{AttemptResult, PreparedRun, space};
@@ -112,7 +113,7 @@ impl Change for Undo<'_> {
             Some((Promotion { run, at_ms, .. }, written)) => {
                 let when = moment(*at_ms);
                 let title = format!("UNDO the promotion of {when} (run {run}): {cluster} becomes the standby again.");
-                wrap(&title, "", "") + &plan::text(written, SHOWN)
+                paragraph(&title) + &plan::text(written, SHOWN)
             }
             None => "An earlier run made this cluster the standby. Continuing with the remaining steps.\n".to_owned(),
         };
@@ -120,7 +121,7 @@ impl Change for Undo<'_> {
         text.extend(report.run.iter().map(run_report::plan_text));
         if !report.ending.is_empty() {
             let pods = &report.ending;
-            text += &wrap(&format!("The guards end {pods} on {cluster}, before any object begins to wait."), "", "");
+            text += &paragraph(&format!("The guards end {pods} on {cluster}, before any object begins to wait."));
         }
         text
     }

@@ -4,7 +4,6 @@
 
 use anyhow::{Context, Result, anyhow, bail};
 use common_runtime::clock::now_ms;
-use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::reclaim::Reclaim;
 use etcd_sync_core::link::role::Role;
@@ -24,7 +23,8 @@ use crate::commands::change::{self, Change};
 use crate::flags::confirm::ConfirmArgs;
 use crate::kubernetes::volumes;
 use crate::kubernetes::volumes::plan::Cordons;
-use crate::output::{self, CommandOutcome, Confirmation, Ending, Question, palette, refuse, show};
+use crate::output::text::paragraph;
+use crate::output::{self, CommandOutcome, Confirmation, Ending, Question, palette, refuse, show, show_paragraph};
 use crate::switch::partition::probe_workloads;
 use crate::switch::plan::{Confirmation as Needed, decide};
 use crate::switch::role::{BecomePrimary, DemotedPrimary};
@@ -171,11 +171,11 @@ impl Guard<'_> {
             let repeated = probe.repeat_for(liveness, "new primary", options.silent_for);
             let (later, workloads) = tokio::join!(repeated, probe_workloads(&options.workload_kubeconfig));
             liveness = later;
-            show(&wrap(&workloads.text(palette()), "", ""));
+            show_paragraph(&workloads.text(palette()));
         }
         let alive = liveness.evidence(false);
         if let (Needed::Needed, Some(alive)) = (self.check(alive.as_ref(), confirm.yes)?, &alive) {
-            let warning = wrap(&format!("WARNING: {alive}."), "", "");
+            let warning = paragraph(&format!("WARNING: {alive}."));
             let prompt = format!("{warning}If it serves no users, type \"{SERVES_NOTHING}\". Press Enter to stop: ");
             if confirm.dry_run {
                 show(&warning);

@@ -27,7 +27,7 @@ use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_pair::saved::count_saved;
 
 use self::flags::UnlinkArgs;
-use self::plan::{Facts, UnlinkPlan, UnlinkRefusal};
+use self::plan::{Contents, Facts, UnlinkPlan, UnlinkRefusal};
 use crate::commands::change::{self, Change};
 use crate::output::{CommandOutcome, CommandReport, Ending, Question, refuse, to_json};
 use crate::switch::role::with_retries;
@@ -72,16 +72,19 @@ impl Change for Unlink {
         let (all_keys, _) = standby.count(&KeyRange::prefix(&keys.root)).await?;
         let has_marker = standby.get(&self.marker()).await?.0.is_some();
         let block = PodBlock::of_recorded(standby, prefixes.as_deref().unwrap_or_default());
-        Ok(Facts {
+        let contents = Contents {
             has_pod_block: block.exists().await.context("the pod block cannot be read")?,
             has_gate: self.gates(prefixes.clone()).exist().await.context("the gate cannot be read")?,
             holds: self.holds().names().await.context("the holds cannot be read")?,
-            known: known.iter().map(|found| (found.name.clone(), found.text())).collect(),
-            scope: own.and_then(|found| found.scope.clone()),
-            prefixes,
             keys: all_keys.unsigned_abs().saturating_sub(has_marker.into()),
             saved: count_saved(standby, keys).await?,
             waiting: waiting_keys(standby, keys).await?.len() as u64,
+        };
+        Ok(Facts {
+            known: known.iter().map(|found| (found.name.clone(), found.text())).collect(),
+            scope: own.and_then(|found| found.scope.clone()),
+            prefixes,
+            contents,
             now_ms: now_ms(),
             record,
         })
@@ -131,7 +134,7 @@ impl Change for Unlink {
         cleared.context("part of the record was not removed; run the command again")?;
         report.is_removed = true;
         // The flags of this command may describe another link.
-        if facts.has_pod_block
+        if facts.contents.has_pod_block
             && let Ok(scope) = &Scope::new(&ScopeConfig { prefixes, ..ScopeConfig::default() })
         {
             Pods { etcd: standby, scope, encryption: &self.encryption }.wake_workloads(&[]).await;

@@ -34,15 +34,26 @@ pub struct Facts {
     /// The link's stored scope, and the prefixes in it.
     pub scope: Option<KeyValue>,
     pub prefixes: Option<Vec<String>>,
+    pub contents: Contents,
+    pub now_ms: UnixMs,
+}
+
+/// The keys and the guards that belong to a link.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Contents {
     /// The number of keys in the record, including saved and waiting values.
     pub keys: u64,
+    #[serde(rename = "savedValues")]
     pub saved: u64,
+    #[serde(rename = "waitingValues")]
     pub waiting: u64,
-    /// The names of the holds.
+    /// The names of the holds, which are released.
     pub holds: Vec<String>,
+    /// The cluster has the platform's gate, which is removed.
+    #[serde(rename = "gate")]
     pub has_gate: bool,
+    #[serde(rename = "podBlock")]
     pub has_pod_block: bool,
-    pub now_ms: UnixMs,
 }
 
 /// The record that `unlink` would remove.
@@ -55,15 +66,7 @@ pub struct UnlinkPlan {
     pub role: Role,
     /// The other links of the cluster.
     pub others: Vec<String>,
-    /// The number of keys in the record, including saved and waiting values.
-    pub keys: u64,
-    pub saved: u64,
-    pub waiting: u64,
-    /// The names of the holds, which are released.
-    pub holds: Vec<String>,
-    /// The cluster has the platform's gate, which is removed.
-    pub has_gate: bool,
-    pub has_pod_block: bool,
+    pub contents: Contents,
     pub now_ms: UnixMs,
 }
 
@@ -71,7 +74,7 @@ impl UnlinkPlan {
     /// Plans the removal, unless the link is unknown or in use.
     pub fn new(link: &str, facts: &Facts) -> Result<UnlinkPlan, UnlinkRefusal> {
         let link = link.to_owned();
-        if facts.keys == 0 {
+        if facts.contents.keys == 0 {
             let known: Vec<&str> = facts.known.iter().map(|(_, text)| text.as_str()).collect();
             let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
             return Err(UnlinkRefusal::Unknown { link, known });
@@ -87,12 +90,7 @@ impl UnlinkPlan {
             checkpoint: facts.record.checkpoint.known(),
             role: facts.record.role(),
             others: facts.known.iter().map(|(name, _)| name.clone()).filter(|name| *name != link).collect(),
-            keys: facts.keys,
-            saved: facts.saved,
-            waiting: facts.waiting,
-            holds: facts.holds.clone(),
-            has_gate: facts.has_gate,
-            has_pod_block: facts.has_pod_block,
+            contents: facts.contents.clone(),
             now_ms: facts.now_ms,
             link,
         })
@@ -104,7 +102,8 @@ impl UnlinkPlan {
     }
 
     pub fn text(&self) -> String {
-        let UnlinkPlan { link, keys, saved, waiting, others, .. } = self;
+        let UnlinkPlan { link, contents, others, .. } = self;
+        let Contents { keys, saved, waiting, holds, .. } = contents;
         let prefixes = self.prefixes.as_deref().unwrap_or("no prefixes on record");
         let mut lines = vec![format!("Link {link}: {prefixes}")];
         lines.push(match &self.checkpoint {
@@ -139,15 +138,15 @@ impl UnlinkPlan {
                  link is running, it has them and nothing is lost. If it is gone, {rest}"
             ));
         }
-        if !self.holds.is_empty() {
+        if !holds.is_empty() {
             lines.push(format!(
                 "This also releases {}. These controllers then start to act on the objects in this cluster, and on \
                  whatever they manage outside it: {}.",
-                count(self.holds.len() as u64, "hold"),
-                listed(&self.holds)
+                count(holds.len() as u64, "hold"),
+                listed(holds)
             ));
         }
-        if self.has_pod_block {
+        if contents.has_pod_block {
             lines.push(
                 "This also lifts the pod block. All copied workloads then start in this cluster. Their programs act on \
                  whatever they manage outside it, and take the deleted waiting objects for unwanted. If the primary \
@@ -155,7 +154,7 @@ impl UnlinkPlan {
                     .to_owned(),
             );
         }
-        if self.has_gate {
+        if contents.has_gate {
             lines.push(
                 "This also removes the gate kube-public/etcd-sync. If this cluster runs Alauda Container Platform, its \
                  controllers then start to act on the workload clusters."
@@ -180,12 +179,7 @@ impl UnlinkPlan {
             link: &self.link,
             prefixes: self.prefixes.as_deref(),
             checkpoint: self.checkpoint.as_ref(),
-            keys: self.keys,
-            saved_values: self.saved,
-            waiting_values: self.waiting,
-            holds: &self.holds,
-            gate: self.has_gate,
-            pod_block: self.has_pod_block,
+            contents: &self.contents,
             ends_role: self.ends_role(),
             others: &self.others,
             removed,
@@ -200,12 +194,8 @@ pub struct PlanJson<'a> {
     link: &'a str,
     prefixes: Option<&'a str>,
     checkpoint: Option<&'a Checkpoint>,
-    keys: u64,
-    saved_values: u64,
-    waiting_values: u64,
-    holds: &'a [String],
-    gate: bool,
-    pod_block: bool,
+    #[serde(flatten)]
+    contents: &'a Contents,
     ends_role: bool,
     others: &'a [String],
     removed: bool,
@@ -218,6 +208,10 @@ mod tests {
 
     use super::*;
 
+    fn contents(saved: u64, waiting: u64) -> Contents {
+        Contents { keys: 12, saved, waiting, ..Contents::default() }
+    }
+
     fn plan(role: Role, others: &[&str]) -> UnlinkPlan {
         UnlinkPlan {
             link: "prod".into(),
@@ -225,12 +219,7 @@ mod tests {
             checkpoint: Some(Checkpoint { revision: PrimaryRevision(7), at_ms: UnixMs(1_000), ..checkpoint() }),
             role,
             others: others.iter().map(|&name| name.to_owned()).collect(),
-            keys: 12,
-            saved: 0,
-            waiting: 0,
-            holds: Vec::new(),
-            has_gate: false,
-            has_pod_block: false,
+            contents: contents(0, 0),
             now_ms: UnixMs(2_000),
         }
     }
@@ -245,13 +234,13 @@ mod tests {
              To remove: its record, 12 keys below /etcd-sync/prod/. Synchronized keys are not changed.\n\
              Remaining links: default.\n"
         );
-        let promoted = UnlinkPlan { saved: 1, waiting: 2, ..plan(Role::Primary, &[]) }.text();
+        let promoted = UnlinkPlan { contents: contents(1, 2), ..plan(Role::Primary, &[]) }.text();
         assert!(promoted.contains("cannot rejoin") && promoted.contains("1 value saved"), "{promoted}");
         assert!(promoted.contains("waiting objects, such as volumes and claims (2)"), "{promoted}");
         // `activate` and `failover` are advised only if the link's primary is gone. A standby gets only `failover`,
         // because `activate` refuses to run there.
         assert!(promoted.contains("If it is gone, activate them first"), "{promoted}");
-        let standby = UnlinkPlan { waiting: 2, ..plan(Role::Standby, &[]) }.text();
+        let standby = UnlinkPlan { contents: contents(0, 2), ..plan(Role::Standby, &[]) }.text();
         assert!(standby.contains("`etcd-sync failover --link prod`") && !standby.contains("activate"), "{standby}");
     }
 

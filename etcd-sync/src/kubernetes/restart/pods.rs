@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use common_kube::paging::{continue_token, page_params};
 use common_kube::{Cluster, Error};
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod as ApiPod, PodStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::Api;
+use kube::api::ListParams;
 
 use super::plan::{DesiredReplicas, Owner, Pod, RestartCondition, Selection};
+use crate::kubernetes::list::list_all;
 
 /// The annotation of a static pod's mirror.
 const MIRROR: &str = "kubernetes.io/config.mirror";
@@ -37,17 +38,9 @@ pub(crate) async fn api_pods(cluster: &Cluster, selection: &Selection) -> Result
         Some(namespace) => Api::namespaced(cluster.client(), namespace),
         None => Api::all(cluster.client()),
     };
-    let mut all = Vec::new();
-    let mut token = None;
-    loop {
-        let params = page_params(token).labels(&selection.selector);
-        let mut list = cluster.request(&format!("list pods with {}", selection.selector), api.list(&params)).await?;
-        all.append(&mut list.items);
-        token = continue_token(list.metadata.continue_.take());
-        if token.is_none() {
-            return Ok(all);
-        }
-    }
+    let what = format!("list pods with {}", selection.selector);
+    let request = async |page: ListParams| cluster.request(&what, api.list(&page.labels(&selection.selector))).await;
+    list_all(request, Some).await
 }
 
 /// Maps each ReplicaSet's UID to its controller. The pod selector also matches the ReplicaSets, because they carry
@@ -57,20 +50,11 @@ async fn deployments(cluster: &Cluster, selection: &Selection) -> Result<HashMap
         Some(namespace) => Api::namespaced(cluster.client(), namespace),
         None => Api::all(cluster.client()),
     };
-    let mut found = HashMap::new();
-    let mut token = None;
-    loop {
-        let params = page_params(token).labels(&selection.selector);
-        let error_context = format!("list replicasets with {}", selection.selector);
-        let mut list = cluster.request(&error_context, api.list_metadata(&params)).await?;
-        let owners =
-            list.items.into_iter().filter_map(|set| Some((set.metadata.uid.clone()?, controller(&set.metadata)?)));
-        found.extend(owners);
-        token = continue_token(list.metadata.continue_.take());
-        if token.is_none() {
-            return Ok(found);
-        }
-    }
+    let what = format!("list replicasets with {}", selection.selector);
+    let request =
+        async |page: ListParams| cluster.request(&what, api.list_metadata(&page.labels(&selection.selector))).await;
+    let owners = list_all(request, |set| Some((set.metadata.uid.clone()?, controller(&set.metadata)?))).await?;
+    Ok(owners.into_iter().collect())
 }
 
 /// Sets [`Pod::is_parallel`] where it matters, which is in the StatefulSets that have a blocking pod.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use common_text::{count, wrap};
+use common_text::count;
 use etcd_sync_core::link::holds::{HOLDS_MAX, name};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::controllers::Controller;
@@ -12,6 +12,7 @@ use serde::Serialize;
 
 use super::holds::listed;
 use super::pods::Running;
+use crate::output::text::labelled;
 
 /// The primary's Leases as `NAMESPACE/LEASE`, by their treatment on the standby.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -57,7 +58,7 @@ impl Controllers {
 
     /// The section of the plan, or an empty string if there is nothing to say.
     pub fn text(&self) -> String {
-        let lines: String = self.findings().iter().map(|finding| wrap(&finding.text(), "  - ", "    ")).collect();
+        let lines: String = self.findings().iter().map(|finding| labelled("  - ", &finding.text())).collect();
         if lines.is_empty() { lines } else { format!("\nControllers:\n{lines}") }
     }
 

@@ -1,12 +1,14 @@
 //! Describes the pod block, and the pods that a standby runs or ends.
 
-use common_text::{count, first, wrap};
+use common_text::{count, first};
 use etcd_sync_core::link::pod_block::{LIFT_COMMAND, NAME};
 use etcd_sync_core::link::pods::PodList;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::pods::{NamespacePods, PodRules};
 use etcd_sync_model::findings::{Check, Finding, WarningId};
 use serde::Serialize;
+
+use crate::output::text::paragraph;
 
 /// Maximum number of namespaces that a message names.
 const NAMED_MAX: usize = 20;
@@ -104,7 +106,7 @@ pub fn ending_text(cluster: &str, pods: &PodList) -> String {
     if pods.is_empty() {
         return String::new();
     }
-    wrap(&format!("This ends {pods} on {cluster}, so that no program sees its objects disappear."), "", "")
+    paragraph(&format!("This ends {pods} on {cluster}, so that no program sees its objects disappear."))
 }
 
 /// The row of `status` for a standby that has the block.

@@ -9,6 +9,8 @@ use etcd_sync_model::damage::Damaged;
 use etcd_sync_model::findings::comparison::{Comparison, MACHINES};
 use serde::Serialize;
 
+use crate::output::text::paragraph;
+
 /// The most keys that each list shows.
 const SHOWN_MAX: usize = 20;
 
@@ -63,7 +65,7 @@ impl MissingKeys {
         text += &list(&self.missed_keys.iter().map(String::as_str).collect::<Vec<_>>(), self.missed);
         text += &match self.doomed.len() {
             0 if self.unreadable > 0 => String::new(),
-            0 => wrap("No object on the standby was found to depend on a missing owner.", "", ""),
+            0 => paragraph("No object on the standby was found to depend on a missing owner."),
             doomed => {
                 let keys: Vec<&str> = self.doomed.iter().map(|key| &**key).collect();
                 let message = format!(
@@ -88,7 +90,7 @@ impl MissingKeys {
         }
         let advice = "Run `etcd-sync repair` first: it recovers missing keys from the standby's own history. Keys that \
                      it does not list exist only on the primary. If you cannot recover them and accept the loss, run:";
-        text += &wrap(advice, "", "");
+        text += &paragraph(advice);
         text + &format!("  etcd-sync failover … --accept-missing {}\n", self.missed)
     }
 }

@@ -1,13 +1,13 @@
 //! Renders the plan of a standby's rewind, and adds it to the account of the loss.
 
 use bytes::Bytes;
-use common_text::{count, wrap};
+use common_text::count;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_model::journal::account::{Account, Cause};
 use etcd_sync_model::rewind::RewindPlan;
 use etcd_sync_undo_log::Moment;
 
-use crate::output::text::section;
+use crate::output::text::{paragraph, section};
 
 /// The number of keys that are listed under each heading.
 const KEYS_SHOWN: usize = 10;
@@ -32,7 +32,7 @@ pub fn text(plan: &RewindPlan, target: Moment) -> String {
         plan.real.len()
     );
     let destroyed = if plan.kept.is_empty() { names(&plan.real) } else { Vec::new() };
-    let mut text = wrap(&format!("The standby returns to {target} of the primary:"), "", "");
+    let mut text = paragraph(&format!("The standby returns to {target} of the primary:"));
     for (heading, keys, limit) in [
         ("to bring back", with(false, true), KEYS_SHOWN),
         ("of these replace objects that were created on the standby, which are saved first", local(true), KEYS_SHOWN),

@@ -14,6 +14,7 @@ use serde::Serialize;
 use super::{manual_tasks, manual_tasks_text};
 use crate::kubernetes::volumes::plan::primary_summary;
 use crate::output::task::ManualTask;
+use crate::output::text::{labelled, paragraph};
 
 /// The width of a step's name, which fits the longest one.
 const NAME_WIDTH: usize = 20;
@@ -32,7 +33,7 @@ pub fn plan_text(run: &Run) -> String {
             Action::Preflight => {}
             action => {
                 let first = format!("  {:>2}  {:width$}  ", number(run, planned.step), planned.step.name());
-                text += &wrap(&action_text(run, action), &first, &" ".repeat(first.len()));
+                text += &labelled(&first, &action_text(run, action));
             }
         }
     }
@@ -42,7 +43,7 @@ pub fn plan_text(run: &Run) -> String {
     });
     text += &skipped_line(&groups.collect::<Vec<_>>().join("; "));
     if !run.volume_pods.pods.is_empty() && !run.is_finished(Step::Promote) {
-        text += &wrap(&primary_summary(&run.volume_pods), "  volumes  ", "           ");
+        text += &labelled("  volumes  ", &primary_summary(&run.volume_pods));
     }
     text
 }
@@ -162,11 +163,11 @@ pub fn end_text(run: &Run) -> String {
                  step.",
                 run.id
             );
-            text += &wrap(&advice, "", "");
+            text += &paragraph(&advice);
         }
     }
     if run.state == State::Completed && run.command.is_switch() {
-        text += &wrap(&recovery_point(run), "Recovery point  ", "                ");
+        text += &labelled("Recovery point  ", &recovery_point(run));
         text += &loss_report::names_text(&run.account());
         if let Some(recovery) = run.outage_period() {
             let from = match run.last(Step::StopWriters) {
@@ -174,8 +175,7 @@ pub fn end_text(run: &Run) -> String {
                 None => "from the start of this command",
             };
             let took = span(recovery.until_ms.since(recovery.from_ms));
-            text +=
-                &wrap(&format!("{took}, {from} until the domain was verified"), "Recovery time   ", "                ");
+            text += &labelled("Recovery time   ", &format!("{took}, {from} until the domain was verified"));
         }
     }
     text
@@ -238,9 +238,7 @@ fn account_text(run: &Run) -> String {
         (false, ..) | (_, State::Completed, None) => String::new(),
         (_, State::Completed, Some(position)) => {
             let statement = loss_report::statement(&account).unwrap_or_default();
-            wrap(&statement, "", "")
-                + &wrap(&position_text::applied(position), "", "")
-                + &loss_report::evidence(&account)
+            paragraph(&statement) + &paragraph(&position_text::applied(position)) + &loss_report::evidence(&account)
         }
         _ => loss_report::text(&account),
     }
@@ -252,7 +250,7 @@ fn replanned_text(run: &Run, attempt: usize) -> String {
     let lines = changes.map(|Replanned { step, previous, .. }| {
         let again = if run.last(*step).is_some() { " and runs again" } else { "" };
         let text = format!("{} has changed{again} (before: {previous})", step.name());
-        wrap(&text, "  other flags:  ", "                ")
+        labelled("  other flags:  ", &text)
     });
     lines.collect()
 }
@@ -290,7 +288,7 @@ pub fn json(run: &Run) -> RunJson<'_> {
 }
 
 fn skipped_line(steps: &str) -> String {
-    if steps.is_empty() { String::new() } else { wrap(steps, "  skipped  ", "           ") }
+    if steps.is_empty() { String::new() } else { labelled("  skipped  ", steps) }
 }
 
 /// Renders a table with one row for each run.

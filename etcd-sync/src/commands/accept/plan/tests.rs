@@ -1,24 +1,21 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
-use common_text::{UnixMs, WIDTH};
+use common_text::UnixMs;
 use etcd_sync_core::link::approval::{Evidence, GROUPS_MAX, Losses, Topic};
 use etcd_sync_core::link::history::Contradiction;
 use etcd_sync_core::link::provenance::OriginBounds;
 use etcd_sync_core::link::state::{Checkpoint, StateKeys};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_core::scope::ScopeConfig;
 use etcd_sync_core::scope::content::Kinds;
 use etcd_sync_model::fixture::checkpoint;
 use etcd_sync_model::recovery::approval::approval_txn;
 use etcd_sync_model::recovery::losses::{LossClassifier, Replaced, Terminating};
 
-use super::*;
+use crate::fixture::{assert_fits_terminal, scope};
 
-fn scope() -> Scope {
-    Scope::new(&ScopeConfig::default()).unwrap()
-}
+use super::*;
 
 fn kv(name: &str, value: &'static str, revisions: (Revision, Revision)) -> KeyValue {
     let key = Bytes::from(format!("/registry/{name}"));
@@ -213,7 +210,7 @@ fn report_fits_the_terminal_width_for_every_approval_reason() {
         Topic::Brake,
     ] {
         let text = plan(topic).text(9);
-        assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
+        assert_fits_terminal(&text);
         assert_eq!(serde_json::to_value(topic).unwrap(), text::name(topic));
         assert_eq!(AcceptPlan::new("default", request_for(topic), UnixMs(1)).confirmation(), text::name(topic));
     }

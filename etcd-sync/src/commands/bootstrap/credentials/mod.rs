@@ -2,9 +2,9 @@
 //! Secrets that users created are used unchanged.
 
 mod authority;
-pub mod cert_manager;
+mod cert_manager;
 mod issued;
-pub mod once;
+mod once;
 pub mod sign;
 mod token;
 

@@ -7,6 +7,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use serde::Serialize;
 use serde_json::Value;
 
 pub use report::{ConfigReport, FileStatus};
@@ -74,7 +75,7 @@ pub struct Files {
 }
 
 /// A setting that is omitted, and why.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Omitted {
     /// The flag without its dashes.
     pub key: String,

@@ -4,6 +4,7 @@ use common_text::{date, wrap};
 use serde::Serialize;
 
 use super::Omitted;
+use crate::output::text::paragraph;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileStatus {
@@ -49,12 +50,12 @@ impl ConfigReport {
             text += &format!("  {:9}  {path}\n", status.name());
         }
         if let Some(before) = &self.backup {
-            text += &wrap(&format!("The old settings are in {before}."), "", "");
+            text += &paragraph(&format!("The old settings are in {before}."));
         }
         if !self.dropped.is_empty() {
             let dropped = self.dropped.join(", ");
             let advice = "If you need them, add them to the chart value console.flags and run this command again";
-            text += &wrap(&format!("Settings removed: {dropped}. {advice}."), "", "");
+            text += &paragraph(&format!("Settings removed: {dropped}. {advice}."));
         }
         for Omitted { key, reason } in &self.omitted {
             text += &wrap(&format!("Omitted: {key}, because {reason}."), "", "  ");
@@ -64,14 +65,13 @@ impl ConfigReport {
                 "These files are copies. Run this command again before {}, when the first certificate expires.",
                 date(expiry)
             );
-            text += &wrap(&until, "", "");
+            text += &paragraph(&until);
         }
         text + &format!("\nNext: etcd-sync preflight --config {config}\n")
     }
 
     pub fn json(&self) -> ReportJson<'_> {
         let files = self.files.iter().map(|(path, status)| FileJson { path, state: status.name() });
-        let omitted = self.omitted.iter().map(|one| OmittedJson { key: &one.key, reason: &one.reason });
         ReportJson {
             namespace: &self.namespace,
             deployment: &self.deployment,
@@ -79,7 +79,7 @@ impl ConfigReport {
             files: files.collect::<Vec<_>>(),
             before: self.backup.as_deref(),
             dropped: &self.dropped,
-            omitted: omitted.collect::<Vec<_>>(),
+            omitted: &self.omitted,
             first_certificate_ends: self.expiry.map(date),
         }
     }
@@ -95,7 +95,7 @@ pub struct ReportJson<'a> {
     files: Vec<FileJson<'a>>,
     before: Option<&'a str>,
     dropped: &'a [String],
-    omitted: Vec<OmittedJson<'a>>,
+    omitted: &'a [Omitted],
     first_certificate_ends: Option<String>,
 }
 
@@ -103,10 +103,4 @@ pub struct ReportJson<'a> {
 struct FileJson<'a> {
     path: &'a str,
     state: &'a str,
-}
-
-#[derive(Serialize)]
-struct OmittedJson<'a> {
-    key: &'a str,
-    reason: &'a str,
 }

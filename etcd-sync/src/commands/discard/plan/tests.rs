@@ -2,7 +2,6 @@ use bytes::Bytes;
 use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::link::role::PromotionKind;
 use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::fixture;
@@ -11,25 +10,14 @@ use etcd_sync_model::journal::{Command, Details, Run, Step, StepOutcome};
 use super::*;
 use crate::commands::rejoin;
 use crate::commands::rejoin::plan::{KeyClass, LocalKeys};
+use crate::fixture::failover;
 
 const A: ClusterId = ClusterId(0xa1);
 const B: ClusterId = ClusterId(0xb2);
 const DIVERGENCE: Divergence = Divergence { revision: StandbyRevision(50), offset: 0, promoted: PrimaryRevision(100) };
 
 fn promotion(over: ClusterId, revision: Revision, at_ms: u64) -> Promotion {
-    let format = Promotion::FORMAT;
-    let run = "r1".to_owned();
-    let primary = over;
-    Promotion {
-        format,
-        run,
-        how: PromotionKind::Failover,
-        primary,
-        revision: PrimaryRevision(revision),
-        offset: 0,
-        at_ms: UnixMs(at_ms),
-        promoted_revision: None,
-    }
+    failover("r1", over, PrimaryRevision(revision), UnixMs(at_ms))
 }
 
 fn original() -> Cluster {
@@ -50,11 +38,9 @@ fn promoted() -> Cluster {
 }
 
 fn rejoining() -> Rejoining {
-    let format = Rejoining::FORMAT;
-    let primary = A;
     Rejoining {
-        format,
-        primary,
+        format: Rejoining::FORMAT,
+        primary: A,
         from: StandbyRevision(60),
         file: String::new(),
         saved: 0,

@@ -1,17 +1,14 @@
 //! The plan and the result of a discard, as text.
 
 use common_text::style::{Palette, Tone};
-use common_text::{ago, count, wrap};
+use common_text::{ago, count};
 use etcd_sync_dns::plan::list;
 use etcd_sync_model::compare::check::CappedList;
 use etcd_sync_model::journal::{Run, Step, StepStatus};
 
 use super::{DiscardPlan, WritesSincePromotion};
-use crate::commands::rejoin::plan::{Change, FinalComparison, ListedKey, Note, RejoinResult};
-use crate::output::text::promotion_command;
-
-/// The indentation of the values in the heading.
-const INDENT: &str = "           ";
+use crate::commands::rejoin::plan::{Change, ListedKey, Note, RejoinResult, StatusWording};
+use crate::output::text::{labelled, paragraph, promotion_command};
 
 impl DiscardPlan {
     /// The plan, with at most `limit` keys of each list.
@@ -22,12 +19,12 @@ impl DiscardPlan {
         let how = promotion_command(promotion.how);
         let promoted = format!("{} ({how}, run {})", ago(differences.now_ms, promotion.at_ms), promotion.run);
         let mut text = format!("DISCARD of link {}: the promoted cluster becomes the standby.\n", differences.link);
-        text += &wrap(&format!("{discarded}: its own data is DROPPED"), "Discarded  ", INDENT);
-        text += &wrap(&format!("{kept}: its data is not changed"), "Kept       ", INDENT);
-        text += &wrap(&promoted, "Promoted   ", INDENT);
+        text += &labelled("Discarded  ", &format!("{discarded}: its own data is DROPPED"));
+        text += &labelled("Kept       ", &format!("{kept}: its data is not changed"));
+        text += &labelled("Promoted   ", &promoted);
         text += "\nWrites since the promotion (evidence only, because controllers write too):\n";
-        text += &wrap(&self.discarded_cluster_writes.text(), "  discarded  ", "             ");
-        text += &wrap(&self.original_primary_writes.text(), "  kept       ", "             ");
+        text += &labelled("  discarded  ", &self.discarded_cluster_writes.text());
+        text += &labelled("  kept       ", &self.original_primary_writes.text());
         text += "\n";
         text +=
             &format_key_list("Written on the discarded cluster since the promotion", &differences.unreplicated, limit);
@@ -37,19 +34,19 @@ impl DiscardPlan {
         text += &differences.counts_text("kept cluster", "local before the promotion, or filtered by content");
         text += "\n";
         for (run, command) in &self.abandoned_runs {
-            text += &wrap(&format!("The unfinished {} (run {run}) will be abandoned.", command.name()), "", "");
+            text += &paragraph(&format!("The unfinished {} (run {run}) will be abandoned.", command.name()));
         }
         if !self.other_links.is_empty() {
             let links = self.other_links.join(", ");
             let note = format!("The role changes only after you have run this command for these links too: {links}.");
-            text += &wrap(&note, "", "");
+            text += &paragraph(&note);
         }
         let warning = format!(
             "{}: if users work on {discarded}, this drops their data. In that case, cancel and run `etcd-sync \
              rejoin`, which drops the writes of {kept} instead.",
             palette.paint(Tone::Warning, "WARNING")
         );
-        text + &wrap(&warning, "", "")
+        text + &paragraph(&warning)
     }
 }
 
@@ -81,41 +78,14 @@ pub fn dns_reminder(promotion: &Run) -> Option<String> {
 
 /// The last lines of a discard: the status and the next step. `failed` is whether the command ends with an error.
 pub fn status_text(done: &RejoinResult, discarded: &str, run: Option<&Run>, failed: bool) -> String {
-    let id = run.map(|run| format!(" (run {})", run.id)).unwrap_or_default();
-    let restart = if done.synchronizer {
+    let start = if done.synchronizer {
         "Start the standby's API servers, if you stopped any. Its synchronizer is running."
     } else {
         "Start the standby's API servers, if you stopped any. It receives changes only while its synchronizer \
              runs, so start that too, with the same configuration as before."
     };
-    let (status, next) = match &done.final_comparison {
-        Some(FinalComparison::Complete { revision, compared }) if !failed => {
-            let (ended, first) =
-                if done.is_good() { ("is complete", "") } else { ("ended with a warning", "Read the warning above. ") };
-            let status = format!(
-                "The discard {ended}{id}. {discarded} is the standby again, and matches revision {revision} of the \
-                 primary ({}).",
-                count(*compared, "key")
-            );
-            (status, format!("{first}{restart}"))
-        }
-        Some(FinalComparison::Differs { missed, mismatched, .. }) if !failed => {
-            let status = format!(
-                "The discard ended with differences{id}. {discarded} is the standby again, with {} missing and {} \
-                 different.",
-                count(*missed, "key"),
-                count(*mismatched, "value")
-            );
-            (status, format!("Run `etcd-sync check --deep` to list them. {restart}"))
-        }
-        _ => {
-            let at = run.and_then(Run::next).map(|step| format!(" at {}", step.name())).unwrap_or_default();
-            let role =
-                if done.role_changed { format!(" {discarded} already has the standby role.") } else { String::new() };
-            (format!("The discard stopped{at}{id}.{role}"), "Fix the cause, then run the same command again.".into())
-        }
-    };
-    wrap(&status, "", "") + &wrap(&next, "Next: ", "      ")
+    let wording = StatusWording { cluster: discarded, role: "is the standby again", start, if_complete: "" };
+    done.worded_status(&wording, run, failed)
 }
 
 fn format_key_list(heading: &str, lines: &CappedList<ListedKey>, limit: usize) -> String {

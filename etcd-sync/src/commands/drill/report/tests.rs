@@ -1,7 +1,9 @@
+use common_text::UnixMs;
 use common_text::style::Palette;
-use common_text::{UnixMs, WIDTH};
 use etcd_sync_core::scope::directory::{directory as directory_of, resource_name};
 use serde_json::json;
+
+use crate::fixture::assert_fits_terminal;
 
 use super::*;
 
@@ -46,7 +48,7 @@ fn score_counts_a_warning_as_half_and_a_failure_as_zero() {
 fn text_fits_the_terminal_and_markdown_cells_are_escaped() {
     let drill = drill(&[Level::Pass, Level::Warn, Level::Fail]);
     let text = drill.text(Palette::PLAIN);
-    assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
+    assert_fits_terminal(&text);
     assert!(text.contains("NOT READY: score 25 of 100; 1 of 2 parts not rehearsed"), "{text}");
     let markdown = drill.markdown();
     let rows = markdown.lines().filter(|line| line.starts_with("| ") && line.contains("check"));
@@ -118,9 +120,5 @@ fn drill_and_check_use_the_same_resource_names() {
 fn long_names_fit_the_terminal_width() {
     let mut drill = drill(&[Level::Fail]);
     drill.parts[0].trials[0].name = format!("{}.infrastructure.example.com", "w".repeat(40));
-    assert!(
-        drill.text(Palette::PLAIN).lines().all(|line| line.chars().count() <= WIDTH),
-        "{}",
-        drill.text(Palette::PLAIN)
-    );
+    assert_fits_terminal(&drill.text(Palette::PLAIN));
 }

@@ -8,6 +8,7 @@ use etcd_sync_model::findings::Level;
 use serde::Serialize;
 
 use super::{Drill, DrillResult, Part, Trial};
+use crate::output::text::labelled;
 
 /// Returns the trials that did not pass.
 fn warnings_and_failures(part: &Part) -> impl Iterator<Item = &Trial> {
@@ -48,7 +49,7 @@ impl Drill {
         let mut text = format!("DRILL of link {link}, {} by {by}\n{}\n\n", moment(*at_ms), self.headline(palette));
         for part in &self.parts {
             let first = format!("  {:11} {:>7}  ", part.name.name(), span_ms(part.took_ms));
-            text += &wrap(&summary(part), &first, &" ".repeat(first.len()));
+            text += &labelled(&first, &summary(part));
             for trial in warnings_and_failures(part) {
                 let line = format!("{}: {}", trial.name, trial.details);
                 let label = format!("    {} ", palette.paint(trial.level.tone(), trial.level.name()));

@@ -4,7 +4,9 @@ pub mod explain;
 mod overwrites;
 mod profiles;
 
-use common_text::wrap;
+use std::sync::Arc;
+
+use etcd_sync_core::link::pods::PodList;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::compare::conflicts::ConflictReport;
 use etcd_sync_model::compare::plan::{CopyPlan, KeyOutcome};
@@ -13,34 +15,38 @@ use etcd_sync_model::findings::{Finding, Level};
 use serde::Serialize;
 
 use self::overwrites::FirstSyncJson;
+use crate::output::guards::controllers::Controllers;
+use crate::output::guards::pods::ending_text;
+use crate::output::text::paragraph;
 
 pub use self::overwrites::FirstSync;
 
-/// Renders the plan. `phase` is `None` if the link has never run.
-pub fn text(
-    plan: &CopyPlan,
-    scope: &Scope,
-    conflicts: &ConflictReport,
-    first_sync: &FirstSync,
-    paused: bool,
-    phase: Option<&str>,
-    findings: &[Finding],
-) -> String {
-    let table =
-        as_table(plan, conflicts, first_sync) + &profiles::text(&plan.profiled(), scope.pod_rules().has_block());
-    excluded(scope) + &preflight_table(findings) + &first_line(paused, phase) + &table + &rules_table(plan, scope)
+pub struct PlanReport {
+    pub plan: CopyPlan,
+    pub scope: Arc<Scope>,
+    pub conflicts: ConflictReport,
+    pub first_sync: FirstSync,
+    /// The reason for which replication would pause.
+    pub paused: Option<String>,
+    /// `None` if the link has never run.
+    pub phase: Option<&'static str>,
+    pub findings: Vec<Finding>,
+    pub controllers: Option<Controllers>,
+    pub ending_pods: PodList,
 }
 
-/// Renders the plan as JSON. `paused` is the reason why replication is paused.
-pub fn json<'a>(
-    plan: &'a CopyPlan,
-    scope: &'a Scope,
-    conflicts: &'a ConflictReport,
-    first_sync: &'a FirstSync,
-    paused: Option<&'a str>,
-    phase: Option<&'a str>,
-    findings: &'a [Finding],
-) -> PlanJson<'a> {
+pub fn text(report: &PlanReport) -> String {
+    let PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings, controllers, ending_pods } = report;
+    let table =
+        as_table(plan, conflicts, first_sync) + &profiles::text(&plan.profiled(), scope.pod_rules().has_block());
+    let head = excluded(scope) + &preflight_table(findings) + &first_line(paused.is_some(), *phase);
+    let guards =
+        controllers.as_ref().map(Controllers::text).unwrap_or_default() + &ending_text("the standby", ending_pods);
+    head + &table + &rules_table(plan, scope) + &guards
+}
+
+pub fn json(report: &PlanReport) -> PlanJson<'_> {
+    let PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings, controllers, ending_pods } = report;
     let rules = plan.rules(scope).map(|(rule, keys)| RuleJson { rule, keys });
     let groups = plan.groups().map(|(outcome, reason, group)| GroupJson {
         outcome,
@@ -49,8 +55,8 @@ pub fn json<'a>(
         keys: &group.keys,
     });
     PlanJson {
-        paused: paused.map(|paused| paused.split_whitespace().collect::<Vec<_>>().join(" ")),
-        phase,
+        paused: paused.as_ref().map(|paused| paused.split_whitespace().collect::<Vec<_>>().join(" ")),
+        phase: *phase,
         preflight: findings,
         creates: plan.count(KeyOutcome::Create),
         overwrites: plan.count(KeyOutcome::Overwrite),
@@ -62,6 +68,8 @@ pub fn json<'a>(
         conflicts: &conflicts.groups,
         profiles: plan.profiled(),
         not_looked_into: &conflicts.not_looked_into,
+        controllers,
+        ending_pods,
     }
 }
 
@@ -78,7 +86,7 @@ fn excluded(scope: &Scope) -> String {
          include one, or --rule to include single objects.",
         names.join(", ")
     );
-    wrap(&text, "", "") + "\n"
+    paragraph(&text) + "\n"
 }
 
 fn rules_table(plan: &CopyPlan, scope: &Scope) -> String {
@@ -167,7 +175,7 @@ fn conflicts_table(text: &mut String, conflicts: &ConflictReport) {
     }
 }
 
-/// A [`CopyPlan`] in a JSON document.
+/// The JSON document of `plan`.
 #[derive(Serialize)]
 pub struct PlanJson<'a> {
     paused: Option<String>,
@@ -183,6 +191,8 @@ pub struct PlanJson<'a> {
     conflicts: &'a [etcd_sync_model::compare::conflicts::Group],
     profiles: ProfileFindings,
     not_looked_into: &'a [String],
+    controllers: &'a Option<Controllers>,
+    ending_pods: &'a PodList,
 }
 
 #[derive(Serialize)]

@@ -1,8 +1,10 @@
 //! The part of `etcd-sync plan` about the standby's own values that a first sync would replace.
 
-use common_text::{count, wrap};
+use common_text::count;
 use etcd_sync_session::Overwrites;
 use serde::Serialize;
+
+use crate::output::text::paragraph;
 
 /// The values that a first sync would replace, and whether it would pause for them.
 #[derive(Clone, Debug, Default)]
@@ -43,7 +45,7 @@ impl FirstSync {
             let objects = count(replaced.keys, "object");
             sentences.push(format!("The first sync saves and replaces {objects} from the standby's installation."));
         }
-        if sentences.is_empty() { String::new() } else { format!("\n{}", wrap(&sentences.join(" "), "", "")) }
+        if sentences.is_empty() { String::new() } else { format!("\n{}", paragraph(&sentences.join(" "))) }
     }
 
     pub(super) fn json(&self) -> FirstSyncJson {

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
+use clap::ValueEnum;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::object::object_key::namespace_of;
 use etcd_sync_core::scope::Scope;
@@ -23,13 +24,14 @@ pub struct Selection {
 }
 
 /// Where a surplus key comes from.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Origin {
+    /// Any origin.
     #[default]
     All,
     /// Created on the standby.
     Local,
-    /// Synchronized earlier, or of unknown origin.
+    /// Synchronized earlier and since deleted on the primary, or of unknown origin.
     Leftover,
 }
 

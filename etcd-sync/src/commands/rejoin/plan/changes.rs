@@ -10,18 +10,20 @@ use serde::Serialize;
 
 use super::{Change, Divergence, KeyClass, Origin};
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ListedKey {
     /// The key, as [`printable`] shows it.
     pub key: Box<str>,
-    pub note: Note,
     /// The key's mod revision on the old primary, or on the new primary if the old one lacks it.
+    #[serde(rename = "modRevision")]
     pub revision: Revision,
+    #[serde(flatten)]
+    pub note: Note,
 }
 
 /// The reason why a key is listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase", tag = "why")]
+#[serde(untagged)]
 pub enum Note {
     /// Written after the point of divergence.
     Written {
@@ -29,6 +31,7 @@ pub enum Note {
         /// The value will be replaced. Otherwise, the key will be deleted.
         replaced: bool,
         /// The new primary has changed or deleted the key, too.
+        #[serde(rename = "changedThereToo")]
         both: bool,
     },
     /// Deleted after the point of divergence.

@@ -1,15 +1,12 @@
 //! Renders the plan of a rejoin, so that it fits one screen together with its steps.
 
 use common_text::style::Palette;
-use common_text::{ago, count, wrap};
+use common_text::{ago, count};
 use etcd_sync_model::compare::check::CappedList;
 
 use super::text::warning;
 use super::{Change, ListedKey, Note, Origin, RejoinPlan};
-use crate::output::text::{paragraph, promotion_command};
-
-/// The indentation of the values in the heading.
-const INDENT: &str = "             ";
+use crate::output::text::{labelled, paragraph, promotion_command};
 
 /// The number of keys that all lists together show without `--limit`.
 const KEYS_SHOWN: usize = 3;
@@ -26,8 +23,8 @@ impl RejoinPlan {
         let promoted =
             format!("{} by a {}", ago(self.now_ms, self.promotion.at_ms), promotion_command(self.promotion.how));
         let mut text = format!("REJOIN of link {}: the old primary becomes the standby.\n", self.link);
-        text += &wrap(&format!("{old}: is CHANGED, and its own data is dropped"), "Old primary  ", INDENT);
-        text += &wrap(&format!("{new}: promoted {promoted}"), "New primary  ", INDENT);
+        text += &labelled("Old primary  ", &format!("{old}: is CHANGED, and its own data is dropped"));
+        text += &labelled("New primary  ", &format!("{new}: promoted {promoted}"));
         text.extend(self.divergence_note().as_deref().map(paragraph));
         let mut room = KEYS_SHOWN;
         for (heading, listed) in [

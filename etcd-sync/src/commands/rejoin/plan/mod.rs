@@ -32,7 +32,7 @@ pub use self::order::PromotionOrder;
 pub use self::steps::{recovered_outcome, remaining_steps};
 pub use self::superseded::{ReplicatedKeys, may_be_superseded};
 pub use self::terms::DisplayNames;
-pub use self::text::{FinalComparison, OutcomeJson, RejoinResult};
+pub use self::text::{FinalComparison, OutcomeJson, RejoinResult, StatusWording};
 pub(crate) use text::{KeysJson, keys_json};
 
 /// The point of divergence of the two clusters' histories.

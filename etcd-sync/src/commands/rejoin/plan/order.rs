@@ -51,6 +51,7 @@ mod tests {
     use etcd_sync_model::direction::{CheckpointSource, PromotedAt};
 
     use super::*;
+    use crate::fixture::failover;
 
     fn promoted(id: u64, copied: i64, revision: i64) -> ClusterRecord {
         ClusterRecord {
@@ -65,17 +66,8 @@ mod tests {
     }
 
     fn order(old: ClusterRecord, new: ClusterRecord) -> PromotionOrder {
-        let promotion = Promotion {
-            format: Promotion::FORMAT,
-            run: "second".into(),
-            how: PromotionKind::Switchover,
-            primary: old.id,
-            revision: PrimaryRevision(60),
-            offset: 0,
-            at_ms: UnixMs(1),
-            promoted_revision: None,
-        };
-        let new_promotion = Some(promotion);
+        let failover = failover("second", old.id, PrimaryRevision(60), UnixMs(1));
+        let new_promotion = Some(Promotion { how: PromotionKind::Switchover, ..failover });
         PromotionOrder { old, new, old_reclaim: None, new_promotion, new_open_run: None }
     }
 

@@ -3,13 +3,13 @@ use common_text::UnixMs;
 use common_text::style::Palette;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::history::Witness;
-use etcd_sync_core::link::role::PromotionKind;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::fixture;
 use etcd_sync_model::journal::{Command, Details, Place, Run, State, Step, StepOutcome, StepStatus};
 use serde_json::json;
 
 use super::*;
+use crate::fixture::failover;
 use crate::switch::plan::run_report;
 
 const OLD: ClusterId = ClusterId(0xa1);
@@ -22,16 +22,7 @@ fn kv(value: &'static str, create_revision: Revision, mod_revision: Revision) ->
 }
 
 fn promotion() -> Promotion {
-    Promotion {
-        format: Promotion::FORMAT,
-        promoted_revision: None,
-        run: "2026-01-02-f3a9".into(),
-        how: PromotionKind::Failover,
-        primary: OLD,
-        revision: PrimaryRevision(100),
-        offset: 0,
-        at_ms: UnixMs(1_000),
-    }
+    failover("2026-01-02-f3a9", OLD, PrimaryRevision(100), UnixMs(1_000))
 }
 
 fn checkpoint(primary: ClusterId) -> Checkpoint {

@@ -1,20 +1,20 @@
 //! Renders the result of a rejoin as text, and its plan and result as JSON.
 
+use common_text::count;
 use common_text::style::{Palette, Tone};
-use common_text::{count, wrap};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::Promotion;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::compare::check::CappedList;
 use etcd_sync_model::journal::{Run, Step};
 use serde::Serialize;
 
-use super::{Change, DisplayNames, ListedKey, Note, Origin, RejoinPlan};
-use crate::output::text::paragraph;
+use super::{DisplayNames, ListedKey, RejoinPlan};
+use crate::output::text::{labelled, paragraph};
 
 /// The result of the final comparison.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(untagged)]
 pub enum FinalComparison {
     /// The standby has all keys and values of that revision.
     Complete {
@@ -55,6 +55,16 @@ pub struct RejoinResult {
     pub final_comparison: Option<FinalComparison>,
     /// Another synchronizer is running besides the command's embedded one.
     pub synchronizer: bool,
+}
+
+/// The words in which the closing status of a rejoin differs from that of a discard.
+pub struct StatusWording<'a> {
+    /// The cluster that becomes the standby, and its role at the end.
+    pub cluster: &'a str,
+    pub role: &'a str,
+    /// The advice on starting the standby, and further advice after a complete copy.
+    pub start: &'a str,
+    pub if_complete: &'a str,
 }
 
 impl RejoinPlan {
@@ -138,6 +148,18 @@ impl RejoinResult {
 
     /// The last lines of a rejoin: one status, and the next step. `failed` is whether the command ends with an error.
     pub fn status_text(&self, run: Option<&Run>, failed: bool) -> String {
+        let start = self.start_standby();
+        let revisions =
+            " Also run `etcd-sync revisions`. It prints commands that keep watches working after the next switch.";
+        let wording =
+            StatusWording { cluster: "The old primary", role: "is now the standby", start, if_complete: revisions };
+        self.worded_status(&wording, run, failed)
+    }
+
+    /// The status of a rejoin or a discard, and the next step.
+    pub fn worded_status(&self, wording: &StatusWording<'_>, run: Option<&Run>, failed: bool) -> String {
+        let StatusWording { cluster, role, start, if_complete } = wording;
+        let DisplayNames { command, source, .. } = self.display_names;
         let id = run.map(|run| format!(" (run {})", run.id)).unwrap_or_default();
         let (status, next) = match &self.final_comparison {
             Some(FinalComparison::Complete { revision, compared }) if !failed => {
@@ -146,38 +168,29 @@ impl RejoinResult {
                 } else {
                     ("ended with a warning", "Read the warning above. ")
                 };
-                let keys = count(*compared, "key");
-                (
-                    format!(
-                        "The rejoin {ended}{id}. The old primary is now the standby, and matches revision {revision} \
-                         of the new primary ({keys})."
-                    ),
-                    format!(
-                        "{first}{} Also run `etcd-sync revisions`. It prints commands that keep watches working \
-                         after the next switch.",
-                        self.start_standby()
-                    ),
-                )
+                let status = format!(
+                    "The {command} {ended}{id}. {cluster} {role}, and matches revision {revision} of the {source} ({}).",
+                    count(*compared, "key")
+                );
+                (status, format!("{first}{start}{if_complete}"))
             }
-            Some(FinalComparison::Differs { missed, mismatched, .. }) if !failed => (
-                format!(
-                    "The rejoin ended with differences{id}. The old primary is now the standby, with {} missing and \
-                     {} different.",
+            Some(FinalComparison::Differs { missed, mismatched, .. }) if !failed => {
+                let status = format!(
+                    "The {command} ended with differences{id}. {cluster} {role}, with {} missing and {} different.",
                     count(*missed, "key"),
                     count(*mismatched, "value")
-                ),
-                format!("Run `etcd-sync check --deep` to list them. {}", self.start_standby()),
-            ),
+                );
+                (status, format!("Run `etcd-sync check --deep` to list them. {start}"))
+            }
             _ => {
                 let at = run.and_then(Run::next).map(Step::name).map(|step| format!(" at {step}")).unwrap_or_default();
-                let role = if self.role_changed { " The old primary already has the standby role." } else { "" };
-                (
-                    format!("The rejoin stopped{at}{id}.{role}"),
-                    "Fix the cause, then run the same command again.".to_owned(),
-                )
+                let role =
+                    if self.role_changed { format!(" {cluster} already has the standby role.") } else { String::new() };
+                let next = "Fix the cause, then run the same command again.";
+                (format!("The {command} stopped{at}{id}.{role}"), next.to_owned())
             }
         };
-        wrap(&status, "", "") + &wrap(&next, "Next: ", "      ")
+        paragraph(&status) + &labelled("Next: ", &next)
     }
 
     fn start_standby(&self) -> &'static str {
@@ -190,13 +203,9 @@ impl RejoinResult {
     }
 
     pub fn json(&self) -> OutcomeJson<'_> {
-        let proof = self.final_comparison.as_ref().map(|comparison| match *comparison {
-            FinalComparison::Complete { revision, compared } => {
-                ProofJson::Complete { complete: true, revision, compared }
-            }
-            FinalComparison::Differs { revision, missed, mismatched } => {
-                ProofJson::Differs { complete: false, revision, missed, mismatched }
-            }
+        let proof = self.final_comparison.as_ref().map(|comparison| ProofJson {
+            complete: matches!(comparison, FinalComparison::Complete { .. }),
+            comparison,
         });
         OutcomeJson {
             saved_in: self.file.as_deref(),
@@ -218,17 +227,7 @@ pub(super) fn warning(palette: Palette, message: &str) -> String {
 }
 
 pub(crate) fn keys_json(listed: &CappedList<ListedKey>) -> KeysJson<'_> {
-    let keys = listed.first.iter().map(|ListedKey { key, note, revision }| {
-        let note = match *note {
-            Note::Written { change, replaced, both } => {
-                Some(NoteJson::Written { change, replaced, changed_there_too: both })
-            }
-            Note::Only { origin } => Some(NoteJson::Only { origin }),
-            Note::Deleted => None,
-        };
-        KeyJson { key, mod_revision: *revision, note }
-    });
-    KeysJson { count: listed.count, keys: keys.collect::<Vec<_>>() }
+    KeysJson { count: listed.count, keys: &listed.first }
 }
 
 /// A [`RejoinPlan`] in a JSON document.
@@ -277,7 +276,7 @@ pub struct OutcomeJson<'a> {
     untold: Option<RangeJson>,
     role_changed: bool,
     revision: PrimaryRevision,
-    proof: Option<ProofJson>,
+    proof: Option<ProofJson<'a>>,
     synchronizer: bool,
 }
 
@@ -290,28 +289,12 @@ struct RangeJson {
 #[derive(Serialize)]
 pub(crate) struct KeysJson<'a> {
     count: u64,
-    keys: Vec<KeyJson<'a>>,
+    keys: &'a [ListedKey],
 }
 
 #[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct KeyJson<'a> {
-    key: &'a str,
-    mod_revision: Revision,
+struct ProofJson<'a> {
+    complete: bool,
     #[serde(flatten)]
-    note: Option<NoteJson>,
-}
-
-#[derive(Serialize)]
-#[serde(untagged, rename_all_fields = "camelCase")]
-enum NoteJson {
-    Written { change: Change, replaced: bool, changed_there_too: bool },
-    Only { origin: Origin },
-}
-
-#[derive(Serialize)]
-#[serde(untagged)]
-enum ProofJson {
-    Complete { complete: bool, revision: PrimaryRevision, compared: u64 },
-    Differs { complete: bool, revision: PrimaryRevision, missed: u64, mismatched: u64 },
+    comparison: &'a FinalComparison,
 }

@@ -1,27 +1,25 @@
 use etcd_sync_core::object::Owner;
-use etcd_sync_core::scope::ScopeConfig;
 use serde_json::json;
+
+use crate::fixture::scope;
 
 use super::*;
 
+fn kv(key: Bytes, value: &'static str) -> KeyValue {
+    KeyValue { key, value: value.into(), create_revision: 1, mod_revision: 1, lease: 0 }
+}
+
 fn item(key: &str, uid: &str, owners: &[&str]) -> Item {
-    let key = Bytes::copy_from_slice(key.as_bytes());
-    let kv = KeyValue { key, value: Bytes::from_static(b"v"), create_revision: 1, mod_revision: 1, lease: 0 };
+    let kv = kv(Bytes::copy_from_slice(key.as_bytes()), "v");
     let owners = owners.iter().map(|&uid| Owner { uid: uid.into(), ..Owner::default() }).collect();
     Item::new(&kv, Some(&Header { kind: "K".into(), uid: uid.into(), owners, ..Header::default() }), false)
 }
 
 #[test]
 fn decision_to_restore_a_key_depends_on_scope_and_current_values() {
-    let scope = Scope::new(&ScopeConfig::default()).unwrap();
+    let scope = scope();
     let saved = item("/registry/configmaps/apps/a", "a", &[]);
-    let stored = |value: &'static str| KeyValue {
-        key: saved.key.clone(),
-        value: Bytes::from_static(value.as_bytes()),
-        create_revision: 1,
-        mod_revision: 1,
-        lease: 0,
-    };
+    let stored = |value: &'static str| kv(saved.key.clone(), value);
     assert_eq!(saved.state(&scope, None, false), State::Absent);
     assert_eq!(saved.state(&scope, None, true), State::OnPrimary);
     assert_eq!(saved.state(&scope, Some(&stored("v")), true), State::Same);
@@ -60,10 +58,6 @@ fn undecryptable_values_are_reported_and_treated_as_possible_dependents() {
     assert_eq!((report(State::Absent).undecryptable(), report(State::Restored).undecryptable()), (1, 1));
     assert!(report(State::Absent).text(&scope(), None).contains("Note: 1 of these cannot be decrypted"));
     assert!(report(State::Same).undecryptable() == 0 && !report(State::Same).text(&scope(), None).contains("Note"));
-}
-
-fn scope() -> Scope {
-    Scope::new(&etcd_sync_core::scope::ScopeConfig::default()).unwrap()
 }
 
 #[test]

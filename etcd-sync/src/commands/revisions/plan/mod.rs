@@ -12,6 +12,7 @@ use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use serde::Serialize;
 
 use crate::checks::revisions::Revisions;
+use crate::output::text::paragraph;
 
 pub use self::script::{SCRIPT_NAME, Script, ScriptOutput};
 pub use self::steps::{Layout, Member, Step, steps};
@@ -41,13 +42,11 @@ impl Revisions {
             return text;
         }
         text += "\n";
-        text += &wrap(
+        text += &paragraph(
             "Raise the standby's revision once, on its etcd hosts. The steps below restore its own data with higher \
              revisions. The standby is down during these steps. Users of the primary are not affected, and the \
              synchronizer resumes automatically. The data directory and the service name in these commands are \
              assumed from --layout: check them first.",
-            "",
-            "",
         );
         if marked {
             text += "The synchronizer expects this restore within the next hour.\n";
@@ -65,7 +64,7 @@ impl Revisions {
         text
     }
 
-    pub fn json<'a>(&self, steps: &'a [Step], marked: bool) -> RevisionsJson<'a> {
+    pub fn json<'a>(&self, steps: &'a [Step], marked: bool, script: Option<&'a str>) -> RevisionsJson<'a> {
         let steps: &[Step] = if self.watches_can_resume() { &[] } else { steps };
         RevisionsJson {
             primary_revision: self.primary,
@@ -73,6 +72,7 @@ impl Revisions {
             clients_survive: self.watches_can_resume(),
             marked,
             steps,
+            script,
         }
     }
 }
@@ -93,4 +93,6 @@ pub struct RevisionsJson<'a> {
     clients_survive: bool,
     marked: bool,
     steps: &'a [Step],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    script: Option<&'a str>,
 }

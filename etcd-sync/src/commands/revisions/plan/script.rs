@@ -1,11 +1,12 @@
 //! The script that raises the revision, with one command for each host and phase.
 
-use common_text::{quoted, wrap};
+use common_text::quoted;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 
 use super::steps::{Layout, Member, address, cluster_token, initial_cluster};
 use crate::checks::revisions::Revisions;
+use crate::output::text::paragraph;
 
 /// The file name that the instructions use.
 pub const SCRIPT_NAME: &str = "raise-revisions.sh";
@@ -79,7 +80,7 @@ impl ScriptOutput {
             ("restore", "on each host"),
             ("finish", "on each host, when etcd answers"),
         ];
-        let mut text = wrap(&format!("Copy {file} to each etcd host of the standby, and run as root:"), "", "");
+        let mut text = paragraph(&format!("Copy {file} to each etcd host of the standby, and run as root:"));
         for (phase, place) in phases.into_iter().filter(|(phase, _)| members > 1 || *phase != "copy") {
             text += &format!("  bash {name} {phase:7}   # {place}\n");
         }

@@ -1,5 +1,6 @@
 //! The commands that raise the revision on the standby's etcd hosts.
 
+use clap::ValueEnum;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::band::BAND;
 use serde::Serialize;
@@ -7,13 +8,13 @@ use serde::Serialize;
 use super::RevisionsRefusal;
 
 /// How the standby's etcd runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Layout {
-    /// As a static pod created by kubeadm.
+    /// A static pod created by kubeadm.
     Kubeadm,
     /// Embedded in k3s.
     K3s,
-    /// As a systemd service.
+    /// The systemd service etcd, with its data in or below /var/lib/etcd.
     Systemd,
 }
 

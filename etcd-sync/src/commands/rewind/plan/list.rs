@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use common_text::{UnixMs, count, moment, wide_table, wrap};
+use common_text::{UnixMs, count, moment, wide_table};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::object::object_key::namespace_of;
 use etcd_sync_core::revision::PrimaryRevision;
@@ -12,7 +12,7 @@ use etcd_sync_undo_log::{Commit, Damaged, Entry, EntryKind, Target};
 use serde::Serialize;
 
 use super::bursts::{self, Burst, Source};
-use crate::output::text::resource_name;
+use crate::output::text::{labelled, paragraph, resource_name};
 use crate::write_back::Selection;
 
 #[derive(Clone, Debug, Default, Serialize)]
@@ -100,11 +100,11 @@ impl Listing {
         let head = ["RECEIVED", "REVISION", "CHANGE", "KEYS"].map(str::to_owned);
         text += &wide_table(&Vec::from_iter(std::iter::once(head).chain(self.changes.iter().map(Row::cells))));
         if self.changes.iter().any(|row| row.late) {
-            text += &wrap("The change comes from a backlog, and may be older. Name it by its revision.", "* ", "  ");
+            text += &labelled("* ", "The change comes from a backlog, and may be older. Name it by its revision.");
         }
         if self.changes.iter().any(|row| row.former_history) {
             text +=
-                &wrap("A revision in parentheses belongs to an earlier primary. Name that change by its time.", "", "");
+                &paragraph("A revision in parentheses belongs to an earlier primary. Name that change by its time.");
         }
         if !self.bursts.is_empty() {
             text += "\nBursts of deletions\n";

@@ -24,7 +24,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::output::link_status::ahead;
-use crate::output::reverted::RevertedEditsJson;
+use crate::output::reverted::{self, RevertedEditsJson};
 
 /// The status of a pair whose standby has answered, and the facts that are too costly for the monitor to poll.
 #[derive(Clone, Debug)]
@@ -116,7 +116,7 @@ impl Status {
             paused_kinds: &self.record.paused_kinds,
             last_verdict: self.record.current_verdict(),
             saved: self.saved,
-            reverted_edits: crate::output::reverted::json(&self.reverted),
+            reverted_edits: reverted::json(&self.reverted),
             damage: &self.damage,
             waiting: self.waiting,
             guards: self.guards.json(),

@@ -20,6 +20,12 @@ impl Status {
     }
 }
 
+#[track_caller]
+fn assert_shows(status: &Status, part: &str) {
+    let table = status.table(Palette::PLAIN);
+    assert!(table.contains(part), "{table}");
+}
+
 fn contact(revision: i64, stalled: bool) -> Option<PrimaryContact> {
     Some(PrimaryContact { revision: PrimaryRevision(revision), at_ms: UnixMs(2_000), stalled })
 }
@@ -99,11 +105,7 @@ fn link_with_a_silent_primary_is_not_replicating() {
     assert!(unreachable_status.is_replicating(), "the synchronizer has seen it just now");
     let silent = Status { now_ms: UnixMs(62_000), ..unreachable_status };
     assert!(!silent.is_replicating());
-    assert!(
-        silent.table(Palette::PLAIN).contains("SILENT no contact with the primary for 1m"),
-        "{}",
-        silent.table(Palette::PLAIN)
-    );
+    assert_shows(&silent, "SILENT no contact with the primary for 1m");
 }
 
 #[test]
@@ -113,11 +115,8 @@ fn last_primary_contact_time_falls_back_to_the_checkpoint_time() {
     for (status, row) in [(started, "STALLED"), (unreachable, "SILENT")] {
         assert!(status.is_replicating(), "{}", status.table(Palette::PLAIN));
         let later = Status { now_ms: UnixMs(62_000), ..status };
-        assert!(
-            !later.is_replicating() && later.table(Palette::PLAIN).contains(row),
-            "{}",
-            later.table(Palette::PLAIN)
-        );
+        assert!(!later.is_replicating());
+        assert_shows(&later, row);
     }
 }
 
@@ -130,7 +129,7 @@ fn status_shows_full_copy_as_stalled_while_the_leader_reports_a_stall() {
         ..streaming()
     };
     assert!(!stalled.is_replicating());
-    assert!(stalled.table(Palette::PLAIN).contains("STALLED"), "{}", stalled.table(Palette::PLAIN));
+    assert_shows(&stalled, "STALLED");
     let later = Status { now_ms: UnixMs(62_000), ..stalled };
     assert!(later.is_replicating(), "a copy that makes progress again stops reporting");
 }
@@ -197,7 +196,7 @@ fn status_shows_approvals_and_saved_values() {
         "APPROVAL other-history, for 2.0 s: run `etcd-sync accept` to see the possible loss and approve it\n",
         "Saved values 1, saved before they were deleted or replaced: see `etcd-sync restore --saved`\n",
     ] {
-        assert!(pending.table(Palette::PLAIN).contains(row), "{}", pending.table(Palette::PLAIN));
+        assert_shows(&pending, row);
     }
     let json = json!(pending.json());
     assert_eq!((&json["question"]["topic"], &json["saved"]), (&json!("other-history"), &json!(1)));
@@ -205,11 +204,7 @@ fn status_shows_approvals_and_saved_values() {
         record: ClusterSnapshot { approval: fact(approval.clone()), ..pending.record.clone() },
         ..pending.clone()
     };
-    assert!(
-        approved.table(Palette::PLAIN).contains("other-history, for 2.0 s: accepted by me 1.0 s ago"),
-        "{}",
-        approved.table(Palette::PLAIN)
-    );
+    assert_shows(&approved, "other-history, for 2.0 s: accepted by me 1.0 s ago");
     for other in [
         Approval {
             evidence: Evidence::WitnessMissing { key: "/a".into(), revision: PrimaryRevision(2) },

@@ -7,6 +7,7 @@ use serde::Serialize;
 use crate::checks::liveness::evidence::{Alive, LOSE_ITS_WRITES, SERVES_NOTHING};
 use crate::kubernetes::volumes::plan::Cordons;
 use crate::output::task::ManualTask;
+use crate::output::text::paragraph;
 
 /// A demoted cluster that becomes the primary again.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +59,7 @@ impl ReclaimPlan {
         );
         let heading = format!("RECLAIM: {reclaimed} becomes the primary again.");
         let caution = format!("Only {lost} is checked. Cancel if the switchover went to another standby.");
-        wrap(&heading, "", "") + &wrap(&loss, "", "      ") + &wrap(&caution, "", "")
+        paragraph(&heading) + &wrap(&loss, "", "      ") + &paragraph(&caution)
     }
 
     pub fn result_text(&self, palette: Palette) -> String {
@@ -71,7 +72,7 @@ impl ReclaimPlan {
                 moment(at_ms)
             ),
         };
-        format!("\n{}{}", wrap(&status, "", ""), ManualTask::text(&self.tasks(), palette))
+        format!("\n{}{}", paragraph(&status), ManualTask::text(&self.tasks(), palette))
     }
 
     /// The document of a dry run or, with `is_done`, of the result.

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use common_text::WIDTH;
+use crate::fixture::assert_fits_terminal;
 
 use super::*;
 
@@ -153,7 +153,7 @@ fn plan_text_fits_80_columns() {
     let error = "https://10.0.0.9:6443: no answer within 10s; check the server and the user that this file names";
     let plan = RestartPlan { clusters: vec![standby, east, ClusterPlan::failed("west.kubeconfig", error)] };
     let text = plan.text();
-    assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
+    assert_fits_terminal(&text);
     assert_eq!(text, PLAN, "{text}");
     let nothing = self::plan(vec![]);
     assert!(nothing.finds_nothing());
@@ -209,7 +209,7 @@ fn result_text_fits_80_columns() {
     assert!(!report.is_complete());
     assert_eq!(report.waiting().count(), 1);
     let text = report.text();
-    assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
+    assert_fits_terminal(&text);
     assert_eq!(text, OUTCOME, "{text}");
     let good = ClusterReport {
         deleted: 2,

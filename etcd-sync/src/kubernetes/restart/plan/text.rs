@@ -8,6 +8,7 @@ use super::{
     ClusterPlan, ClusterReport, Owner, OwnerReport, PlannedPod, Progress, RestartPlan, RestartReport, ServicePlan,
     SkipReason, SkippedPod,
 };
+use crate::output::text::paragraph;
 
 impl RestartPlan {
     pub fn text(&self) -> String {
@@ -20,7 +21,7 @@ impl RestartPlan {
                     count(pods, "pod"),
                     count(owners, "owner")
                 );
-                wrap(&message, "", "")
+                paragraph(&message)
             }
         };
         self.clusters.iter().for_each(|cluster| cluster.write(&mut text));

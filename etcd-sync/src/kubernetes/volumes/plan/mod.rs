@@ -14,6 +14,7 @@ use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::object::Header;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::content;
+use etcd_sync_core::scope::pods::PODS;
 use etcd_sync_model::journal::{Pod, PodOwner, VolumePods};
 use etcd_sync_model::recovery::fields::{Fields, Path};
 
@@ -23,9 +24,6 @@ pub use self::text::{
     stop_instructions,
 };
 pub(crate) use self::text::{fencing_task, unstopped_task};
-
-/// The directory of Pods, relative to the Kubernetes prefix.
-const PODS: &str = "pods/";
 
 const VOLUMES: Path = Path("/spec/volumes", &[2, 1]);
 const NODE_NAME: Path = Path("/spec/nodeName", &[2, 10]);

@@ -1,6 +1,6 @@
 use bytes::Bytes;
+use common_text::UnixMs;
 use common_text::style::Palette;
-use common_text::{UnixMs, WIDTH};
 use etcd_sync_core::link::foreign::DamageKind;
 use etcd_sync_core::link::state::PrimaryContact;
 use etcd_sync_core::revision::PrimaryRevision;
@@ -11,6 +11,7 @@ use etcd_sync_model::journal::account::*;
 use etcd_sync_model::journal::{Action, Command, Details, Loss, PlannedStep, Run, StepOutcome, loss_report};
 use serde_json::json;
 
+use crate::fixture::assert_fits_terminal;
 use crate::switch::plan::run_report;
 
 fn caught_up() -> Account {
@@ -86,11 +87,7 @@ fn every_cause_is_reported_and_suppresses_the_no_loss_message() {
                 assert!(text.contains(&summary) && text.contains("/the/key"), "{cause:?}: {text}");
                 assert!(!text.contains("None are known") && !text.contains("was lost"), "{cause:?}: {text}");
             }
-            assert!(
-                run_report::text(&run, Palette::PLAIN).lines().all(|line| line.chars().count() <= WIDTH),
-                "{}",
-                run_report::text(&run, Palette::PLAIN)
-            );
+            assert_fits_terminal(&run_report::text(&run, Palette::PLAIN));
         }
     }
 }

@@ -3,9 +3,10 @@ mod account;
 
 use common_text::style::{Palette, Tone};
 use common_text::{UnixMs, WIDTH};
-use etcd_sync_core::link::state::{Phase, PrimaryContact};
+use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
 use etcd_sync_core::object::{Header, Owner};
 use etcd_sync_core::revision::PrimaryRevision;
+use etcd_sync_model::fixture::checkpoint;
 use etcd_sync_model::journal::account::Account;
 use etcd_sync_model::journal::redact::redacted_command;
 use etcd_sync_model::journal::{
@@ -15,6 +16,7 @@ use proptest::prelude::*;
 
 use super::*;
 use super::{has_urgent_tasks, manual_tasks, manual_tasks_text, run_report};
+use crate::fixture::assert_fits_terminal;
 
 const ADDRESS: &str = "10.1.0.10";
 const PLAIN: Palette = Palette::PLAIN;
@@ -49,6 +51,11 @@ fn run(command: Command) -> Run {
     let mut run = Run::new("20261121T100000Z-1a2b".into(), command, "default", plan(command, Some(ADDRESS)));
     run.attempt("ada@bastion", UnixMs::ZERO);
     run
+}
+
+/// The position of a streaming standby that has recorded no contact with the primary.
+fn loss_at(revision: PrimaryRevision) -> Loss {
+    Loss::new(&Checkpoint { revision, at_ms: UnixMs::ZERO, ..checkpoint() }, None, UnixMs::ZERO)
 }
 
 fn done() -> StepOutcome {
@@ -161,11 +168,7 @@ fn finished_step_with_changed_flags_is_repeated_and_reported() {
     for part in ["dns-switch has changed", "at 10.1.0.10, through", "runs again", "dns-verify has changed"] {
         assert!(wording.contains(part), "no {part:?} in {wording}");
     }
-    assert!(
-        run_report::text(&run, PLAIN).lines().all(|line| line.chars().count() <= WIDTH),
-        "{}",
-        run_report::text(&run, PLAIN)
-    );
+    assert_fits_terminal(&run_report::text(&run, PLAIN));
     run.attempt("bob@bastion", UnixMs(400));
     finish_until(&mut run, None);
     assert_eq!((run.state, run_report::text(&run, PLAIN).matches("other flags").count()), (State::Completed, 2));
@@ -234,37 +237,25 @@ fn procedure_output_fits_the_terminal_width() {
     );
     finish_until(&mut run, None);
     run.loss = Some(Loss {
-        applied_revision: PrimaryRevision(48_211),
         offset: 3,
-        phase: Phase::Streaming,
         applied_ms: UnixMs(1_767_323_045_000),
         seen: Some(PrimaryContact {
             revision: PrimaryRevision(48_215),
             at_ms: UnixMs(1_767_323_046_000),
             stalled: false,
         }),
-        compared: None,
-        is_rewound: false,
         now_ms: UnixMs(1_767_323_176_000),
+        ..loss_at(PrimaryRevision(48_211))
     });
     for text in [run_report::plan_text(&run), run_report::text(&run, PLAIN), run_report::end_text(&run)] {
-        assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
+        assert_fits_terminal(&text);
     }
 }
 
 #[test]
 fn revisions_behind_are_counted_from_the_last_contact() {
     let seen = |revision| Some(PrimaryContact { revision, at_ms: UnixMs::ZERO, stalled: false });
-    let loss = |seen, offset| Loss {
-        applied_revision: PrimaryRevision(10),
-        offset,
-        phase: Phase::Streaming,
-        applied_ms: UnixMs::ZERO,
-        seen,
-        compared: None,
-        is_rewound: false,
-        now_ms: UnixMs::ZERO,
-    };
+    let loss = |seen, offset| Loss { offset, seen, ..loss_at(PrimaryRevision(10)) };
     assert_eq!(loss(None, 0).revisions_behind(), None);
     assert_eq!(loss(seen(PrimaryRevision(10)), 0).revisions_behind(), Some(0));
     assert_eq!(loss(seen(PrimaryRevision(14)), 0).revisions_behind(), Some(4));
@@ -278,18 +269,14 @@ fn revisions_behind_are_counted_from_the_last_contact() {
 fn data_loss_report_gives_a_cutoff_time_only_if_the_standby_had_caught_up() {
     let at_ms = 1_767_324_477_000;
     let loss = |revision: Option<i64>, age_ms: u64| Loss {
-        applied_revision: PrimaryRevision(785),
-        offset: 0,
-        phase: Phase::Streaming,
         applied_ms: UnixMs(at_ms),
         seen: revision.map(|revision| PrimaryContact {
             revision: PrimaryRevision(revision),
             at_ms: UnixMs(at_ms),
             stalled: false,
         }),
-        compared: None,
-        is_rewound: false,
         now_ms: UnixMs(at_ms + age_ms),
+        ..loss_at(PrimaryRevision(785))
     };
     let expected = [
         "Writes after 03:27:57 UTC may be lost. None are known.",
@@ -346,25 +333,10 @@ fn commands_in_the_next_steps_can_be_pasted() {
 fn data_loss_estimate_uses_newer_primary_revision_seen_by_the_monitor() {
     let seen = |revision| PrimaryContact { revision, at_ms: UnixMs(60_000), stalled: false };
     let describe = |on_record: Option<PrimaryContact>, compared| {
-        let phase = Phase::Streaming;
-        let applied_revision = 1193;
-        let mut loss = Loss {
-            applied_revision: PrimaryRevision(applied_revision),
-            offset: 0,
-            phase,
-            applied_ms: UnixMs::ZERO,
-            seen: on_record,
-            compared: None,
-            is_rewound: false,
-            now_ms: UnixMs(90_000),
-        };
+        let mut loss = Loss { seen: on_record, now_ms: UnixMs(90_000), ..loss_at(PrimaryRevision(1193)) };
         loss.observe_primary(seen(compared));
         assert_eq!(serde_json::from_slice::<Loss>(&serde_json::to_vec(&loss).unwrap()).unwrap(), loss);
-        assert!(
-            loss_report::text(&Account::at(loss.clone())).lines().all(|line| line.chars().count() <= WIDTH),
-            "{}",
-            loss_report::text(&Account::at(loss.clone()))
-        );
+        assert_fits_terminal(&loss_report::text(&Account::at(loss.clone())));
         (
             loss.revisions_behind(),
             loss_report::text(&Account::at(loss.clone())).split_whitespace().collect::<Vec<_>>().join(" "),
@@ -389,16 +361,7 @@ fn data_loss_estimate_uses_newer_primary_revision_seen_by_the_monitor() {
 #[test]
 fn loss_report_names_partial_revisions_and_unfinished_copies() {
     let loss = |phase, applied_revision, offset| {
-        let loss = Loss {
-            applied_revision,
-            offset,
-            phase,
-            applied_ms: UnixMs::ZERO,
-            seen: None,
-            compared: None,
-            is_rewound: false,
-            now_ms: UnixMs::ZERO,
-        };
+        let loss = Loss { offset, phase, ..loss_at(applied_revision) };
         assert_eq!(serde_json::from_slice::<Loss>(&serde_json::to_vec(&loss).unwrap()).unwrap(), loss);
         let text = loss_report::text(&Account::at(loss.clone())).split_whitespace().collect::<Vec<_>>().join(" ");
         (loss_report::text(&Account::at(loss.clone())).lines().all(|line| line.chars().count() <= WIDTH), text)
@@ -452,7 +415,7 @@ fn missing_keys_report_warns_about_orphaned_machines() {
         unreadable: 0,
     };
     let text = missing.text(PLAIN);
-    assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
+    assert_fits_terminal(&text);
     assert!(text.contains("… and 10 more") && text.contains("--accept-missing 30"), "{text}");
     assert!(!missing.has_machines() && !text.contains("MACHINES"), "{text}");
     let missing = MissingKeys { doomed: vec![machine.into()], ..missing };

@@ -1,6 +1,7 @@
 use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::revision::PrimaryRevision;
+use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_undo_log::EntryKind::{self, Deleted, Marked, Updated};
 use etcd_sync_undo_log::{Commit, Entry, History, Moment, Part, Segment, UndoLog, Version};
 

@@ -6,17 +6,13 @@ mod time;
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::encryption::Keyring;
-use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_model::recovery::families::Item;
 use etcd_sync_model::recovery::object::key_value;
 use etcd_sync_model::recovery::order;
 use serde_json::{Value, json};
 
+use crate::fixture::scope;
 use crate::write_back::Selection;
-
-fn scope() -> Scope {
-    Scope::new(&ScopeConfig::default()).unwrap()
-}
 
 /// An object below `/registry/`, whose UID is its relative key. `fields` are added to it, or to its metadata.
 fn object(relative: &str, fields: Value) -> KeyValue {

@@ -6,14 +6,14 @@ use jiff::tz::TimeZone;
 
 use crate::write_back::moment::{BadTime, When};
 
-fn unix_ms(time: &str) -> u64 {
-    time.parse::<Timestamp>().unwrap().as_millisecond().try_into().unwrap()
+fn unix_ms(time: &str) -> UnixMs {
+    UnixMs(time.parse::<Timestamp>().unwrap().as_millisecond().try_into().unwrap())
 }
 
 /// Resolves a text in Central Europe, with a log that goes back this many hours.
 fn resolve(text: &str, now: &str, hours: u64) -> Result<Target, BadTime> {
     let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
-    text.parse::<When>().unwrap().resolve(UnixMs(unix_ms(now)), Some(&zone), UnixMs(unix_ms(now) - hours * 3_600_000))
+    text.parse::<When>().unwrap().resolve(unix_ms(now), Some(&zone), unix_ms(now) - hours * 3_600_000)
 }
 
 #[test]
@@ -35,7 +35,7 @@ fn every_form_names_the_same_moment() {
     for text in forms {
         assert_eq!(
             resolve(text, "2026-03-01T13:12:10Z", 1),
-            Ok(Target::Time(UnixMs(unix_ms("2026-03-01T13:02:10Z")))),
+            Ok(Target::Time(unix_ms("2026-03-01T13:02:10Z"))),
             "{text}"
         );
     }
@@ -62,7 +62,7 @@ fn text_that_names_no_single_moment_is_rejected() {
 
 #[test]
 fn time_of_day_before_midnight_means_yesterday() {
-    assert_eq!(resolve("23:55", "2026-03-01T23:05:00Z", 1), Ok(Target::Time(UnixMs(unix_ms("2026-03-01T22:55:00Z")))));
+    assert_eq!(resolve("23:55", "2026-03-01T23:05:00Z", 1), Ok(Target::Time(unix_ms("2026-03-01T22:55:00Z"))));
 }
 
 #[test]
@@ -72,15 +72,11 @@ fn ambiguous_and_future_times_are_refused() {
     assert!(matches!(refusal("2026-03-29 02:30", "2026-03-29T01:45:00Z", 1), BadTime::ClockChange { .. }));
     assert!(matches!(refusal("14:02", "2026-03-01T13:12:10Z", 48), BadTime::SeveralDays { .. }));
     assert!(matches!(refusal("2026-03-01T14:02:10Z", "2026-03-01T13:12:10Z", 1), BadTime::Future { .. }));
-    let without_zone =
-        "14:02".parse::<When>().unwrap().resolve(UnixMs(unix_ms("2026-03-01T15:00:00Z")), None, UnixMs::ZERO);
+    let without_zone = "14:02".parse::<When>().unwrap().resolve(unix_ms("2026-03-01T15:00:00Z"), None, UnixMs::ZERO);
     assert!(matches!(without_zone, Err(BadTime::UnknownZone { .. })));
 }
 
 #[test]
 fn offset_resolves_a_time_in_the_repeated_hour() {
-    assert_eq!(
-        resolve("02:30+02:00", "2026-10-25T01:10:00Z", 1),
-        Ok(Target::Time(UnixMs(unix_ms("2026-10-25T00:30:00Z"))))
-    );
+    assert_eq!(resolve("02:30+02:00", "2026-10-25T01:10:00Z", 1), Ok(Target::Time(unix_ms("2026-10-25T00:30:00Z"))));
 }
