@@ -4,6 +4,7 @@ import { byId, h, setAttribute, setText, time } from "./dom.js";
 import { otherwise } from "./notices.js";
 import { rewindText } from "./rewind.js";
 import { shape } from "./shapes.js";
+import { rolesOf } from "./sites.js";
 import { NOT_KNOWN, ago, count, dateTime, list, percent, plural } from "./text.js";
 
 const PHASES = { "first-sync": "first sync", resync: "resync", streaming: "streaming" };
@@ -41,10 +42,9 @@ export function showLink(observed, nowMs, old, { primaryName, standbyName }) {
     ["Candidates", candidates(standby)],
     ["Checkpoint", checkpoint(standby.checkpoint, nowMs)],
   ]);
-  const isPromoted = standby.role === "primary";
-  const [oldPrimary, promoted] = observed.followed ? ["Standby", "Primary"] : ["Old primary", "Promoted"];
-  setText(cards.primary.title, [isPromoted ? oldPrimary : "Primary", primaryName].filter(Boolean).join(": "));
-  setText(cards.standby.title, [isPromoted ? promoted : "Standby", standbyName].filter(Boolean).join(": "));
+  const roles = rolesOf(observed);
+  setText(cards.primary.title, [roles.primary.title, primaryName].filter(Boolean).join(": "));
+  setText(cards.standby.title, [roles.standby.title, standbyName].filter(Boolean).join(": "));
   const copied = standby.copied?.total > 0 ? `, ${percent(standby.copied.done, standby.copied.total)}` : "";
   fill(cards.standby, ...reached(standby), [
     ["Role", standby.role ?? (standby.reachable ? "none: no synchronizer ever ran here" : NOT_KNOWN)],

@@ -12,10 +12,22 @@
  * @returns {Sites}
  */
 export function sitesOf({ primaryName, standbyName, observed }) {
-  const isPromoted = observed?.standby.role === "primary";
+  const roles = rolesOf(observed);
+  return { primary: named(roles.primary.phrase, primaryName), standby: named(roles.standby.phrase, standbyName) };
+}
+
+/**
+ * The current role of each cluster, as the title of its card and as a phrase in a sentence.
+ * @param {{standby: {role: string | null}, followed?: unknown} | null | undefined} observed
+ * @returns {Record<"primary" | "standby", {title: string, phrase: string}>}
+ */
+export function rolesOf(observed) {
+  if (observed?.standby.role !== "primary") {
+    return { primary: { title: "Primary", phrase: "the primary" }, standby: { title: "Standby", phrase: "the standby" } };
+  }
   return {
-    primary: named(isPromoted ? "the old primary" : "the primary", primaryName),
-    standby: named(isPromoted ? "the promoted cluster" : "the standby", standbyName),
+    primary: { title: observed.followed ? "Standby" : "Old primary", phrase: "the old primary" },
+    standby: { title: observed.followed ? "Primary" : "Promoted", phrase: "the promoted cluster" },
   };
 }
 

@@ -1,10 +1,10 @@
 //! The synchronizer's model: the scope, the stored state of a link, and the walk over both clusters. No I/O, clock or
-//! async.
+//! async. Rules and stored formats belong here if replication, the commands and the monitor must agree on them. Rules
+//! that only replication needs belong in `etcd-sync-session`, and those of the commands in `etcd-sync-model`.
 //!
 //! `etcd` and `object` re-export the shared crates whose types appear in this API.
 //!
-//! Rules and stored formats belong here if replication, the commands and the monitor must agree on them. For example,
-//! the scope decides which keys are synchronized:
+//! For example, the scope decides which keys are synchronized:
 //!
 //! ```
 //! use etcd_sync_core::scope::{Decision, Reason, Scope, ScopeConfig};

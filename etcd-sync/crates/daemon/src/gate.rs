@@ -17,12 +17,11 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::guards::gate::Gates;
 use etcd_sync_pair::guards::holds::GuardError;
 use etcd_sync_pair::guards::pods::PodBlock;
-use etcd_sync_session::Ended;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
 use crate::Daemon;
-use crate::drive::SessionOutcome;
+use crate::drive::{SessionOutcome, restart};
 use crate::quota::QuotaGuard;
 
 /// Time between two checks of the gate.
@@ -62,8 +61,7 @@ impl Daemon {
             Ok(_) => Ok(()),
             Err(GuardError::Etcd(error)) => Err(SessionOutcome::Failed(error)),
             Err(GuardError::Fenced | GuardError::Contended) => {
-                let reason = "the gate cannot be set, because of an uninstallation or a promotion";
-                Err(SessionOutcome::Ended(Ended::Restart { force_copy: false, reason }))
+                Err(restart("the gate cannot be set, because of an uninstallation or a promotion"))
             }
             Err(error) => {
                 warn!(%error, "{NOT_SET}");

@@ -238,14 +238,9 @@ impl Health {
 
     pub fn snapshot(&self) -> Snapshot {
         let state = self.lock();
-        let mut totals = state.past_sessions_stats.clone();
-        add_counters(&mut totals, &state.current);
-        totals.local_keys = state.current.local_keys;
-        totals.lost = state.current.lost;
-        totals.repeatedly_deleted = state.current.repeatedly_deleted;
-        totals.damaged = state.current.damaged.clone();
-        totals.contested = state.current.contested.clone();
-        totals.received_revision = state.current.received_revision;
+        // The gauges are those of the current session.
+        let mut totals = state.current.clone();
+        add_counters(&mut totals, &state.past_sessions_stats);
         let streaming = state.phase == Some(Phase::Streaming);
         let lag_revisions = state.lag.revisions().filter(|_| streaming);
         let lag = lag_revisions.and_then(|_| state.lag.time(self.began.elapsed()));

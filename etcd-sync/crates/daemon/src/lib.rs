@@ -1,8 +1,6 @@
 //! `etcd-sync run`: wins the leader election, reads the link's state and runs a session. After any uncertain outcome,
-//! it starts a new session.
-//!
-//! This crate performs the requests, runs the timers, and serves health and metrics. Decisions about what to replicate
-//! belong in [`etcd_sync_session`].
+//! it starts a new session. Requests, timers, health and metrics belong here. Decisions about what to replicate belong
+//! in [`etcd_sync_session`].
 
 mod accept_flags;
 mod addresses;

@@ -62,9 +62,9 @@ impl Daemon {
         let scope = session.guards.apply(&self.scope);
         let pods = Pods { etcd: &self.standby, scope: &scope, encryption: &self.encryption };
         let applied = pods.apply_block(&fence.leads_standby()).await;
-        let has_fewer_blocked =
+        let has_block_changed =
             had_block && session.recorded.as_ref().is_some_and(|old| old.pods != session.guards.pods);
-        let must_wake = has_fewer_blocked && !session.guards.pods.is_restarting;
+        let must_wake = has_block_changed && !session.guards.pods.is_restarting;
         self.block_task = JoinSet::from_iter([self.block_task(fence).run(session.guards.clone(), must_wake)]);
         if applied? {
             let run_namespaces = session.guards.pods.limited_to().map(|patterns| patterns.join(","));

@@ -11,7 +11,7 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::preflight::overlap_failure;
 use etcd_sync_pair::record::identity;
 use etcd_sync_pair::record::links::{Link, others, overlap, standby_links};
-use etcd_sync_session::{Ended, SessionRefusal, init_role};
+use etcd_sync_session::{SessionRefusal, init_role};
 use tracing::info;
 
 use super::addresses::record_value;
@@ -27,15 +27,11 @@ pub(super) async fn record_role_and_scope(
     addresses: &PrimaryAddresses,
     no_role: bool,
 ) -> Result<(), SessionOutcome> {
-    identity::create_if_absent(standby, fence).await.map_err(SessionOutcome::Failed)?;
+    identity::create_if_absent(standby, fence).await?;
     let keys = &fence.keys;
     // Check before writing, because the record of a refused link would block the other link.
     refuse_overlap(standby, keys, scope).await?;
-    let recorded = standby
-        .get_all([keys.scope.clone(), keys.primary_addresses.clone()])
-        .await
-        .map_err(SessionOutcome::Failed)?
-        .gets;
+    let recorded = standby.get_all([keys.scope.clone(), keys.primary_addresses.clone()]).await?.gets;
     let addresses = record_value(addresses, primary, recorded.last().and_then(Option::as_ref));
     let wanted = [(&keys.scope, ScopeRecord::of(scope).encode()), (&keys.primary_addresses, addresses)];
     let mut puts = Vec::new();
@@ -56,11 +52,9 @@ pub(super) async fn record_role_and_scope(
             break;
         }
     }
-    let links = standby_links(primary).await.map_err(SessionOutcome::Failed)?;
+    let links = standby_links(primary).await?;
     if !links.is_empty() {
-        return Err(SessionOutcome::Ended(Ended::Refused(SessionRefusal::PrimaryIsStandby {
-            links: links.join(", "),
-        })));
+        return Err(SessionRefusal::PrimaryIsStandby { links: links.join(", ") }.into());
     }
     refuse_overlap(standby, keys, scope).await
 }
@@ -76,8 +70,8 @@ pub(super) async fn log_other_links(standby: Etcd, keys: StateKeys) {
 }
 
 async fn refuse_overlap(standby: &Etcd, keys: &StateKeys, scope: &Scope) -> Result<(), SessionOutcome> {
-    let others = others(standby, keys).await.map_err(SessionOutcome::Failed)?;
-    let overlap = overlap(standby, keys, scope, &others).await.map_err(SessionOutcome::Failed)?;
+    let others = others(standby, keys).await?;
+    let overlap = overlap(standby, keys, scope, &others).await?;
     match overlap {
         Some(overlap) => Err(SessionOutcome::Paused(PauseReason::Preflight, overlap_failure(&overlap).text())),
         None => Ok(()),

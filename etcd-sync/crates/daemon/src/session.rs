@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use common_etcd::Error;
 use common_etcd::election::Leadership;
+use common_runtime::Shutdown;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::fence::{Fence, other_role};
@@ -125,12 +126,12 @@ impl Daemon {
     ) -> Result<Session, SessionOutcome> {
         // A client pins the first cluster ID that it sees. Use a new one, because the primary may have been rebuilt at
         // the same address.
-        let primary = self.primary.renewed().map_err(SessionOutcome::Failed)?;
+        let primary = self.primary.renewed()?;
         self.primary = primary.clone();
         self.renew_encryption()
             .map_err(|error| SessionOutcome::Paused(PauseReason::EncryptionConfig, error.to_string()))?;
         self.renew_hold_keys(fence);
-        self.consume_accept_flags().await.map_err(SessionOutcome::Failed)?;
+        self.consume_accept_flags().await?;
         upgrade_record(&self.standby, fence, &self.scope).await?;
         // Check the role first, so that a promotion is detected even if the primary is down.
         let get = |key| self.standby.get(key);
@@ -140,13 +141,11 @@ impl Daemon {
         match (role, served) {
             (Ok((Some(role), _)), _) => {
                 if let Some(found) = other_role(Some(&role.value)) {
-                    return Err(SessionOutcome::Ended(Ended::Refused(SessionRefusal::Promoted { found })));
+                    return Err(SessionRefusal::Promoted { found }.into());
                 }
             }
             (_, Ok((Some(mark), _))) => {
-                return Err(SessionOutcome::Ended(Ended::Refused(SessionRefusal::ServedUsers {
-                    key: printable(&mark.key),
-                })));
+                return Err(SessionRefusal::ServedUsers { key: printable(&mark.key) }.into());
             }
             (_, Err(error)) => return Err(SessionOutcome::Failed(error)),
             _ => {}
@@ -166,13 +165,10 @@ impl Daemon {
         // A new link begins with a copy, so run its preflight concurrently to save round trips.
         let early_preflight = async {
             let is_new = self.standby.get(&self.keys.checkpoint).await?.0.is_none();
-            Ok(if is_new { self.run_preflight_checks(true).await.ok() } else { None })
+            Ok::<_, Error>(if is_new { self.run_preflight_checks(true).await.ok() } else { None })
         };
-        let (mut start, read) = tokio::select! {
-            () = stop.requested() => return Err(SessionOutcome::Stopped),
-            () = leadership.lost() => return Err(SessionOutcome::LeadershipLost),
-            gathered = try_join(facts, early_preflight) => gathered.map_err(SessionOutcome::Failed)?,
-        };
+        let (mut start, read) =
+            while_leading(&mut stop, leadership, Box::pin(try_join(facts, early_preflight))).await?;
         self.carry_over.primary_reading = start.history.primary.reading;
         let first = !start.checkpoint.exists();
         let recorded = start.checkpoint.known();
@@ -184,7 +180,7 @@ impl Daemon {
         let read_platform = workload_clusters::read_pair(&pair, &self.scope, &self.encryption);
         start.platform = tokio::select! {
             () = stop.requested() => return Err(SessionOutcome::Stopped),
-            objects = read_platform => objects.map_err(SessionOutcome::Failed)?,
+            objects = read_platform => objects?,
         };
         if self.is_reversed {
             direction::check_reversed(&start)?;
@@ -199,31 +195,22 @@ impl Daemon {
         };
         start.skew = tokio::select! {
             () = stop.requested() => return Err(SessionOutcome::Stopped),
-            renewed = renewed => renewed.map_err(SessionOutcome::Failed)?,
+            renewed = renewed => renewed?,
         };
         self.served_versions = start.skew.served.clone();
         self.primary_cluster = start.primary_cluster;
-        start.overwrites = tokio::select! {
-            () = stop.requested() => return Err(SessionOutcome::Stopped),
-            () = leadership.lost() => return Err(SessionOutcome::LeadershipLost),
-            counted = self.count_overwrites(&start) => counted.map_err(SessionOutcome::Failed)?,
-        };
+        start.overwrites = while_leading(&mut stop, leadership, Box::pin(self.count_overwrites(&start))).await?;
         let no_role = start.role.is_none();
-        let is_log_stored = undo_head.map_err(SessionOutcome::Failed)?.0.is_some();
-        self.session.undo_log = self.has_undo_log(&start, is_log_stored).await.map_err(SessionOutcome::Failed)?;
+        let is_log_stored = undo_head?.0.is_some();
+        self.session.undo_log = self.has_undo_log(&start, is_log_stored).await?;
         self.session.range_stream = primary.has_range_stream();
-        let session = Session::begin(self.session.clone(), Arc::clone(&self.scope), start)
-            .map_err(|refusal| SessionOutcome::Ended(Ended::Refused(refusal)))?;
+        let session = Session::begin(self.session.clone(), Arc::clone(&self.scope), start)?;
         // A resuming session passed the preflight before its copy. Repeat it only if an API server has since begun to
         // use either etcd.
         if session.checkpoint().phase != Phase::Streaming
-            || treats_kubernetes_as_plain_keys(&self.pair(), &self.scope).await.map_err(SessionOutcome::Failed)?
+            || treats_kubernetes_as_plain_keys(&self.pair(), &self.scope).await?
         {
-            tokio::select! {
-                () = stop.requested() => return Err(SessionOutcome::Stopped),
-                () = leadership.lost() => return Err(SessionOutcome::LeadershipLost),
-                passed = self.preflight(read, first) => passed?,
-            }
+            while_leading(&mut stop, leadership, Box::pin(self.preflight(read, first))).await?;
         }
         if guards.pods.limited_to().is_some_and(|patterns| patterns.len() > RUN_NAMESPACES_MAX) {
             let why = format!(
@@ -234,26 +221,20 @@ impl Daemon {
         }
         let clusters = Sides { primary: &primary, standby: &self.standby };
         let names = site_names::for_leader(&self.site_names, clusters, &self.keys, self.primary_connection.endpoints());
-        self.site_names = Box::pin(names).await.map_err(SessionOutcome::Failed)?;
+        self.site_names = Box::pin(names).await?;
         let addresses = self.primary_addresses();
-        tokio::select! {
-            () = stop.requested() => return Err(SessionOutcome::Stopped),
-            () = leadership.lost() => return Err(SessionOutcome::LeadershipLost),
-            taken = role::record_role_and_scope(&primary, &self.standby, fence, &self.scope, &addresses, no_role) => taken?,
-        }
+        let record = role::record_role_and_scope(&primary, &self.standby, fence, &self.scope, &addresses, no_role);
+        while_leading(&mut stop, leadership, Box::pin(record)).await?;
         if self.session.undo_log && !is_log_stored {
-            self.create_undo_log(fence).await.map_err(SessionOutcome::Failed)?;
+            self.create_undo_log(fence).await?;
         }
         let phase = session.checkpoint().phase;
         if phase != Phase::Streaming {
             self.require_gate().await?;
         }
         let upcoming = Upcoming { guards, recorded: recorded.as_ref().map(Guards::of), phase };
-        tokio::select! {
-            () = stop.requested() => Err(SessionOutcome::Stopped),
-            () = leadership.lost() => Err(SessionOutcome::LeadershipLost),
-            prepared = Box::pin(self.prepare_guards(fence, &upcoming)) => prepared.map(|()| session),
-        }
+        while_leading(&mut stop, leadership, Box::pin(self.prepare_guards(fence, &upcoming))).await?;
+        Ok(session)
     }
 
     /// Counts the values that a first sync would replace. This runs before the role key is written, so that a cluster
@@ -296,6 +277,19 @@ impl Daemon {
         let scope = Arc::clone(&self.scope);
         let encryption = self.encryption.clone();
         SkewReader { pair: self.pair(), scope, encryption }
+    }
+}
+
+/// Runs a step, unless a shutdown is requested or the leadership is lost first.
+async fn while_leading<T, E: Into<SessionOutcome>>(
+    stop: &mut Shutdown,
+    leadership: &Leadership,
+    step: impl Future<Output = Result<T, E>>,
+) -> Result<T, SessionOutcome> {
+    tokio::select! {
+        () = stop.requested() => Err(SessionOutcome::Stopped),
+        () = leadership.lost() => Err(SessionOutcome::LeadershipLost),
+        result = step => result.map_err(Into::into),
     }
 }
 

@@ -2,10 +2,11 @@
 
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
+use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::record::role::{RoleError, migrate};
 use etcd_sync_pair::record::snapshot::read_checkpoint;
 
@@ -30,24 +31,20 @@ async fn record_added_keys(standby: &Etcd, fence: &Fence, scope: &Scope) -> Resu
     if !checkpoint.is_some_and(|checkpoint| scope.is_upgrade_of(&checkpoint.scope)) {
         return Ok(());
     }
-    for range in scope.added_ranges() {
-        let mut pages = standby.pages(ReadRange { range, limit: PAGE, keys_only: true, revision: 0 });
-        while let Some(page) = pages.next().await? {
-            let added: Vec<_> =
-                page.kvs.into_iter().filter(|kv| scope.in_scope(&kv.key) && !scope.includes_by_name(&kv.key)).collect();
-            let put =
-                |kv: &KeyValue| Op::Put { key: fence.keys.local_entry(&kv.key), value: Default::default(), lease: 0 };
-            // Failed compares need no handling here, because the session's first transaction then fails too.
-            let compares = || fence.leads_standby();
-            let txn = |some: &[KeyValue]| Txn {
-                compares: compares(),
-                success: some.iter().map(put).collect(),
-                failure: vec![],
-            };
-            let mut rest = &added[..];
-            while !rest.is_empty() {
-                standby.txn_batch(&mut rest, txn).await.1.map_err(|failure| failure.error().clone())?;
-            }
+    let mut pages = Scan::keys(standby, scope.added_ranges(), PAGE);
+    while let Some(page) = pages.next().await? {
+        let added: Vec<_> =
+            page.kvs.into_iter().filter(|kv| scope.in_scope(&kv.key) && !scope.includes_by_name(&kv.key)).collect();
+        let put = |kv: &KeyValue| Op::Put { key: fence.keys.local_entry(&kv.key), value: Default::default(), lease: 0 };
+        // Failed compares need no handling here, because the session's first transaction then fails too.
+        let txn = |some: &[KeyValue]| Txn {
+            compares: fence.leads_standby(),
+            success: some.iter().map(put).collect(),
+            failure: vec![],
+        };
+        let mut rest = &added[..];
+        while !rest.is_empty() {
+            standby.txn_batch(&mut rest, txn).await.1.map_err(|failure| failure.error().clone())?;
         }
     }
     Ok(())

@@ -1,8 +1,7 @@
 //! The result of the chart's uninstall hook. It is stored in the standby, because the hook's log does not last.
 
-use bytes::Bytes;
 use common_text::{UnixMs, ago};
-use etcd_sync_core::link::state::BadRecord;
+use etcd_sync_core::versioned_record;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,17 +26,9 @@ pub enum HookResult {
     Failed,
 }
 
+versioned_record!(HookRecord, name: "result of the uninstall hook", format: 1);
+
 impl HookRecord {
-    pub const FORMAT: u32 = 1;
-
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("it has only plain fields").into()
-    }
-
-    pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
-        BadRecord::decode("result of the uninstall hook", Self::FORMAT, value)
-    }
-
     pub fn text(&self, now_ms: UnixMs) -> String {
         let result = match self.result {
             HookResult::Allowed => "allowed the uninstallation",

@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use common_text::{UnixMs, age, count, moment};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::rejoining::role_unchanged;
-use etcd_sync_core::link::state::{BadRecord, Checkpoint, ROLE_STANDBY, StateKeys};
+use etcd_sync_core::link::state::{Checkpoint, ROLE_STANDBY, StateKeys};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
+use etcd_sync_core::versioned_record;
 use serde::{Deserialize, Serialize};
 
 use crate::compare::check::{Basis, CappedList, CheckReport, ComparedAt, Difference, Finding, SurplusReason};
@@ -82,10 +82,9 @@ pub struct Key {
     pub too_large: Option<u64>,
 }
 
-impl CheckRecord {
-    /// The format this program reads and writes.
-    pub const FORMAT: u32 = 1;
+versioned_record!(CheckRecord, name: "last verdict", format: 1);
 
+impl CheckRecord {
     pub fn of(report: &CheckReport, primary: ClusterId, ended_ms: UnixMs) -> CheckRecord {
         CheckRecord {
             format: Self::FORMAT,
@@ -136,14 +135,6 @@ impl CheckRecord {
             waiting: CappedList::default(),
             resources: Vec::new(),
         }
-    }
-
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("it has only plain fields").into()
-    }
-
-    pub fn decode(value: &[u8]) -> Result<CheckRecord, BadRecord> {
-        BadRecord::decode("last verdict", Self::FORMAT, value)
     }
 
     /// Whether the result is about the primary in `checkpoint`, and the cluster has been its standby ever since.
@@ -210,13 +201,8 @@ impl Keys {
 
     fn kept(&self) -> CappedList {
         let finding = |one: &Key| Finding {
-            key: one.key.as_str().into(),
-            difference: one.reason.map_or(Difference::Missed, Difference::Surplus),
-            object: None,
-            undecryptable: false,
             too_large: one.too_large,
-            is_expected: false,
-            is_lag: false,
+            ..Finding::new(&one.key, one.reason.map_or(Difference::Missed, Difference::Surplus))
         };
         CappedList { first: self.first.iter().map(finding).collect(), count: self.count }
     }
@@ -309,19 +295,8 @@ pub struct LastCheckJson {
 mod tests {
     use super::*;
     use crate::fixture::checkpoint;
+    use bytes::Bytes;
     use etcd_sync_core::etcd::kv::Revision;
-
-    fn finding(key: &str, difference: Difference) -> Finding {
-        Finding {
-            key: key.into(),
-            difference,
-            object: None,
-            undecryptable: false,
-            too_large: None,
-            is_expected: false,
-            is_lag: false,
-        }
-    }
 
     fn verdict(missed: &[&str]) -> CheckRecord {
         let first = missed.iter().map(|key| Key { key: (*key).to_owned(), reason: None, too_large: None }).collect();
@@ -352,10 +327,12 @@ mod tests {
     fn check_record_round_trips_and_is_bounded() {
         let surplus = Difference::Surplus(SurplusReason::Local);
         let mut report = verdict(&[]).report();
-        report.missed.first = (0..KEYS_MAX + 9).map(|n| finding(&format!("/a/{n}"), Difference::Missed)).collect();
+        report.missed.first = (0..KEYS_MAX + 9).map(|n| Finding::new(&format!("/a/{n}"), Difference::Missed)).collect();
         report.missed.count = 1_000;
-        report.surplus =
-            CappedList { first: vec![finding("/b", surplus), finding(&"x".repeat(BYTES_MAX), surplus)], count: 2 };
+        report.surplus = CappedList {
+            first: vec![Finding::new("/b", surplus), Finding::new(&"x".repeat(BYTES_MAX), surplus)],
+            count: 2,
+        };
         let verdict = CheckRecord::of(&report, ClusterId(0xc1), UnixMs(5));
         assert_eq!((verdict.missed.first.len(), verdict.missed.count), (KEYS_MAX, 1_000));
         assert_eq!((verdict.surplus.first.len(), verdict.surplus.count), (1, 2));

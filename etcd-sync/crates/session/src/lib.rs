@@ -1,5 +1,8 @@
-//! One leader's replication of one link, as a state machine without I/O, clock or threads. Pass inputs to
-//! [`Session::handle`], and perform the effects from [`Session::poll`]. Both the daemon and the simulation drive it.
+//! One leader's replication of one link, as a state machine without I/O, clock or threads. Decisions about what to
+//! write, and when, belong here. Requests and timers belong in `etcd-sync-daemon`.
+//!
+//! Pass inputs to [`Session::handle`], and perform the effects from [`Session::poll`]. Both the daemon and the
+//! simulation drive it.
 //!
 //! A session is in one stage at a time. A stage owns its state and its methods. State that outlives a stage is in
 //! `Shared`, in groups that are borrowed separately. Only `dispatch` knows the current stage, and moves to the next:
@@ -13,8 +16,7 @@
 //! A session is cheap to end: whenever something is unclear (an unknown outcome, a broken stream) the driver drops it,
 //! reads the stored state from the standby again, and starts a new one.
 //!
-//! Decisions about what to write, and when, belong here. Requests and timers belong in `etcd-sync-daemon`. For example,
-//! the batcher keeps a revision of the primary in one transaction if it fits:
+//! For example, the batcher keeps a revision of the primary in one transaction if it fits:
 //!
 //! ```
 //! use etcd_sync_core::revision::PrimaryRevision;

@@ -33,7 +33,7 @@ use super::shared::Shared;
 use super::standby::StandbyState;
 use super::transition::CopyFindings;
 use super::{Ended, ReadFailure, Stats};
-use crate::batch::{LiveAction, Write};
+use crate::batch::Write;
 
 /// Maximum number of deletions per transaction. Each needs a compare, and the fence uses three of etcd's 128.
 const DELETES_MAX: usize = 120;
@@ -184,36 +184,8 @@ impl Sweeping {
     fn write_for(&mut self, shared: &mut Shared, event: Event, decision: Decision<'_>) -> Result<Option<Write>, Ended> {
         let change = shared.classifier().classify_change(event, decision)?;
         shared.loss_guard().on_change(&change)?;
-        Ok(match change {
-            Change::Put(kv, _) => {
-                self.findings.leaving_scope.remove(&kv.key);
-                Some(Write::Put { key: kv.key, value: kv.value })
-            }
-            Change::Wait(kv) => {
-                // The origin of the live object is determined at the end of the sweep.
-                Some(Write::Wait { key: kv.key, value: kv.value, live: LiveAction::Keep })
-            }
-            Change::Delete(key) if self.findings.leaving_scope.contains(&key) => {
-                shared.standby.delete_waiting(&shared.ctx.scope, key)
-            }
-            Change::Delete(key) => Some(Write::Delete { key }),
-            Change::Filtered => None,
-            Change::LeavesScope(kv) => self.on_leaving_scope(shared, kv),
-        })
-    }
-
-    /// Handles an object that leaves the scope. If its key is not classified yet, it is treated as surplus.
-    fn on_leaving_scope(&mut self, shared: &Shared, kv: KeyValue) -> Option<Write> {
-        let is_leased = kv.lease != 0;
-        // A queued put will make the key a synchronized one. No page shows that put yet, so check the queue.
-        let is_put = matches!(shared.feed.batcher.newest(&kv.key), Some(Write::Put { .. }));
-        if !is_put && (!is_leased || self.is_unresolved(&kv.key)) {
-            self.findings.leaving_scope.insert(Bytes::copy_from_slice(&kv.key));
-        } else if is_leased {
-            // The commit skips this deletion if the key is local.
-            return Some(Write::Delete { key: kv.key });
-        }
-        shared.standby.delete_waiting(&shared.ctx.scope, kv.key)
+        let is_unresolved = matches!(&change, Change::LeavesScope(kv) if kv.lease != 0 && self.is_unresolved(&kv.key));
+        Ok(self.findings.write_for(shared, change, is_unresolved))
     }
 
     /// Cancels the sweep's pending action for a key, because a watched change supersedes the page.

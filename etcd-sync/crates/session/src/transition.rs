@@ -3,11 +3,14 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::Event;
+use etcd_sync_core::etcd::kv::{Event, KeyValue};
 use etcd_sync_core::link::history::Witness;
 use etcd_sync_core::revision::PrimaryRevision;
 
 use super::key_sets::KeySets;
+use crate::batch::{LiveAction, Write};
+use crate::classify::Change;
+use crate::shared::Shared;
 
 /// Observations that the copy passes to the sweep, and each round of the sweep to the next.
 #[derive(Debug, Default)]
@@ -22,6 +25,39 @@ pub(super) struct CopyFindings {
 }
 
 impl CopyFindings {
+    /// The write for a watched change, or `None` if it is filtered. `is_unresolved` says that the sweep has yet to
+    /// determine the origin of a key that gets a lease.
+    pub(super) fn write_for(&mut self, shared: &Shared, change: Change, is_unresolved: bool) -> Option<Write> {
+        match change {
+            Change::Put(kv, _) => {
+                self.leaving_scope.remove(&kv.key);
+                Some(Write::Put { key: kv.key, value: kv.value })
+            }
+            // The origin of the live object is determined at the end of the sweep.
+            Change::Wait(kv) => Some(Write::Wait { key: kv.key, value: kv.value, live: LiveAction::Keep }),
+            Change::Delete(key) if self.leaving_scope.contains(&key) => {
+                shared.standby.delete_waiting(&shared.ctx.scope, key)
+            }
+            Change::Delete(key) => Some(Write::Delete { key }),
+            Change::Filtered => None,
+            Change::LeavesScope(kv) => self.on_leaving_scope(shared, kv, is_unresolved),
+        }
+    }
+
+    /// Handles an object that leaves the scope. If its key is not classified yet, the sweep treats it as surplus.
+    fn on_leaving_scope(&mut self, shared: &Shared, kv: KeyValue, is_unresolved: bool) -> Option<Write> {
+        let is_leased = kv.lease != 0;
+        // A queued put will make the key a synchronized one. No page shows that put yet, so check the queue.
+        let is_put = matches!(shared.feed.batcher.newest(&kv.key), Some(Write::Put { .. }));
+        if !is_put && (!is_leased || is_unresolved) {
+            self.leaving_scope.insert(Bytes::copy_from_slice(&kv.key));
+        } else if is_leased {
+            // The commit skips this deletion if the key is local.
+            return Some(Write::Delete { key: kv.key });
+        }
+        shared.standby.delete_waiting(&shared.ctx.scope, kv.key)
+    }
+
     /// Records a watched change of a key in scope.
     pub(super) fn on_change(&mut self, event: &Event, is_newer_than_its_page: bool) {
         self.update_newest(event.key(), PrimaryRevision(event.revision()), event.value());

@@ -1,13 +1,13 @@
 //! The undo log: the values that replication has replaced on the standby, kept for a limited time so that an earlier
-//! revision of the primary can be reconstructed. No I/O, clock or async.
+//! revision of the primary can be reconstructed. Its format, recording and replay belong here, without I/O, clock or
+//! async. `etcd-sync-daemon` writes the log to the standby, `etcd-sync-pair` reads it, and `etcd-sync-model` plans
+//! rewinds.
 //!
 //! 1. Each commit of the primary's changes also writes a [`Manifest`], which gives every change its revision.
 //! 2. The [`Recorder`] reads the standby's events with their previous values, and packs them into a [`Segment`].
 //! 3. [`Retention`] chooses the segments to delete. The [`Head`] says which moments remain.
 //! 4. [`UndoLog::resolve`] turns a time into a revision, and [`UndoLog::replay`] returns the values at that revision.
 //! 5. A resync, a gap or a promotion ends a [`Span`]. Its values stay, and a [`History`] reads across the ends.
-//!
-//! `etcd-sync-daemon` writes the log to the standby, `etcd-sync-pair` reads it, and `etcd-sync-model` plans rewinds.
 //!
 //! ```
 //! use common_text::UnixMs;

@@ -1,10 +1,9 @@
 //! The addresses at which the primary was last reached. Silence at any other address proves nothing.
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::etcd::cluster_id::ClusterId;
-use crate::link::state::BadRecord;
+use crate::versioned_record;
 
 /// The maximum number of earlier addresses. A failover probes each of them.
 const EARLIER_MAX: usize = 32;
@@ -38,17 +37,9 @@ pub struct PrimaryAddresses {
     pub standby_name: Option<String>,
 }
 
+versioned_record!(PrimaryAddresses, name: "record of the primary's addresses", format: 1);
+
 impl PrimaryAddresses {
-    pub const FORMAT: u32 = 1;
-
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("it has only plain fields").into()
-    }
-
-    pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
-        BadRecord::decode("record of the primary's addresses", Self::FORMAT, value)
-    }
-
     /// Adds the addresses that `stored` has for the same cluster to the earlier ones.
     pub fn replacing(mut self, stored: &PrimaryAddresses) -> PrimaryAddresses {
         if stored.primary == self.primary {

@@ -5,14 +5,13 @@
 //! The standby enters the band by restoring its own data with `--bump-revision`. A marker written beforehand lets the
 //! synchronizer distinguish this restore from a rollback to an old backup.
 
-use bytes::Bytes;
 use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
 
 use super::approval::APPROVAL_TTL_MS;
-use super::state::BadRecord;
 use crate::etcd::kv::Revision;
 use crate::revision::{PrimaryRevision, StandbyRevision};
+use crate::versioned_record;
 
 /// The number of revisions in a band. At 500 writes per second, a band lasts 63 years.
 pub const BAND: Revision = 1_000_000_000_000;
@@ -40,17 +39,9 @@ pub struct BandMark {
     pub at_ms: UnixMs,
 }
 
+versioned_record!(BandMark, name: "marker of the revision bump", format: 1);
+
 impl BandMark {
-    pub const FORMAT: u32 = 1;
-
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("it has only plain fields").into()
-    }
-
-    pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
-        BadRecord::decode("marker of the revision bump", Self::FORMAT, value)
-    }
-
     /// Whether a standby at `revision` was restored as announced: bumped once, from data no older than the marker. An
     /// older backup lacks the marker, and a newer one is accepted only until the marker expires after an hour.
     pub fn matches_restore(&self, revision: StandbyRevision, now_ms: UnixMs) -> bool {

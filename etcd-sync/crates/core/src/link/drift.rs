@@ -3,6 +3,7 @@
 use aws_lc_rs::digest::{Context, Digest, SHA256, digest};
 use bytes::Bytes;
 
+use crate::named_enum;
 use crate::object::encryption::Keyring;
 use crate::object::wire::{Field, fields};
 use crate::object::{Encoding, Header, Owner, document};
@@ -30,18 +31,19 @@ const TOKEN: &[u8] = b"kubernetes.io/service-account-token";
 const TOKEN_CA_KEY: &[u8] = b"ca.crt";
 const MAP_ENTRY_KEY: u32 = 1;
 
-/// How two values differ.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Drift {
-    /// Only the status or other controller-written fields differ. The standby's controllers see different nodes and
-    /// pods.
-    Status,
-    /// The desired state differs.
-    Content,
-    /// The UIDs differ.
-    OtherObject,
-    /// One of the values cannot be decrypted or compared.
-    Unknown,
+named_enum! {
+    /// How two values differ.
+    Drift::name {
+        /// Only the status or other controller-written fields differ. The standby's controllers see different nodes and
+        /// pods.
+        Status = "status",
+        /// The desired state differs.
+        Content = "content",
+        /// The UIDs differ.
+        OtherObject = "other-object",
+        /// One of the values cannot be decrypted or compared.
+        Unknown = "unknown",
+    }
 }
 
 impl Drift {
@@ -73,15 +75,6 @@ impl Drift {
             (Some(primary), Some(standby)) if primary == standby => Drift::Status,
             (Some(_), Some(_)) => Drift::Content,
             _ => Drift::Unknown,
-        }
-    }
-
-    pub fn name(self) -> &'static str {
-        match self {
-            Drift::Status => "status",
-            Drift::Content => "content",
-            Drift::OtherObject => "other-object",
-            Drift::Unknown => "unknown",
         }
     }
 
@@ -287,15 +280,13 @@ fn remove(value: &mut serde_json::Value, path: &[String]) {
 mod tests {
     use super::*;
 
+    fn drift_between(primary: &Bytes, standby: &Bytes) -> Drift {
+        let scope = Scope::new(&Default::default()).unwrap();
+        Drift::between(&scope, &Keyring::none(), b"/registry/acme.io/widgets/apps/a", primary, standby)
+    }
+
     fn drift(primary: &str, standby: &str) -> Drift {
-        let value = |text: &str| Bytes::copy_from_slice(text.as_bytes());
-        Drift::between(
-            &Scope::new(&Default::default()).unwrap(),
-            &Keyring::none(),
-            b"/registry/acme.io/widgets/apps/a",
-            &value(primary),
-            &value(standby),
-        )
+        drift_between(&primary.to_owned().into(), &standby.to_owned().into())
     }
 
     fn widget(uid: &str, size: u32, status: &str) -> String {
@@ -340,15 +331,6 @@ mod tests {
 
     #[test]
     fn protobuf_status_field_depends_on_the_kind() {
-        let drift_between = |primary: &Bytes, standby: &Bytes| {
-            Drift::between(
-                &Scope::new(&Default::default()).unwrap(),
-                &Keyring::none(),
-                b"/registry/deployments/apps/a",
-                primary,
-                standby,
-            )
-        };
         let one = protobuf(b"Deployment", b"spec", b"ready", b"deployment.kubernetes.io/revision");
         assert_eq!(
             drift_between(&one, &protobuf(b"Deployment", b"spec", b"pending", b"deployment.kubernetes.io/revision")),
@@ -366,9 +348,6 @@ mod tests {
 
     #[test]
     fn injected_ca_certificates_are_status_drift() {
-        let drift_between = |one: &Bytes, other: &Bytes| {
-            Drift::between(&Scope::new(&Default::default()).unwrap(), &Keyring::none(), b"/registry/x/a", one, other)
-        };
         let webhook = |ca: &[u8], service: &[u8]| {
             let client = message(&[(1, service), (2, ca)]);
             protobuf(b"ValidatingWebhookConfiguration", &message(&[(1, b"hook"), (2, &client)]), b"", b"mine")

@@ -4,10 +4,10 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::codec::unversioned_entry;
 use crate::link::foreign::header;
 use crate::object::encryption::Keyring;
 use crate::object::job;
-use crate::object::object_key::ObjectKey;
 use crate::scope::Scope;
 
 /// Ledger entry of a Job that the standby has finished and removed.
@@ -18,6 +18,8 @@ pub struct Finished {
     pub finished_uid: String,
 }
 
+unversioned_entry!(Finished);
+
 impl Finished {
     /// The entry for a key that was deleted on the standby, if its last `value` was a finished Job.
     pub fn of(scope: &Scope, keyring: &Keyring, key: &[u8], value: &Bytes) -> Option<Finished> {
@@ -25,19 +27,10 @@ impl Finished {
         let header = has_finished.then(|| header(keyring, key, value)).flatten()?;
         Some(Finished { finished_uid: header.uid })
     }
-
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).unwrap_or_default().into()
-    }
-
-    /// Returns `None` for an entry of another type.
-    pub fn decode(entry: &[u8]) -> Option<Finished> {
-        serde_json::from_slice(entry).ok()
-    }
 }
 
 fn is_job(scope: &Scope, key: &[u8]) -> bool {
-    let object = scope.split(key).and_then(|(_, relative)| ObjectKey::parse(relative));
+    let object = scope.object_key(key);
     object.is_some_and(|object| object.group.is_none() && object.resource == "jobs")
 }
 

@@ -7,7 +7,9 @@ use bytes::Bytes;
 use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
 
+use super::codec::unversioned_entry;
 use crate::link::drift::Drift;
+use crate::named_enum;
 use crate::object::definition::Definition;
 use crate::object::encryption::Keyring;
 use crate::object::{Header, managers};
@@ -15,26 +17,16 @@ use crate::revision::PrimaryRevision;
 use crate::scope::Scope;
 use crate::scope::content::process_local_reason;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum DamageKind {
-    Deleted,
-    /// The object was marked for deletion, so the standby's controllers will delete its contents.
-    Marked,
-    /// A field other than the status was changed.
-    Edited,
-    /// The key now holds an object with a different UID.
-    Replaced,
-}
-
-impl DamageKind {
-    pub fn name(self) -> &'static str {
-        match self {
-            DamageKind::Deleted => "deleted",
-            DamageKind::Marked => "marked",
-            DamageKind::Edited => "edited",
-            DamageKind::Replaced => "replaced",
-        }
+named_enum! {
+    #[derive(Deserialize)]
+    DamageKind::name {
+        Deleted = "deleted",
+        /// The object was marked for deletion, so the standby's controllers will delete its contents.
+        Marked = "marked",
+        /// A field other than the status was changed.
+        Edited = "edited",
+        /// The key now holds an object with a different UID.
+        Replaced = "replaced",
     }
 }
 
@@ -69,18 +61,11 @@ pub struct Damage {
     pub unsaved: bool,
 }
 
+unversioned_entry!(Damage);
+
 impl Damage {
     pub fn new(touch: DamageKind, since_ms: UnixMs, times: u32) -> Self {
         Damage { touch, since_ms, times, contested: false, manager: None, unsaved: false }
-    }
-
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).unwrap_or_default().into()
-    }
-
-    /// Returns `None` for an entry of another type.
-    pub fn decode(entry: &[u8]) -> Option<Damage> {
-        serde_json::from_slice(entry).ok()
     }
 
     /// Whether the key may be correct, and only needs a comparison with the primary.
@@ -98,16 +83,7 @@ pub struct Recreated {
     pub existed_at: PrimaryRevision,
 }
 
-impl Recreated {
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).unwrap_or_default().into()
-    }
-
-    /// Returns `None` for an entry of another type.
-    pub fn decode(entry: &[u8]) -> Option<Recreated> {
-        serde_json::from_slice(entry).ok()
-    }
-}
+unversioned_entry!(Recreated);
 
 /// Classifies the change from `wanted` to `found`. Returns `None` if no repair is needed, as for a status change or an
 /// edit of an object that the primary is deleting, or if a value cannot be decrypted.
@@ -190,18 +166,15 @@ mod tests {
         .into()
     }
 
+    fn classify_at(key: &str, wanted: &Bytes, found: Option<Bytes>) -> Option<DamageKind> {
+        let scope = Scope::new(&Default::default()).unwrap();
+        classify_damage(&scope, &Keyring::none(), key.as_bytes(), wanted, found.as_ref())
+    }
+
     #[test]
     fn only_changes_outside_the_status_are_damage() {
         let wanted = widget("u", 1, "ready", false);
-        let classify = |wanted: &Bytes, found: Option<Bytes>| {
-            classify_damage(
-                &Scope::new(&Default::default()).unwrap(),
-                &Keyring::none(),
-                b"/registry/acme.io/widgets/apps/a",
-                wanted,
-                found.as_ref(),
-            )
-        };
+        let classify = |wanted: &Bytes, found| classify_at("/registry/acme.io/widgets/apps/a", wanted, found);
         assert_eq!(classify(&wanted, None), Some(DamageKind::Deleted));
         assert_eq!(classify(&wanted, Some(wanted.clone())), None);
         assert_eq!(classify(&wanted, Some(widget("u", 1, "pending", false))), None);
@@ -225,15 +198,7 @@ mod tests {
                 r#"{{"apiVersion":"v1","kind":"PersistentVolumeClaim","metadata":{{"name":"a","uid":"u"{metadata}}},"spec":{{"volumeName":"{volume}"}}}}"#
             ))
         };
-        let classify = |wanted: Bytes, found: Bytes| {
-            classify_damage(
-                &Scope::new(&Default::default()).unwrap(),
-                &Keyring::none(),
-                b"/registry/persistentvolumeclaims/apps/a",
-                &wanted,
-                Some(&found),
-            )
-        };
+        let classify = |wanted, found| classify_at("/registry/persistentvolumeclaims/apps/a", &wanted, Some(found));
         assert_eq!(classify(claim("", ""), claim("pv", BOUND)), None);
         assert_eq!(classify(claim("pv", BOUND), claim("other", BOUND)), Some(DamageKind::Edited));
         let mark = r#","deletionTimestamp":"2026-01-02T03:04:05Z""#;

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use common_text::first;
 use serde::{Deserialize, Serialize};
 
+use super::codec::unversioned_entry;
 use crate::etcd::kv::printable;
 
 /// The most keys that are stored, and the most that a message names.
@@ -19,6 +20,8 @@ pub struct LeasedKeys {
     pub count: u64,
     pub first: Vec<String>,
 }
+
+unversioned_entry!(LeasedKeys);
 
 impl LeasedKeys {
     pub fn of<'a>(keys: impl IntoIterator<Item = &'a Bytes>) -> LeasedKeys {
@@ -35,14 +38,6 @@ impl LeasedKeys {
 
     pub fn is_empty(&self) -> bool {
         self.count == 0
-    }
-
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("it has only plain fields").into()
-    }
-
-    pub fn decode(value: &[u8]) -> Option<LeasedKeys> {
-        serde_json::from_slice(value).ok()
     }
 }
 

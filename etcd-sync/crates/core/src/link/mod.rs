@@ -3,6 +3,7 @@
 pub mod addresses;
 pub mod approval;
 pub mod band;
+mod codec;
 pub mod commit_log;
 pub mod drift;
 pub mod fact;

@@ -3,12 +3,11 @@
 //! Two links overlap if a prefix of one starts with a prefix of the other. Exclusions (namespaces, patterns, keys) are
 //! ignored.
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::state::BadRecord;
 use crate::etcd::kv::{KeyValue, Revision, printable};
 use crate::scope::Scope;
+use crate::versioned_record;
 
 /// The value of a link's `scope` key. It is written with the role, and again when the prefixes change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,20 +17,12 @@ pub struct ScopeRecord {
     pub prefixes: Vec<String>,
 }
 
-impl ScopeRecord {
-    pub const FORMAT: u32 = 1;
+versioned_record!(ScopeRecord, name: "scope", format: 1);
 
+impl ScopeRecord {
     pub fn of(scope: &Scope) -> ScopeRecord {
         let prefixes = scope.prefixes().map(|prefix| printable(prefix.as_bytes())).collect();
         ScopeRecord { format: Self::FORMAT, prefixes }
-    }
-
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("a scope has only plain fields").into()
-    }
-
-    pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
-        BadRecord::decode("scope", Self::FORMAT, value)
     }
 
     /// The first prefix that overlaps with a prefix of `other`.

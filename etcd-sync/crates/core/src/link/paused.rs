@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 use super::format;
 use crate::object::Header;
 use crate::object::definition::{Version, version_name};
-use crate::object::object_key::ObjectKey;
 use crate::scope::Scope;
 use crate::scope::content::crd_name;
 use crate::scope::directory::keys_omit_group;
@@ -142,7 +141,7 @@ impl Paused {
         if self.is_empty() {
             return false;
         }
-        let object = scope.split(key).and_then(|(_, relative)| ObjectKey::parse(relative));
+        let object = scope.object_key(key);
         match object.and_then(|object| self.0.get(&object.resource_name())) {
             Some(Pause::Unreadable { .. }) => true,
             Some(Pause::Unserved { stored }) => Version::of(&header.api_version) >= Version::of(stored),
@@ -160,7 +159,7 @@ impl Paused {
 
     /// Whether the resource of this key is withheld.
     pub fn withholds_key(&self, scope: &Scope, key: &[u8]) -> bool {
-        let object = || scope.split(key).and_then(|(_, relative)| ObjectKey::parse(relative));
+        let object = || scope.object_key(key);
         !self.is_empty()
             && object()
                 .is_some_and(|object| matches!(self.0.get(&object.resource_name()), Some(Pause::Unreadable { .. })))

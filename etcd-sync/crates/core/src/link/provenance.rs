@@ -71,8 +71,9 @@ pub struct OriginBounds {
 
 impl OriginBounds {
     /// Determines the origin of a surplus key from its revisions.
-    pub fn origin(&self, in_ledger: bool, create_revision: StandbyRevision, mod_revision: StandbyRevision) -> Origin {
-        if in_ledger || (self.is_foreign(create_revision) && self.is_foreign(mod_revision)) {
+    pub fn origin(&self, in_ledger: bool, kv: &KeyValue) -> Origin {
+        let create_revision = StandbyRevision(kv.create_revision);
+        if in_ledger || (self.is_foreign(create_revision) && self.is_foreign(StandbyRevision(kv.mod_revision))) {
             Origin::Local
         } else if create_revision <= self.seen && !self.is_foreign(create_revision) {
             Origin::Synchronized
@@ -285,14 +286,12 @@ mod tests {
     use crate::link::fence::mark;
     use crate::scope::ScopeConfig;
 
-    fn created(key: &str, revision: Revision) -> Event {
-        Event::Put(KeyValue {
-            key: Bytes::copy_from_slice(key.as_bytes()),
-            value: Bytes::new(),
-            create_revision: revision,
-            mod_revision: revision,
-            lease: 0,
-        })
+    fn kv(key: &'static str, create_revision: Revision, mod_revision: Revision) -> KeyValue {
+        KeyValue { key: key.into(), value: Bytes::new(), create_revision, mod_revision, lease: 0 }
+    }
+
+    fn created(key: &'static str, revision: Revision) -> Event {
+        Event::Put(kv(key, revision, revision))
     }
 
     fn plain(events: &[Event]) -> impl Iterator<Item = (&Event, Option<KeyValue>)> {
@@ -335,7 +334,7 @@ mod tests {
             tracker.observe(plain(&[created(A, 11), mark]), true, &scope, &keys, &mut ledger, StandbyRevision::ZERO),
             []
         );
-        let Event::Put(now) = created(A, 11) else { panic!("a creation is a put") };
+        let now = kv(A, 11, 11);
         assert_eq!(tracker.take_repaired(), [Repaired { now, previous: None, was_local: false }]);
         assert_eq!(tracker.take_repaired(), []);
     }
@@ -348,15 +347,15 @@ mod tests {
             last_write: StandbyRevision(60),
             session_start: StandbyRevision(70),
         };
-        assert_eq!(bounds.origin(false, StandbyRevision(40), StandbyRevision(40)), Origin::Synchronized);
-        assert_eq!(bounds.origin(true, StandbyRevision(40), StandbyRevision(40)), Origin::Local);
-        assert_eq!(bounds.origin(false, StandbyRevision(55), StandbyRevision(55)), Origin::NeedsLookup);
-        assert_eq!(bounds.origin(false, StandbyRevision(61), StandbyRevision(61)), Origin::Local);
-        assert_eq!(bounds.origin(false, StandbyRevision(71), StandbyRevision(71)), Origin::NeedsLookup);
+        assert_eq!(bounds.origin(false, &kv(A, 40, 40)), Origin::Synchronized);
+        assert_eq!(bounds.origin(true, &kv(A, 40, 40)), Origin::Local);
+        assert_eq!(bounds.origin(false, &kv(A, 55, 55)), Origin::NeedsLookup);
+        assert_eq!(bounds.origin(false, &kv(A, 61, 61)), Origin::Local);
+        assert_eq!(bounds.origin(false, &kv(A, 71, 71)), Origin::NeedsLookup);
         let first_sync = OriginBounds { base: StandbyRevision(45), seen: StandbyRevision::ZERO, ..bounds };
-        assert_eq!(first_sync.origin(false, StandbyRevision(40), StandbyRevision(40)), Origin::Local);
+        assert_eq!(first_sync.origin(false, &kv(A, 40, 40)), Origin::Local);
         // The key is older than the link, but the synchronizer may have overwritten it.
-        assert_eq!(first_sync.origin(false, StandbyRevision(40), StandbyRevision(55)), Origin::NeedsLookup);
+        assert_eq!(first_sync.origin(false, &kv(A, 40, 55)), Origin::NeedsLookup);
         assert_eq!(
             first_sync.lookup(Bytes::new(), StandbyRevision(40), StandbyRevision(55)).revisions,
             [55].map(StandbyRevision)

@@ -1,13 +1,12 @@
 //! The record of `undo --reclaim`, which makes a demoted cluster the primary again without the promoted one.
 
-use bytes::Bytes;
 use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
 
 use crate::etcd::kv::Revision;
 use crate::link::role::Promotion;
-use crate::link::state::BadRecord;
 use crate::revision::PrimaryRevision;
+use crate::versioned_record;
 
 /// Key of the [`Reclaim`] in the reclaimed cluster. It is deleted when that cluster becomes a standby.
 pub const RECLAIM: &[u8] = b"/etcd-sync/reclaim";
@@ -24,19 +23,11 @@ pub struct Reclaim {
     pub at_ms: UnixMs,
 }
 
-impl Reclaim {
-    pub const FORMAT: u32 = 1;
+versioned_record!(Reclaim, name: "record of the reclaim", format: 1);
 
+impl Reclaim {
     pub fn new(run: &str, by: &str, at_ms: UnixMs) -> Reclaim {
         Reclaim { format: Reclaim::FORMAT, run: run.to_owned(), by: by.to_owned(), at_ms }
-    }
-
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("it has only plain fields").into()
-    }
-
-    pub fn decode(value: &[u8]) -> Result<Reclaim, BadRecord> {
-        BadRecord::decode("record of the reclaim", Reclaim::FORMAT, value)
     }
 }
 

@@ -9,9 +9,10 @@ use crate::etcd::kv::KeyValue;
 use crate::etcd::request::{Compare, Op, Txn};
 use crate::link::mode::StandbyMode;
 use crate::link::own_revisions::OwnRevisions;
-use crate::link::state::{BadRecord, Checkpoint, Phase, StateKeys};
+use crate::link::state::{Checkpoint, Phase, StateKeys};
 use crate::revision::{PrimaryRevision, StandbyRevision};
 use crate::scope::pods::PodRules;
+use crate::versioned_record;
 
 /// Progress of a rejoin, stored in the old primary so that an interrupted run can continue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,17 +33,7 @@ pub struct Rejoining {
     pub done: bool,
 }
 
-impl Rejoining {
-    pub const FORMAT: u32 = 1;
-
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("it has only plain fields").into()
-    }
-
-    pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
-        BadRecord::decode("record of the rejoin", Self::FORMAT, value)
-    }
-}
+versioned_record!(Rejoining, name: "record of the rejoin", format: 1);
 
 /// The settings of the resync with which a new standby starts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

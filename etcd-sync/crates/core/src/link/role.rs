@@ -8,14 +8,14 @@
 //! primary ──undo──► standby, while the old primary serves
 //! ```
 
-use bytes::Bytes;
 use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
 
 use crate::etcd::cluster_id::ClusterId;
 use crate::etcd::kv::{KeyValue, printable};
-use crate::link::state::{BadRecord, Checkpoint, ROLE_PRIMARY, ROLE_STANDBY};
+use crate::link::state::{Checkpoint, ROLE_PRIMARY, ROLE_STANDBY};
 use crate::revision::{PrimaryRevision, StandbyRevision};
+use crate::versioned_record;
 
 /// Prefix of a demoted cluster's role. The ID of the demoting run follows.
 pub const DEMOTED: &str = "demoted:";
@@ -88,22 +88,14 @@ pub struct Promotion {
     pub promoted_revision: Option<StandbyRevision>,
 }
 
-impl Promotion {
-    pub const FORMAT: u32 = 1;
+versioned_record!(Promotion, name: "promotion", format: 1);
 
+impl Promotion {
     /// Value of `run` if the uninstall hook promoted the cluster.
     pub const BY_UNINSTALLATION: &str = "uninstallation";
 
     /// Value of `run` if the switch was manual, and `rejoin` recorded the promotion later.
     pub const BY_HAND: &str = "by-hand";
-
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("a promotion has only plain fields").into()
-    }
-
-    pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
-        BadRecord::decode("promotion", Self::FORMAT, value)
-    }
 
     /// The cluster's own revision at its promotion. `stored` is the promotion record.
     pub fn promoted_at(stored: &KeyValue) -> StandbyRevision {

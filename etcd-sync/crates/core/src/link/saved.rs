@@ -7,30 +7,34 @@ use bytes::Bytes;
 
 use crate::etcd::kv::printable;
 use crate::link::state::StateKeys;
+use crate::named_enum;
 
-/// Why a command saved a value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Reason {
-    /// The value was written after the point of divergence.
-    NotReplicated,
-    /// The value is older than the point of divergence, but it is not proved that the other cluster had it.
-    Unproved,
-    /// The object was waiting for a promotion, and the other cluster lacks it.
-    NeverActivated,
-    /// A client wrote the value while the command ran.
-    WrittenMeanwhile,
-    Pruned,
-    /// `accept` approved its deletion or replacement.
-    Approved,
-    Rewound,
-    /// The value was not replicated, and the new primary has deleted its key since.
-    DeletedSince,
-    /// `discard` dropped it from a cluster that was promoted for a test.
-    Discarded,
-    /// `rewind restore --from` replaced it with a saved value.
-    Replaced,
-    /// A newer release saved the value for a reason that this one does not know.
-    Unknown,
+named_enum! {
+    /// Why a command saved a value.
+    ///
+    /// The names appear in the entry's key and in JSON.
+    Reason::name {
+        /// The value was written after the point of divergence.
+        NotReplicated = "not-replicated",
+        /// The value is older than the point of divergence, but it is not proved that the other cluster had it.
+        Unproved = "unproved",
+        /// The object was waiting for a promotion, and the other cluster lacks it.
+        NeverActivated = "never-activated",
+        /// A client wrote the value while the command ran.
+        WrittenMeanwhile = "written-meanwhile",
+        Pruned = "pruned",
+        /// `accept` approved its deletion or replacement.
+        Approved = "approved",
+        Rewound = "rewound",
+        /// The value was not replicated, and the new primary has deleted its key since.
+        DeletedSince = "deleted-since",
+        /// `discard` dropped it from a cluster that was promoted for a test.
+        Discarded = "discarded",
+        /// `rewind restore --from` replaced it with a saved value.
+        Replaced = "replaced",
+        /// A newer release saved the value for a reason that this one does not know.
+        Unknown = "unknown",
+    }
 }
 
 impl Reason {
@@ -55,23 +59,6 @@ impl Reason {
     /// Whether users wrote the value, and lost it in a failover or a rewind.
     pub fn is_lost_write(self) -> bool {
         matches!(self, Reason::NotReplicated | Reason::WrittenMeanwhile | Reason::Rewound)
-    }
-
-    /// The name in the entry's key and in JSON.
-    pub fn name(self) -> &'static str {
-        match self {
-            Reason::NotReplicated => "not-replicated",
-            Reason::Unproved => "unproved",
-            Reason::NeverActivated => "never-activated",
-            Reason::WrittenMeanwhile => "written-meanwhile",
-            Reason::Pruned => "pruned",
-            Reason::Approved => "approved",
-            Reason::Rewound => "rewound",
-            Reason::DeletedSince => "deleted-since",
-            Reason::Discarded => "discarded",
-            Reason::Replaced => "replaced",
-            Reason::Unknown => "unknown",
-        }
     }
 }
 

@@ -1,10 +1,9 @@
 //! The time for which the leader has had no answer from the primary's site.
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::etcd::cluster_id::ClusterId;
-use crate::link::state::BadRecord;
+use crate::versioned_record;
 
 /// An unbroken silence that lasted until the record was written.
 ///
@@ -20,17 +19,9 @@ pub struct PrimarySilence {
     pub probed: Vec<String>,
 }
 
+versioned_record!(PrimarySilence, name: "record of the primary's silence", format: 1);
+
 impl PrimarySilence {
-    pub const FORMAT: u32 = 1;
-
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("it has only plain fields").into()
-    }
-
-    pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
-        BadRecord::decode("record of the primary's silence", Self::FORMAT, value)
-    }
-
     /// Whether the leader has probed this cluster at all of these addresses.
     pub fn covers(&self, primary: ClusterId, addresses: &[String]) -> bool {
         self.primary == primary && addresses.iter().all(|address| self.probed.contains(address))

@@ -12,6 +12,7 @@ use super::pause_reason::PauseReason;
 use super::witness::Witness;
 use crate::etcd::cluster_id::ClusterId;
 use crate::etcd::kv::Revision;
+use crate::named_enum;
 use crate::revision::{PrimaryRevision, StandbyRevision};
 use crate::scope::pods::PodRules;
 
@@ -193,25 +194,16 @@ impl StateKeys {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Phase {
-    /// The first copy is not complete: the standby is not consistent with any revision of the primary yet.
-    FirstSync,
-    /// A resync is in progress, so the standby matches no single revision.
-    Resync,
-    /// The standby is consistent with exactly the checkpoint's revision.
-    Streaming,
-}
-
-impl Phase {
-    /// The name in reports and metrics.
-    pub fn name(self) -> &'static str {
-        match self {
-            Phase::FirstSync => "first-sync",
-            Phase::Resync => "resync",
-            Phase::Streaming => "streaming",
-        }
+named_enum! {
+    /// The names appear in reports and metrics.
+    #[derive(Deserialize)]
+    Phase::name {
+        /// The first copy is not complete: the standby is not consistent with any revision of the primary yet.
+        FirstSync = "first-sync",
+        /// A resync is in progress, so the standby matches no single revision.
+        Resync = "resync",
+        /// The standby is consistent with exactly the checkpoint's revision.
+        Streaming = "streaming",
     }
 }
 

@@ -1,8 +1,9 @@
 //! Values that exceed the request size limit of the standby's etcd. They are recorded in the ledger of edited keys, so
 //! that a check can explain why the key is missed.
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+
+use super::codec::unversioned_entry;
 
 /// Default of etcd's `--max-request-bytes`. The API does not expose the actual setting.
 pub const DEFAULT_REQUEST_BYTES: u64 = 1_572_864;
@@ -17,16 +18,9 @@ pub struct TooLarge {
     pub value_bytes: u64,
 }
 
+unversioned_entry!(TooLarge);
+
 impl TooLarge {
-    pub fn encode(self) -> Bytes {
-        serde_json::to_vec(&self).unwrap_or_default().into()
-    }
-
-    /// Returns `None` for an entry of another type.
-    pub fn decode(entry: &[u8]) -> Option<TooLarge> {
-        serde_json::from_slice(entry).ok()
-    }
-
     /// Whether `value` is at least as large as the refused one. A smaller value may have been written since.
     pub fn refuses(self, value: &[u8]) -> bool {
         value.len() as u64 >= self.value_bytes

@@ -215,7 +215,7 @@ pub fn header(keyring: &Keyring, kv: &KeyValue) -> Option<Header> {
 /// Whether a value is filtered by its content. A value that cannot be decrypted or decoded stays in scope, unless it
 /// could belong to the platform's cluster `global`.
 pub fn is_filtered(scope: &Scope, kinds: &Kinds, keyring: &Keyring, kv: &KeyValue) -> bool {
-    let is_object = scope.split(&kv.key).is_some_and(|(_, relative)| ObjectKey::parse(relative).is_some());
+    let is_object = scope.object_key(&kv.key).is_some();
     let header = is_object.then(|| header(keyring, kv)).flatten();
     match header {
         Some(header) => decide(scope, kinds, &kv.key, &header) != Decision::InScope,
@@ -243,7 +243,7 @@ pub fn owners(header: &Header) -> Vec<Owner> {
 /// Whether controllers may create dependents for this object. A copy buffers such objects, to write them with their
 /// dependents.
 pub fn may_own(scope: &Scope, key: &[u8]) -> bool {
-    let Some(object) = scope.split(key).and_then(|(_, relative)| ObjectKey::parse(relative)) else { return false };
+    let Some(object) = scope.object_key(key) else { return false };
     match object.group {
         Some(group) => group != "apiextensions.k8s.io" && group != "apiregistration.k8s.io",
         None => OWNING_RESOURCES.contains(&object.resource),

@@ -15,7 +15,7 @@ pub(super) fn is_pattern(text: &str) -> bool {
         && text.split_once('/').is_some_and(|(namespace, name)| is_part(namespace) && is_part(name))
 }
 
-/// A pattern and a name have one slash each, so a star never matches across it.
+/// For a Lease, a pattern and a name have one slash each, so a star never matches across it.
 pub(super) fn matches_any(patterns: &[impl AsRef<str>], name: &str) -> bool {
     patterns.iter().any(|pattern| glob_matches(pattern.as_ref().as_bytes(), name.as_bytes()))
 }

@@ -31,6 +31,7 @@ pub use self::reason::{Decision, Reason};
 use self::rules::RuleError;
 use crate::etcd::kv::{KeyRange, KeyValue};
 use crate::object::Header;
+use crate::object::object_key::ObjectKey;
 use crate::object::object_key::{Parts, namespace_of, resource_of};
 use crate::scope::controllers::ControllerSettings;
 use crate::scope::directory::directory_of;
@@ -230,6 +231,11 @@ impl Scope {
             Some(key) => vec![KeyRange::prefix(key.split('*').next().unwrap_or_default().as_bytes())],
             None => self.ranges_below(&rule.key_prefix()),
         }
+    }
+
+    /// The Kubernetes object that a key names. Returns `None` if it names none.
+    pub fn object_key<'a>(&self, key: &'a [u8]) -> Option<ObjectKey<'a>> {
+        ObjectKey::parse(self.split(key)?.1)
     }
 
     /// Splits a key into its Kubernetes prefix and the rest. Returns `None` if it has no such prefix.

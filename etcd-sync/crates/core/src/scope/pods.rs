@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::scope::policy::glob_matches;
+use super::lease_pattern::matches_any;
 use crate::scope::profile::is_namespace_pattern;
 use crate::scope::{Scope, ScopeConfig, ScopeError};
 
@@ -117,10 +117,6 @@ pub(super) fn run_setting(config: &ScopeConfig) -> Result<Option<Vec<String>>, S
         return Err(ScopeError::BadRunNamespace(pattern.clone()));
     }
     Ok(Some(super::sorted(patterns)))
-}
-
-fn matches_any(patterns: &[String], namespace: &str) -> bool {
-    patterns.iter().any(|pattern| glob_matches(pattern.as_bytes(), namespace.as_bytes()))
 }
 
 #[cfg(test)]

@@ -229,7 +229,7 @@ pub(super) fn earlier_local_patterns(own: &[Profile]) -> Vec<Vec<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scope::policy::glob_matches;
+    use crate::scope::lease_pattern::matches_any;
     use crate::scope::profile::parse;
     use crate::scope::{Scope, ScopeConfig};
 
@@ -239,10 +239,6 @@ mod tests {
 
     fn key(directory: &str) -> Vec<u8> {
         format!("/registry/{directory}/name").into_bytes()
-    }
-
-    fn is_listed(patterns: &[String], namespace: &str) -> bool {
-        patterns.iter().any(|pattern| glob_matches(pattern.as_bytes(), namespace.as_bytes()))
     }
 
     #[test]
@@ -258,8 +254,8 @@ mod tests {
             ("metallb-system", true, false),
             ("shop", false, false),
         ] {
-            assert_eq!(is_listed(table.running_namespaces(), namespace), runs, "{namespace}");
-            assert_eq!(is_listed(table.namespaces_keeping_pods(), namespace), keeps_pods, "{namespace}");
+            assert_eq!(matches_any(table.running_namespaces(), namespace), runs, "{namespace}");
+            assert_eq!(matches_any(table.namespaces_keeping_pods(), namespace), keeps_pods, "{namespace}");
         }
     }
 
@@ -278,7 +274,7 @@ mod tests {
             "velero",
             "vmware-system-csi",
         ] {
-            assert!(!is_listed(table.running_namespaces(), namespace), "{namespace}");
+            assert!(!matches_any(table.running_namespaces(), namespace), "{namespace}");
         }
     }
 
@@ -288,8 +284,8 @@ mod tests {
         let table = scope.profiles();
         for lease in table.controllers() {
             let (namespace, _) = lease.split_once('/').unwrap();
-            let has_pods =
-                is_listed(table.running_namespaces(), namespace) || is_listed(scope.excluded_namespaces(), namespace);
+            let has_pods = matches_any(table.running_namespaces(), namespace)
+                || matches_any(scope.excluded_namespaces(), namespace);
             assert!(namespace == "*" || has_pods, "{lease}");
         }
     }

@@ -10,7 +10,7 @@ use crate::scope::directory::keys_omit_group;
 /// Checks that the API server can decrypt a value with the providers configured for its resource.
 pub fn check_readable(scope: &Scope, keyring: &Keyring, kv: &KeyValue) -> Result<(), Undecryptable> {
     let plaintext = keyring.decrypt(&kv.key, &kv.value)?;
-    let name = scope.split(&kv.key).and_then(|(_, relative)| ObjectKey::parse(relative));
+    let name = scope.object_key(&kv.key);
     name.zip(object::header(&plaintext).ok()).map_or(Ok(()), |(name, header)| check_entry(keyring, &name, &header, kv))
 }
 

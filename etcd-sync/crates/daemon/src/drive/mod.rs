@@ -18,7 +18,7 @@ use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_pair::copy::skew::SkewReader;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_session::{CarryOver, Ended, Input, Session};
+use etcd_sync_session::{CarryOver, Ended, Input, Session, SessionRefusal};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -49,6 +49,18 @@ pub enum SessionOutcome {
     LeadershipLost,
     /// A shutdown was requested.
     Stopped,
+}
+
+impl From<Error> for SessionOutcome {
+    fn from(error: Error) -> Self {
+        SessionOutcome::Failed(error)
+    }
+}
+
+impl From<SessionRefusal> for SessionOutcome {
+    fn from(refusal: SessionRefusal) -> Self {
+        SessionOutcome::Ended(Ended::Refused(refusal))
+    }
 }
 
 /// The clients and shared state that a leader needs to run a session.
@@ -142,7 +154,7 @@ impl Driver<'_> {
     fn on_completion(&self, completion: Completion, state: &mut LoopState<'_>) -> Result<(), SessionOutcome> {
         match completion {
             Completion::Prepared(paused, completion) => {
-                for (resource, pause) in paused.map_err(SessionOutcome::Failed)?.0 {
+                for (resource, pause) in paused?.0 {
                     state.handle(Input::Pause { resource, pause })?;
                 }
                 self.on_completion(*completion, state)
@@ -164,6 +176,6 @@ impl LoopState<'_> {
     }
 }
 
-fn restart(reason: &'static str) -> SessionOutcome {
+pub(super) fn restart(reason: &'static str) -> SessionOutcome {
     SessionOutcome::Ended(Ended::Restart { force_copy: false, reason })
 }

@@ -68,8 +68,7 @@ impl Driver<'_> {
             }
             Response::Commit(id, Err(failure)) => {
                 let is_copy = !state.is_streaming();
-                let (pause, may_be_applied) =
-                    state.watches.commits.on_failure(failure, is_copy).map_err(SessionOutcome::Failed)?;
+                let (pause, may_be_applied) = state.watches.commits.on_failure(failure, is_copy)?;
                 state.tasks.spawn(async move {
                     sleep(pause).await;
                     Completion::Request(Response::CommitFailed { id, may_be_applied })

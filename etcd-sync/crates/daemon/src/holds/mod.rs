@@ -9,21 +9,19 @@ mod task;
 use std::sync::Arc;
 
 use common_etcd::Error;
-use etcd_sync_core::etcd::request::Compare;
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_pair::guards::holds::{GuardError, Holds, Keeper};
-use etcd_sync_session::Ended;
 use futures_util::future::try_join;
 use tokio::task::JoinSet;
 use tracing::warn;
 
 use self::task::HoldTask;
 use crate::Daemon;
-use crate::drive::SessionOutcome;
+use crate::drive::{SessionOutcome, restart};
 
 /// The facts about a session that is about to run.
 #[derive(Clone, Debug)]
@@ -67,7 +65,7 @@ impl Daemon {
             StandbyMode::Acting if session.recorded.as_ref().is_none_or(|recorded| !recorded.mode.is_acting()) => {
                 self.hold_task.shutdown().await;
                 let holds = Holds { etcd: &self.standby, keys: &self.keys, encryption: &self.encryption };
-                let released = holds.release(&guard(fence)).await.map_err(outcome)?;
+                let released = holds.release(&fence.leads_standby()).await.map_err(outcome)?;
                 if released > 0 {
                     warn!(
                         released,
@@ -83,7 +81,7 @@ impl Daemon {
 
     fn keeper(&self, fence: &Fence) -> Keeper {
         let scope = Arc::clone(&self.scope);
-        Keeper::new(self.standby.clone(), self.keys.clone(), scope, self.encryption.clone(), guard(fence))
+        Keeper::new(self.standby.clone(), self.keys.clone(), scope, self.encryption.clone(), fence.leads_standby())
     }
 
     fn hold_task(&self, fence: &Fence) -> HoldTask {
@@ -98,12 +96,7 @@ impl Daemon {
     }
 }
 
-fn guard(fence: &Fence) -> Vec<Compare> {
-    fence.leads_standby()
-}
-
 fn outcome(error: GuardError) -> SessionOutcome {
-    let restart = |reason| SessionOutcome::Ended(Ended::Restart { force_copy: false, reason });
     match error {
         GuardError::Etcd(Error::Compacted { .. }) => restart("the Leases were compacted while they were read"),
         GuardError::Etcd(error) => SessionOutcome::Failed(error),

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd, WatchError};
 use common_runtime::clock::now_ms;
 use common_runtime::retry;
-use etcd_sync_core::etcd::request::{Compare, Txn};
+use etcd_sync_core::etcd::request::Txn;
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Checkpoint;
@@ -71,7 +71,7 @@ impl Writer {
         loop {
             self.feed.set_recorder(None);
             let ended = if self.config.window == Some(Duration::ZERO) {
-                match undo_log::clear(&self.standby, &keys, &self.guard()).await {
+                match undo_log::clear(&self.standby, &keys, &self.fence.leads_standby()).await {
                     Ok(()) => return,
                     Err(error) => Err(error.into()),
                 }
@@ -92,10 +92,6 @@ impl Writer {
                 let _ = timeout_at(Instant::now() + INTERVAL, self.feed.changed.notified()).await;
             }
         }
-    }
-
-    fn guard(&self) -> Vec<Compare> {
-        self.fence.leads_standby()
     }
 
     /// Writes the log until something fails, a rewind begins or it is flushed. Returns at once if there is none.
@@ -331,7 +327,7 @@ impl Writer {
             warn!("{warning}");
         }
         self.quota.add_growth(segment.as_ref().map_or(0, |segment| segment.info.bytes as i64));
-        let txn = Txn { compares: self.guard(), ..Txn::default() };
+        let txn = Txn { compares: self.fence.leads_standby(), ..Txn::default() };
         let changed = "the role, the leader or the log has changed";
         let written = undo_log::commit(&self.standby, &log.keys, (head, log.stored.revision), segment.as_ref(), txn);
         let revision = written.await?.context(changed)?;
@@ -341,8 +337,9 @@ impl Writer {
         if !log.obsolete.is_empty() {
             // The last manifest can contain values too.
             log.obsolete.extend(log.retention.is_empty().then(|| log.keys.manifest.clone()));
-            let revision =
-                undo_log::delete_keys(&self.standby, &self.guard(), &log.obsolete).await?.context(changed)?;
+            let revision = undo_log::delete_keys(&self.standby, &self.fence.leads_standby(), &log.obsolete)
+                .await?
+                .context(changed)?;
             log.obsolete.clear();
             log.retention.on_deleted(revision, std::mem::take(&mut log.obsolete_bytes), now_ms());
         }

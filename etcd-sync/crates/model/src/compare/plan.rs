@@ -10,7 +10,7 @@ use etcd_sync_core::link::provenance::{Origin, OriginBounds};
 use etcd_sync_core::link::waiting::{belongs_to_deferred, waits};
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::object::{self, Header};
-use etcd_sync_core::revision::StandbyRevision;
+
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::platform::PlatformObjects;
 use etcd_sync_core::scope::{Decision, Reason, Scope};
@@ -137,10 +137,7 @@ impl CopyPlan {
             let Some(KeyValue { key, .. }) = primary.as_ref().or(standby.as_ref()) else { continue };
             let standby_object = if equal { primary_object.as_ref() } else { own.as_ref() };
             if let (Some(kv), None, KeyAction::Kept) = (&primary, &standby, action)
-                && scope
-                    .split(key)
-                    .and_then(|(_, relative)| ObjectKey::parse(relative))
-                    .is_some_and(|name| is_binding(&name))
+                && scope.object_key(key).is_some_and(|name| is_binding(&name))
                 && let Some(plain) = decrypt(kv)
             {
                 self.conflicts.add_filtered_binding(scope, key, &plain);
@@ -244,9 +241,7 @@ impl CopyPlan {
         if scope.decide_kv(kv) != Decision::InScope {
             return KeyAction::Kept;
         }
-        let origin = bounds.map_or(Origin::Local, |bounds| {
-            bounds.origin(is_local(&kv.key), StandbyRevision(kv.create_revision), StandbyRevision(kv.mod_revision))
-        });
+        let origin = bounds.map_or(Origin::Local, |bounds| bounds.origin(is_local(&kv.key), kv));
         let (outcome, action) = match origin {
             Origin::Local => (KeyOutcome::KeepLocal, KeyAction::Kept),
             Origin::Synchronized => (KeyOutcome::Delete, KeyAction::Deleted),
@@ -313,6 +308,7 @@ mod tests {
 
     use super::*;
     use etcd_sync_core::etcd::kv::KeyRange;
+    use etcd_sync_core::revision::StandbyRevision;
     use etcd_sync_core::scope::ScopeConfig;
 
     fn kv(name: &str, value: &str, create_revision: i64) -> KeyValue {

@@ -93,7 +93,7 @@ impl Collector {
         if !self.should_not_be_live(scope, key) || primary_uid().as_ref() != Some(&header.uid) {
             return;
         }
-        let Some(name) = scope.split(key).and_then(|(_, relative)| ObjectKey::parse(relative)) else { return };
+        let Some(name) = scope.object_key(key) else { return };
         let copy = (name.resource_name(), scope.is_local_add_on(key));
         self.found.of(&copy).objects.add(self.keys_max, || printable(key));
         self.copies.insert(header.uid.clone(), copy);

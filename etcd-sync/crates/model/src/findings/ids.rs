@@ -1,31 +1,10 @@
 //! The names of checks and warnings. Users write them in `--accept` and `--reviewed`, so they must not change.
 
-use serde::Serialize;
-
-/// Defines an enum with a fixed name for each variant.
-macro_rules! named_enum {
-    ($(#[$doc:meta])* $enum:ident { $($variant:ident = $name:literal,)* }) => {
-        $(#[$doc])*
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-        pub enum $enum {
-            $(#[serde(rename = $name)] $variant,)*
-        }
-
-        impl $enum {
-            pub const ALL: [$enum; [$($name),*].len()] = [$($enum::$variant),*];
-
-            pub fn name(self) -> &'static str {
-                match self {
-                    $($enum::$variant => $name,)*
-                }
-            }
-        }
-    };
-}
+use etcd_sync_core::named_enum;
 
 named_enum! {
     /// The checks, in the order of a report. docs/preflight.md describes them.
-    Check {
+    Check::name {
         Comparison = "check",
         Values = "values",
         Synchronizer = "synchronizer",
@@ -60,7 +39,7 @@ named_enum! {
 
 named_enum! {
     /// The kind of a warning, independent of its wording.
-    WarningId {
+    WarningId::name {
         Unfinished = "unfinished",
         OtherKeyInUse = "other-key-in-use",
         TestSecretUnencrypted = "test-secret-unencrypted",

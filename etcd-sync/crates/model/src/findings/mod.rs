@@ -9,6 +9,7 @@ pub mod read_back;
 use std::fmt::Display;
 
 use common_text::style::Tone;
+use etcd_sync_core::named_enum;
 use serde::{Serialize, Serializer};
 
 pub use self::ids::{Check, WarningId};
@@ -53,13 +54,14 @@ impl WarningId {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Level {
-    Pass,
-    Warn,
-    /// Blocks the copy or the switch.
-    Fail,
+named_enum! {
+    /// The names appear in JSON.
+    Level::name {
+        Pass = "pass",
+        Warn = "warn",
+        /// Blocks the copy or the switch.
+        Fail = "fail",
+    }
 }
 
 /// The most severe level, or `Pass` if there are no findings.
@@ -117,15 +119,6 @@ impl Level {
             Level::Pass => Tone::Good,
             Level::Warn => Tone::Warning,
             Level::Fail => Tone::Bad,
-        }
-    }
-
-    /// The name, as in JSON.
-    pub fn name(self) -> &'static str {
-        match self {
-            Level::Pass => "pass",
-            Level::Warn => "warn",
-            Level::Fail => "fail",
         }
     }
 }

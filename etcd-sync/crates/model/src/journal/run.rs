@@ -7,6 +7,7 @@ use bytes::Bytes;
 use common_text::UnixMs;
 use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::link::state::BadRecord;
+use etcd_sync_core::named_enum;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -124,15 +125,17 @@ pub struct StepRecord {
     pub note: Option<Value>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum State {
-    /// Some steps are not finished.
-    Open,
-    Completed,
-    Abandoned,
-    /// `etcd-sync undo` or `etcd-sync discard` reversed the run's promotion.
-    Undone,
+named_enum! {
+    /// The names appear in JSON.
+    #[derive(Deserialize)]
+    State::name {
+        /// Some steps are not finished.
+        Open = "open",
+        Completed = "completed",
+        Abandoned = "abandoned",
+        /// `etcd-sync undo` or `etcd-sync discard` reversed the run's promotion.
+        Undone = "undone",
+    }
 }
 
 /// The period in which users could not write.
@@ -399,17 +402,5 @@ impl Run {
         };
         let until_ms = verified(Step::DnsInside).or(verified(Step::DnsVerify))?;
         Some(OutagePeriod { from_ms, until_ms: until_ms.max(from_ms) })
-    }
-}
-
-impl State {
-    /// The name in JSON.
-    pub fn name(self) -> &'static str {
-        match self {
-            State::Open => "open",
-            State::Completed => "completed",
-            State::Abandoned => "abandoned",
-            State::Undone => "undone",
-        }
     }
 }

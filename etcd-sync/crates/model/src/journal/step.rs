@@ -1,19 +1,23 @@
 //! The commands and their steps.
 
+use etcd_sync_core::named_enum;
 use serde::{Deserialize, Serialize};
 
-/// A command whose runs are journaled.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Command {
-    Switchover,
-    Failover,
-    /// The old primary becomes the standby.
-    Rejoin,
-    /// The promoted cluster drops its own writes and becomes the standby again.
-    Discard,
-    /// Like a discard, but from the history since the promotion, and without a copy of its own.
-    Undo,
+named_enum! {
+    /// A command whose runs are journaled.
+    ///
+    /// The names are those on the command line.
+    #[derive(Deserialize)]
+    Command::name {
+        Switchover = "switchover",
+        Failover = "failover",
+        /// The old primary becomes the standby.
+        Rejoin = "rejoin",
+        /// The promoted cluster drops its own writes and becomes the standby again.
+        Discard = "discard",
+        /// Like a discard, but from the history since the promotion, and without a copy of its own.
+        Undo = "undo",
+    }
 }
 
 /// One step of a run. Every step is idempotent.
@@ -118,17 +122,6 @@ pub const REWIND_STEPS: [Step; 5] =
     [Step::MarkPrimaryDemoted, Step::StopWriters, Step::StopReplication, Step::SaveNewer, Step::Rewind];
 
 impl Command {
-    /// The name on the command line.
-    pub fn name(self) -> &'static str {
-        match self {
-            Command::Switchover => "switchover",
-            Command::Failover => "failover",
-            Command::Rejoin => "rejoin",
-            Command::Discard => "discard",
-            Command::Undo => "undo",
-        }
-    }
-
     /// Whether the command promotes a standby. The other commands make a cluster the standby.
     pub fn is_switch(self) -> bool {
         matches!(self, Command::Switchover | Command::Failover)

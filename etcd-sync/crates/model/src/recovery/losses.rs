@@ -120,11 +120,7 @@ impl LossClassifier<'_> {
         }
         let Some(primary) = primary else {
             let in_ledger = self.local.contains(&standby.key);
-            return match self.origin_bounds.origin(
-                in_ledger,
-                StandbyRevision(standby.create_revision),
-                StandbyRevision(standby.mod_revision),
-            ) {
+            return match self.origin_bounds.origin(in_ledger, standby) {
                 Origin::Local => None,
                 Origin::Synchronized => Some(Loss::Deleted),
                 Origin::NeedsLookup => Some(Loss::Undecided),

@@ -3,11 +3,12 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use common_etcd::{Error, Etcd, Pages};
+use common_etcd::{Error, Etcd};
 use etcd_sync_config::reads::pace::{ReadCost, ReadThrottle};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::Scope;
+
+use super::read::Scan;
 
 const KEYS_PAGE: i64 = 5_000;
 
@@ -16,12 +17,9 @@ const LEASED_KEYS_MAX: usize = 10_000;
 
 /// The keys whose names are in scope, in ascending order and without their values.
 pub struct Listing<'a> {
-    etcd: &'a Etcd,
     /// `None` lists every key of the ranges.
     scope: Option<&'a Scope>,
-    revision: Revision,
-    ranges: VecDeque<KeyRange>,
-    pages: Option<Pages<'a>>,
+    pages: Scan<'a>,
     unread: VecDeque<KeyValue>,
 }
 
@@ -34,7 +32,7 @@ impl<'a> Listing<'a> {
 
     fn of_ranges(etcd: &'a Etcd, scope: Option<&'a Scope>, mut ranges: Vec<KeyRange>, revision: Revision) -> Self {
         ranges.sort_by(|one, other| one.start.cmp(&other.start));
-        Listing { etcd, scope, revision, ranges: ranges.into(), pages: None, unread: VecDeque::new() }
+        Listing { scope, pages: Scan::keys(etcd, ranges, KEYS_PAGE).at(revision), unread: VecDeque::new() }
     }
 
     /// Returns the next key, or `None` at the end. It is a slice of its page, so copy it before keeping it long.
@@ -43,17 +41,10 @@ impl<'a> Listing<'a> {
             if let Some(kv) = self.unread.pop_front() {
                 return Ok(Some(kv));
             }
-            if let Some(pages) = &mut self.pages
-                && let Some(page) = pages.next().await?
-            {
-                ReadThrottle::shared().charge(ReadCost::local(&page.kvs)).await;
-                let is_listed = |kv: &KeyValue| self.scope.is_none_or(|scope| scope.in_scope(&kv.key));
-                self.unread.extend(page.kvs.into_iter().filter(is_listed));
-                continue;
-            }
-            let Some(range) = self.ranges.pop_front() else { return Ok(None) };
-            let request = ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision: self.revision };
-            self.pages = Some(self.etcd.pages(request));
+            let Some(page) = self.pages.next().await? else { return Ok(None) };
+            ReadThrottle::shared().charge(ReadCost::local(&page.kvs)).await;
+            let is_listed = |kv: &KeyValue| self.scope.is_none_or(|scope| scope.in_scope(&kv.key));
+            self.unread.extend(page.kvs.into_iter().filter(is_listed));
         }
     }
 }

@@ -8,6 +8,7 @@ pub mod history_size;
 pub mod listing;
 pub mod platform;
 pub mod prefixes;
+pub mod read;
 pub mod reconnect;
 pub mod sample;
 pub mod space;

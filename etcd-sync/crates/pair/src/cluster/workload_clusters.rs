@@ -3,10 +3,10 @@
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::KeyRange;
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::platform::{PlatformObject, PlatformObjects};
 
+use super::read::Scan;
 use crate::pair::Pair;
 
 /// The objects in one request.
@@ -35,13 +35,6 @@ pub async fn read_ranges(
     encryption: &Encryption,
     ranges: Vec<KeyRange>,
 ) -> Result<Vec<PlatformObject>, Error> {
-    let mut objects = Vec::new();
-    for range in ranges {
-        let mut pages = etcd.pages(ReadRange { range, limit: PAGE, keys_only: false, revision: 0 });
-        while let Some(page) = pages.next().await? {
-            encryption.unwrap_keys(&page.kvs).await;
-            objects.extend(page.kvs.iter().filter_map(|kv| PlatformObject::read(scope, &encryption.keyring, kv)));
-        }
-    }
-    Ok(objects)
+    let scan = Scan::objects(etcd, encryption, ranges, PAGE);
+    scan.filter_map(|kv| PlatformObject::read(scope, &encryption.keyring, &kv)).await
 }

@@ -15,7 +15,6 @@ use etcd_sync_core::link::provenance::Origin;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::too_large::TooLarge;
 use etcd_sync_core::link::waiting::Waiting;
-use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::content::{self, CRDS, Decoded, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_model::compare::check::{
@@ -26,6 +25,7 @@ use futures_util::stream::{BoxStream, TryStreamExt};
 
 use super::namespaces::Namespaces;
 use super::revision_pair::RevisionPair;
+use crate::cluster::read::Scan;
 use crate::cluster::workload_clusters;
 use crate::pair::Pair;
 use crate::record::ledgers::{confirmed_local_keys, damaged_keys, finished_keys, too_large_keys};
@@ -77,11 +77,7 @@ impl KeyMetadata {
 
     /// Whether the key is in the ledger, or was created while no synchronizer was writing.
     pub fn is_local(&self, revisions: &RevisionPair, kv: &KeyValue) -> bool {
-        revisions.origin_bounds.origin(
-            self.local.contains(&kv.key),
-            StandbyRevision(kv.create_revision),
-            StandbyRevision(kv.mod_revision),
-        ) == Origin::Local
+        revisions.origin_bounds.origin(self.local.contains(&kv.key), kv) == Origin::Local
     }
 
     /// Reads the record of edited keys again.
@@ -265,15 +261,12 @@ impl<'a> KeyClassifier<'a> {
         let mut kinds =
             Kinds::with_platform(workload_clusters::read_pair(self.pair, self.scope, self.encryption).await?);
         let keyring = &self.encryption.keyring;
-        for range in self.scope.ranges_below(CRDS) {
-            let request = ReadRange { range, limit: CRDS_PAGE, keys_only: false, revision: 0 };
-            let mut pages = self.pair.primary.pages(request);
-            while let Some(page) = pages.next().await? {
-                self.charge(ReadCost::remote(&page.kvs)).await;
-                self.encryption.unwrap_keys(&page.kvs).await;
-                let plaintexts = page.kvs.iter().filter_map(|kv| keyring.decrypt(&kv.key, &kv.value).ok());
-                plaintexts.for_each(|plain| kinds.learn(&plain));
-            }
+        let mut pages = Scan::values(&self.pair.primary, self.scope.ranges_below(CRDS), CRDS_PAGE);
+        while let Some(page) = pages.next().await? {
+            self.charge(ReadCost::remote(&page.kvs)).await;
+            self.encryption.unwrap_keys(&page.kvs).await;
+            let plaintexts = page.kvs.iter().filter_map(|kv| keyring.decrypt(&kv.key, &kv.value).ok());
+            plaintexts.for_each(|plain| kinds.learn(&plain));
         }
         Ok(kinds)
     }

@@ -6,11 +6,12 @@ use std::collections::{BTreeSet, HashSet};
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::object::object_key::{namespace_of, resource_of};
 use etcd_sync_core::scope::content::{NAMESPACES, kube_system_key, namespace_key};
 use etcd_sync_core::scope::{Decision, Reason, Scope};
 use etcd_sync_model::compare::check::{Difference, SurplusReason, Suspect};
+
+use crate::cluster::read::Scan;
 
 const PAGE: i64 = 5_000;
 
@@ -23,13 +24,7 @@ pub struct Namespaces {
 
 impl Namespaces {
     pub async fn read(standby: &Etcd, scope: &Scope) -> Result<Namespaces, Error> {
-        let mut keys = HashSet::new();
-        for range in scope.ranges_below(NAMESPACES) {
-            let mut pages = standby.pages(ReadRange { range, limit: PAGE, keys_only: true, revision: 0 });
-            while let Some(page) = pages.next().await? {
-                keys.extend(page.kvs.into_iter().map(|kv| kv.key));
-            }
-        }
+        let keys = Scan::keys(standby, scope.ranges_below(NAMESPACES), PAGE).map(|kv| kv.key).await?;
         Ok(Namespaces { keys, ..Namespaces::default() })
     }
 
@@ -47,13 +42,11 @@ impl Namespaces {
     ) -> Result<Vec<Bytes>, Error> {
         self.keys.remove(key);
         let name = scope.split(key).and_then(|(_, relative)| namespace_of(relative)).unwrap_or_default();
+        let ranges = self.local_resources.iter().map(|directory| KeyRange::prefix(&[directory, name, b"/"].concat()));
+        let mut pages = Scan::keys(standby, Vec::from_iter(ranges), PAGE).at(revision);
         let mut left = Vec::new();
-        for directory in self.local_resources.clone() {
-            let range = KeyRange::prefix(&[&directory, name, b"/"].concat());
-            let mut pages = standby.pages(ReadRange { range, limit: PAGE, keys_only: true, revision });
-            while let Some(page) = pages.next().await? {
-                left.extend(self.orphans(scope, &page.kvs).into_iter().map(|orphan| orphan.key));
-            }
+        while let Some(page) = pages.next().await? {
+            left.extend(self.orphans(scope, &page.kvs).into_iter().map(|orphan| orphan.key));
         }
         Ok(left)
     }

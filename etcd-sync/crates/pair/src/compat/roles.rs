@@ -3,10 +3,12 @@
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
-use etcd_sync_core::etcd::request::{Compare, Op, ReadRange, Txn};
+use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::role::{DEMOTED, Promotion, Role};
 use etcd_sync_core::link::state::{PROMOTION, ROLE, StateKeys};
 use etcd_sync_core::revision::StandbyRevision;
+
+use crate::cluster::read::get_at;
 
 /// The value of a link's role key after the migration. An old replica writes only where that key is `standby` or has never existed, so
 /// the marker must never be deleted.
@@ -47,7 +49,7 @@ pub struct UnmigratedLink {
 impl UnmigratedLink {
     /// Reads a link at a revision (0: the newest). Returns `None` if it has no per-link role.
     pub async fn read(etcd: &Etcd, keys: StateKeys, revision: Revision) -> Result<Option<UnmigratedLink>, Error> {
-        let get = async |key| Ok::<_, Error>(etcd.read(ReadRange::single(key, false, revision)).await?.kvs.pop());
+        let get = |key| get_at(etcd, key, revision);
         let Some(mut role) = get(link_role_key(&keys)).await?.filter(is_unmigrated) else { return Ok(None) };
         if let Some(run) = role.value.strip_prefix(OLD_DEMOTED) {
             role.value = [DEMOTED.as_bytes(), run].concat().into();

@@ -2,33 +2,21 @@
 
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
-use etcd_sync_core::etcd::kv::KeyRange;
-use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::installers::{DIRECTORIES, Installer};
 use futures_util::future::try_join_all;
+
+use crate::cluster::read::Scan;
 
 /// The objects in one request. An Application lists all its resources.
 const PAGE: i64 = 100;
 
 pub async fn read(etcd: &Etcd, scope: &Scope, encryption: &Encryption) -> Result<Vec<Installer>, Error> {
     let ranges = DIRECTORIES.iter().flat_map(|directory| scope.ranges_below(directory));
-    let reads: Vec<_> = ranges.map(|range| read_range(etcd, scope, encryption, range)).collect();
-    Ok(try_join_all(reads).await?.concat())
-}
-
-async fn read_range(
-    etcd: &Etcd,
-    scope: &Scope,
-    encryption: &Encryption,
-    range: KeyRange,
-) -> Result<Vec<Installer>, Error> {
-    let mut installers = Vec::new();
-    let mut pages = etcd.pages(ReadRange { range, limit: PAGE, keys_only: false, revision: 0 });
-    while let Some(page) = pages.next().await? {
-        encryption.unwrap_keys(&page.kvs).await;
-        installers
-            .extend(page.kvs.iter().filter_map(|stored| Installer::recognize(scope, &encryption.keyring, stored)));
-    }
-    Ok(installers)
+    let recognize = |stored: KeyValue| Installer::recognize(scope, &encryption.keyring, &stored);
+    let reads: Vec<_> =
+        ranges.map(|range| Scan::objects(etcd, encryption, [range], PAGE).filter_map(recognize)).collect();
+    let found: Vec<Vec<Installer>> = try_join_all(reads).await?;
+    Ok(found.concat())
 }

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::object::encryption::Keyring;
@@ -15,6 +14,8 @@ use etcd_sync_core::scope::directory::directory_of;
 use etcd_sync_core::scope::{Scope, content};
 use futures_util::future::try_join_all;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
+
+use crate::cluster::read::Scan;
 
 /// Keys read at once.
 const PAGE: i64 = 5_000;
@@ -59,12 +60,7 @@ async fn has_copy(sides: &Sides<&Etcd>, keys: &StateKeys, scope: &Scope, range: 
 }
 
 async fn keys_in(etcd: &Etcd, range: &KeyRange) -> Result<BTreeSet<Bytes>, Error> {
-    let mut pages = etcd.pages(ReadRange { range: range.clone(), limit: PAGE, keys_only: true, revision: 0 });
-    let mut keys = BTreeSet::new();
-    while let Some(page) = pages.next().await? {
-        keys.extend(page.kvs.into_iter().map(|kv| kv.key));
-    }
-    Ok(keys)
+    Scan::keys(etcd, [range.clone()], PAGE).map(|kv| kv.key).await
 }
 
 /// Whether the standby's object is a copy: the link has written it, or the primary has the same object.

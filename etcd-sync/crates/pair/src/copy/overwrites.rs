@@ -5,11 +5,11 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_session::{OverwriteCounter, Overwrites, Start};
 use futures_util::stream::{StreamExt, iter};
 
+use crate::cluster::read::Scan;
 use crate::pair::Pair;
 use crate::record::ledgers::saved_keys;
 use crate::record::snapshot::read_snapshot;
@@ -37,28 +37,24 @@ pub async fn count(pair: &Pair, scope: &Scope, encryption: &Encryption, start: &
     }
     let bulk = scope.bulk_out_of_scope();
     let ranges: Vec<_> = scope.ranges().iter().flat_map(|range| range.without(&bulk)).collect();
-    for range in ranges.iter().cloned() {
-        let mut pages = pair.standby.pages(ReadRange { range, limit: PAGE_KEYS, keys_only: true, revision: 0 });
-        while let Some(page) = pages.next().await? {
-            let keys: Vec<Bytes> =
-                page.kvs.into_iter().filter(|kv| counter.count_standby_key(kv)).map(|kv| kv.key).collect();
-            let reads: Vec<_> = keys.chunks(BATCH_KEYS).map(|keys| read_both(pair, encryption, keys)).collect();
-            let mut batches = iter(reads).buffer_unordered(BATCHES_AT_ONCE);
-            while let Some(batch) = batches.next().await {
-                let (standby, primary) = batch?;
-                for kv in &standby {
-                    counter.add(kv, primary.iter().find(|other| other.key == kv.key));
-                }
+    let mut pages = Scan::keys(&pair.standby, ranges.clone(), PAGE_KEYS);
+    while let Some(page) = pages.next().await? {
+        let keys: Vec<Bytes> =
+            page.kvs.into_iter().filter(|kv| counter.count_standby_key(kv)).map(|kv| kv.key).collect();
+        let reads: Vec<_> = keys.chunks(BATCH_KEYS).map(|keys| read_both(pair, encryption, keys)).collect();
+        let mut batches = iter(reads).buffer_unordered(BATCHES_AT_ONCE);
+        while let Some(batch) = batches.next().await {
+            let (standby, primary) = batch?;
+            for kv in &standby {
+                counter.add(kv, primary.iter().find(|other| other.key == kv.key));
             }
         }
     }
-    for range in ranges {
-        let mut pages = pair.primary.pages(ReadRange { range, limit: PAGE_KEYS, keys_only: true, revision: 0 });
-        while counter.needs_primary_keys()
-            && let Some(page) = pages.next().await?
-        {
-            page.kvs.iter().for_each(|kv| counter.add_primary_key(kv));
-        }
+    let mut pages = Scan::keys(&pair.primary, ranges, PAGE_KEYS);
+    while counter.needs_primary_keys()
+        && let Some(page) = pages.next().await?
+    {
+        page.kvs.iter().for_each(|kv| counter.add_primary_key(kv));
     }
     Ok(counter.finish())
 }

@@ -11,7 +11,6 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, successor};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::provenance::{Origin, OriginBounds};
 use etcd_sync_core::link::side::{Side, Sides};
-use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::CRDS;
 use etcd_sync_core::walk::{Chunk, Walk, WalkOptions};
@@ -114,13 +113,7 @@ impl<'a> Planning<'a> {
     /// Adds live keys of the standby and the waiting values of the same range, both in key order.
     fn add_standby(&mut self, range: &KeyRange, live: Vec<KeyValue>, waiting: Vec<KeyValue>) {
         let is_copy = |kv: &&KeyValue| {
-            let origin = |bounds: OriginBounds| {
-                bounds.origin(
-                    self.local.contains(&kv.key),
-                    StandbyRevision(kv.create_revision),
-                    StandbyRevision(kv.mod_revision),
-                )
-            };
+            let origin = |bounds: OriginBounds| bounds.origin(self.local.contains(&kv.key), kv);
             self.scope.in_scope(&kv.key)
                 && self.origin_bounds.is_some_and(|bounds| origin(bounds) != Origin::Local)
                 && waiting.binary_search_by(|entry| entry.key.cmp(&kv.key)).is_err()

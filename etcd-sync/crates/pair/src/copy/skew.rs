@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use common_etcd::Error;
 use common_kms::Encryption;
-use etcd_sync_core::etcd::kv::{KeyValue, printable};
-use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
 use etcd_sync_core::link::foreign::definition;
 use etcd_sync_core::link::paused::{Pause, Paused, Served, Skew};
 use etcd_sync_core::object::definition::{Definition, version_name};
@@ -17,6 +16,7 @@ use etcd_sync_core::scope::{Decision, Scope};
 use futures_util::TryStreamExt;
 use futures_util::future::try_join_all;
 
+use crate::cluster::read::Scan;
 use crate::pair::Pair;
 use crate::record::ledgers::is_link_write;
 use crate::record::snapshot::read_checkpoint;
@@ -141,22 +141,18 @@ impl SkewReader {
         resource: &str,
         defined: &Definition,
     ) -> Result<Option<String>, Error> {
-        for request in self.object_requests(resource, false) {
-            let mut pages = self.pair.standby.pages(request);
-            while let Some(page) = pages.next().await? {
-                self.encryption.unwrap_keys(&page.kvs).await;
-                let has_dropped_version = |kv: &&KeyValue| {
-                    content::header(&self.encryption.keyring, kv).is_some_and(|header| {
-                        defined.versions.iter().all(|version| version != version_name(&header.api_version))
-                    })
-                };
-                let affected_keys: Vec<_> =
-                    page.kvs.iter().filter(has_dropped_version).map(|kv| kv.key.clone()).collect();
-                let on_primary = self.pair.primary.exist(affected_keys.clone()).await?;
-                let mut objects = affected_keys.iter().zip(on_primary);
-                if let Some((key, _)) = objects.find(|(key, on_primary)| !on_primary || !self.scope.in_scope(key)) {
-                    return Ok(Some(printable(key)));
-                }
+        let mut pages = Scan::objects(&self.pair.standby, &self.encryption, self.ranges_of(resource), PAGE);
+        while let Some(page) = pages.next().await? {
+            let has_dropped_version = |kv: &&KeyValue| {
+                content::header(&self.encryption.keyring, kv).is_some_and(|header| {
+                    defined.versions.iter().all(|version| version != version_name(&header.api_version))
+                })
+            };
+            let affected_keys: Vec<_> = page.kvs.iter().filter(has_dropped_version).map(|kv| kv.key.clone()).collect();
+            let on_primary = self.pair.primary.exist(affected_keys.clone()).await?;
+            let mut objects = affected_keys.iter().zip(on_primary);
+            if let Some((key, _)) = objects.find(|(key, on_primary)| !on_primary || !self.scope.in_scope(key)) {
+                return Ok(Some(printable(key)));
             }
         }
         Ok(None)
@@ -173,34 +169,16 @@ impl SkewReader {
         if let Some(pause) = self.primary_value(previous.as_bytes()).await?.as_ref().and_then(pause_for) {
             return Ok(Some(pause));
         }
-        for request in self.object_requests(resource, false) {
-            let mut pages = self.pair.primary.pages(request);
-            while let Some(page) = pages.next().await? {
-                self.encryption.unwrap_keys(&page.kvs).await;
-                if let Some(pause) = page.kvs.iter().find_map(pause_for) {
-                    return Ok(Some(pause));
-                }
-            }
-        }
-        Ok(None)
+        Scan::objects(&self.pair.primary, &self.encryption, self.ranges_of(resource), PAGE).find_map(pause_for).await
     }
 
     /// Whether the primary has any object of this resource in scope.
     async fn has_objects(&self, resource: &str) -> Result<bool, Error> {
-        for request in self.object_requests(resource, true) {
-            let mut pages = self.pair.primary.pages(request);
-            while let Some(page) = pages.next().await? {
-                if page.kvs.iter().any(|kv| self.scope.in_scope(&kv.key)) {
-                    return Ok(true);
-                }
-            }
-        }
-        Ok(false)
+        Scan::keys(&self.pair.primary, self.ranges_of(resource), PAGE).any(|kv| self.scope.in_scope(&kv.key)).await
     }
 
-    fn object_requests(&self, resource: &str, keys_only: bool) -> Vec<ReadRange> {
-        let ranges = directory_of(resource).map(|directory| self.scope.ranges_below(&directory)).unwrap_or_default();
-        ranges.into_iter().map(|range| ReadRange { range, limit: PAGE, keys_only, revision: 0 }).collect()
+    fn ranges_of(&self, resource: &str) -> Vec<KeyRange> {
+        directory_of(resource).map(|directory| self.scope.ranges_below(&directory)).unwrap_or_default()
     }
 
     async fn primary_value(&self, key: &[u8]) -> Result<Option<KeyValue>, Error> {

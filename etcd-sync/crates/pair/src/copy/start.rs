@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, WatchMessage};
 use common_runtime::clock::now_ms;
-use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
+use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::format;
@@ -27,6 +27,7 @@ use tokio::time::timeout;
 
 use super::live_kinds::live_kinds;
 use crate::SampleTarget;
+use crate::cluster::read::has_any;
 use crate::cluster::sample::read_sample;
 use crate::guards::pods::wanted_guards;
 use crate::pair::Pair;
@@ -162,13 +163,7 @@ pub async fn preview(pair: &Pair, scope: &Scope) -> Result<Start, Error> {
 /// Whether a cluster has no key below the synchronized prefixes. etcd counts every key of a requested range, so the
 /// small range of namespaces is tried first.
 async fn is_empty(etcd: &Etcd, scope: &Scope) -> Result<bool, Error> {
-    for prefix in scope.ranges_below(content::NAMESPACES).iter().chain(scope.ranges()) {
-        let request = ReadRange { range: prefix.clone(), limit: 1, keys_only: true, revision: 0 };
-        if !etcd.read(request).await?.kvs.is_empty() {
-            return Ok(false);
-        }
-    }
-    Ok(true)
+    Ok(!has_any(etcd, [&scope.ranges_below(content::NAMESPACES), scope.ranges()].concat()).await?)
 }
 
 /// Whether the standby seems to serve users, because the primary is new or has far fewer keys.
@@ -191,14 +186,9 @@ async fn has_keys_in_scope(etcd: &Etcd, scope: &Scope) -> Result<bool, Error> {
             return Ok(true);
         }
     }
-    for range in scope.ranges() {
-        let is_plain = !scope.kubernetes_prefixes().any(|prefix| range.start.starts_with(prefix.as_bytes()));
-        let request = ReadRange { range: range.clone(), limit: 1, keys_only: true, revision: 0 };
-        if is_plain && !etcd.read(request).await?.kvs.is_empty() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    let is_plain =
+        |range: &&KeyRange| !scope.kubernetes_prefixes().any(|prefix| range.start.starts_with(prefix.as_bytes()));
+    has_any(etcd, scope.ranges().iter().filter(is_plain).cloned().collect()).await
 }
 
 /// Estimates the changes per revision from the newest revisions. Watching the whole backlog would cost the primary much

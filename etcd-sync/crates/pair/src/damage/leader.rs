@@ -9,7 +9,6 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::Revision;
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::revision::StandbyRevision;
@@ -18,6 +17,7 @@ use tokio::time::{Instant, sleep};
 
 use super::History;
 use crate::record::snapshot::read_snapshot;
+use crate::undo_log;
 
 /// The number of revisions by which the record may lag.
 const LAG_MAX: Revision = 64;
@@ -51,11 +51,7 @@ pub(super) fn examined_revision(record: &ClusterSnapshot, checkpoint: &Checkpoin
 }
 
 pub(super) async fn is_compacted(standby: &Etcd, keys: &StateKeys, revision: StandbyRevision) -> Result<bool, Error> {
-    match standby.read(ReadRange::single(keys.checkpoint.clone(), true, revision.max(StandbyRevision(1)).get())).await {
-        Ok(_) => Ok(false),
-        Err(Error::Compacted { .. }) => Ok(true),
-        Err(error) => Err(error),
-    }
+    undo_log::is_compacted(standby, keys, revision.max(StandbyRevision(1))).await
 }
 
 impl History<'_> {

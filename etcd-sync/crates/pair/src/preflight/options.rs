@@ -24,13 +24,11 @@ pub struct Clients<'a> {
 
 impl<'a> Clients<'a> {
     pub fn new(config: &'a Config, pair: &'a Pair, encryption: &'a Encryption, is_first_sync: bool) -> Clients<'a> {
-        let scope = &*config.scope;
-        let api_servers = &config.api_servers;
         Clients {
             primary: &pair.primary,
             standby: &pair.standby,
-            scope,
-            api_servers,
+            scope: &config.scope,
+            api_servers: &config.api_servers,
             encryption,
             keys: &pair.keys,
             is_first_sync,

@@ -15,6 +15,8 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::link::too_large::TooLarge;
 use etcd_sync_core::revision::StandbyRevision;
 
+use crate::cluster::read::Scan;
+
 pub use etcd_sync_config::reads::history::{read_recorded_keys, verify_witness};
 
 /// Entries of the ledger read at once.
@@ -60,20 +62,13 @@ async fn decoded_entries<T>(
     prefix: &Bytes,
     decode: impl Fn(&[u8]) -> Option<T>,
 ) -> Result<HashMap<Bytes, T>, Error> {
-    let mut found = HashMap::new();
-    let range = KeyRange::prefix(prefix);
-    let mut pages = standby.pages(ReadRange { range, limit: LEDGER_PAGE, keys_only: false, revision: 0 });
-    while let Some(page) = pages.next().await? {
-        let entries = page.kvs.iter().filter_map(|kv| Some((kv, decode(&kv.value)?)));
-        found.extend(entries.map(|(kv, one)| (Bytes::copy_from_slice(&kv.key[prefix.len()..]), one)));
-    }
-    Ok(found)
+    let entry = move |kv: KeyValue| decode(&kv.value).map(|one| (Bytes::copy_from_slice(&kv.key[prefix.len()..]), one));
+    Scan::values(standby, [KeyRange::prefix(prefix)], LEDGER_PAGE).filter_map(entry).await
 }
 
 pub async fn entries(standby: &Etcd, prefix: &Bytes) -> Result<HashSet<Bytes>, Error> {
     let mut found = HashSet::new();
-    let range = KeyRange::prefix(prefix);
-    let mut pages = standby.pages(ReadRange { range, limit: LEDGER_PAGE, keys_only: true, revision: 0 });
+    let mut pages = Scan::keys(standby, [KeyRange::prefix(prefix)], LEDGER_PAGE);
     while found.len() <= LOCAL_KEYS_MAX
         && let Some(page) = pages.next().await?
     {
@@ -101,8 +96,7 @@ pub async fn is_link_write(standby: &Etcd, keys: &StateKeys, revision: StandbyRe
 /// Reads the log of the standby's revisions that earlier copies wrote.
 pub async fn commit_log(standby: &Etcd, keys: &StateKeys) -> Result<CommitLog, Error> {
     let mut log = CommitLog::default();
-    let range = KeyRange::prefix(&keys.commit_log_prefix);
-    let mut pages = standby.pages(ReadRange { range, limit: LEDGER_PAGE, keys_only: false, revision: 0 });
+    let mut pages = Scan::values(standby, [KeyRange::prefix(&keys.commit_log_prefix)], LEDGER_PAGE);
     while let Some(page) = pages.next().await? {
         page.kvs.iter().for_each(|entry| log.load(keys, entry));
     }
@@ -130,11 +124,6 @@ pub async fn waiting_values(standby: &Etcd, keys: &StateKeys) -> Result<Vec<KeyV
 }
 
 pub async fn values(standby: &Etcd, prefix: &Bytes) -> Result<Vec<KeyValue>, Error> {
-    let mut found = Vec::new();
-    let range = KeyRange::prefix(prefix);
-    let mut pages = standby.pages(ReadRange { range, limit: VALUES_PAGE, keys_only: false, revision: 0 });
-    while let Some(page) = pages.next().await? {
-        found.extend(page.kvs.into_iter().map(|kv| KeyValue { key: kv.key.slice(prefix.len()..), ..kv }));
-    }
-    Ok(found)
+    let scan = Scan::values(standby, [KeyRange::prefix(prefix)], VALUES_PAGE);
+    scan.map(|kv| KeyValue { key: kv.key.slice(prefix.len()..), ..kv }).await
 }

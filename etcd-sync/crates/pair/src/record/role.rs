@@ -8,6 +8,7 @@ use etcd_sync_core::link::state::{PROMOTION, ROLE, StateKeys};
 use etcd_sync_core::scope::STATE_ROOT;
 use tracing::warn;
 
+use crate::cluster::read::get_at;
 use crate::compat::roles::{RoleConflict, StoredRoles, UnmigratedLink, link_role_key};
 use crate::pair::Pair;
 
@@ -50,9 +51,7 @@ pub async fn former_primary(Pair { primary, standby, .. }: &Pair) -> Result<Opti
 
 /// Reads all keys that may hold the role, at a revision (0: the newest).
 pub async fn stored_roles(etcd: &Etcd, revision: Revision) -> Result<StoredRoles, Error> {
-    let get = async |key: &'static [u8]| {
-        Ok::<_, Error>(etcd.read(ReadRange::single(key.into(), false, revision)).await?.kvs.pop())
-    };
+    let get = |key: &'static [u8]| get_at(etcd, key.into(), revision);
     let (names, mut cluster_role, mut cluster_promotion) =
         tokio::try_join!(link_names(etcd, revision), get(ROLE), get(PROMOTION))?;
     let mut links = Vec::new();

@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::link::waiting::{VOLUMES, WAITING_KEYS_MAX, Waiting};
 use etcd_sync_core::object::header;
@@ -12,6 +11,7 @@ use etcd_sync_core::scope::Scope;
 use futures_util::TryStreamExt;
 use futures_util::future::try_join_all;
 
+use crate::cluster::read::Scan;
 use crate::cluster::space::growth_by;
 
 /// Values read at once: volumes and claims are small.
@@ -21,7 +21,7 @@ const KEYS_PAGE: i64 = 5_000;
 /// Reads the waiting objects at a revision (0: the newest), up to one page more than [`WAITING_KEYS_MAX`].
 pub async fn waiting(standby: &Etcd, keys: &StateKeys, revision: Revision) -> Result<Waiting, Error> {
     let mut waiting = Waiting::default();
-    let mut pages = standby.pages(waiting_request(keys, revision));
+    let mut pages = Scan::values(standby, [KeyRange::prefix(&keys.waiting_prefix)], PAGE).at(revision);
     while waiting.len() <= WAITING_KEYS_MAX
         && let Some(page) = pages.next().await?
     {
@@ -35,15 +35,11 @@ pub async fn waiting(standby: &Etcd, keys: &StateKeys, revision: Revision) -> Re
 /// The most that the standby's database grows when the waiting objects are activated.
 pub async fn activation_growth(standby: &Etcd, keys: &StateKeys) -> Result<u64, Error> {
     let mut bytes = 0;
-    let mut pages = standby.pages(waiting_request(keys, 0));
+    let mut pages = Scan::values(standby, [KeyRange::prefix(&keys.waiting_prefix)], PAGE);
     while let Some(page) = pages.next().await? {
         bytes += growth_by(&page.kvs);
     }
     Ok(bytes)
-}
-
-fn waiting_request(keys: &StateKeys, revision: Revision) -> ReadRange {
-    ReadRange { range: KeyRange::prefix(&keys.waiting_prefix), limit: PAGE, keys_only: false, revision }
 }
 
 /// Whether a streaming standby has live copies of volumes, as an earlier release left them. `is_local` reads the
@@ -92,7 +88,7 @@ pub async fn has_removable_copies(
 /// Whether a live object in the range has a waiting entry with the same UID. Two encrypted values are assumed to match.
 async fn has_live_copy_of_waiting_object(standby: &Etcd, keys: &StateKeys, range: KeyRange) -> Result<bool, Error> {
     let uid = |kv: &KeyValue| header(&kv.value).ok().map(|header| header.uid);
-    let mut pages = standby.pages(ReadRange { range, limit: PAGE, keys_only: false, revision: 0 });
+    let mut pages = Scan::values(standby, [range], PAGE);
     while let Some(page) = pages.next().await? {
         let entries: Vec<Bytes> = page.kvs.iter().map(|kv| keys.waiting_entry(&kv.key)).collect();
         let mut entries = standby.get_many(entries, 0);
@@ -113,15 +109,7 @@ async fn has_copies(
     seen: StandbyRevision,
     is_local: &impl Fn(&KeyValue) -> bool,
 ) -> Result<bool, Error> {
-    let mut pages = standby.pages(ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision: 0 });
-    while let Some(page) = pages.next().await? {
-        if page
-            .kvs
-            .iter()
-            .any(|kv| StandbyRevision(kv.create_revision) <= seen && scope.in_scope(&kv.key) && !is_local(kv))
-        {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    let is_copy =
+        |kv: &KeyValue| StandbyRevision(kv.create_revision) <= seen && scope.in_scope(&kv.key) && !is_local(kv);
+    Scan::keys(standby, [range], KEYS_PAGE).any(is_copy).await
 }

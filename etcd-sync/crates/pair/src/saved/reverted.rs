@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::reverted::{Marker, RevertedEdits};
 use etcd_sync_core::link::state::StateKeys;
 
+use crate::cluster::read::Scan;
 use crate::record::ledgers::damaged_keys;
 
 /// Entries per page. It can be large, because the saved values themselves are not read.
@@ -45,8 +45,8 @@ pub async fn reverted_edits(standby: &Etcd, keys: &StateKeys) -> Result<Reverted
 pub async fn saved_entries(standby: &Etcd, keys: &StateKeys) -> Result<BTreeMap<Bytes, SavedEntry>, Error> {
     let prefix = keys.reverted_prefix();
     let (saved, markers, (installation, _)) = tokio::try_join!(
-        list(standby, &keys.saved_prefix, true),
-        list(standby, &prefix, false),
+        list(Scan::keys(standby, [KeyRange::prefix(&keys.saved_prefix)], PAGE), &keys.saved_prefix),
+        list(Scan::values(standby, [KeyRange::prefix(&prefix)], PAGE), &prefix),
         standby.get(&keys.installation_saved)
     )?;
     let entry = |(key, kv): (Bytes, KeyValue)| {
@@ -58,11 +58,7 @@ pub async fn saved_entries(standby: &Etcd, keys: &StateKeys) -> Result<BTreeMap<
     Ok(saved.into_iter().map(entry).collect())
 }
 
-async fn list(standby: &Etcd, prefix: &Bytes, keys_only: bool) -> Result<BTreeMap<Bytes, KeyValue>, Error> {
-    let mut found = BTreeMap::new();
-    let mut pages = standby.pages(ReadRange { range: KeyRange::prefix(prefix), limit: PAGE, keys_only, revision: 0 });
-    while let Some(page) = pages.next().await? {
-        found.extend(page.kvs.into_iter().map(|kv| (kv.key.slice(prefix.len()..), kv)));
-    }
-    Ok(found)
+/// The keys of a scan below `prefix`, by their names without it.
+async fn list(scan: Scan<'_>, prefix: &Bytes) -> Result<BTreeMap<Bytes, KeyValue>, Error> {
+    scan.map(|kv| (kv.key.slice(prefix.len()..), kv)).await
 }

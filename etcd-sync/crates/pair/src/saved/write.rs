@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use common_etcd::Etcd;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
-use etcd_sync_core::etcd::request::{Compare, Op, Txn};
+use etcd_sync_core::etcd::request::{Compare, Op};
 use etcd_sync_core::link::saved::{Origin, Reason};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_model::recovery::reverted::SavedValue;
@@ -19,7 +19,7 @@ use super::saved_by_runs;
 use crate::cluster::space::{RESERVE_PERCENT, SpaceGuard, growth};
 use crate::pair::Pair;
 use crate::record::ledgers::saved_values;
-use crate::undo_log::read_head;
+use crate::undo_log::{apply_all, read_head};
 
 /// The values between two checks of the space: as many as two full transactions have.
 const ADMITTED_AT_ONCE: usize = 256;
@@ -119,15 +119,11 @@ pub fn exceeds_limits<'a>(values: impl ExactSizeIterator<Item = &'a KeyValue>) -
     values.len() as u64 > SAVED_KEYS_MAX || values.map(|kv| kv.value.len() as u64).sum::<u64>() > SAVED_BYTES_MAX
 }
 
-async fn write(etcd: &Etcd, role: &Compare, mut puts: &[Op]) -> Result<SaveOutcome> {
-    while !puts.is_empty() {
-        let txn = |batch: &[Op]| Txn { compares: vec![role.clone()], success: batch.to_vec(), failure: vec![] };
-        let (_, outcome) = etcd.txn_batch(&mut puts, txn).await;
-        if !outcome.context("the values that would be lost cannot be saved")?.succeeded {
-            return Ok(SaveOutcome::RoleChanged);
-        }
-    }
-    Ok(SaveOutcome::Done)
+async fn write(etcd: &Etcd, role: &Compare, puts: &[Op]) -> Result<SaveOutcome> {
+    let applied = apply_all(etcd, std::slice::from_ref(role), puts)
+        .await
+        .context("the values that would be lost cannot be saved")?;
+    Ok(if applied.is_some() { SaveOutcome::Done } else { SaveOutcome::RoleChanged })
 }
 
 /// A cache of the sizes of the standby's saved values, so that each is read only once.

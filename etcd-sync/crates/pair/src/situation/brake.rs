@@ -1,12 +1,11 @@
 //! Finds the moment before the deletions that passed the brake.
 
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Result;
 use common_kms::Encryption;
 use common_text::UnixMs;
-use etcd_sync_config::Config;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
@@ -21,24 +20,20 @@ use crate::undo_log::{self, LogError, LogPart};
 const LOOK_BACK_MS: u64 = 10 * 60 * 1_000;
 
 /// Remembers the result, because servers ask again and again while the brake is on.
+#[derive(Default)]
 pub(super) struct BrakeMomentCache {
-    scope: Arc<Scope>,
-    encryption_config: Option<PathBuf>,
     /// The time of the approval request and the beginning of the undo log, with the result for them.
     last: Option<((UnixMs, Moment), Option<PrimaryRevision>)>,
 }
 
 impl BrakeMomentCache {
-    pub(super) fn new(config: &Config) -> BrakeMomentCache {
-        BrakeMomentCache {
-            scope: Arc::clone(&config.scope),
-            encryption_config: config.encryption_config.clone(),
-            last: None,
-        }
-    }
-
     /// Returns `None` if no deletion has passed, or if the standby of `pair` cannot be rewound.
-    pub(super) async fn read(&mut self, pair: &Pair) -> Result<Option<PrimaryRevision>> {
+    pub(super) async fn read(
+        &mut self,
+        pair: &Pair,
+        scope: &Arc<Scope>,
+        encryption_config: Option<&Path>,
+    ) -> Result<Option<PrimaryRevision>> {
         let Pair { standby, keys, .. } = pair;
         let record = read_snapshot(standby, keys).await?;
         let Some(request) = record.approval_request.get()? else { return Ok(None) };
@@ -48,14 +43,12 @@ impl BrakeMomentCache {
             return Ok(found);
         }
         let since_ms = request.asked_ms - LOOK_BACK_MS;
-        let scope = &self.scope;
         let log = match undo_log::load(standby, keys, scope, LogPart::Since(since_ms)).await {
             Err(LogError::Unavailable(_)) => return Ok(None),
             loaded => loaded?.log,
         };
         let history = History::of(Part { log, primary: ClusterId::UNKNOWN, ending: None });
-        let found =
-            before_mistake(&history, scope, &Encryption::load(self.encryption_config.as_deref())?.keyring, &request)?;
+        let found = before_mistake(&history, scope, &Encryption::load(encryption_config)?.keyring, &request)?;
         self.last = Some((state, found));
         Ok(found)
     }

@@ -5,6 +5,7 @@ mod brake;
 mod cluster;
 mod pods;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use common_etcd::Error;
@@ -27,6 +28,7 @@ use crate::pair::Pair;
 pub struct Observer {
     pair: Pair,
     scope: Arc<Scope>,
+    encryption_config: Option<PathBuf>,
     installation: Installation,
     /// `--follow-roles` has swapped the sides.
     is_swapped: bool,
@@ -76,11 +78,12 @@ impl Observer {
         Observer {
             pair,
             scope: Arc::clone(&config.scope),
+            encryption_config: config.encryption_config.clone(),
             installation,
             is_swapped: config.is_reversed_by_roles(),
             write_counts: WriteCountCache::default(),
-            brake_moment: BrakeMomentCache::new(config),
-            unwanted_pods: UnwantedPodsCache::new(config),
+            brake_moment: BrakeMomentCache::default(),
+            unwanted_pods: UnwantedPodsCache::default(),
             demoted_primary: None,
             standby_record: None,
         }
@@ -121,8 +124,13 @@ impl Observer {
 
     /// Adds whether the standby on `side` runs blocked pods. If that cannot be read, it counts as not answering.
     async fn with_unwanted_pods(&mut self, mut state: PairState, side: Side) -> PairState {
-        let etcd = *Sides { primary: &self.pair.primary, standby: &self.pair.standby }.get(side);
-        let found = within(RECORD_TIMEOUT, self.unwanted_pods.read(etcd, &self.pair.keys)).await;
+        let read = self.unwanted_pods.read(
+            self.pair.etcd(side),
+            &self.pair.keys,
+            &self.scope,
+            self.encryption_config.as_deref(),
+        );
+        let found = within(RECORD_TIMEOUT, read).await;
         let cluster = state.clusters.get_mut(side);
         *cluster = cluster.zip(found).map(|(cluster, runs_blocked_pods)| ClusterState { runs_blocked_pods, ..cluster });
         state
@@ -133,7 +141,7 @@ impl Observer {
         for (side, pair) in [(Side::Standby, self.pair.clone()), (Side::Primary, self.pair.reversed())] {
             let Some(cluster) = state.clusters.get_mut(side) else { continue };
             if cluster.role == ClusterRole::Standby && cluster.pause == Some(Pause::Approval(Topic::Brake)) {
-                match self.brake_moment.read(&pair).await {
+                match self.brake_moment.read(&pair, &self.scope, self.encryption_config.as_deref()).await {
                     Ok(revision) => cluster.before_deletions = revision,
                     Err(error) => {
                         tracing::warn!(%error, "the undo log cannot be read, so the advice lacks `failover --to`")

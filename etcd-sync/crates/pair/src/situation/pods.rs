@@ -1,12 +1,10 @@
 //! Looks for pods that run on a standby in spite of its pod block.
 
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
-use etcd_sync_config::Config;
 use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
@@ -17,21 +15,21 @@ use crate::record::snapshot::read_checkpoint;
 /// A server reuses a result for this time.
 const CACHE_TTL: Duration = Duration::from_secs(10);
 
+#[derive(Default)]
 pub(super) struct UnwantedPodsCache {
-    scope: Arc<Scope>,
-    encryption_config: Option<PathBuf>,
     last: Option<(Instant, bool)>,
 }
 
 impl UnwantedPodsCache {
-    pub(super) fn new(config: &Config) -> UnwantedPodsCache {
-        let encryption_config = config.encryption_config.clone();
-        UnwantedPodsCache { scope: Arc::clone(&config.scope), encryption_config, last: None }
-    }
-
     /// Whether the standby has a pod that its block would refuse.
-    pub(super) async fn read(&mut self, standby: &Etcd, keys: &StateKeys) -> Result<bool, Error> {
-        if self.scope.kubernetes_prefixes().next().is_none() {
+    pub(super) async fn read(
+        &mut self,
+        standby: &Etcd,
+        keys: &StateKeys,
+        scope: &Scope,
+        encryption_config: Option<&Path>,
+    ) -> Result<bool, Error> {
+        if scope.kubernetes_prefixes().next().is_none() {
             return Ok(false);
         }
         if let Some((_, found)) = self.last.filter(|(read_at, _)| read_at.elapsed() < CACHE_TTL) {
@@ -42,9 +40,9 @@ impl UnwantedPodsCache {
         if checkpoint.pods.is_restarting || !checkpoint.pods.has_block() {
             return Ok(false);
         }
-        let scope = &Guards::of(&checkpoint).apply(&self.scope);
+        let scope = &Guards::of(&checkpoint).apply(scope);
         // A Pod that cannot be decrypted counts as unwanted.
-        let encryption = &Encryption::load(self.encryption_config.as_deref()).unwrap_or_else(|_| Encryption::none());
+        let encryption = &Encryption::load(encryption_config).unwrap_or_else(|_| Encryption::none());
         let found = !Pods { etcd: standby, scope, encryption }.unwanted().await?.is_empty();
         self.last = Some((Instant::now(), found));
         Ok(found)

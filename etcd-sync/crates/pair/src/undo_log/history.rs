@@ -5,14 +5,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, WatchError, WatchMessage};
 use etcd_sync_core::etcd::kv::KeyRange;
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_STANDBY, StateKeys};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_undo_log::{Assembler, Ending, GapReason, Recorder};
 
 use super::{KEYS_PAGE, LogError, local_keys};
+use crate::cluster::headroom;
 use crate::cluster::history_size;
+use crate::cluster::read::{Scan, get_at};
 
 /// The uncompressed size at which the entries from the history are compressed.
 const SEGMENT_BYTES: usize = 4 << 20;
@@ -29,10 +30,7 @@ pub async fn recorder_at(
 
 /// Whether the standby has compacted past a revision.
 pub async fn is_compacted(standby: &Etcd, keys: &StateKeys, revision: StandbyRevision) -> Result<bool, Error> {
-    match standby.read(ReadRange::single(keys.checkpoint.clone(), true, revision.get())).await {
-        Err(Error::Compacted { .. }) => Ok(true),
-        read => read.map(|_| false),
-    }
+    Ok(!headroom::readable(standby, keys.checkpoint.clone(), revision.get()).await?)
 }
 
 /// The first revision from `wanted` on that the standby has not compacted, and at most its `newest`.
@@ -134,18 +132,9 @@ async fn read_state(
     scope: &Arc<Scope>,
     revision: StandbyRevision,
 ) -> Result<Result<Recorder, Ending>, LogError> {
-    let value = async |key: &Bytes| {
-        Ok::<_, Error>(standby.read(ReadRange::single(key.clone(), false, revision.get())).await?.kvs.pop())
-    };
-    let local = async {
-        let range = KeyRange::prefix(&keys.local_prefix);
-        let mut pages = standby.pages(ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision: revision.get() });
-        let mut local = Vec::new();
-        while let Some(page) = pages.next().await? {
-            local.extend(page.kvs.iter().map(|kv| Bytes::copy_from_slice(&kv.key[keys.local_prefix.len()..])));
-        }
-        Ok(local)
-    };
+    let value = |key: &Bytes| get_at(standby, key.clone(), revision.get());
+    let ledger = Scan::keys(standby, [KeyRange::prefix(&keys.local_prefix)], KEYS_PAGE).at(revision.get());
+    let local = ledger.map::<_, Vec<Bytes>>(|kv| Bytes::copy_from_slice(&kv.key[keys.local_prefix.len()..]));
     let (role, checkpoint, contact, local) =
         match tokio::try_join!(value(&keys.role), value(&keys.checkpoint), value(&keys.primary_contact), local) {
             Err(Error::Compacted { .. }) => return Ok(Err(GapReason::Compaction.into())),

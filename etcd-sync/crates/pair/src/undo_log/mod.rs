@@ -11,11 +11,11 @@ mod write;
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, WatchError, WriteError};
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_undo_log::{Damaged, Head, LogKeys, Reach};
 
+use crate::cluster::read::{Scan, get_at};
 use crate::cluster::space::NoSpace;
 
 pub use self::foreign::{ForeignChanges, ForeignWatch};
@@ -23,6 +23,7 @@ pub use self::history::{first_readable, is_compacted, recorder_at};
 pub use self::promoted::{UNSTORED_REVISIONS_MAX, expire_after_window};
 pub use self::read::{LoadedLog, LogPart, load, reach};
 pub use self::spans::{AllSpans, LongHistory, load_all};
+pub(crate) use self::write::apply_all;
 pub use self::write::{NewSegment, clear, commit, delete_keys};
 
 /// Segment keys read at once.
@@ -55,17 +56,11 @@ pub struct StoredHead {
 
 /// Reads the head at a revision (0: the newest). Returns `None` if the link has no undo log.
 pub async fn read_head(standby: &Etcd, keys: &LogKeys, revision: Revision) -> Result<Option<StoredHead>, LogError> {
-    let stored = standby.read(ReadRange::single(keys.head.clone(), false, revision)).await?.kvs.pop();
+    let stored = get_at(standby, keys.head.clone(), revision).await?;
     stored.map(|kv| Ok(StoredHead { head: Head::decode(&kv)?, revision: StandbyRevision(kv.mod_revision) })).transpose()
 }
 
 /// Lists the keys of all segments at a revision (0: the newest).
 pub async fn segment_keys(standby: &Etcd, keys: &LogKeys, revision: Revision) -> Result<Vec<Bytes>, Error> {
-    let range = KeyRange::prefix(&keys.segments_prefix);
-    let mut pages = standby.pages(ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision });
-    let mut found = Vec::new();
-    while let Some(page) = pages.next().await? {
-        found.extend(page.kvs.into_iter().map(|kv| kv.key));
-    }
-    Ok(found)
+    Scan::keys(standby, [KeyRange::prefix(&keys.segments_prefix)], KEYS_PAGE).at(revision).map(|kv| kv.key).await
 }

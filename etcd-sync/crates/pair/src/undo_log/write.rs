@@ -75,7 +75,7 @@ pub async fn clear(standby: &Etcd, keys: &LogKeys, guard: &[Compare]) -> Result<
 
 /// Applies operations in as many transactions as needed. Returns the last revision (0 without operations), or `None` if a
 /// compare failed.
-pub(super) async fn apply_all(
+pub(crate) async fn apply_all(
     standby: &Etcd,
     compares: &[Compare],
     mut ops: &[Op],

@@ -273,13 +273,8 @@ impl Copying {
             // Delete even a local object. For example, the standby's own autoscaler would scale the copied workload.
             Some(_) if shared.ctx.scope.is_removable(&kv.key) => LiveAction::Delete,
             Some(standby) => {
-                let KeyValue { key, create_revision, mod_revision, .. } = standby;
-                if shared.standby.origins.revision_bounds.origin(
-                    false,
-                    StandbyRevision(*create_revision),
-                    StandbyRevision(*mod_revision),
-                ) == Origin::Local
-                {
+                let key = &standby.key;
+                if shared.standby.origins.revision_bounds.origin(false, standby) == Origin::Local {
                     shared.standby.origins.local_volumes.insert(Bytes::copy_from_slice(key));
                 }
                 self.findings.leaving_scope.insert(Bytes::copy_from_slice(key));

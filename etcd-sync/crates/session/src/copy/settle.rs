@@ -3,14 +3,13 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{Event, KeyValue};
+use etcd_sync_core::etcd::kv::Event;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Decision;
 
 use super::overlay::Overlay;
 use super::{Copying, Reading};
-use crate::batch::{LiveAction, Write};
+use crate::batch::Write;
 use crate::classify::{Change, decide, is_key_in_scope, member};
 use crate::shared::Shared;
 use crate::transition::NextStage;
@@ -128,40 +127,15 @@ impl Copying {
     fn write_for(&mut self, shared: &mut Shared, event: Event, decision: Decision<'_>) -> Result<Option<Write>, Ended> {
         let change = shared.classifier().classify_change(event, decision)?;
         shared.loss_guard().on_change(&change)?;
-        Ok(match change {
-            Change::Put(kv, header) => {
-                self.findings.leaving_scope.remove(&kv.key);
-                let header = header.filter(|_| !self.complete);
-                match header.and_then(|header| member(&shared.ctx.scope, &kv, &header)) {
-                    Some(member) => {
-                        self.families.buffer(member);
-                        None
-                    }
-                    None => Some(Write::Put { key: kv.key, value: kv.value }),
-                }
-            }
-            Change::Wait(kv) => {
-                // The sweep determines the origin of the live object.
-                Some(Write::Wait { key: kv.key, value: kv.value, live: LiveAction::Keep })
-            }
-            Change::Delete(key) if self.findings.leaving_scope.contains(&key) => {
-                shared.standby.delete_waiting(&shared.ctx.scope, key)
-            }
-            Change::Delete(key) => Some(Write::Delete { key }),
-            Change::Filtered => None,
-            Change::LeavesScope(kv) => self.on_leaving_scope(shared, kv),
-        })
-    }
-
-    /// Handles an object that leaves the scope. The sweep determines the origin of the standby's key.
-    fn on_leaving_scope(&mut self, shared: &Shared, kv: KeyValue) -> Option<Write> {
-        // A queued put will make the key a synchronized one. No page shows that put yet, so check the queue.
-        let is_put = matches!(shared.feed.batcher.newest(&kv.key), Some(Write::Put { .. }));
-        if !is_put {
-            self.findings.leaving_scope.insert(Bytes::copy_from_slice(&kv.key));
-        } else if kv.lease != 0 {
-            return Some(Write::Delete { key: kv.key });
+        if let Change::Put(kv, Some(header)) = &change
+            && !self.complete
+            && let Some(member) = member(&shared.ctx.scope, kv, header)
+        {
+            self.findings.leaving_scope.remove(&kv.key);
+            self.families.buffer(member);
+            return Ok(None);
         }
-        shared.standby.delete_waiting(&shared.ctx.scope, kv.key)
+        // Before the sweep, no key is classified.
+        Ok(self.findings.write_for(shared, change, true))
     }
 }

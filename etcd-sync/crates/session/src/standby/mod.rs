@@ -127,11 +127,7 @@ impl StandbyState {
 
     /// Classifies a key on the standby as local or synchronized, by the ledger and its revisions.
     pub(super) fn origin(&self, kv: &KeyValue) -> Origin {
-        self.origins.revision_bounds.origin(
-            self.ledger.contains(&kv.key),
-            StandbyRevision(kv.create_revision),
-            StandbyRevision(kv.mod_revision),
-        )
+        self.origins.revision_bounds.origin(self.ledger.contains(&kv.key), kv)
     }
 
     /// Whether a live object is a synchronized copy: by its revisions, or because it is the same object as the

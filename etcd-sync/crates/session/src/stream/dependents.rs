@@ -12,7 +12,6 @@ use etcd_sync_core::link::foreign::{DamageKind, classify_damage, header};
 use etcd_sync_core::link::ledger::Ledger;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::object::Owner;
-use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::{Decision, Scope};
 
@@ -77,7 +76,7 @@ struct Family {
 }
 
 fn is_child(scope: &Scope, key: &[u8]) -> bool {
-    let object = scope.split(key).and_then(|(_, relative)| ObjectKey::parse(relative));
+    let object = scope.object_key(key);
     object.is_some_and(|object| object.group.is_none() && RESOURCES.contains(&object.resource)) && scope.in_scope(key)
 }
 

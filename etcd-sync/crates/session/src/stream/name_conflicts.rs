@@ -9,7 +9,6 @@ use etcd_sync_core::etcd::request::{Compare, Page};
 use etcd_sync_core::link::foreign::header;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::object::Header;
-use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 
@@ -70,7 +69,7 @@ pub(super) enum BatchReadiness {
 
 /// Whether a key belongs to one of [`RESOURCES`].
 fn can_conflict(scope: &Scope, key: &[u8]) -> bool {
-    let object = scope.split(key).and_then(|(_, relative)| ObjectKey::parse(relative));
+    let object = scope.object_key(key);
     object.is_some_and(|object| object.group.is_none() && RESOURCES.contains(&object.resource))
 }
 

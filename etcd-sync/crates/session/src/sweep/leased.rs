@@ -12,11 +12,7 @@ use crate::standby::StandbyState;
 pub(super) fn record_leased(scope: &Scope, state: &mut StandbyState, standby: &[KeyValue]) {
     for kv in standby.iter().filter(|kv| kv.lease != 0) {
         let is_synchronized = state.origins.own.contains(StandbyRevision(kv.create_revision))
-            || state.origins.revision_bounds.origin(
-                false,
-                StandbyRevision(kv.create_revision),
-                StandbyRevision(kv.mod_revision),
-            ) == Origin::Synchronized;
+            || state.origins.revision_bounds.origin(false, kv) == Origin::Synchronized;
         if !is_synchronized && scope.in_scope(&kv.key) {
             state.ledger.add(kv.key.clone(), StandbyRevision::ZERO, StandbyRevision::ZERO);
         }

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Op, Page, ReadRange, Txn, TxnReply};
-use etcd_sync_core::link::approval::{Approval, ApprovalRequest};
+use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Group};
 use etcd_sync_core::link::band::BandMark;
 use etcd_sync_core::link::commit_log::CommitLog;
 use etcd_sync_core::link::fence::Fence;
@@ -417,5 +418,47 @@ impl Daemon {
             Commit::Answered(_) => None,
         };
         self.commits.drain(..).filter_map(pending).collect()
+    }
+
+    /// The watch of `side`, if it is open and the session wants its events. A call that opens it returns `None`.
+    pub fn ready_watch(&mut self, now: Now, side: Side, model: &Model) -> Option<&mut Watch> {
+        let watch = self.watches.get_mut(side).as_mut()?;
+        if !watch.opened {
+            watch.opened = true;
+            let input = if watch.next <= model.compacted {
+                *self.watches.get_mut(side) = None;
+                Input::WatchCompacted { side }
+            } else {
+                Input::Opened { side }
+            };
+            self.handle(now, input);
+            return None;
+        }
+        let wants_events = self.session.as_ref().is_some_and(|session| session.wants_events(side));
+        self.watches.get_mut(side).as_mut().filter(|_| wants_events)
+    }
+
+    /// Ends the lease, which deletes the leader's key.
+    pub fn expire(&mut self, standby: &mut Model) {
+        if let Some((key, _)) = self.leader.take() {
+            standby.write(vec![Op::Delete { key }]);
+        }
+    }
+}
+
+/// The operator's approval of `request` for `groups`.
+pub fn approval_of(request: ApprovalRequest, groups: Vec<Group>, given_ms: u64) -> Approval {
+    Approval {
+        format: Approval::FORMAT,
+        topic: request.topic,
+        evidence: request.evidence,
+        primary: request.primary,
+        primary_raft: None,
+        groups,
+        losses_max: None,
+        resync: false,
+        earlier: vec![],
+        given_ms: UnixMs(given_ms),
+        by: "operator".into(),
     }
 }

@@ -19,7 +19,7 @@ use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_session::{CarryOver, Input, ReadFailure, RequestId, SessionRefusal};
 
-use crate::daemon::{BACKLOGS, Commit, Daemon, Read, Sent};
+use crate::daemon::{BACKLOGS, Commit, Daemon, Read, Sent, approval_of};
 use crate::digest;
 use crate::model::Model;
 use crate::random::Random;
@@ -325,9 +325,7 @@ impl Histories {
         self.drop_session();
         self.daemon.carried = CarryOver::first();
         self.daemon.force_copy = false;
-        if let Some((key, _)) = self.daemon.leader.take() {
-            self.standby.write(vec![Op::Delete { key }]);
-        }
+        self.daemon.expire(&mut self.standby);
     }
 
     fn drop_session(&mut self) {
@@ -553,19 +551,9 @@ impl Histories {
             let last = EarlierApproval { topic: before.topic, evidence: before.evidence };
             before.earlier.into_iter().chain([last]).collect()
         });
-        let approval = Approval {
-            format: Approval::FORMAT,
-            losses_max: None,
-            resync: false,
-            topic: request.topic,
-            evidence: request.evidence,
-            primary: cluster,
-            primary_raft: Some(RaftMark::of(&self.primary().raft())),
-            groups: groups.into_iter().collect(),
-            earlier,
-            given_ms: UnixMs(self.now_ms),
-            by: "operator".into(),
-        };
+        let primary_raft = Some(RaftMark::of(&self.primary().raft()));
+        let approval =
+            Approval { primary_raft, earlier, ..approval_of(request, groups.into_iter().collect(), self.now_ms) };
         self.approved.insert(self.generations.len() - 1);
         let key = self.daemon.keys.approval.clone();
         self.standby.write(vec![Op::Put { key, value: approval.encode(), lease: 0 }]);
@@ -745,20 +733,7 @@ impl Histories {
             Side::Primary => &self.generations[self.daemon.generation].model,
             Side::Standby => &self.standby,
         };
-        let Some(watch) = self.daemon.watches.get_mut(side) else { return };
-        if !watch.opened {
-            watch.opened = true;
-            let input = if watch.next <= model.compacted {
-                *self.daemon.watches.get_mut(side) = None;
-                Input::WatchCompacted { side }
-            } else {
-                Input::Opened { side }
-            };
-            return self.daemon.handle(self.now_ms.into(), input);
-        }
-        if !self.daemon.session.as_ref().is_some_and(|session| session.wants_events(side)) {
-            return;
-        }
+        let Some(watch) = self.daemon.ready_watch(self.now_ms.into(), side, model) else { return };
         let input = watch.next_input(side, model);
         self.daemon.handle(self.now_ms.into(), input);
     }

@@ -3,16 +3,15 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::Op;
-use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Group};
+use etcd_sync_core::link::approval::{ApprovalRequest, Group};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::scope::ScopeConfig;
 use etcd_sync_session::{CarryOver, DeletionGuard, Input, SessionRefusal};
 
-use crate::daemon::Commit;
+use crate::daemon::{Commit, approval_of};
 use crate::model::Model;
 use crate::pair::Pair;
 use crate::random::Random;
@@ -232,21 +231,8 @@ impl Run {
     fn approve(&mut self) {
         let keys = self.pair.keys();
         let stored = self.pair.standby.get(&keys.approval_request).expect("an approval is pending");
-        let ApprovalRequest { topic, evidence, primary, .. } =
-            ApprovalRequest::decode(&stored.value).expect("it is valid");
-        let approval = Approval {
-            format: Approval::FORMAT,
-            topic,
-            evidence,
-            primary,
-            primary_raft: None,
-            groups: vec![Group::default()],
-            losses_max: None,
-            resync: false,
-            earlier: vec![],
-            given_ms: UnixMs(self.pair.now_ms),
-            by: "operator".into(),
-        };
+        let request = ApprovalRequest::decode(&stored.value).expect("it is valid");
+        let approval = approval_of(request, vec![Group::default()], self.pair.now_ms);
         self.pair.standby.write(vec![Op::Put { key: keys.approval, value: approval.encode(), lease: 0 }]);
         self.pair.daemon.refused = None;
     }

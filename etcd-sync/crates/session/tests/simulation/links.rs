@@ -137,9 +137,7 @@ impl Links {
         let index = self.random.below(4) as usize;
         let sent = self.daemons[index].drop_session();
         self.stale.extend(sent.into_iter().map(|sent| (index, sent)));
-        if let Some((key, _)) = self.daemons[index].leader.take() {
-            self.standby.write(vec![Op::Delete { key }]);
-        }
+        self.daemons[index].expire(&mut self.standby);
     }
 
     fn stale_commit(&mut self) {
@@ -214,14 +212,7 @@ impl Links {
     fn watch(&mut self, index: usize, side: Side) {
         let model = if side == Side::Primary { &self.primary } else { &self.standby };
         let daemon = &mut self.daemons[index];
-        let Some(watch) = daemon.watches.get_mut(side) else { return };
-        if !watch.opened {
-            watch.opened = true;
-            return daemon.handle(self.now, Input::Opened { side });
-        }
-        if !daemon.session.as_ref().is_some_and(|session| session.wants_events(side)) {
-            return;
-        }
+        let Some(watch) = daemon.ready_watch(self.now, side, model) else { return };
         let input = watch.next_input(side, model);
         daemon.handle(self.now, input);
     }

@@ -1,13 +1,13 @@
 //! Mass deletions on the primary, and the operator who approves them after the brake engages.
 
 use bytes::Bytes;
-use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Topic};
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_session::{BrakeLimits, SessionRefusal};
 
+use crate::daemon::approval_of;
 use crate::world::World;
 
 /// Limits that a seed's ordinary writes never reach.
@@ -233,18 +233,6 @@ fn is_marked(value: &[u8]) -> bool {
 pub fn brake_approval(stored: &[u8], given_ms: u64) -> Approval {
     let request = ApprovalRequest::decode(stored).expect("it is readable");
     assert_eq!(request.topic, Topic::Brake);
-    let groups = request.losses.expect("what would be lost").groups.into_keys().collect();
-    Approval {
-        format: Approval::FORMAT,
-        losses_max: None,
-        resync: false,
-        topic: request.topic,
-        evidence: request.evidence,
-        primary: request.primary,
-        primary_raft: None,
-        groups,
-        earlier: vec![],
-        given_ms: UnixMs(given_ms),
-        by: "operator".into(),
-    }
+    let groups = request.losses.as_ref().expect("what would be lost").groups.keys().cloned().collect();
+    approval_of(request, groups, given_ms)
 }

@@ -491,20 +491,7 @@ impl World {
     fn watch(&mut self, index: usize, side: Side) {
         let model = if side == Side::Primary { &self.primary } else { &self.standby };
         let daemon = &mut self.daemons[index];
-        let Some(watch) = daemon.watches.get_mut(side) else { return };
-        if !watch.opened {
-            watch.opened = true;
-            let input = if watch.next <= model.compacted {
-                *daemon.watches.get_mut(side) = None;
-                Input::WatchCompacted { side }
-            } else {
-                Input::Opened { side }
-            };
-            return daemon.handle(self.now, input);
-        }
-        if !daemon.session.as_ref().is_some_and(|session| session.wants_events(side)) {
-            return;
-        }
+        let Some(watch) = daemon.ready_watch(self.now, side, model) else { return };
         if !watch.rest.is_empty() {
             let take = 1 + self.random.below(watch.rest.len() as u64) as usize;
             let events: Vec<Event> = watch.rest.drain(..take).collect();
@@ -1174,9 +1161,7 @@ impl World {
     }
 
     fn expire(&mut self, index: usize) {
-        if let Some((key, _)) = self.daemons[index].leader.take() {
-            self.standby.write(vec![Op::Delete { key }]);
-        }
+        self.daemons[index].expire(&mut self.standby);
     }
 
     fn break_watch(&mut self) {

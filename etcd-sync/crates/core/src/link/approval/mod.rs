@@ -6,7 +6,6 @@ mod evidence;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use bytes::Bytes;
 use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
 
@@ -14,9 +13,8 @@ use crate::etcd::cluster_id::ClusterId;
 
 pub use self::evidence::{BrakeTrigger, Evidence};
 use super::history::RaftMark;
-use super::state::BadRecord;
-use crate::object::object_key::ObjectKey;
 use crate::scope::Scope;
+use crate::versioned_record;
 
 pub const APPROVAL_TTL_MS: u64 = 60 * 60 * 1_000;
 
@@ -61,7 +59,7 @@ pub struct Group {
 impl Group {
     /// The group of a key in scope.
     pub fn of(scope: &Scope, key: &[u8]) -> Self {
-        let parsed = scope.split(key).and_then(|(_, relative)| ObjectKey::parse(relative));
+        let parsed = scope.object_key(key);
         parsed.map_or_else(Group::default, |object| Group {
             resource: object.resource_name(),
             namespace: object.namespace.map(str::to_owned).unwrap_or_default(),
@@ -193,18 +191,8 @@ pub struct ApprovalRequest {
     pub holder: String,
 }
 
-impl ApprovalRequest {
-    pub const FORMAT: u32 = 1;
-
-    /// Encodes the request. `etcd_sync_pair::compat::approvals` adapts the result for earlier releases.
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("it has only plain fields").into()
-    }
-
-    pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
-        BadRecord::decode("pending approval", Self::FORMAT, value)
-    }
-}
+// `etcd_sync_pair::compat::approvals` adapts the encoding for earlier releases.
+versioned_record!(ApprovalRequest, name: "pending approval", format: 1);
 
 /// The operator's permission to continue replication.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -247,18 +235,10 @@ pub struct EarlierApproval {
     pub evidence: Evidence,
 }
 
+// `etcd_sync_pair::compat::approvals` adapts the encoding for earlier releases.
+versioned_record!(Approval, name: "approval", format: 1);
+
 impl Approval {
-    pub const FORMAT: u32 = 1;
-
-    /// Encodes the approval. `etcd_sync_pair::compat::approvals` adapts the result for earlier releases.
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("it has only plain fields").into()
-    }
-
-    pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
-        BadRecord::decode("approval", Self::FORMAT, value)
-    }
-
     /// Whether the approval is for this primary and has not expired. A clock that is behind does not invalidate it.
     pub fn is_valid(&self, primary: ClusterId, now_ms: UnixMs) -> bool {
         self.primary == primary && now_ms < self.given_ms + APPROVAL_TTL_MS
@@ -314,6 +294,22 @@ mod tests {
         Scope::new(&ScopeConfig::default()).unwrap()
     }
 
+    fn approval(topic: Topic, evidence: Evidence) -> Approval {
+        Approval {
+            format: Approval::FORMAT,
+            losses_max: None,
+            resync: false,
+            topic,
+            evidence,
+            primary: ClusterId(0xc1),
+            primary_raft: None,
+            groups: vec![],
+            earlier: vec![],
+            given_ms: UnixMs(1),
+            by: "me".into(),
+        }
+    }
+
     #[test]
     fn request_without_evidence_data_decodes_to_its_text() {
         let stored = br#"{"format":1,"topic":"brake","evidence":"old","primary":"c1","askedMs":1,"holder":"h"}"#;
@@ -334,19 +330,7 @@ mod tests {
             asked_ms: UnixMs(1),
             holder: "h".into(),
         };
-        let approval = Approval {
-            format: Approval::FORMAT,
-            losses_max: None,
-            resync: false,
-            topic: Topic::StandbyRestored,
-            evidence: request(8, "2026-01-02T00:00:00Z").evidence,
-            primary: ClusterId(0xc1),
-            primary_raft: None,
-            groups: vec![],
-            earlier: vec![],
-            given_ms: UnixMs(1),
-            by: "me".into(),
-        };
+        let approval = approval(Topic::StandbyRestored, request(8, "2026-01-02T00:00:00Z").evidence);
         assert!(approval.approves(&request(13, "2026-01-02T00:00:00Z"), UnixMs(2)));
         assert!(!approval.approves(&request(8, "2026-01-01T00:00:00Z"), UnixMs(2)));
     }
@@ -380,17 +364,8 @@ mod tests {
         };
         assert_eq!(ApprovalRequest::decode(&request.encode()), Ok(request));
         let approval = Approval {
-            format: Approval::FORMAT,
-            losses_max: None,
-            resync: false,
-            topic: Topic::Deletions,
-            evidence: Evidence::DeletionLimit,
-            primary: ClusterId(0xc1),
-            primary_raft: None,
             groups: losses.groups.into_keys().collect(),
-            earlier: vec![],
-            given_ms: UnixMs(1),
-            by: "me".into(),
+            ..approval(Topic::Deletions, Evidence::DeletionLimit)
         };
         assert_eq!(Approval::decode(&approval.encode()), Ok(approval.clone()));
         assert!(approval.covers(&scope(), b"/registry/configmaps/apps/c"));
@@ -409,19 +384,8 @@ mod tests {
     #[test]
     fn approval_includes_the_evidence_of_earlier_approvals() {
         let other = Evidence::OtherCluster { recorded: ClusterId(0xc0), found: ClusterId(0xc1) };
-        let mut approval = Approval {
-            format: Approval::FORMAT,
-            losses_max: None,
-            resync: false,
-            topic: Topic::EmptyPrimary,
-            evidence: Evidence::EmptyPrimary,
-            primary: ClusterId(0xc1),
-            primary_raft: None,
-            groups: vec![],
-            earlier: vec![EarlierApproval { topic: Topic::OtherPrimary, evidence: other.clone() }],
-            given_ms: UnixMs(1),
-            by: "me".into(),
-        };
+        let earlier = vec![EarlierApproval { topic: Topic::OtherPrimary, evidence: other.clone() }];
+        let mut approval = Approval { earlier, ..approval(Topic::EmptyPrimary, Evidence::EmptyPrimary) };
         assert_eq!(Approval::decode(&approval.encode()), Ok(approval.clone()));
         assert_eq!(approval.evidence_on(Topic::EmptyPrimary).collect::<Vec<_>>(), [&Evidence::EmptyPrimary]);
         assert_eq!(approval.evidence_on(Topic::OtherPrimary).collect::<Vec<_>>(), [&other]);

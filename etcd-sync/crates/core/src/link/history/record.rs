@@ -1,13 +1,12 @@
 //! The stored data that identifies the histories of both clusters.
 
-use bytes::Bytes;
 use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
 
 use super::raft::RaftMark;
 use crate::etcd::cluster_id::ClusterId;
-use crate::link::state::BadRecord;
 use crate::revision::{PrimaryRevision, StandbyRevision};
+use crate::versioned_record;
 
 /// The last change of a key on the primary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,17 +55,9 @@ pub struct HistoryRecord {
     pub at_ms: UnixMs,
 }
 
+versioned_record!(HistoryRecord, name: "history record", format: 1);
+
 impl HistoryRecord {
-    pub const FORMAT: u32 = 1;
-
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("it has only plain fields").into()
-    }
-
-    pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
-        BadRecord::decode("history record", Self::FORMAT, value)
-    }
-
     /// The keys to read from the primary to verify its history.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
         let changed = self.changed.iter().map(|entry| entry.key.as_str());

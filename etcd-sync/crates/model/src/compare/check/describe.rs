@@ -1,7 +1,6 @@
 //! The JSON form of a difference, for scripts and the dashboard.
 
 use etcd_sync_core::link::too_large;
-use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::Scope;
 use serde::Serialize;
 
@@ -98,7 +97,7 @@ impl Finding {
 
     /// Adds the object's identity, the reason and the advice.
     pub fn describe<'a>(&'a self, scope: &Scope, replication: Replication) -> FindingDetails<'a> {
-        let object = scope.split(self.key.as_bytes()).and_then(|(_, relative)| ObjectKey::parse(relative));
+        let object = scope.object_key(self.key.as_bytes());
         FindingDetails {
             difference: self.difference.name(),
             key: &self.key,

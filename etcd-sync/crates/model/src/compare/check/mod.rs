@@ -85,6 +85,21 @@ pub struct Finding {
     pub is_lag: bool,
 }
 
+impl Finding {
+    /// A finding for which only the key and the difference are known.
+    pub(crate) fn new(key: &str, difference: Difference) -> Self {
+        Finding {
+            key: key.into(),
+            difference,
+            object: None,
+            undecryptable: false,
+            too_large: None,
+            is_expected: false,
+            is_lag: false,
+        }
+    }
+}
+
 /// Details read from the values of a suspected difference.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ValueDetails {

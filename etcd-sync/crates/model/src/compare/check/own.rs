@@ -42,7 +42,7 @@ impl OwnObjects {
     }
 
     pub fn contains(&self, scope: &Scope, keyring: &Keyring, key: &[u8], value: &Bytes) -> bool {
-        let Some(object) = scope.split(key).and_then(|(_, relative)| ObjectKey::parse(relative)) else { return false };
+        let Some(object) = scope.object_key(key) else { return false };
         if self.is_own_by_key(&object) {
             return true;
         }

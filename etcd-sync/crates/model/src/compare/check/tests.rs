@@ -205,21 +205,12 @@ fn keys_filtered_by_content_are_not_counted() {
 
 #[test]
 fn suggested_commands_are_shell_safe() {
-    let finding = |key: &str, difference| Finding {
-        key: key.into(),
-        difference,
-        object: None,
-        undecryptable: false,
-        too_large: None,
-        is_expected: false,
-        is_lag: false,
-    };
     let surplus = Difference::Surplus(SurplusReason::Local);
     let key = "/registry/a/ns/o'clock; rm -rf $HOME";
-    let command = finding(key, surplus).describe(&scope(), Replication::Running).advice.command.unwrap();
+    let command = Finding::new(key, surplus).describe(&scope(), Replication::Running).advice.command.unwrap();
     assert_eq!(command, r"etcd-sync prune --key '/registry/a/ns/o'\''clock; rm -rf $HOME'");
     let mismatched = Difference::Mismatched(etcd_sync_core::link::drift::Drift::Content);
-    let command = finding("/registry/example.com/widgets/ns/w", mismatched)
+    let command = Finding::new("/registry/example.com/widgets/ns/w", mismatched)
         .describe(&scope(), Replication::Running)
         .advice
         .command
@@ -291,15 +282,7 @@ fn non_object_keys_are_counted_separately() {
 
 #[test]
 fn advice_depends_on_the_replication_state() {
-    let missed = Finding {
-        key: "/registry/a/ns/x".into(),
-        difference: Difference::Missed,
-        object: None,
-        undecryptable: false,
-        too_large: None,
-        is_expected: false,
-        is_lag: false,
-    };
+    let missed = Finding::new("/registry/a/ns/x", Difference::Missed);
     let hint = |replication| missed.describe(&scope(), replication).advice.hint;
     assert!(hint(Replication::Running).contains("repairs it within seconds"));
     assert!(hint(Replication::Stopped).contains("Start it"));

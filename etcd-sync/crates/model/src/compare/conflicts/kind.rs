@@ -1,87 +1,63 @@
 //! Conflict kinds, with their effects and remedies.
 
-use serde::Serialize;
+use etcd_sync_core::named_enum;
 
-/// A kind of conflict between the objects of the two clusters.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Kind {
-    /// The standby has an object with the same key and a different UID.
-    OtherUid,
-    /// None of the object's owners will exist on the standby.
-    OwnerAbsent,
-    /// Only some of the object's owners will exist on the standby.
-    OwnerReferenceAbsent,
-    /// A local Service already uses the cluster IP.
-    ClusterIp,
-    /// A local Service already uses the node port.
-    NodePort,
-    /// A PersistentVolume whose claim will not be on the standby.
-    VolumeClaimAbsent,
-    /// A PersistentVolume whose claim has a different UID on the standby.
-    VolumeClaimOtherUid,
-    /// A PersistentVolume with the same name as a local volume.
-    VolumeName,
-    /// A PersistentVolume whose zone or node affinity matches no node of the standby.
-    VolumeZone,
-    /// An admission webhook with failurePolicy Fail, whose Service is not in scope.
-    WebhookFail,
-    /// An admission webhook with failurePolicy Ignore, whose Service is not in scope.
-    WebhookIgnore,
-    /// A CRD whose conversion webhook's Service is not in scope.
-    ConversionWebhook,
-    /// A namespace that the primary is deleting.
-    NamespaceDeleting,
-    /// A CRD that the primary is deleting.
-    CrdDeleting,
-    /// Values of a built-in resource in a version that the standby may not know.
-    StorageVersion,
-    /// Synchronized or local custom resources in a version that the primary's CRD does not list.
-    CustomVersion,
-    /// The standby's CRD is newer than the primary's.
-    NewerDefinition,
-    /// An APIService whose Service is not in scope, or an admission policy binding whose parameters are not in scope.
-    ReferenceAbsent,
-    /// A RoleBinding that is not in scope, for a ServiceAccount that is in scope.
-    BindingAbsent,
-    /// A binding in scope, for a ServiceAccount that is not in scope and that the standby does not have.
-    AccountAbsent,
-    /// An object with an address or a node name of the primary in it.
-    NamesPrimary,
-    /// A resource whose controllers change external systems from both clusters.
-    ActsOutside,
+named_enum! {
+    /// A kind of conflict between the objects of the two clusters. Reports list them in this order.
+    #[derive(Hash)]
+    Kind::id {
+        /// The standby has an object with the same key and a different UID.
+        OtherUid = "other-uid",
+        /// None of the object's owners will exist on the standby.
+        OwnerAbsent = "owner-absent",
+        /// Only some of the object's owners will exist on the standby.
+        OwnerReferenceAbsent = "owner-reference-absent",
+        /// A local Service already uses the cluster IP.
+        ClusterIp = "cluster-ip",
+        /// A local Service already uses the node port.
+        NodePort = "node-port",
+        /// A PersistentVolume whose claim will not be on the standby.
+        VolumeClaimAbsent = "volume-claim-absent",
+        /// A PersistentVolume whose claim has a different UID on the standby.
+        VolumeClaimOtherUid = "volume-claim-other-uid",
+        /// A PersistentVolume with the same name as a local volume.
+        VolumeName = "volume-name",
+        /// A PersistentVolume whose zone or node affinity matches no node of the standby.
+        VolumeZone = "volume-zone",
+        /// An admission webhook with failurePolicy Fail, whose Service is not in scope.
+        WebhookFail = "webhook-fail",
+        /// An admission webhook with failurePolicy Ignore, whose Service is not in scope.
+        WebhookIgnore = "webhook-ignore",
+        /// A CRD whose conversion webhook's Service is not in scope.
+        ConversionWebhook = "conversion-webhook",
+        /// A namespace that the primary is deleting.
+        NamespaceDeleting = "namespace-deleting",
+        /// A CRD that the primary is deleting.
+        CrdDeleting = "crd-deleting",
+        /// Values of a built-in resource in a version that the standby may not know.
+        StorageVersion = "storage-version",
+        /// Synchronized or local custom resources in a version that the primary's CRD does not list.
+        CustomVersion = "custom-version",
+        /// The standby's CRD is newer than the primary's.
+        NewerDefinition = "newer-definition",
+        /// An APIService whose Service is not in scope, or an admission policy binding whose parameters are not in
+        /// scope.
+        ReferenceAbsent = "reference-absent",
+        /// A RoleBinding that is not in scope, for a ServiceAccount that is in scope.
+        BindingAbsent = "binding-absent",
+        /// A binding in scope, for a ServiceAccount that is not in scope and that the standby does not have.
+        AccountAbsent = "account-absent",
+        /// An object with an address or a node name of the primary in it.
+        NamesPrimary = "names-primary",
+        /// A resource whose controllers change external systems from both clusters.
+        ActsOutside = "acts-outside",
+    }
 }
 
 impl Kind {
-    /// All kinds, in display order.
-    pub const ALL: [Kind; 22] = [
-        Kind::OtherUid,
-        Kind::OwnerAbsent,
-        Kind::OwnerReferenceAbsent,
-        Kind::ClusterIp,
-        Kind::NodePort,
-        Kind::VolumeClaimAbsent,
-        Kind::VolumeClaimOtherUid,
-        Kind::VolumeName,
-        Kind::VolumeZone,
-        Kind::WebhookFail,
-        Kind::WebhookIgnore,
-        Kind::ConversionWebhook,
-        Kind::NamespaceDeleting,
-        Kind::CrdDeleting,
-        Kind::StorageVersion,
-        Kind::CustomVersion,
-        Kind::NewerDefinition,
-        Kind::ReferenceAbsent,
-        Kind::BindingAbsent,
-        Kind::AccountAbsent,
-        Kind::NamesPrimary,
-        Kind::ActsOutside,
-    ];
-
     /// The name in JSON and in `--reviewed`.
     pub fn label(self) -> String {
-        serde_json::to_value(self).ok().and_then(|label| label.as_str().map(str::to_owned)).unwrap_or_default()
+        self.id().to_owned()
     }
 
     /// Whether conflicts of this kind are normal on a healthy pair. For example, every claim provisioned for a

@@ -133,7 +133,7 @@ spec!(PersistentVolumeSpec {
 spec!(VolumeNodeAffinity { 1 "required" required: NodeSelector = nested_message });
 spec!(NodeSelector { 1 "nodeSelectorTerms" terms: Vec<NodeSelectorTerm> = repeated_message });
 spec!(NodeSelectorTerm { 1 "matchExpressions" expressions: Vec<NodeSelectorRequirement> = repeated_message });
-spec!(NodeSelectorRequirement {
+spec!(#[derive(Clone, PartialEq, Eq, Hash)] NodeSelectorRequirement {
     1 "key" key: String = text,
     2 "operator" operator: String = text,
     3 "values" values: Vec<String> = texts,

@@ -10,6 +10,7 @@ use etcd_sync_core::object::Header;
 
 use super::bounded::BoundedMap;
 use super::report::ConflictCollector;
+use super::spec::NodeSelectorRequirement as Requirement;
 use super::{Kind, Limits, spec};
 
 /// The zone and region labels, each with its deprecated name.
@@ -33,13 +34,6 @@ pub(super) struct Zones {
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Placement {
     terms: Vec<Vec<Requirement>>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Requirement {
-    key: String,
-    operator: String,
-    values: Vec<String>,
 }
 
 impl Zones {
@@ -89,11 +83,7 @@ impl Placement {
         };
         let labels: Vec<Requirement> = TOPOLOGY_LABELS.iter().flatten().filter_map(from_label).collect();
         let affinity = spec::read::<spec::PersistentVolume>(plain)?.spec.node_affinity;
-        let term = |term: spec::NodeSelectorTerm| {
-            let requirement =
-                |spec::NodeSelectorRequirement { key, operator, values }| Requirement { key, operator, values };
-            term.expressions.into_iter().map(requirement).chain(labels.iter().cloned()).collect()
-        };
+        let term = |term: spec::NodeSelectorTerm| term.expressions.into_iter().chain(labels.iter().cloned()).collect();
         let mut terms: Vec<Vec<Requirement>> = affinity.required.terms.into_iter().map(term).collect();
         if terms.is_empty() {
             terms.push(labels);

@@ -18,8 +18,9 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::controllers::LEASES;
-use futures_util::TryStreamExt;
 use futures_util::future::try_join_all;
+
+use crate::cluster::read::{Scan, get_existing};
 
 pub use self::keeper::{Keeper, Pass};
 
@@ -152,8 +153,7 @@ impl Holds<'_> {
 
     /// The values of the keys that exist, ready to be decrypted.
     async fn get_existing(&self, keys: Vec<Bytes>, revision: Revision) -> Result<Vec<KeyValue>, Error> {
-        let found: Vec<Option<KeyValue>> = self.etcd.get_many(keys, revision).try_collect().await?;
-        let found: Vec<KeyValue> = found.into_iter().flatten().collect();
+        let found = get_existing(self.etcd, keys, revision).await?;
         self.encryption.unwrap_keys(&found).await;
         Ok(found)
     }
@@ -226,14 +226,12 @@ pub async fn commit_each(etcd: &Etcd, guard: &[Compare], changes: Vec<Change>) -
 pub async fn leases(etcd: &Etcd, scope: &Scope) -> Result<(BTreeSet<Bytes>, Revision), Error> {
     let mut keys = BTreeSet::new();
     let mut revision = None;
-    for range in scope.lease_ranges() {
-        let mut pages = etcd.pages(ReadRange { range, limit: PAGE, keys_only: true, revision: 0 });
-        while keys.len() < LISTED_MAX
-            && let Some(page) = pages.next().await?
-        {
-            revision.get_or_insert(page.revision + 1);
-            keys.extend(page.kvs.iter().map(|lease| Bytes::copy_from_slice(&lease.key)));
-        }
+    let mut pages = Scan::keys(etcd, scope.lease_ranges(), PAGE);
+    while keys.len() < LISTED_MAX
+        && let Some(page) = pages.next().await?
+    {
+        revision.get_or_insert(page.revision + 1);
+        keys.extend(page.kvs.iter().map(|lease| Bytes::copy_from_slice(&lease.key)));
     }
     Ok((keys, revision.unwrap_or(0)))
 }

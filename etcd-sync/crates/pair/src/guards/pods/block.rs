@@ -11,9 +11,9 @@ use etcd_sync_core::object::{header, pod};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::kube_system_key;
 use etcd_sync_core::scope::pods::WORKLOADS;
-use futures_util::TryStreamExt;
 
 use super::{Pods, namespaces};
+use crate::cluster::read::get_existing;
 use crate::guards::guarded_write::commit;
 use crate::guards::holds::GuardError;
 
@@ -46,8 +46,7 @@ impl<'a> PodBlock<'a> {
 
     /// The objects that exist.
     pub async fn read(&self) -> Result<Vec<KeyValue>, Error> {
-        let found: Vec<Option<KeyValue>> = self.etcd.get_many(self.keys.clone(), 0).try_collect().await?;
-        Ok(found.into_iter().flatten().collect())
+        get_existing(self.etcd, self.keys.clone(), 0).await
     }
 
     /// Deletes the objects while `guard` is true. Returns whether there were any.

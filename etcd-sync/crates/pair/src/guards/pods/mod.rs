@@ -8,16 +8,15 @@ mod waking;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use common_etcd::{Error, Etcd, Pages};
+use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::pods::{PodList, UnwantedPod, is_blocked};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::NAMESPACES;
 use etcd_sync_core::scope::pods::PODS;
-use futures_util::TryStreamExt;
 
+use crate::cluster::read::{Scan, get_existing};
 use crate::pair::Pair;
 
 pub use self::block::PodBlock;
@@ -39,8 +38,7 @@ pub struct Pods<'a> {
 /// The keys of a directory, a few at a time. It holds one page of keys, and no values.
 struct Batches<'a> {
     pods: Pods<'a>,
-    ranges: std::vec::IntoIter<KeyRange>,
-    pages: Option<Pages<'a>>,
+    pages: Scan<'a>,
     keys: std::vec::IntoIter<KeyValue>,
     is_wanted: fn(&Scope, &[u8]) -> bool,
 }
@@ -57,8 +55,8 @@ impl<'a> Pods<'a> {
     }
 
     fn batches(&self, directory: &str, is_wanted: fn(&Scope, &[u8]) -> bool) -> Batches<'a> {
-        let ranges = self.scope.ranges_below(directory).into_iter();
-        Batches { pods: *self, ranges, pages: None, keys: Vec::new().into_iter(), is_wanted }
+        let pages = Scan::keys(self.etcd, self.scope.ranges_below(directory), KEYS_PAGE);
+        Batches { pods: *self, pages, keys: Vec::new().into_iter(), is_wanted }
     }
 }
 
@@ -68,15 +66,8 @@ impl Batches<'_> {
             if let Some(found) = self.keys.find(|found| (self.is_wanted)(self.pods.scope, &found.key)) {
                 return Ok(Some(found.key));
             }
-            if let Some(pages) = &mut self.pages
-                && let Some(page) = pages.next().await?
-            {
-                self.keys = page.kvs.into_iter();
-                continue;
-            }
-            let Some(range) = self.ranges.next() else { return Ok(None) };
-            self.pages =
-                Some(self.pods.etcd.pages(ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision: 0 }));
+            let Some(page) = self.pages.next().await? else { return Ok(None) };
+            self.keys = page.kvs.into_iter();
         }
     }
 
@@ -91,8 +82,7 @@ impl Batches<'_> {
         if keys.is_empty() {
             return Ok(None);
         }
-        let found: Vec<Option<KeyValue>> = self.pods.etcd.get_many(keys, 0).try_collect().await?;
-        let found: Vec<KeyValue> = found.into_iter().flatten().collect();
+        let found = get_existing(self.pods.etcd, keys, 0).await?;
         self.pods.encryption.unwrap_keys(&found).await;
         Ok(Some(found))
     }
@@ -119,10 +109,5 @@ pub async fn namespaces_of_both(pair: &Pair, scope: &Scope) -> Result<Vec<(Strin
 async fn namespaces(etcd: &Etcd, prefix: &str) -> Result<Vec<String>, Error> {
     let directory = format!("{prefix}{NAMESPACES}");
     let range = KeyRange::prefix(directory.as_bytes());
-    let mut pages = etcd.pages(ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision: 0 });
-    let mut names = Vec::new();
-    while let Some(page) = pages.next().await? {
-        names.extend(page.kvs.iter().map(|namespace| printable(&namespace.key[directory.len()..])));
-    }
-    Ok(names)
+    Scan::keys(etcd, [range], KEYS_PAGE).map(|namespace| printable(&namespace.key[directory.len()..])).await
 }

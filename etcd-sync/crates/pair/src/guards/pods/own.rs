@@ -10,13 +10,14 @@ use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::pods::is_blocked;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_core::object::Owner;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::pods::{PODS, PodRules};
-use futures_util::TryStreamExt;
 
 use super::Pods;
+use crate::cluster::read::get_existing;
 
 /// Like [`Guards::wanted`]. Without `--run-namespace`, a new link also runs the namespaces in which the standby has
 /// pods of its own. The pods of copied workloads, which an earlier link can leave behind, do not count.
@@ -34,9 +35,11 @@ pub async fn wanted_guards(
     let mut batches = pods.batches(PODS, is_blocked);
     let mut own = BTreeSet::new();
     while let Some(batch) = batches.next().await? {
+        let owners_of =
+            |pod: &KeyValue| content::header(&Keyring::none(), pod).map(|header| header.owners).unwrap_or_default();
+        let batch: Vec<_> = batch.into_iter().map(|pod| (owners_of(&pod), pod)).collect();
         let copied = copied_owners(primary, scope, &batch).await?;
-        for pod in &batch {
-            let owners = content::header(&Keyring::none(), pod).map(|header| header.owners).unwrap_or_default();
+        for (owners, pod) in &batch {
             if !owners.iter().any(|owner| copied.contains(&owner.uid)) {
                 own.extend(scope.prefix_and_namespace(&pod.key).map(|(_, namespace)| namespace.to_owned()));
             }
@@ -46,14 +49,15 @@ pub async fn wanted_guards(
 }
 
 /// The UIDs that the primary has under the names of these pods' owners.
-async fn copied_owners(primary: &Etcd, scope: &Scope, pods: &[KeyValue]) -> Result<BTreeSet<String>, Error> {
-    let keyring = Keyring::none();
+async fn copied_owners(
+    primary: &Etcd,
+    scope: &Scope,
+    pods: &[(Vec<Owner>, KeyValue)],
+) -> Result<BTreeSet<String>, Error> {
     let mut keys: BTreeSet<Bytes> = BTreeSet::new();
-    for pod in pods {
-        for owner in content::header(&keyring, pod).map(|header| header.owners).unwrap_or_default() {
-            keys.extend(Kinds::default().keys_of(scope, &owner, &pod.key));
-        }
+    for (owners, pod) in pods {
+        keys.extend(owners.iter().flat_map(|owner| Kinds::default().keys_of(scope, owner, &pod.key)));
     }
-    let found: Vec<Option<KeyValue>> = primary.get_many(keys, 0).try_collect().await?;
-    Ok(found.iter().flatten().filter_map(|owner| content::header(&keyring, owner)).map(|owner| owner.uid).collect())
+    let found = get_existing(primary, Vec::from_iter(keys), 0).await?;
+    Ok(found.iter().filter_map(|owner| content::header(&Keyring::none(), owner)).map(|owner| owner.uid).collect())
 }

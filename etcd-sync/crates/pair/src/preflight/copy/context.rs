@@ -64,14 +64,8 @@ impl<'a> CopyContext<'a> {
     }
 
     pub async fn prefixes(&self) -> &(Vec<PrefixFact>, Vec<String>) {
-        let read = async {
-            if self.has_primary {
-                Box::pin(prefixes::read(self.clients)).await
-            } else {
-                Ok((Box::pin(prefixes::read_without_primary(self.clients)).await?, Vec::new()))
-            }
-        };
-        self.prefixes.get_or_init(|| self.reads.run(&[Check::Prefix], read)).await
+        let read = || Box::pin(prefixes::read(self.clients, self.has_primary));
+        self.prefixes.get_or_init(|| self.reads.run(&[Check::Prefix], read())).await
     }
 
     pub async fn standby_api(&self) -> &ApiFact {

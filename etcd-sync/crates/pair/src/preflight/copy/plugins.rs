@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::printable;
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::scope::content::{self, is_global_plugin};
 use etcd_sync_model::findings::{Check, Finding, WarningId};
 use futures_util::future::try_join;
 
 use super::context::CopyContext;
+use crate::cluster::read::Scan;
 use crate::preflight::options::Clients;
 
 const MODULE_INFOS: &str = "cluster.alauda.io/moduleinfoes/";
@@ -44,17 +44,12 @@ pub fn decide(Sides { primary, standby }: &Plugins) -> Vec<Finding> {
 }
 
 async fn read(Clients { scope, encryption, .. }: Clients<'_>, etcd: &Etcd) -> Result<BTreeSet<String>, Error> {
-    let mut plugins = BTreeSet::new();
-    for range in scope.ranges_below(MODULE_INFOS) {
-        let mut pages = etcd.pages(ReadRange { range, limit: PAGE, keys_only: false, revision: 0 });
-        while let Some(page) = pages.next().await? {
-            encryption.unwrap_keys(&page.kvs).await;
-            let headers = page.kvs.iter().filter_map(|stored| content::header(&encryption.keyring, stored));
-            for header in headers.filter(is_global_plugin) {
-                plugins.insert(printable(header.label(MODULE_LABEL).unwrap_or(&header.name).as_bytes()));
-            }
-        }
-    }
+    let name = |stored| {
+        let header = content::header(&encryption.keyring, &stored).filter(is_global_plugin)?;
+        Some(printable(header.label(MODULE_LABEL).unwrap_or(&header.name).as_bytes()))
+    };
+    let scan = Scan::objects(etcd, encryption, scope.ranges_below(MODULE_INFOS), PAGE);
+    let mut plugins: BTreeSet<String> = scan.filter_map(name).await?;
     plugins.remove(OWN_PLUGIN);
     Ok(plugins)
 }

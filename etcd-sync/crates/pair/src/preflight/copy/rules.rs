@@ -2,13 +2,13 @@
 
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::KeyRange;
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, NAMESPACES};
 use etcd_sync_model::findings::{Check, Finding, WarningId};
 use futures_util::future::try_join_all;
 
 use super::context::CopyContext;
+use crate::cluster::read::has_any;
 use crate::copy::rules::unmatched_rules;
 use crate::preflight::options::Clients;
 
@@ -106,15 +106,6 @@ async fn find_ineffective_settings(primary: &Etcd, scope: &Scope) -> Result<Vec<
     let found = try_join_all(searches).await?;
     let idle = settings.into_iter().zip(found).filter(|(_, found)| !found).map(|(setting, _)| setting);
     Ok(absent.into_iter().chain(idle).collect())
-}
-
-async fn has_any(etcd: &Etcd, ranges: Vec<KeyRange>) -> Result<bool, Error> {
-    for range in ranges {
-        if !etcd.read(ReadRange { range, limit: 1, keys_only: true, revision: 0 }).await?.kvs.is_empty() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }
 
 #[cfg(test)]

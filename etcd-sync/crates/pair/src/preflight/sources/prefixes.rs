@@ -15,14 +15,14 @@ pub struct PrefixFact {
 }
 
 /// Reads which prefixes hold Kubernetes data. If the standby lacks one of the primary's, also returns its prefixes
-/// outside the scope.
-pub async fn read(clients: Clients<'_>) -> Result<(Vec<PrefixFact>, Vec<String>), Error> {
+/// outside the scope. Without `has_primary`, only the standby is read.
+pub async fn read(clients: Clients<'_>, has_primary: bool) -> Result<(Vec<PrefixFact>, Vec<String>), Error> {
     let known: Vec<&str> = clients.scope.kubernetes_prefixes().collect();
     let mut facts = Vec::new();
     for prefix in &known {
         let bytes = prefix.as_bytes();
-        let (primary, standby) =
-            tokio::try_join!(holds_kubernetes(clients.primary, bytes), holds_kubernetes(clients.standby, bytes))?;
+        let on_primary = async { Ok(has_primary && holds_kubernetes(clients.primary, bytes).await?) };
+        let (primary, standby) = tokio::try_join!(on_primary, holds_kubernetes(clients.standby, bytes))?;
         facts.push(PrefixFact { prefix: (*prefix).to_owned(), primary, standby });
     }
     let other = if facts.iter().any(|fact| fact.primary && !fact.standby) {
@@ -31,15 +31,6 @@ pub async fn read(clients: Clients<'_>) -> Result<(Vec<PrefixFact>, Vec<String>)
         Vec::new()
     };
     Ok((facts, other))
-}
-
-pub async fn read_without_primary(clients: Clients<'_>) -> Result<Vec<PrefixFact>, Error> {
-    let mut prefixes = Vec::new();
-    for prefix in clients.scope.kubernetes_prefixes() {
-        let standby = holds_kubernetes(clients.standby, prefix.as_bytes()).await?;
-        prefixes.push(PrefixFact { prefix: prefix.to_owned(), primary: false, standby });
-    }
-    Ok(prefixes)
 }
 
 /// Whether this is a plain etcd pair: the scope has plain prefixes, and the standby holds no Kubernetes data.

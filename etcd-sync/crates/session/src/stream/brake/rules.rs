@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::link::approval::{BrakeTrigger, Evidence, Group};
-use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 
@@ -92,8 +91,7 @@ impl Brake {
 
     /// Engages the brake for the deletion of a CRD that has objects.
     pub(super) fn stop_for_crd(&mut self, policy: &LossPolicy<'_>, crd: &[u8], objects: u64) -> Ended {
-        let name =
-            policy.ctx.scope.split(crd).and_then(|(_, relative)| ObjectKey::parse(relative)).map_or("", |key| key.name);
+        let name = policy.ctx.scope.object_key(crd).map_or("", |key| key.name);
         self.stop(policy, BrakeTrigger::Crd { name: name.to_owned(), objects }, None)
     }
 

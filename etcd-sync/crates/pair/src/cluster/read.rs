@@ -1,0 +1,107 @@
+//! Reads that need several requests, or a past revision.
+
+use bytes::Bytes;
+use common_etcd::{Error, Etcd, Pages};
+use common_kms::Encryption;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
+use etcd_sync_core::etcd::request::{Page, ReadRange};
+use futures_util::TryStreamExt;
+
+/// Reads ranges one after the other, each with [`Etcd::pages`].
+pub struct Scan<'a> {
+    etcd: &'a Etcd,
+    ranges: std::vec::IntoIter<KeyRange>,
+    limit: i64,
+    keys_only: bool,
+    revision: Revision,
+    encryption: Option<&'a Encryption>,
+    pages: Option<Pages<'a>>,
+}
+
+impl<'a> Scan<'a> {
+    /// Reads the newest keys without their values. The first page of each range has `limit` keys.
+    pub fn keys(etcd: &'a Etcd, ranges: impl Into<Vec<KeyRange>>, limit: i64) -> Self {
+        let ranges = ranges.into().into_iter();
+        Scan { etcd, ranges, limit, keys_only: true, revision: 0, encryption: None, pages: None }
+    }
+
+    /// Like [`Scan::keys`], with the values.
+    pub fn values(etcd: &'a Etcd, ranges: impl Into<Vec<KeyRange>>, limit: i64) -> Self {
+        Scan { keys_only: false, ..Scan::keys(etcd, ranges, limit) }
+    }
+
+    /// Like [`Scan::values`], and the values are ready to be decrypted.
+    pub fn objects(etcd: &'a Etcd, encryption: &'a Encryption, ranges: impl Into<Vec<KeyRange>>, limit: i64) -> Self {
+        Scan { encryption: Some(encryption), ..Scan::values(etcd, ranges, limit) }
+    }
+
+    /// Reads at this revision instead (0: the newest).
+    pub fn at(self, revision: Revision) -> Self {
+        Scan { revision, ..self }
+    }
+
+    /// Reads the next page, or returns `None` after the last.
+    pub async fn next(&mut self) -> Result<Option<Page>, Error> {
+        let Scan { etcd, limit, keys_only, revision, encryption, .. } = *self;
+        loop {
+            if let Some(pages) = &mut self.pages
+                && let Some(page) = pages.next().await?
+            {
+                if let Some(encryption) = encryption {
+                    encryption.unwrap_keys(&page.kvs).await;
+                }
+                return Ok(Some(page));
+            }
+            let Some(range) = self.ranges.next() else { return Ok(None) };
+            self.pages = Some(etcd.pages(ReadRange { range, limit, keys_only, revision }));
+        }
+    }
+
+    /// Collects the results of `select`, and keeps only one page in memory.
+    pub async fn filter_map<T, C: Default + Extend<T>>(
+        mut self,
+        mut select: impl FnMut(KeyValue) -> Option<T>,
+    ) -> Result<C, Error> {
+        let mut found = C::default();
+        while let Some(page) = self.next().await? {
+            found.extend(page.kvs.into_iter().filter_map(&mut select));
+        }
+        Ok(found)
+    }
+
+    /// Like [`Scan::filter_map`], with a result for every key.
+    pub async fn map<T, C: Default + Extend<T>>(self, convert: impl Fn(KeyValue) -> T) -> Result<C, Error> {
+        self.filter_map(move |kv| Some(convert(kv))).await
+    }
+
+    /// Stops reading at the first key for which `select` has a result.
+    pub async fn find_map<T>(mut self, select: impl Fn(&KeyValue) -> Option<T>) -> Result<Option<T>, Error> {
+        while let Some(page) = self.next().await? {
+            if let Some(found) = page.kvs.iter().find_map(&select) {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether any key matches.
+    pub async fn any(self, matches: impl Fn(&KeyValue) -> bool) -> Result<bool, Error> {
+        Ok(self.find_map(move |kv| matches(kv).then_some(())).await?.is_some())
+    }
+}
+
+/// Whether any of the ranges has a key.
+pub async fn has_any(etcd: &Etcd, ranges: Vec<KeyRange>) -> Result<bool, Error> {
+    Scan::keys(etcd, ranges, 1).any(|_| true).await
+}
+
+/// Reads one key at a revision (0: the newest).
+pub async fn get_at(etcd: &Etcd, key: Bytes, revision: Revision) -> Result<Option<KeyValue>, Error> {
+    Ok(etcd.read(ReadRange::single(key, false, revision)).await?.kvs.pop())
+}
+
+/// Reads those of the keys that exist at a revision (0: the newest).
+pub async fn get_existing(etcd: &Etcd, keys: Vec<Bytes>, revision: Revision) -> Result<Vec<KeyValue>, Error> {
+    let found: Vec<Option<KeyValue>> = etcd.get_many(keys, revision).try_collect().await?;
+    Ok(found.into_iter().flatten().collect())
+}
