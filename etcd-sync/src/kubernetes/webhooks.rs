@@ -5,9 +5,6 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_model::findings::{Check, Finding, WarningId};
 use etcd_sync_model::recovery::fields::{Fields, Path};
 
-/// The directories of the webhook configurations, relative to the Kubernetes prefix.
-pub const DIRECTORIES: [&str; 2] = ["mutatingwebhookconfigurations/", "validatingwebhookconfigurations/"];
-
 const NAME: Path = Path("/metadata/name", &[1, 1]);
 const LABELS: Path = Path("/metadata/labels", &[1, 11]);
 const WEBHOOKS: Path = Path("/webhooks", &[2]);

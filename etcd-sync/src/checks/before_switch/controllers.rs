@@ -8,6 +8,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::holds::name;
 use etcd_sync_core::link::pods::PodList;
+use etcd_sync_core::link::waiting::WEBHOOK_DIRECTORIES;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::findings::{Check, Finding, Level, Purpose, WarningId};
 use etcd_sync_pair::guards::holds::{Holds, leases};
@@ -16,12 +17,11 @@ use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::preflight::FactError;
 use etcd_sync_pair::preflight::reads::read_fact;
 use etcd_sync_pair::record::snapshot::{RecordError, expected_scope, read_checkpoint};
-use futures_util::TryFutureExt;
 use futures_util::future::try_join_all;
 
 use super::context::SwitchContext;
 use super::facts::Facts;
-use crate::kubernetes::webhooks::{DIRECTORIES, Webhook};
+use crate::kubernetes::webhooks::Webhook;
 use crate::output::guards::controllers::Controllers;
 use crate::output::guards::pods::{missing_block_finding, unblocked_finding};
 
@@ -76,9 +76,9 @@ async fn read(
     encryption: &Encryption,
 ) -> Result<ControllersFact, RecordError> {
     // Read the Leases first, so that a new one has had the time to get its hold.
-    let ((leases, _), scope) = tokio::try_join!(leases(primary, scope).err_into(), expected_scope(pair, scope))?;
+    let ((leases, _), checkpoint) = tokio::try_join!(leases(primary, scope), read_checkpoint(standby, keys))?;
+    let scope = expected_scope(pair, scope, &checkpoint).await?;
     let holds: BTreeSet<_> = Holds { etcd: standby, keys, encryption }.list().await?.into_iter().collect();
-    let checkpoint = read_checkpoint(standby, keys).await?;
     let namespaces = namespaces_of_both(pair, &scope).await?;
     // Before the first sync and during a change, the synchronizer sets the block and ends the pods.
     let is_blocking = checkpoint.exists() && scope.pod_rules().has_block() && !scope.pod_rules().is_restarting;
@@ -96,7 +96,7 @@ async fn read(
 async fn unserved_webhooks(standby: &Etcd, scope: &Scope, encryption: &Encryption) -> Result<Vec<Webhook>, Error> {
     let keyring = &encryption.keyring;
     let mut webhooks = BTreeSet::new();
-    for range in DIRECTORIES.iter().flat_map(|directory| scope.ranges_below(directory)) {
+    for range in WEBHOOK_DIRECTORIES.iter().flat_map(|directory| scope.ranges_below(directory)) {
         for_each_value(standby, encryption, range, |stored| webhooks.extend(Webhook::fail_closed(keyring, stored)))
             .await?;
     }

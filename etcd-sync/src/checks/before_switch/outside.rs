@@ -19,7 +19,7 @@ use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::preflight::FactError;
 use etcd_sync_pair::preflight::reads::read_fact;
 use etcd_sync_pair::preflight::sources::samples::Sample;
-use etcd_sync_pair::record::snapshot::{RecordError, expected_scope};
+use etcd_sync_pair::record::snapshot::{RecordError, expected_scope, read_checkpoint};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::context::SwitchContext;
@@ -119,7 +119,7 @@ async fn count_objects(
     encryption: &Encryption,
     samples: &[Sample],
 ) -> Result<OutsideFact, RecordError> {
-    let scope = &expected_scope(pair, scope).await?;
+    let scope = &expected_scope(pair, scope, &read_checkpoint(&pair.standby, &pair.keys).await?).await?;
     let passive = scope.with_passive(true);
     let mut found = ExternalResources::default();
     let mut would_wait = ExternalResources::default();

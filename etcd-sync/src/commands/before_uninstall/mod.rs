@@ -151,8 +151,7 @@ async fn read_state(config: &Config) -> Result<WaitingState> {
     let read = || async {
         let holds = Holds { etcd: &standby, keys: &keys, encryption }.names().await?;
         let record = read_snapshot(&standby, &keys).await?;
-        let guards =
-            record.checkpoint.known().map_or_else(|| Guards::wanted(&config.scope, None), |at| Guards::of(&at));
+        let guards = Guards::current(&config.scope, record.checkpoint.known().as_ref());
         // The block of a demotion or an unfinished discard is not in the checkpoint, and covers more namespaces.
         let guards = if record.role() == Role::Standby { guards } else { guards.restarting() };
         let blocks_pods =

@@ -11,7 +11,6 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::link::waiting::WAITING_KEYS_MAX;
 use etcd_sync_model::journal::{Command, Details, Run, SkipReason, State as RunState, Step, StepOutcome};
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_model::{switch_steps, undo_steps};
 use etcd_sync_pair::record::role::role;
 
 use super::flags::DiscardConfig;
@@ -225,9 +224,7 @@ impl Steps for DiscardSteps<'_> {
             Step::TakeRole => unless_interrupted(stop, Box::pin(self.take_role(journal))).await,
             Step::ClearDemotion => unless_interrupted(stop, Box::pin(self.clear_demotion())).await,
             Step::Converge | Step::Prove => self.copy.execute(step, journal).await,
-            Step::FindDivergence | switch_steps!() | undo_steps!() => {
-                bail!("{} is not a step of this command", step.name())
-            }
+            _ => bail!("{} is not a step of this command", step.name()),
         }
     }
 

@@ -47,14 +47,15 @@ pub async fn run(config: Config, options: RejoinArgs) -> Result<Ending> {
     let config = Box::pin(directed(config, Purpose::Rejoin { switched_back: options.switched_back })).await?;
     let rejoin = Rejoin::new(Command::Rejoin, &config, &options)?;
     let rejoined = async {
+        let records = Box::pin(rejoin.read_records()).await?;
         if !options.already_switched
             && !options.switched_back
-            && let Some(reason) = Box::pin(rejoin.never_switched()).await?
+            && let Some(reason) = Box::pin(rejoin.never_switched(&records)).await?
         {
             let progress = Progress { skipped: Some(reason), ..Progress::default() };
             return Ok(Ending::new(RejoinReport { progress, ..RejoinReport::default() }, Ok(CommandOutcome::Success)));
         }
-        Box::pin(rejoin.complete_manual_switch()).await.on_refusal("nothing was changed")?;
+        Box::pin(rejoin.complete_manual_switch(records.primary)).await.on_refusal("nothing was changed")?;
         anyhow::Ok(change::run(&rejoin, options.confirm).await)
     };
     Ok(Box::pin(rejoined).await.unwrap_or_else(Ending::from).or_report(RejoinReport::default()))

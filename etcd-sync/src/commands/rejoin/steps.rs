@@ -5,7 +5,6 @@ use common_runtime::Shutdown;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_model::journal::{Details, Step, StepOutcome};
-use etcd_sync_model::{switch_steps, undo_steps};
 use serde_json::json;
 
 use super::context::Rejoin;
@@ -202,11 +201,7 @@ impl Steps for RejoinSteps<'_> {
             (Step::TakeRole, _) => unless_interrupted(stop, Box::pin(self.take_role(&run))).await,
             (Step::Converge, _) => Box::pin(self.converge(journal)).await,
             (Step::Prove, _) => unless_interrupted(stop, Box::pin(self.prove(journal))).await,
-            (Step::FindDivergence | Step::StopWriters | Step::ReturnToWaiting | Step::ClearDemotion, _)
-            | (switch_steps!() | undo_steps!(), _) => {
-                let message = format!("{} is not a step of this command", step.name());
-                Ok(StepOutcome::failed(Details::MessageOnly, message))
-            }
+            _ => bail!("{} is not a step of this attempt", step.name()),
         }
     }
 

@@ -19,14 +19,19 @@ use crate::switch::role::{BecomePrimary, PromotionRequest};
 const NEEDS_BOTH: &str = "a rejoin needs both clusters, and one cannot be read";
 
 impl Rejoin<'_> {
-    /// Says why there is nothing to rejoin, if a working standby follows a cluster that it has never replaced.
-    pub async fn never_switched(&self) -> Result<Option<String>> {
-        // After a switch by hand, the operator's own configuration names the standby as the primary.
-        let is_as_configured = self.config.direction == Direction::Configured && !self.config.follow_roles;
+    /// Reads the records that show whether, and how, users were switched.
+    pub async fn read_records(&self) -> Result<Sides<ClusterSnapshot>> {
         let Pair { primary, standby, keys } = &self.pair;
         let (primary, standby) =
             tokio::try_join!(read_snapshot(primary, keys), read_snapshot(standby, keys)).context(NEEDS_BOTH)?;
-        let (records, labels) = (Sides { primary, standby }, self.config.labels());
+        Ok(Sides { primary, standby })
+    }
+
+    /// Says why there is nothing to rejoin, if a working standby follows a cluster that it has never replaced.
+    pub async fn never_switched(&self, records: &Sides<ClusterSnapshot>) -> Result<Option<String>> {
+        // After a switch by hand, the operator's own configuration names the standby as the primary.
+        let is_as_configured = self.config.direction == Direction::Configured && !self.config.follow_roles;
+        let labels = self.config.labels();
         if !is_as_configured && Side::BOTH.into_iter().all(|side| records.get(side).role() == Role::None) {
             return Ok(Some("there is nothing to rejoin, because replication has not started".into()));
         }
@@ -56,9 +61,9 @@ impl Rejoin<'_> {
     }
 
     /// Promotes the cluster that users were switched to by hand, if there is one.
-    pub(super) async fn complete_manual_switch(&self) -> Result<()> {
+    pub(super) async fn complete_manual_switch(&self, new_primary: ClusterSnapshot) -> Result<()> {
         let RejoinArgs { already_switched, confirm, .. } = self.options;
-        let Some(switched) = self.detect_manual_switch().await? else { return Ok(()) };
+        let Some(switched) = self.detect_manual_switch(new_primary).await? else { return Ok(()) };
         let prompt = paragraph(&format!("WARNING: {switched}."))
             + "Type switched if users work on that cluster now, or press Enter to cancel: ";
         if confirm.dry_run {
@@ -81,19 +86,14 @@ impl Rejoin<'_> {
     }
 
     /// Detects a new primary that is still this cluster's standby. Refuses if a synchronizer is running there.
-    pub async fn detect_manual_switch(&self) -> Result<Option<ManualSwitch>> {
-        let Pair { primary: new, standby: old, keys } = &self.pair;
-        let record = read_snapshot(new, keys).await.context(
-            "a rejoin needs both clusters, and the etcd of \
-             --primary-endpoints cannot be read",
-        )?;
+    async fn detect_manual_switch(&self, record: ClusterSnapshot) -> Result<Option<ManualSwitch>> {
         if record.role() != Role::Standby {
             return Ok(None);
         }
         let Some(checkpoint) = record.checkpoint.get().context("the new primary's record cannot be used")? else {
             return Ok(None);
         };
-        let old_cluster_id = old.identity().await.context("the old primary cannot be read")?.cluster_id;
+        let old_cluster_id = self.pair.standby.identity().await.context("the old primary cannot be read")?.cluster_id;
         if checkpoint.primary != old_cluster_id {
             return Ok(None);
         }

@@ -154,7 +154,7 @@ impl Unlink {
     }
 
     fn gates(&self, prefixes: Option<Vec<String>>) -> Gates<'_> {
-        Gates::of_recorded(&self.standby, &self.keys, &self.encryption, prefixes.unwrap_or_default())
+        Gates::of_recorded(&self.standby, &self.keys, &self.encryption, &prefixes.unwrap_or_default())
     }
 }
 

@@ -45,7 +45,7 @@ async fn other_links_to_activate(pair: &Pair, encryption: &Encryption) -> Result
         let holds = Holds { etcd: &pair.standby, keys, encryption };
         let prefixes = link.prefix_list().unwrap_or_default();
         let block = PodBlock::of_recorded(&pair.standby, &prefixes);
-        let gates = Gates::of_recorded(&pair.standby, keys, encryption, prefixes);
+        let gates = Gates::of_recorded(&pair.standby, keys, encryption, &prefixes);
         let is_held = !holds.list().await?.is_empty() || gates.exist().await? || block.exists().await?;
         if is_held || !waiting_keys(&pair.standby, keys).await?.is_empty() {
             left.push(link.name);

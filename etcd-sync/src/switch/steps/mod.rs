@@ -21,7 +21,7 @@ use std::mem;
 use anyhow::{Result, bail};
 use etcd_sync_model::findings::Finding;
 use etcd_sync_model::journal::{Action, Command, PlannedStep, Step, StepOutcome};
-use etcd_sync_model::{rejoin_steps, undo_steps};
+use etcd_sync_model::standby_steps;
 use etcd_sync_pair::damage::Scanner;
 
 use super::facts::check_role;
@@ -73,7 +73,7 @@ pub fn plan(context: &Context<'_>, command: Command, flags: Option<&SwitchoverFl
             Step::DnsSwitch => dns::plan_switch(context),
             Step::DnsVerify => dns::plan_verify(context),
             Step::DnsInside => dns::plan_inside(context),
-            Step::StopReplication | Step::SaveNewer | Step::Rewind | rejoin_steps!() | undo_steps!() => return None,
+            Step::StopReplication | Step::SaveNewer | Step::Rewind | standby_steps!() => return None,
         };
         Some(PlannedStep { step, action: action.unwrap_or_else(Action::from) })
     });
@@ -127,7 +127,7 @@ impl Steps for SwitchSteps<'_> {
             (Step::MarkPrimaryDemoted | Step::StopWriters | Step::Drain | Step::Compare, Failover { .. })
             | (Step::Drain | Step::Compare, Rewind(_))
             | (Step::StopReplication | Step::SaveNewer | Step::Rewind, Switchover { .. } | Failover { .. })
-            | (rejoin_steps!() | undo_steps!(), _) => bail!("{} is not a step of this command", step.name()),
+            | (standby_steps!(), _) => bail!("{} is not a step of this command", step.name()),
         };
         // The confirmation and the restart can take minutes, during which the incremental comparison may fail.
         if let (Step::Preflight | Step::RestartFirst, Switchover { flags, incremental, .. }) = (step, &mut self.kind) {

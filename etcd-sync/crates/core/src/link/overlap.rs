@@ -19,6 +19,11 @@ pub struct ScopeRecord {
 
 versioned_record!(ScopeRecord, name: "scope", format: 1);
 
+/// The recorded prefixes that can hold Kubernetes objects. Unlike a plain prefix, such a prefix always ends with a slash.
+pub fn kubernetes_prefixes(recorded: &[String]) -> impl Iterator<Item = &String> {
+    recorded.iter().filter(|prefix| prefix.ends_with('/'))
+}
+
 impl ScopeRecord {
     pub fn of(scope: &Scope) -> ScopeRecord {
         let prefixes = scope.prefixes().map(|prefix| printable(prefix.as_bytes())).collect();

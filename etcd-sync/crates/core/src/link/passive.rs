@@ -59,6 +59,11 @@ impl Guards {
         }
     }
 
+    /// The recorded guards, or those that a new link gets.
+    pub fn current(scope: &Scope, recorded: Option<&Checkpoint>) -> Guards {
+        recorded.map_or_else(|| Guards::wanted(scope, None), Guards::of)
+    }
+
     /// The guards of a cluster that has served, and whose objects begin to wait.
     pub fn restarting(mut self) -> Guards {
         self.pods.is_restarting = !self.mode.is_acting();

@@ -17,6 +17,9 @@ use crate::scope::Scope;
 use crate::scope::content::{self, Kinds};
 use crate::scope::pods::NamespacePods;
 
+/// The directories of the mutating and the validating webhook configurations.
+pub const WEBHOOK_DIRECTORIES: [&str; 2] = ["mutatingwebhookconfigurations/", "validatingwebhookconfigurations/"];
+
 pub const WAITING_KEYS_MAX: usize = 100_000;
 
 /// Directory of PersistentVolumes, relative to the Kubernetes prefix.
@@ -53,8 +56,8 @@ pub const KINDS: [WaitingKind; 2] = [
 
 const CALLING_KINDS: [WaitingKind; 3] = [
     calling("APIService", "apiregistration.k8s.io/apiservices/"),
-    calling("MutatingWebhookConfiguration", "mutatingwebhookconfigurations/"),
-    calling("ValidatingWebhookConfiguration", "validatingwebhookconfigurations/"),
+    calling("MutatingWebhookConfiguration", WEBHOOK_DIRECTORIES[0]),
+    calling("ValidatingWebhookConfiguration", WEBHOOK_DIRECTORIES[1]),
 ];
 
 const fn calling(kind: &'static str, directory: &'static str) -> WaitingKind {

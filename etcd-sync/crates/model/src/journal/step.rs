@@ -73,31 +73,10 @@ pub enum Step {
     RestoreHolds,
 }
 
-/// A pattern for the steps that only a switchover or failover has. Unlike `_`, it does not hide a new step.
+/// A pattern for the steps that only the commands have which make a standby. Unlike `_`, it does not hide a new step of a
+/// switch.
 #[macro_export]
-macro_rules! switch_steps {
-    () => {
-        Step::Preflight
-            | Step::RestartFirst
-            | Step::MarkPrimaryDemoted
-            | Step::Drain
-            | Step::Compare
-            | Step::StopReplication
-            | Step::SaveNewer
-            | Step::Rewind
-            | Step::Promote
-            | Step::Activate
-            | Step::ClientPort
-            | Step::DnsSwitch
-            | Step::DnsVerify
-            | Step::DnsInside
-            | Step::RestartServices
-    };
-}
-
-/// A pattern for the steps of a rejoin or discard that no switch has.
-#[macro_export]
-macro_rules! rejoin_steps {
+macro_rules! standby_steps {
     () => {
         Step::FindDivergence
             | Step::Save
@@ -106,14 +85,8 @@ macro_rules! rejoin_steps {
             | Step::ClearDemotion
             | Step::Converge
             | Step::Prove
-    };
-}
-
-/// A pattern for the steps that only an undo has.
-#[macro_export]
-macro_rules! undo_steps {
-    () => {
-        Step::RestoreDns | Step::RestoreHolds
+            | Step::RestoreDns
+            | Step::RestoreHolds
     };
 }
 

@@ -8,6 +8,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::{Compare, Op, ReadRange};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::gate::{Gate, Place};
+use etcd_sync_core::link::overlap::kubernetes_prefixes;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
@@ -37,15 +38,8 @@ impl<'a> Gates<'a> {
     }
 
     /// The gates of a link that has recorded these prefixes. Links cannot overlap, so they belong to no other link.
-    pub fn of_recorded(
-        etcd: &'a Etcd,
-        keys: &'a StateKeys,
-        encryption: &'a Encryption,
-        mut prefixes: Vec<String>,
-    ) -> Self {
-        // The record also has the plain prefixes. A Kubernetes prefix always ends with a slash.
-        prefixes.retain(|prefix| prefix.ends_with('/'));
-        Gates { etcd, keys, encryption, prefixes }
+    pub fn of_recorded(etcd: &'a Etcd, keys: &'a StateKeys, encryption: &'a Encryption, prefixes: &[String]) -> Self {
+        Gates { etcd, keys, encryption, prefixes: kubernetes_prefixes(prefixes).cloned().collect() }
     }
 
     /// Whether the cluster has a gate, whoever has created it.

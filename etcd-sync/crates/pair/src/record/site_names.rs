@@ -8,6 +8,7 @@ use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::site_names::{SiteNames, resolve};
 use etcd_sync_core::link::state::StateKeys;
+use futures_util::FutureExt;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
@@ -59,16 +60,17 @@ async fn find_record(config: &Config) -> Option<(Side, PrimaryAddresses)> {
     let keys = StateKeys::new(&config.link);
     // The command reports a cluster that cannot be read.
     let read_in = async |side| Some((side, read(&config.connection(side).etcd().ok()?, &keys).await.ok()??));
+    let in_primary = Box::pin(read_in(Side::Primary)).shared();
     let in_primary_later = async {
         sleep(HEAD_START).await;
-        read_in(Side::Primary).await
+        in_primary.clone().await
     };
     let found = tokio::select! {
         found = read_in(Side::Standby) => found,
         Some(found) = in_primary_later => return Some(found),
     };
     // An old primary has no record before its rejoin. Only the other cluster can show that the names are exchanged.
-    if found.is_none() && config.names() != SiteNames::default() { read_in(Side::Primary).await } else { found }
+    if found.is_none() && config.names() != SiteNames::default() { in_primary.await } else { found }
 }
 
 /// Reads a cluster's record, if that has a name.

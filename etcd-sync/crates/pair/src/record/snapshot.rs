@@ -63,12 +63,16 @@ pub async fn read_checkpoint(etcd: &Etcd, keys: &StateKeys) -> Result<Fact<Check
 /// Reads the checkpoint, and returns the scope as the link applies it.
 pub async fn applied_scope(standby: &Etcd, keys: &StateKeys, scope: &Scope) -> Result<Scope, RecordError> {
     let checkpoint = read_checkpoint(standby, keys).await?.get()?;
-    Ok(checkpoint.as_ref().map_or_else(|| Guards::wanted(scope, None), Guards::of).apply(scope))
+    Ok(Guards::current(scope, checkpoint.as_ref()).apply(scope))
 }
 
-/// Like [`applied_scope`]. Before the first sync, it reads both clusters to find the namespaces that will run.
-pub async fn expected_scope(Pair { primary, standby, keys }: &Pair, scope: &Scope) -> Result<Scope, RecordError> {
-    let guards = match read_checkpoint(standby, keys).await?.get()? {
+/// Like [`applied_scope`], with a checkpoint that is already read. Before the first sync, it reads both clusters to find the namespaces that will run.
+pub async fn expected_scope(
+    Pair { primary, standby, .. }: &Pair,
+    scope: &Scope,
+    checkpoint: &Fact<Checkpoint>,
+) -> Result<Scope, RecordError> {
+    let guards = match checkpoint.get()? {
         Some(checkpoint) => Guards::of(&checkpoint),
         None => wanted_guards(Sides { primary, standby }, scope, None).await?,
     };

@@ -4,7 +4,6 @@ use common_text::{count, moment};
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_model::journal::{Action, Command, Details, Place, PlannedStep, SkipReason, Step, StepOutcome};
-use etcd_sync_model::{switch_steps, undo_steps};
 
 use super::{DisplayNames, FinalComparison, RejoinPlan, RejoinResult};
 
@@ -69,7 +68,7 @@ pub fn recovered_outcome(rejoining: &Rejoining, step: Step) -> Option<StepOutcom
             let message = format!("changed at {at} by an interrupted attempt");
             Some(StepOutcome::done(Details::BecameStandby { primary: rejoining.primary }, message))
         }
-        Step::ClearDemotion | Step::Converge | Step::Prove | switch_steps!() | undo_steps!() => None,
+        _ => None,
     }
 }
 

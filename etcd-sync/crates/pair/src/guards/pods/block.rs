@@ -5,6 +5,7 @@ use common_etcd::{Error, Etcd};
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Compare, Op};
+use etcd_sync_core::link::overlap::kubernetes_prefixes;
 use etcd_sync_core::link::pod_block;
 use etcd_sync_core::link::pods::is_in_blocked_namespace;
 use etcd_sync_core::object::{header, pod};
@@ -28,10 +29,9 @@ impl<'a> PodBlock<'a> {
         PodBlock { etcd, keys: scope.kubernetes_prefixes().flat_map(pod_block::keys).collect() }
     }
 
-    /// The block of a link that has recorded these prefixes. A Kubernetes prefix always ends with a slash.
+    /// The block of a link that has recorded these prefixes.
     pub fn of_recorded(etcd: &'a Etcd, prefixes: &[String]) -> Self {
-        let kubernetes = prefixes.iter().filter(|prefix| prefix.ends_with('/'));
-        PodBlock { etcd, keys: kubernetes.flat_map(|prefix| pod_block::keys(prefix)).collect() }
+        PodBlock { etcd, keys: kubernetes_prefixes(prefixes).flat_map(|prefix| pod_block::keys(prefix)).collect() }
     }
 
     /// Whether any object of the block exists.

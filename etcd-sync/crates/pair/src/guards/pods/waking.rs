@@ -9,6 +9,7 @@ use common_text::first;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::etcd::request::{Compare, Op};
 use etcd_sync_core::link::holds::Change;
+use etcd_sync_core::link::waiting::WEBHOOK_DIRECTORIES;
 use etcd_sync_core::object::{header, pod};
 use etcd_sync_core::scope::pods::{NamespacePods, PODS, WORKLOADS};
 use etcd_sync_core::scope::{Scope, content};
@@ -17,8 +18,6 @@ use tracing::warn;
 
 use super::Pods;
 use crate::guards::holds::{GuardError, commit_each};
-
-const WEBHOOKS: [&str; 2] = ["mutatingwebhookconfigurations/", "validatingwebhookconfigurations/"];
 
 /// The pause before the first round, because an API server reloads its policies once a second.
 const PAUSE_FIRST: Duration = Duration::from_millis(1_200);
@@ -111,7 +110,7 @@ impl Pods<'_> {
     }
 
     async fn has_webhooks(&self) -> Result<bool, GuardError> {
-        for range in WEBHOOKS.iter().flat_map(|directory| self.scope.ranges_below(directory)) {
+        for range in WEBHOOK_DIRECTORIES.iter().flat_map(|directory| self.scope.ranges_below(directory)) {
             if self.etcd.count(&range).await?.0 > 0 {
                 return Ok(true);
             }
