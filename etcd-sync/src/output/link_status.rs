@@ -76,11 +76,10 @@ pub fn primary_now(
 #[cfg(test)]
 mod tests {
     use common_text::UnixMs;
-    use etcd_sync_model::fixture::checkpoint;
+    use etcd_sync_core::link::fixture::checkpoint;
 
     use super::*;
-    use crate::fixture::assert_fits_terminal;
-    use crate::fixture::failover;
+    use crate::fixture::{assert_fits_terminal, failover};
 
     fn promotion() -> Promotion {
         failover("20260102T030405Z-123a", ClusterId(0xc1), PrimaryRevision(7), UnixMs::ZERO)

@@ -6,7 +6,6 @@ pub mod compare;
 pub mod damage;
 pub mod direction;
 pub mod findings;
-pub mod fixture;
 pub mod hook_record;
 pub mod journal;
 pub mod recovery;

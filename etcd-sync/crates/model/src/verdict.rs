@@ -293,10 +293,11 @@ pub struct LastCheckJson {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::fixture::checkpoint;
     use bytes::Bytes;
     use etcd_sync_core::etcd::kv::Revision;
+    use etcd_sync_core::link::fixture::checkpoint;
+
+    use super::*;
 
     fn verdict(missed: &[&str]) -> CheckRecord {
         let first = missed.iter().map(|key| Key { key: (*key).to_owned(), reason: None, too_large: None }).collect();

@@ -120,8 +120,8 @@ pub fn evaluate_preflight(
 
 #[cfg(test)]
 mod tests {
+    use etcd_sync_core::link::fixture::checkpoint;
     use etcd_sync_core::revision::PrimaryRevision;
-    use etcd_sync_model::fixture::checkpoint;
 
     use super::*;
 

@@ -204,11 +204,6 @@ impl AsMut<RejoinResult> for DiscardSteps<'_> {
 }
 
 impl Steps for DiscardSteps<'_> {
-    // No check is needed, because every write fails if the role has changed.
-    async fn check_preconditions(&mut self) -> Result<()> {
-        Ok(())
-    }
-
     async fn recover_outcome(&mut self, step: Step, journal: &mut Journal) -> Result<Option<StepOutcome>> {
         self.copy.recover_outcome(step, journal).await
     }

@@ -174,11 +174,6 @@ impl AsMut<RejoinResult> for RejoinSteps<'_> {
 }
 
 impl Steps for RejoinSteps<'_> {
-    // No check is needed, because the role transaction fails if the role has changed.
-    async fn check_preconditions(&mut self) -> Result<()> {
-        Ok(())
-    }
-
     async fn recover_outcome(&mut self, step: Step, journal: &mut Journal) -> Result<Option<StepOutcome>> {
         Ok(match &self.from {
             EntryPoint::Plan(_) | EntryPoint::Caller => None,

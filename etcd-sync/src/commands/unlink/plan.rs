@@ -203,8 +203,8 @@ pub struct PlanJson<'a> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_sync_core::link::fixture::checkpoint;
     use etcd_sync_core::revision::PrimaryRevision;
-    use etcd_sync_model::fixture::checkpoint;
 
     use super::*;
 

@@ -9,6 +9,7 @@ pub mod drift;
 pub mod fact;
 pub mod fence;
 pub mod finished;
+pub mod fixture;
 pub mod foreign;
 pub mod format;
 pub mod gate;

@@ -360,25 +360,16 @@ mod tests {
 
     fn checkpoint() -> Checkpoint {
         Checkpoint {
-            format: Checkpoint::FORMAT,
             primary: ClusterId(0xcdf8_18a1_94e3_a8f1),
-            phase: Phase::Streaming,
             revision: PrimaryRevision(12),
             offset: 3,
             epoch: StandbyRevision(7),
-            writes: 1,
             witness: Witness::new(b"/registry/a", PrimaryRevision(12), Some(b"v"), true),
             scope: "00".into(),
             seen: StandbyRevision(9),
-            own: OwnRevisions::default(),
             base: StandbyRevision(1),
             at_ms: UnixMs(1),
-            accepted_deletions: None,
-            installed_until: None,
-            is_only_installation: false,
-            base_format: None,
-            mode: StandbyMode::Acting,
-            pods: PodRules::default(),
+            ..crate::link::fixture::checkpoint()
         }
     }
 

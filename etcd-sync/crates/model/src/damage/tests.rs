@@ -84,7 +84,7 @@ fn repaired_key_needs_verification_if_checkpoint_advanced_since_its_deletion() {
     let scope = Scope::new(&ScopeConfig::default()).unwrap();
     let keys = StateKeys::new("default");
     let Event::Put(before) = put("/registry/namespaces/apps", 3) else { unreachable!() };
-    let checkpoint = Checkpoint { revision: PrimaryRevision(50), ..crate::fixture::checkpoint() };
+    let checkpoint = Checkpoint { revision: PrimaryRevision(50), ..etcd_sync_core::link::fixture::checkpoint() };
     let gone = Damaged::classify(&scope, &Keyring::none(), before, None).unwrap().with_checkpoint(Some(&checkpoint));
     for (position, seen, expected) in [(50, 4, 0), (51, 4, 1), (51, 9, 0)] {
         let mut tracker = ChangeTracker::new(

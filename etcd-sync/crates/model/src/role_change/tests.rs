@@ -3,12 +3,12 @@ use std::collections::HashSet;
 use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::fact::Fact;
+use etcd_sync_core::link::fixture::checkpoint;
 use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::role::PromotionKind;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
 use super::*;
-use crate::fixture::checkpoint;
 
 fn keys() -> StateKeys {
     StateKeys::new("default")

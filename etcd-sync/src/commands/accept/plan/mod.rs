@@ -16,7 +16,7 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::approval::Grant;
 use etcd_sync_model::recovery::losses::Loss;
 
-pub use text::{AcceptResult, AfterApproval, PlanJson, ResultJson, name};
+pub use text::{AcceptResult, AfterApproval, PlanJson, ResultJson};
 
 /// The reason why `accept` approved nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -103,7 +103,7 @@ impl AcceptPlan {
     /// The text that the operator must type to confirm.
     pub fn confirmation(&self) -> String {
         match self.count() {
-            0 => text::name(self.request.topic).to_owned(),
+            0 => self.request.topic.name().to_owned(),
             count => count.to_string(),
         }
     }

@@ -3,19 +3,18 @@ use std::collections::HashSet;
 use bytes::Bytes;
 use common_text::UnixMs;
 use etcd_sync_core::link::approval::{Evidence, GROUPS_MAX, Losses, Topic};
+use etcd_sync_core::link::fixture::checkpoint;
 use etcd_sync_core::link::history::Contradiction;
 use etcd_sync_core::link::provenance::OriginBounds;
 use etcd_sync_core::link::state::{Checkpoint, StateKeys};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::content::Kinds;
-use etcd_sync_model::fixture::checkpoint;
 use etcd_sync_model::recovery::approval::approval_txn;
 use etcd_sync_model::recovery::losses::{LossClassifier, Replaced, Terminating};
 
-use crate::fixture::{assert_fits_terminal, scope};
-
 use super::*;
+use crate::fixture::{assert_fits_terminal, scope};
 
 fn kv(name: &str, value: &'static str, revisions: (Revision, Revision)) -> KeyValue {
     let key = Bytes::from(format!("/registry/{name}"));
@@ -200,19 +199,11 @@ to promote it instead.
 
 #[test]
 fn report_fits_the_terminal_width_for_every_approval_reason() {
-    for topic in [
-        Topic::OtherPrimary,
-        Topic::OtherHistory,
-        Topic::StandbyRestored,
-        Topic::EmptyPrimary,
-        Topic::Deletions,
-        Topic::Unproved,
-        Topic::Brake,
-    ] {
+    for topic in Topic::ALL {
         let text = plan(topic).text(9);
         assert_fits_terminal(&text);
-        assert_eq!(serde_json::to_value(topic).unwrap(), text::name(topic));
-        assert_eq!(AcceptPlan::new("default", request_for(topic), UnixMs(1)).confirmation(), text::name(topic));
+        assert_eq!(serde_json::to_value(topic).unwrap(), topic.name());
+        assert_eq!(AcceptPlan::new("default", request_for(topic), UnixMs(1)).confirmation(), topic.name());
     }
 }
 

@@ -32,19 +32,6 @@ pub enum AfterApproval {
     Waits,
 }
 
-/// The name of a topic, as it is in JSON.
-pub fn name(topic: Topic) -> &'static str {
-    match topic {
-        Topic::OtherPrimary => "other-primary",
-        Topic::OtherHistory => "other-history",
-        Topic::StandbyRestored => "standby-restored",
-        Topic::EmptyPrimary => "empty-primary",
-        Topic::Deletions => "deletions",
-        Topic::Unproved => "unproved",
-        Topic::Brake => "brake",
-    }
-}
-
 /// Describes a topic in one sentence, without a full stop.
 pub fn meaning(topic: Topic) -> &'static str {
     match topic {

@@ -2,9 +2,9 @@ use bytes::Bytes;
 use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::link::fixture;
 use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_model::fixture;
 use etcd_sync_model::journal::{Command, Details, Run, Step, StepOutcome};
 
 use super::*;

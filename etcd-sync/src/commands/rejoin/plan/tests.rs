@@ -2,9 +2,9 @@ use bytes::Bytes;
 use common_text::UnixMs;
 use common_text::style::Palette;
 use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::link::fixture;
 use etcd_sync_core::link::history::Witness;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_model::fixture;
 use etcd_sync_model::journal::{Command, Details, Place, Run, State, Step, StepOutcome, StepStatus};
 use serde_json::json;
 

@@ -3,10 +3,10 @@ use common_text::style::{Palette, Tone};
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::approval::{Evidence, Topic};
 use etcd_sync_core::link::fact::Fact;
+use etcd_sync_core::link::fixture::checkpoint;
 use etcd_sync_core::link::foreign::DamageKind;
 use etcd_sync_core::link::state::PrimaryContact;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_model::fixture::checkpoint;
 use etcd_sync_model::snapshot::Candidate;
 use serde_json::json;
 

@@ -16,7 +16,6 @@ use etcd_sync_model::status::former_primary_text;
 
 use super::{Head, Status};
 use crate::checks::revisions::Revisions;
-use crate::commands::accept::plan::name;
 use crate::output::guards::holds::left_after_promotion;
 use crate::output::guards::{gate, pods};
 use crate::output::link_status::{end_of_replication, primary_now};
@@ -208,7 +207,7 @@ impl Status {
 
     fn approval_text(&self, request: &ApprovalRequest) -> String {
         let since = age(self.now_ms.since(request.asked_ms));
-        let topic = name(request.topic);
+        let topic = request.topic.name();
         let approval = self.record.approval.known().filter(|approval| approval.approves(request, self.now_ms));
         match approval {
             Some(approval) => {

@@ -1,12 +1,12 @@
 use bytes::Bytes;
 use common_text::UnixMs;
 use common_text::style::Palette;
+use etcd_sync_core::link::fixture::checkpoint;
 use etcd_sync_core::link::foreign::DamageKind;
 use etcd_sync_core::link::state::PrimaryContact;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::findings::comparison::Comparison;
 use etcd_sync_model::findings::filtered::{Cause as FilterCause, FilteredFact};
-use etcd_sync_model::fixture::checkpoint;
 use etcd_sync_model::journal::account::*;
 use etcd_sync_model::journal::{Action, Command, Details, Loss, PlannedStep, Run, StepOutcome, loss_report};
 use serde_json::json;

@@ -3,10 +3,10 @@ mod account;
 
 use common_text::style::{Palette, Tone};
 use common_text::{UnixMs, WIDTH};
+use etcd_sync_core::link::fixture::checkpoint;
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
 use etcd_sync_core::object::{Header, Owner};
 use etcd_sync_core::revision::PrimaryRevision;
-use etcd_sync_model::fixture::checkpoint;
 use etcd_sync_model::journal::account::Account;
 use etcd_sync_model::journal::redact::redacted_command;
 use etcd_sync_model::journal::{

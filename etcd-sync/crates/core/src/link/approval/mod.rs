@@ -9,12 +9,12 @@ use std::fmt;
 use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
 
+use super::history::RaftMark;
 use crate::etcd::cluster_id::ClusterId;
+use crate::scope::Scope;
+use crate::{named_enum, versioned_record};
 
 pub use self::evidence::{BrakeTrigger, Evidence};
-use super::history::RaftMark;
-use crate::scope::Scope;
-use crate::versioned_record;
 
 pub const APPROVAL_TTL_MS: u64 = 60 * 60 * 1_000;
 
@@ -24,24 +24,25 @@ pub const GROUPS_MAX: usize = 2_000;
 /// Maximum number of keys that a request names.
 pub const FIRST_KEYS_MAX: usize = 20;
 
-/// The kind of incident that needs an approval.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Topic {
-    /// The primary's cluster ID differs from the recorded one.
-    OtherPrimary,
-    /// The primary's history differs from the synchronized one.
-    OtherHistory,
-    /// The standby's own etcd was restored from a backup.
-    StandbyRestored,
-    /// The primary has no key in scope.
-    EmptyPrimary,
-    /// A copy would delete, or overwrite with older data, more than the limit. In a first sync, every replaced value counts.
-    Deletions,
-    /// The primary's history is unverified, and a copy would remove more than the standby can save.
-    Unproved,
-    /// A mass deletion on the primary engaged the brake.
-    Brake,
+named_enum! {
+    /// The kind of incident that needs an approval.
+    #[derive(Deserialize)]
+    Topic::name {
+        /// The primary's cluster ID differs from the recorded one.
+        OtherPrimary = "other-primary",
+        /// The primary's history differs from the synchronized one.
+        OtherHistory = "other-history",
+        /// The standby's own etcd was restored from a backup.
+        StandbyRestored = "standby-restored",
+        /// The primary has no key in scope.
+        EmptyPrimary = "empty-primary",
+        /// A copy would delete, or overwrite with older data, more than the limit. In a first sync, every replaced value counts.
+        Deletions = "deletions",
+        /// The primary's history is unverified, and a copy would remove more than the standby can save.
+        Unproved = "unproved",
+        /// A mass deletion on the primary engaged the brake.
+        Brake = "brake",
+    }
 }
 
 /// Wildcard for the namespace of a group. It is not a valid namespace name.

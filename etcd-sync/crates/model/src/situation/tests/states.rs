@@ -10,16 +10,6 @@ use super::{
     Source, advise,
 };
 
-const TOPICS: [Topic; 7] = [
-    Topic::OtherPrimary,
-    Topic::OtherHistory,
-    Topic::StandbyRestored,
-    Topic::EmptyPrimary,
-    Topic::Deletions,
-    Topic::Unproved,
-    Topic::Brake,
-];
-
 const COMMANDS: [RunCommand; 6] = [
     RunCommand::Switchover,
     RunCommand::Failover,
@@ -94,7 +84,7 @@ fn clusters() -> Vec<Option<ClusterState>> {
 /// The states of replication into a cluster.
 fn links_into(base: ClusterState) -> impl Iterator<Item = ClusterState> {
     let running = ClusterState { has_synchronizer: true, ..base };
-    let pauses = TOPICS.map(Pause::Approval).into_iter().chain([Pause::Approved, Pause::Other]);
+    let pauses = Topic::ALL.map(Pause::Approval).into_iter().chain([Pause::Approved, Pause::Other]);
     let paused = pauses.map(move |pause| ClusterState { pause: Some(pause), ..running });
     let others = [
         base,

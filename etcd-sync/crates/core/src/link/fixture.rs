@@ -1,11 +1,11 @@
 //! Records for the unit tests of this crate, and of those above it.
 
+use super::mode::StandbyMode;
+use super::own_revisions::OwnRevisions;
+use super::state::{Checkpoint, Phase};
+use crate::etcd::cluster_id::ClusterId;
+use crate::revision::{PrimaryRevision, StandbyRevision};
 use common_text::UnixMs;
-use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::link::mode::StandbyMode;
-use etcd_sync_core::link::own_revisions::OwnRevisions;
-use etcd_sync_core::link::state::{Checkpoint, Phase};
-use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
 /// The checkpoint of a link that streams from the cluster `c1`.
 pub fn checkpoint() -> Checkpoint {
