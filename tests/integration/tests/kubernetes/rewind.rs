@@ -35,6 +35,8 @@ async fn deleted_namespace_returns_by_restore_and_by_failover() -> Result<()> {
     prepare_garbage_collector(&pair.primary).await?;
     primary.create(&namespace(APPS)).await?;
     create_families(primary, 0..4).await?;
+    // A live Secret shows that the API server can read unencrypted ones.
+    pair.primary.kubectl(&["create", "secret", "generic", "other", "--namespace=default"]).await?;
     let folder = tempfile::tempdir()?;
     std::fs::create_dir(folder.path().join("templates"))?;
     std::fs::write(folder.path().join("Chart.yaml"), "{apiVersion: v2, name: shop, version: 1.0.0}")?;
