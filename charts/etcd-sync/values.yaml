@@ -181,7 +181,7 @@ monitor:
     limits: {memory: 512Mi}
   podLabels: {}
   podAnnotations: {}
-  # Separate credentials for the monitor, which reads both clusters and writes one key on the standby, its last verdict.
+  # Separate credentials for the monitor, which reads both clusters and writes three keys on the standby.
   # Empty: the synchronizer's credentials.
   primary: {clientSecret: "", user: "", passwordSecret: ""}
   standby: {secret: "", user: "", passwordSecret: ""}

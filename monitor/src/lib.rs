@@ -1,5 +1,5 @@
-//! `etcd-sync-monitor` compares both etcds independently of the synchronizer. The only key that it writes holds its
-//! last result.
+//! `etcd-sync-monitor` compares both etcds independently of the synchronizer. It writes only what a failover needs to
+//! know: its last result, and its contact with the primary.
 //!
 //! The schedule of comparisons, the HTTP endpoints and the dashboard belong here. The comparison itself is in
 //! [`etcd_sync_pair`] and [`etcd_sync_model::compare`], which `etcd-sync check` uses too.
@@ -16,6 +16,7 @@ mod http;
 mod members;
 mod observe;
 mod persist;
+mod sighting;
 mod view;
 
 use std::process::ExitCode;
@@ -60,6 +61,7 @@ async fn monitor(config: MonitorConfig) -> Result<ExitCode> {
         members::start(&pair, every, &board);
     }
     let checks = Checks::start(Arc::clone(&config), pair.clone(), Arc::clone(&board));
+    tokio::spawn(sighting::run(pair.clone(), Arc::clone(&config)));
     let observed = tokio::spawn(observe::run(pair, Arc::clone(&config), Arc::clone(&board)));
     tokio::select! {
         served = http::serve(Arc::clone(&config), board, checks, stop) => served?,

@@ -1,5 +1,4 @@
-//! Stores the last comparison result in the standby's etcd, so that it survives a restart. The monitor writes no other
-//! key.
+//! Stores the last comparison result in the standby's etcd, so that it survives a restart.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

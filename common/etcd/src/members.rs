@@ -50,6 +50,13 @@ impl Etcd {
         self.inner.member_list_cache().as_ref().map(|list| list.addresses.clone())
     }
 
+    /// Asks the cluster for its members now, so that [`Etcd::member_addresses`] and [`Etcd::route`] are current.
+    pub async fn refresh_members(&self) -> Result<(), Error> {
+        let (member, connection, response) = self.inner.member_list().await?;
+        self.inner.record_members(&member, &connection, &response);
+        Ok(())
+    }
+
     /// The route through the configured endpoints. One member's own address is enough for [`Route::Member`].
     pub fn route(&self) -> Route {
         self.inner.route()

@@ -23,20 +23,23 @@ pub struct Outage {
 }
 
 impl Outage {
-    /// Says that the primary is down and whether a failover is ready, followed by the reasons. `alive` is the evidence
-    /// that the primary may still be up.
-    pub fn text(&self, alive: Option<&Alive>, palette: Palette) -> String {
+    /// Says that the primary is down and whether a failover is ready. `alive` is the evidence that it may still be up.
+    pub fn verdict(&self, alive: Option<&Alive>, palette: Palette) -> String {
         let state = if alive.is_some() { "THE PRIMARY CANNOT BE READ" } else { "THE PRIMARY IS DOWN" };
         let verdict = Verdict::of(&self.findings, &[]);
         let failover = match (&verdict, alive) {
             (_, Some(alive)) if alive.serves() => format!("A failover would refuse, because {alive}."),
-            (Verdict::Ready | Verdict::Unchecked, Some(alive)) => {
+            (Verdict::Ready | Verdict::Unchecked | Verdict::NotServing, Some(alive)) => {
                 format!("A failover would need your confirmation, because {alive}.")
             }
             _ => format!("A failover is {}", verdict.text(palette)),
         };
-        let mut text = paragraph(&format!("{}. {failover}", palette.paint(Tone::Bad, state)));
-        text += &wrap(&format!("A switchover needs the primary: {}", self.error), "", "  ");
+        paragraph(&format!("{}. {failover}", palette.paint(Tone::Bad, state)))
+    }
+
+    /// The reasons for the verdict.
+    pub fn reasons(&self, palette: Palette) -> String {
+        let mut text = wrap(&format!("A switchover needs the primary: {}", self.error), "", "  ");
         if self.is_detailed {
             return text + &self.details(palette);
         }

@@ -13,6 +13,8 @@ pub enum Verdict {
     Ready,
     /// Missing keys cannot be ruled out.
     Unchecked,
+    /// The standby can be promoted, but it has no API server.
+    NotServing,
     /// These checks failed.
     NotReady(Vec<&'static str>),
 }
@@ -38,6 +40,8 @@ impl Verdict {
         failed.dedup();
         if !failed.is_empty() {
             Verdict::NotReady(failed)
+        } else if relevant().any(lacks_api_server) {
+            Verdict::NotServing
         } else if relevant().any(leaves_keys_unchecked) {
             Verdict::Unchecked
         } else {
@@ -50,6 +54,7 @@ impl Verdict {
         match self {
             Verdict::Ready => "ready",
             Verdict::Unchecked => "unchecked",
+            Verdict::NotServing => "not-serving",
             Verdict::NotReady(_) => "not-ready",
         }
     }
@@ -58,6 +63,7 @@ impl Verdict {
         match self {
             Verdict::Ready => palette.paint(Tone::Good, "READY") + ".",
             Verdict::Unchecked => palette.paint(Tone::Warning, "READY, BUT UNCHECKED") + ".",
+            Verdict::NotServing => palette.paint(Tone::Bad, "POSSIBLE, BUT NOTHING WILL SERVE") + ".",
             Verdict::NotReady(failed) => {
                 format!("{}. FAILED: {}.", palette.paint(Tone::Bad, "NOT READY"), failed.join(", "))
             }
@@ -115,6 +121,10 @@ pub fn effective_level(finding: &Finding, accepted: &[String]) -> Level {
         Level::Fail if accepted.iter().any(|name| name == finding.check.name()) => Level::Warn,
         level => level,
     }
+}
+
+fn lacks_api_server(finding: &Finding) -> bool {
+    finding.warning.as_ref().is_some_and(|warning| warning.id == WarningId::NoApiServer)
 }
 
 /// Surplus keys are no such finding, because they were compared and block no switch.

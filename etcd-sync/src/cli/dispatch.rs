@@ -13,7 +13,7 @@ use super::advice;
 use super::direction::apply_follow_roles;
 use super::invocation::{CommandConfig, Invocation};
 use crate::commands;
-use crate::output::{CommandOutcome, Ending, Reporter};
+use crate::output::{CommandOutcome, Ending, Reporter, remark};
 
 /// Runs the command, and reports its ending with the advised next step.
 pub async fn dispatch(mut invocation: Invocation, reporter: Reporter) -> Result<CommandOutcome> {
@@ -30,6 +30,7 @@ pub async fn dispatch(mut invocation: Invocation, reporter: Reporter) -> Result<
     };
     let name = invocation.command.profile().advised_name;
     let observer = name.and_then(|_| Observer::for_command(&invocation.config).ok());
+    let asks_for_protection = invocation.command.asks_for_protection();
     let ending = command(invocation).await.unwrap_or_else(Ending::from);
     let obstacle = ending.refusal().map(advice::obstacle);
     let is_error = ending.is_error();
@@ -40,7 +41,14 @@ pub async fn dispatch(mut invocation: Invocation, reporter: Reporter) -> Result<
             (None, _) => None,
         }
     };
-    reporter.finish(ending, Box::pin(advice)).await
+    match reporter.finish(ending, Box::pin(advice)).await {
+        // A pair that cannot be read is not protected.
+        Err(error) if asks_for_protection => {
+            remark(&format!("etcd-sync: {error:#}\n"));
+            Ok(CommandOutcome::Differences)
+        }
+        result => result,
+    }
 }
 
 /// A boxed command. Without optimization, each caller would hold several copies of its future on the stack.

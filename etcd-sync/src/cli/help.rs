@@ -25,7 +25,7 @@ const SWITCH_EXIT_CODES: &[(u8, &str)] = &[
     (0, "Complete."),
     (1, "Refused, not confirmed, or stopped at a step. Fix the cause and run the command again."),
     ERROR,
-    (3, "Complete, but users are not served until you do the steps marked NOW."),
+    (3, "Promoted, but users are not served until you do the steps marked NOW."),
 ];
 
 const PAGES: &[Page] = &[
@@ -168,11 +168,11 @@ const PAGES: &[Page] = &[
         own_headings: &[],
         examples: [
             ("Show the state of replication", "etcd-sync status"),
-            ("Print it as JSON", "etcd-sync status -o json"),
+            ("Ask in a script whether the pair is protected", "etcd-sync status --fail -o json"),
         ],
         exit_codes: &[
-            (0, "Replication is running."),
-            (1, "Replication is not running, for example because it is paused or has no leader."),
+            (0, "Replication is running. With --fail: the pair is protected."),
+            (1, "Replication is not running. With --fail: the pair is not protected."),
             ERROR,
         ],
     },
@@ -185,7 +185,7 @@ const PAGES: &[Page] = &[
         ],
         exit_codes: &[
             (0, "Consistent."),
-            (1, "The clusters differ."),
+            (1, "The clusters differ. With --fail: or the pair is not protected."),
             (2, "No result, because of a timeout, invalid settings or another error."),
         ],
     },

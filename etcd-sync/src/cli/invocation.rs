@@ -53,6 +53,15 @@ pub enum CommandConfig {
 }
 
 impl CommandConfig {
+    /// Whether the exit code must say only if the pair is protected, as with `--fail`.
+    pub fn asks_for_protection(&self) -> bool {
+        match self {
+            CommandConfig::Status(status) => status.fail,
+            CommandConfig::Check(check) => check.fail,
+            _ => false,
+        }
+    }
+
     /// Whether the command reads the clusters' stored names for its messages. `run` does that by itself.
     pub fn names_clusters(&self) -> bool {
         let has_direction = self.profile().purpose.is_some() || matches!(self, CommandConfig::Undo(_));

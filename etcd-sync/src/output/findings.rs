@@ -1,8 +1,10 @@
 //! Renders findings for a terminal of 80 columns.
 
+use std::collections::BTreeSet;
+
 use common_text::style::{Palette, Tone};
-use common_text::wrap;
-use etcd_sync_model::findings::{Finding, Level, worst};
+use common_text::{count, wrap};
+use etcd_sync_model::findings::{Check, Finding, Level, worst};
 
 use super::text::paragraph;
 
@@ -11,10 +13,18 @@ const INDENT: &str = "                     ";
 
 /// Lists the findings with their remedies, followed by a summary.
 pub fn text(findings: &[Finding], palette: Palette) -> String {
-    rows(findings, palette) + &summary(findings, palette)
+    format!("{}\n{}", rows(findings, palette), summary(findings, palette))
 }
 
-pub(crate) fn rows(findings: &[Finding], palette: Palette) -> String {
+/// Lists the findings that need action, and counts the checks that have passed. [`summary`] follows it.
+pub fn open_rows(findings: &[Finding], palette: Palette) -> String {
+    let open = Vec::from_iter(findings.iter().filter(|finding| finding.level != Level::Pass).cloned());
+    let is_clear = |check: &Check| open.iter().all(|finding| finding.check != *check);
+    let passed: BTreeSet<Check> = findings.iter().map(|finding| finding.check).filter(is_clear).collect();
+    rows(&open, palette) + &format!("{} passed (--verbose lists them).\n", count(passed.len() as u64, "check"))
+}
+
+pub fn rows(findings: &[Finding], palette: Palette) -> String {
     let mut text = String::new();
     for finding in findings {
         let level = match finding.level {
@@ -30,7 +40,8 @@ pub(crate) fn rows(findings: &[Finding], palette: Palette) -> String {
     text
 }
 
-fn summary(findings: &[Finding], palette: Palette) -> String {
+/// The verdict, with the names of the checks that did not pass.
+pub fn summary(findings: &[Finding], palette: Palette) -> String {
     let names_at_level = |level: Level| {
         let mut names: Vec<&str> =
             findings.iter().filter(|finding| finding.level == level).map(|finding| finding.check.name()).collect();
@@ -40,7 +51,7 @@ fn summary(findings: &[Finding], palette: Palette) -> String {
     let failed = names_at_level(Level::Fail);
     let mut warned = names_at_level(Level::Warn);
     warned.retain(|name| !failed.contains(name));
-    let mut text = String::from("\n");
+    let mut text = String::new();
     match worst(findings) {
         Level::Pass => text += &format!("{}.\n", palette.paint(Tone::Good, "Everything passed")),
         Level::Warn => text += &paragraph(&format!("Nothing failed. Warnings: {}.", warned.join(", "))),

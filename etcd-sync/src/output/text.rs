@@ -87,3 +87,12 @@ pub fn counts_by_resource<'a>(scope: &Scope, keys: impl Iterator<Item = &'a [u8]
 
 /// The last line of a plan in which [`is_counted`] applies to a group.
 pub const HOW_TO_LIST: &str = "To list the keys, pass --limit 0.\n";
+
+/// The height of a terminal that an operator may have at night.
+const SCREEN_LINES: usize = 24;
+
+/// Repeats the `verdict` at the end of a report, if it would otherwise scroll out of sight.
+pub fn with_visible_verdict(report: String, verdict: &str) -> String {
+    let is_hidden = report.rfind(verdict).is_some_and(|at| report[at..].lines().count() > SCREEN_LINES);
+    if is_hidden { report + verdict } else { report }
+}

@@ -44,6 +44,7 @@ pub async fn link_state(pair: &Pair, link: &str, account: &mut Account) -> LinkS
             approval_request: record.approval_request.known(),
             last_check: record.current_verdict(),
             unexamined: 0,
+            sighting: record.current_sighting().and_then(|sighting| sighting.contact()),
             paused_kinds: record.paused_kinds,
             other_links,
             ledgers,

@@ -87,7 +87,7 @@ impl CheckedSwitch<'_> {
             tokio::join!(finish_waking, expire_if_promoted(context.config, &context.pair.standby));
         }
         let outcome = match run.state {
-            State::Completed if has_urgent_tasks(&run) => CommandOutcome::ActionRequired,
+            _ if has_urgent_tasks(&run) => CommandOutcome::ActionRequired,
             State::Completed => CommandOutcome::Success,
             State::Open | State::Abandoned | State::Undone => CommandOutcome::Differences,
         };

@@ -17,8 +17,8 @@ pub mod role;
 pub mod space;
 pub mod steps;
 
-use std::cell::Cell;
-use std::time::Instant;
+use std::cell::{Cell, RefCell};
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use common_kms::Encryption;
@@ -37,12 +37,17 @@ use tracing::warn;
 
 use self::flags::ProcedureConfig;
 use self::role::{BecomePrimary, DemotedPrimary};
-use crate::checks::liveness::position;
+use crate::checks::liveness::PrimaryProbe;
+use crate::checks::liveness::evidence::Alive;
+use crate::checks::liveness::position::{self, Contacts};
 use crate::kubernetes::lookup::plan::PodRef;
 
 pub use self::checked::{CheckedSwitch, prepare_switch};
 pub use self::execute::{AttemptResult, Executor, PreparedRun, Steps, refusal_effect};
 pub use self::report::{JournalCopy, SwitchReport, run_json};
+
+/// A full probe of the primary is repeated before the promotion if the last one is older.
+const PROBE_AGE_MAX: Duration = Duration::from_secs(2);
 
 /// The configuration and the clients that the steps of a switch share.
 pub struct Context<'a> {
@@ -56,6 +61,8 @@ pub struct Context<'a> {
     pub standby: Result<Cluster, SkipReason>,
     /// The moment at which a failover's checks have found the primary silent.
     pub primary_silent_at: Cell<Option<Instant>>,
+    /// The recorded contacts with the primary at the end of these checks.
+    pub known_contacts: RefCell<Contacts>,
     /// Alauda Container Platform is installed on the standby, or a flag for it is set.
     pub has_platform: bool,
     /// The transient error that left `has_platform` unknown. No run may be planned then.
@@ -106,6 +113,7 @@ impl<'a> Context<'a> {
             dns,
             standby,
             primary_silent_at: Cell::default(),
+            known_contacts: RefCell::default(),
             has_platform,
             platform_error,
             waking: Cell::default(),
@@ -134,6 +142,14 @@ impl<'a> Context<'a> {
             started_ms: self.started_ms,
             journal_folder: self.procedure.journal_folder.as_deref(),
         }
+    }
+
+    /// The evidence that the primary has come back since a failover's checks. `record` is the one to be promoted.
+    async fn recheck_primary(&self, record: &ClusterSnapshot) -> Result<Option<Alive>> {
+        let probe = PrimaryProbe::new(self.config, &self.pair).await?;
+        let was_just_silent = self.primary_silent_at.get().is_some_and(|at| at.elapsed() < PROBE_AGE_MAX);
+        let known = self.known_contacts.borrow().clone();
+        Ok(probe.recheck(&known, record, was_just_silent).await)
     }
 
     pub async fn record(&self) -> Result<ClusterSnapshot> {

@@ -34,7 +34,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("etcd_sync_monitor_checked_keys", "Keys compared by the last comparison"),
     ("etcd_sync_monitor_checks_total", "Comparisons, by outcome"),
     ("etcd_sync_monitor_last_success_timestamp_seconds", "When the last completed comparison ended"),
-    ("etcd_sync_monitor_protected", "1 while the standby follows the primary, and a recent check found no missing key"),
+    ("etcd_sync_monitor_protected", "1 while the standby follows the primary, and could take over and serve"),
     ("etcd_sync_monitor_reachable", "1 while the cluster answers"),
     ("etcd_sync_monitor_followed", "1 while this cluster serves users and the other one is its standby"),
     ("etcd_sync_monitor_role", "1 for the standby's role: standby, primary, or none"),

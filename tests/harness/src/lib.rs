@@ -17,6 +17,7 @@ pub mod docs;
 pub mod etcd;
 pub mod exact;
 pub mod exposition;
+pub mod firewall;
 pub mod fleet;
 pub mod haproxy;
 pub mod http;

@@ -9,6 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
 
 use crate::addresses::Addresses;
+use crate::firewall::Firewall;
 use crate::{isolation, ports};
 
 /// An address with forwarded ports, which are closed on drop.
@@ -17,6 +18,8 @@ pub struct VirtualIp {
     address: IpAddr,
     _added: Addresses,
     open: BTreeMap<u16, JoinHandle<()>>,
+    /// It applies to the ports that are opened afterwards.
+    pub firewall: Firewall,
 }
 
 impl VirtualIp {
@@ -28,6 +31,7 @@ impl VirtualIp {
             address: Ipv4Addr::new(127, a.max(1), b, c.clamp(1, 254)).into(),
             _added: Addresses::default(),
             open: BTreeMap::new(),
+            firewall: Firewall::Open,
         }
     }
 
@@ -37,14 +41,14 @@ impl VirtualIp {
             Ipv6Addr::from_bits(0xfd << 120 | u128::from(RandomState::new().hash_one(std::process::id()))).into();
         let mut added = Addresses::default();
         added.add(address)?;
-        Ok(VirtualIp { address, _added: added, open: BTreeMap::new() })
+        Ok(VirtualIp { address, _added: added, open: BTreeMap::new(), firewall: Firewall::Open })
     }
 
     /// Adds a fixed address to the loopback interface of the test's network namespace.
     pub fn at(address: IpAddr) -> Result<VirtualIp> {
         let mut added = Addresses::default();
         added.add(address)?;
-        Ok(VirtualIp { address, _added: added, open: BTreeMap::new() })
+        Ok(VirtualIp { address, _added: added, open: BTreeMap::new(), firewall: Firewall::Open })
     }
 
     pub fn address(&self) -> IpAddr {
@@ -58,7 +62,7 @@ impl VirtualIp {
         }
         let listener = TcpListener::bind((self.address, port)).await;
         let listener = listener.with_context(|| format!("listen on {}:{port}", self.address))?;
-        self.open.insert(port, tokio::spawn(forward(listener, to)));
+        self.open.insert(port, tokio::spawn(forward_through(self.firewall.clone(), listener, to)));
         Ok(())
     }
 
@@ -86,8 +90,15 @@ impl Drop for VirtualIp {
 
 /// Forwards connections. Aborting the task closes them.
 pub async fn forward(listener: TcpListener, to: SocketAddr) {
+    forward_through(Firewall::Open, listener, to).await;
+}
+
+async fn forward_through(firewall: Firewall, listener: TcpListener, to: SocketAddr) {
     let mut connections = JoinSet::new();
-    while let Ok((mut client, _)) = listener.accept().await {
+    while let Ok((mut client, from)) = listener.accept().await {
+        if !client.local_addr().is_ok_and(|here| firewall.allows(from, here.port())) {
+            continue;
+        }
         connections.spawn(async move {
             // On an error, the client sees a closed connection.
             let mut server = TcpStream::connect(to).await?;

@@ -83,6 +83,7 @@ pub const FILE_KEYS: &[&str] = &[
     "exclude-resource",
     "explain",
     "export",
+    "fail",
     "feature-gates",
     "feed-max-bytes",
     "feed-max-rows",

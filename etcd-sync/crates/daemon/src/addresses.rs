@@ -1,63 +1,78 @@
-//! Keeps the record of the primary's addresses current.
+//! Keeps the record of the primary's addresses current throughout a term, also while replication is paused.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use common_etcd::{Error, Etcd, Route};
-use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::etcd::request::{Op, Txn};
-use etcd_sync_core::link::addresses::PrimaryAddresses;
-use etcd_sync_core::link::fence::Fence;
+use common_etcd::Error;
+use common_kms::Encryption;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::side::Sides;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_pair::cluster::api_servers;
+use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::addresses::AddressRecord;
+use etcd_sync_pair::record::role::role;
 use tokio::time::sleep;
 use tracing::debug;
 
-/// How often the client's member list is looked at. The client refreshes it every five seconds.
-const INTERVAL: Duration = Duration::from_secs(1);
+use crate::quota::QuotaGuard;
 
-/// The value that replaces `stored`: the `configured` addresses, with the members that the client `primary` knows.
-pub(super) fn record_value(configured: &PrimaryAddresses, primary: &Etcd, stored: Option<&KeyValue>) -> Bytes {
-    let stored = stored.and_then(|kv| PrimaryAddresses::decode(&kv.value).ok());
-    let same = stored.filter(|stored| stored.primary == configured.primary);
-    let is_balanced = match primary.route() {
-        Route::Member => false,
-        Route::Balancer => true,
-        // The configured endpoints have not answered since the start.
-        Route::Unknown => same.as_ref().is_some_and(|stored| stored.is_balanced),
-    };
-    let members = members(primary).or_else(|| Some(same.as_ref()?.members.clone())).unwrap_or_default();
-    let current = PrimaryAddresses { members, is_balanced, ..configured.clone() };
-    same.iter().fold(current, PrimaryAddresses::replacing).encode()
+const INTERVAL: Duration = Duration::from_secs(5);
+/// The interval until the first session has created the record.
+const FIRST_INTERVAL: Duration = Duration::from_millis(500);
+/// The number of these short intervals.
+const FIRST_ROUNDS: u32 = 20;
+
+pub(super) struct AddressRecorder {
+    pub pair: Pair,
+    pub endpoints: Sides<Vec<String>>,
+    pub scope: Arc<Scope>,
+    pub encryption: Encryption,
+    pub quota: QuotaGuard,
 }
 
-/// Updates the record whenever the primary's members change. Runs until it is dropped.
-pub(super) async fn follow_members(primary: Etcd, standby: Etcd, fence: Fence, configured: PrimaryAddresses) {
-    let mut recorded = None;
-    loop {
-        let current = members(&primary);
-        if current != recorded {
-            match update(&primary, &standby, &fence, &configured).await {
-                Ok(()) => recorded = current,
-                Err(error) => debug!(%error, "cannot record the primary's members yet"),
+impl AddressRecorder {
+    /// Runs until it is dropped.
+    pub(super) async fn run(mut self) {
+        let mut short_rounds = 0..FIRST_ROUNDS;
+        loop {
+            let is_recorded = self.update().await.unwrap_or_else(|error| {
+                debug!(%error, "cannot record the primary's members yet");
+                true
+            });
+            sleep(if !is_recorded && short_rounds.next().is_some() { FIRST_INTERVAL } else { INTERVAL }).await;
+        }
+    }
+
+    /// Returns whether there is a record.
+    async fn update(&mut self) -> Result<bool, Error> {
+        // A client accepts only the first cluster that it sees, and the primary may have been rebuilt.
+        if self.pair.primary.replaced().is_some() {
+            self.pair.primary = self.pair.primary.renewed()?;
+        }
+        let Some(record) = AddressRecord::read(&self.pair).await? else { return self.update_demoted().await };
+        if let Some(mut current) = record.refreshed(&self.endpoints.primary).await? {
+            if !current.has_had_api_server {
+                let found = api_servers::is_serving(&self.pair.primary, &self.scope, &self.encryption, 0).await;
+                // The next round asks again, and the members must not wait for that.
+                current.has_had_api_server = matches!(found, Ok(true));
+            }
+            if !self.quota.is_exhausted() {
+                record.replace(&current).await?;
             }
         }
-        sleep(INTERVAL).await;
+        Ok(true)
     }
-}
 
-async fn update(primary: &Etcd, standby: &Etcd, fence: &Fence, configured: &PrimaryAddresses) -> Result<(), Error> {
-    let key = &fence.keys.primary_addresses;
-    let (stored, _) = standby.get(key).await?;
-    let value = record_value(configured, primary, stored.as_ref());
-    if stored.is_none_or(|stored| stored.value != value) {
-        let put = Op::Put { key: key.clone(), value, lease: 0 };
-        let txn = Txn { compares: fence.leads_standby(), success: vec![put], failure: vec![] };
-        standby.txn(txn).await.map_err(|failure| failure.error().clone())?;
+    /// After a switchover, the demoted cluster has the record, for `undo --reclaim`.
+    async fn update_demoted(&self) -> Result<bool, Error> {
+        if role(&self.pair.standby).await? != Role::Primary {
+            return Ok(false);
+        }
+        let reversed = self.pair.reversed();
+        if let Some(record) = AddressRecord::read(&reversed).await?.filter(AddressRecord::is_in_demoted_cluster) {
+            record.add_members(&self.endpoints.standby).await?;
+        }
+        Ok(true)
     }
-    Ok(())
-}
-
-fn members(primary: &Etcd) -> Option<Vec<String>> {
-    let mut members: Vec<String> = primary.member_addresses()?.into_iter().map(|address| address.url).collect();
-    members.sort();
-    Some(members)
 }

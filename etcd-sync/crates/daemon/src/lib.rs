@@ -106,6 +106,7 @@ struct Daemon {
     /// The names that this replica stores while it leads.
     site_names: SiteNames,
     standby: Etcd,
+    standby_endpoints: Vec<String>,
     api_servers: ApiServers,
     /// The Kubernetes Lease that names the leader.
     lease: Option<LeaderLease>,
@@ -251,6 +252,7 @@ fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdo
         primary_connection: config.primary.clone(),
         site_names: config.names(),
         standby,
+        standby_endpoints: config.standby.endpoints().to_vec(),
         api_servers: config.api_servers.for_daemon(),
         lease: None,
         encryption_config: config.encryption_config.clone(),

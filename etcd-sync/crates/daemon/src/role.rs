@@ -9,12 +9,12 @@ use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::preflight::overlap_failure;
+use etcd_sync_pair::record::addresses::completed;
 use etcd_sync_pair::record::identity;
 use etcd_sync_pair::record::links::{Link, others, overlap, standby_links};
 use etcd_sync_session::{SessionRefusal, init_role};
 use tracing::info;
 
-use super::addresses::record_value;
 use super::drive::SessionOutcome;
 
 /// Creates the role if there is none (`no_role`), and records a new scope or new addresses. It then checks again for loops
@@ -32,7 +32,7 @@ pub(super) async fn record_role_and_scope(
     // Check before writing, because the record of a refused link would block the other link.
     refuse_overlap(standby, keys, scope).await?;
     let recorded = standby.get_all([keys.scope.clone(), keys.primary_addresses.clone()]).await?.gets;
-    let addresses = record_value(addresses, primary, recorded.last().and_then(Option::as_ref));
+    let addresses = completed(addresses, primary, recorded.last().and_then(Option::as_ref)).encode();
     let wanted = [(&keys.scope, ScopeRecord::of(scope).encode()), (&keys.primary_addresses, addresses)];
     let mut puts = Vec::new();
     for ((key, value), recorded) in wanted.into_iter().zip(recorded) {

@@ -30,7 +30,6 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::info;
 
-use super::addresses::follow_members;
 use super::condition::ConditionKey;
 use super::drive::{Driver, SessionOutcome};
 use super::holds::Upcoming;
@@ -88,9 +87,7 @@ impl Daemon {
         // These tasks stop with the session.
         let mut tasks = JoinSet::new();
         tasks.spawn(reader.run(session.checkpoint().phase != Phase::Streaming));
-        let Pair { primary, standby, .. } = self.pair();
         tasks.spawn(record_leased_keys(self.pair(), fence.clone(), Arc::clone(&self.scope)));
-        tasks.spawn(follow_members(primary, standby, fence.clone(), self.primary_addresses()));
         let (outcome, phase, carried, inherited) = driver.run(session, &mut self.stop).await;
         self.carry_over = carried;
         if inherited.is_some() {
@@ -255,16 +252,11 @@ impl Daemon {
     /// The configured addresses, without the members.
     fn primary_addresses(&self) -> PrimaryAddresses {
         PrimaryAddresses {
-            format: PrimaryAddresses::FORMAT,
-            primary: self.primary_cluster,
-            endpoints: self.primary_connection.endpoints().to_vec(),
             api_server: self.api_servers.primary.as_ref().map(|server| server.url.clone()),
             proxy: self.primary_connection.proxy().map(|proxy| proxy.url.to_string()),
-            members: Vec::new(),
-            is_balanced: false,
-            earlier: Vec::new(),
             primary_name: self.site_names.primary.clone(),
             standby_name: self.site_names.standby.clone(),
+            ..PrimaryAddresses::new(self.primary_cluster, self.primary_connection.endpoints())
         }
     }
 

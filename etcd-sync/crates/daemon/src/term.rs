@@ -1,5 +1,6 @@
 //! One term of leadership: runs sessions, and pauses or waits between them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use common_etcd::Error;
@@ -8,6 +9,7 @@ use common_runtime::retry::Backoff;
 use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::fence::{Fence, Fenced};
 use etcd_sync_core::link::pause_reason::PauseReason;
+use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_pair::compat::accept_flags::ConsumedFlags;
@@ -16,6 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
+use super::addresses::AddressRecorder;
 use super::drive::SessionOutcome;
 use super::pause::{self, ResumeTriggers};
 use super::time::clocks;
@@ -36,6 +39,9 @@ impl Daemon {
         };
         let undo_log = self.start_undo_log(&fence);
         self.resume_guards(&fence);
+        // The set stops the task at the end of the term.
+        let mut tasks = JoinSet::new();
+        tasks.spawn(self.address_recorder().run());
         self.term.send_replace(Some(fence.clone()));
         let end = self.run_sessions(leadership, fence).await;
         self.term.send_replace(None);
@@ -45,6 +51,17 @@ impl Daemon {
             self.flush_undo_log(undo_log).await;
         }
         end
+    }
+
+    fn address_recorder(&self) -> AddressRecorder {
+        let primary = self.primary_connection.endpoints().to_vec();
+        AddressRecorder {
+            pair: self.pair(),
+            endpoints: Sides { primary, standby: self.standby_endpoints.clone() },
+            scope: Arc::clone(&self.scope),
+            encryption: self.encryption.clone(),
+            quota: self.quota.clone(),
+        }
     }
 
     async fn run_sessions(&mut self, leadership: &Leadership, fence: Fence) -> TermEnd {

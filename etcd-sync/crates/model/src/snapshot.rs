@@ -1,17 +1,20 @@
 //! The one view of a cluster: its role and its record of a link, at one revision.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest};
 use etcd_sync_core::link::band::BandMark;
 use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::history::HistoryRecord;
+use etcd_sync_core::link::holds::{HoldFault, HoldFaultRecord};
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::provenance::OriginBounds;
 use etcd_sync_core::link::read_back::ReadBack;
 use etcd_sync_core::link::reclaim::{Reclaim, StoredReclaim};
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
+use etcd_sync_core::link::sighting::Sighting;
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, Condition, PrimaryContact};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
@@ -52,6 +55,11 @@ pub struct ClusterSnapshot {
     pub primary_contact: Option<PrimaryContact>,
     /// The revision at which a leader stored that contact, or 0.
     pub contact_revision: StandbyRevision,
+    /// The last contact of another observer. It may be outdated; see [`ClusterSnapshot::current_sighting`].
+    pub sighting: Fact<Sighting>,
+    pub primary_addresses: Fact<PrimaryAddresses>,
+    /// The leader's report about the holds. Read it with [`ClusterSnapshot::current_hold_fault`].
+    pub hold_fault: Fact<HoldFaultRecord>,
     /// The standby's revision up to which it was repaired while no session ran.
     pub repaired_revision: Option<StandbyRevision>,
     /// Whether the standby's API server can read what was copied; `None`: not known yet.
@@ -89,6 +97,31 @@ impl ClusterSnapshot {
         let role = self.role_entry.as_ref()?;
         let checkpoint = self.checkpoint.known()?;
         self.verdict.known().filter(|verdict| verdict.is_current(role, &checkpoint))
+    }
+
+    /// Another observer's contact with the current primary, if it came after the leader's last one.
+    pub fn current_sighting(&self) -> Option<Sighting> {
+        let outdated_until = self.contact_revision.get().max(self.role_entry.as_ref()?.mod_revision);
+        let primary = self.checkpoint.known()?.primary;
+        self.sighting.known().filter(|seen| seen.primary == primary && self.sighting.mod_revision() > outdated_until)
+    }
+
+    /// The revision of the last write that shows another observer's contact with the primary. A result of the monitor does
+    /// too, because it needs both clusters.
+    pub fn last_observation(&self) -> Revision {
+        self.sighting.mod_revision().max(self.verdict.mod_revision())
+    }
+
+    /// The fault of a passive standby's holds. A report that cannot be read is still a report of a fault.
+    pub fn current_hold_fault(&self) -> Option<HoldFault> {
+        let is_passive = self.checkpoint.known().is_some_and(|checkpoint| checkpoint.mode.is_passive());
+        let fault = self.hold_fault.known().map_or(HoldFault::Failing, |record| record.fault);
+        (is_passive && self.hold_fault.exists()).then_some(fault)
+    }
+
+    /// Whether this cluster needs an API server to replace its primary.
+    pub fn needs_api_server(&self) -> bool {
+        self.primary_addresses.known().is_some_and(|addresses| addresses.has_had_api_server)
     }
 
     /// The stored progress of a running copy. Its fields `done` and `total` count keys.

@@ -17,6 +17,7 @@ pub mod pair;
 pub mod preflight;
 pub mod record;
 pub mod saved;
+pub mod sighting;
 pub mod situation;
 pub mod status;
 pub mod undo_log;

@@ -7,6 +7,9 @@ use common_text::causes;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_model::findings::read_back::REMEDY;
 use etcd_sync_model::findings::{Check, Finding, Level, Purpose, WarningId};
+use etcd_sync_model::situation::Defect;
+use etcd_sync_pair::cluster::api_servers::{GRACE_SECONDS, is_serving};
+use etcd_sync_pair::preflight::FactError;
 use etcd_sync_pair::preflight::reads::read_fact;
 use etcd_sync_pair::preflight::sources::api_servers::{
     ClientResult, PRIMARY_FLAG, STANDBY_FLAG, UNUSABLE_REMEDY, remedy,
@@ -46,11 +49,26 @@ pub async fn gather(SwitchContext { clusters, .. }: &SwitchContext<'_>) -> Sides
     Sides { primary, standby }
 }
 
+/// Asks the standby's etcd whether an API server uses it, which needs no setting.
+pub async fn gather_lease(context: &SwitchContext<'_>) -> Result<bool, FactError> {
+    let SwitchContext { options, pair, .. } = context;
+    // Other checks report a standby that cannot be read.
+    if !context.etcds().await.standby.as_ref().is_ok_and(|standby| standby.needs_api_server) {
+        return Ok(true);
+    }
+    let read = is_serving(&pair.standby, &options.config.scope, options.encryption, GRACE_SECONDS);
+    read_fact(options.check_timeout(), read).await
+}
+
 pub fn decide(facts: &Facts, api_servers: Sides<ApiServerFact>) -> Vec<Finding> {
     let check = Check::ApiServers;
     let mut findings = Vec::new();
     let mut ready = Vec::new();
     for (side, fact) in api_servers.each() {
+        if let Some(finding) = stopped_standby(facts, fact).filter(|_| side == Side::Standby) {
+            findings.push(finding);
+            continue;
+        }
         // A primary that is down is assumed to hold Kubernetes data, unless its standby is a plain etcd.
         let kubernetes = *facts.kubernetes.get(side) && !(facts.is_plain && facts.primary.is_err());
         // A failover is not blocked by an address or a file that only its later steps need.
@@ -110,6 +128,26 @@ pub fn decide(facts: &Facts, api_servers: Sides<ApiServerFact>) -> Vec<Finding> 
         findings.push(Finding::pass(check, evidence));
     }
     findings
+}
+
+/// The finding for a standby without an API server. A failover may promote it, because the operator can start one
+/// afterwards. Without a configured address, the lease is the only evidence.
+fn stopped_standby(facts: &Facts, fact: &ApiServerFact) -> Option<Finding> {
+    let check = Check::ApiServers;
+    match (&facts.has_api_server, fact) {
+        (Ok(true), _) | (_, ApiServerFact::Answered { .. }) => None,
+        (Ok(false), _) => {
+            let level = if facts.purpose == Purpose::Failover { Level::Warn } else { Level::Fail };
+            Some(facts.defect(check, WarningId::NoApiServer, Defect::NoApiServer).with_level(level))
+        }
+        (Err(why), ApiServerFact::NotConfigured(_)) => Some(Finding::warn(
+            check,
+            WarningId::Unfinished.about(&[&check.name(), why]),
+            format!("it is not known whether an API server runs on {} ({why})", facts.site(Side::Standby)),
+            "fix the cause, then run the command again",
+        )),
+        (Err(_), _) => None,
+    }
 }
 
 /// The level for a broken API server. The primary's is only a warning, because it may be the reason for the switch.

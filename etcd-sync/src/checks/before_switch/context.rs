@@ -3,8 +3,10 @@
 use anyhow::Result;
 use etcd_sync_model::findings::Purpose;
 use etcd_sync_model::journal::VolumePods;
+use etcd_sync_model::status::Head;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::preflight::sources::api_servers::ApiClients;
+use etcd_sync_pair::sighting::share_contact;
 use tokio::sync::OnceCell;
 
 use crate::checks::compatibility::{Compatibility, compatibility};
@@ -55,6 +57,14 @@ impl<'a> SwitchContext<'a> {
 
     pub async fn etcds(&self) -> &Etcds {
         self.etcds.get_or_init(|| Box::pin(Etcds::read(&self.pair, &self.options.config.scope, self.purpose))).await
+    }
+
+    /// Tells a later failover that the primary has answered.
+    pub async fn share_contact(&self) {
+        if let Etcds { primary: Ok(primary), standby: Ok(_) } = self.etcds().await {
+            let head = Head { cluster: primary.cluster, revision: primary.revision };
+            share_contact(self.options.config, &self.pair, head).await;
+        }
     }
 
     pub async fn compatibility(&self) -> &Compatibility {

@@ -6,11 +6,12 @@ use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::ReadRange;
-use etcd_sync_core::link::holds::name;
+use etcd_sync_core::link::holds::{HoldFault, name};
 use etcd_sync_core::link::pods::PodList;
 use etcd_sync_core::link::waiting::WEBHOOK_DIRECTORIES;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::findings::{Check, Finding, Level, Purpose, WarningId};
+use etcd_sync_model::situation::Defect;
 use etcd_sync_pair::guards::holds::{Holds, leases};
 use etcd_sync_pair::guards::pods::{PodBlock, Pods, namespaces_of_both};
 use etcd_sync_pair::pair::Pair;
@@ -59,7 +60,11 @@ pub fn decide(facts: &Facts, found: Option<Result<ControllersFact, FactError>>) 
             let webhooks = unserved.iter().map(|webhook| webhook.finding(&holds));
             let pods = lacks_pod_block.then(missing_block_finding).into_iter();
             let pods = pods.chain((!unblocked.is_empty()).then(|| unblocked_finding(&unblocked)));
-            controllers.findings().into_iter().chain(pods).chain(webhooks).collect()
+            // The list of missing holds covers too many Leases.
+            let is_failing = facts.standby.as_ref().is_ok_and(|standby| standby.hold_fault == Some(HoldFault::Failing));
+            let failing =
+                is_failing.then(|| facts.defect(Check::Outside, WarningId::HoldsFailing, Defect::HoldsFailing));
+            controllers.findings().into_iter().chain(failing).chain(pods).chain(webhooks).collect()
         }
         Some(Err(why)) => {
             let evidence = format!("it is not known which controllers can act from the standby ({why})");

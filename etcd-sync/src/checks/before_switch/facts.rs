@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use common_text::UnixMs;
-use etcd_sync_core::link::side::Sides;
+use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_core::link::site_names::SiteNames;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_model::findings::comparison::Compared;
 use etcd_sync_model::findings::filtered::FilteredFact;
-use etcd_sync_model::findings::{Check, Finding, Level, Purpose, Warning};
-use etcd_sync_model::situation::Situation;
+use etcd_sync_model::findings::{Check, Finding, Level, Purpose, Warning, WarningId};
+use etcd_sync_model::situation::{Defect, Situation};
 use etcd_sync_pair::preflight::reads::FactError;
 
 use crate::checks::flags::Limits;
@@ -34,6 +35,9 @@ pub struct Facts {
     pub kubernetes: Sides<bool>,
     /// The scope has plain prefixes, and the standby holds no Kubernetes data.
     pub is_plain: bool,
+    /// Whether an API server renews its lease in the standby's etcd. True if the pair needs none.
+    pub has_api_server: Result<bool, FactError>,
+    pub sites: SiteNames,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,6 +77,17 @@ impl Facts {
         } else {
             finding.with_level(level)
         }
+    }
+
+    /// The name of a cluster, or else its role.
+    pub fn site(&self, side: Side) -> String {
+        self.sites.get(side).clone().unwrap_or_else(|| format!("the {side}"))
+    }
+
+    /// The warning about a defect that keeps the pair from being protected.
+    pub(super) fn defect(&self, check: Check, id: WarningId, defect: Defect) -> Finding {
+        let [primary, standby] = Side::BOTH.map(|side| self.site(side));
+        Finding::warn(check, id.about(&[]), defect.evidence(&standby), defect.remedy(&primary, &standby))
     }
 
     pub(super) fn standby_unreadable(&self, check: Check) -> Vec<Finding> {

@@ -34,7 +34,8 @@ mod volumes;
 
 use anyhow::Result;
 use common_runtime::clock::now_ms;
-use etcd_sync_model::findings::{Finding, Purpose};
+use etcd_sync_core::link::side::Side;
+use etcd_sync_model::findings::{Finding, Purpose, Warning, WarningId};
 use etcd_sync_pair::preflight::reviewed::apply_reviews;
 use etcd_sync_pair::situation::Observer;
 use futures_util::FutureExt;
@@ -122,21 +123,35 @@ async fn run_checks(context: &SwitchContext<'_>) -> (Vec<Finding>, Facts) {
     let facts = Facts { now_ms: now_ms(), ..facts };
     let mut findings = context.compatibility().await.findings.clone();
     findings.extend(checks.into_iter().flat_map(|decide| decide(&facts)));
+    if context.purpose == Purpose::Failover && facts.primary.is_err() {
+        findings.iter_mut().for_each(|finding| finding.is_expected_in_failover |= needs_primary(finding));
+    }
     apply_reviews(&mut findings, &context.options.config.reviewed);
     // The sort is stable, so the findings of one check keep their order.
     findings.sort_by_key(|finding| finding.check);
     (findings, facts)
 }
 
+/// Whether a warning says only that a server of the primary was not read. The operator of a failover knows why.
+fn needs_primary(finding: &Finding) -> bool {
+    use WarningId::{AddressNotSet, DiscoveryFailed, MachinesNotChecked, ServerDown, UnreadableMachines};
+    finding.warning.as_ref().is_some_and(|Warning { id, subjects }| {
+        matches!(id, AddressNotSet | DiscoveryFailed | MachinesNotChecked | ServerDown | UnreadableMachines)
+            && subjects.first() == Some(&Side::Primary.to_string())
+    })
+}
+
 async fn gather_facts(context: &SwitchContext<'_>) -> Facts {
     let SwitchOptions { config, readiness, .. } = context.options;
-    let (comparison, compatibility, lag, filtered, is_plain, situation) = tokio::join!(
+    let (comparison, compatibility, lag, filtered, is_plain, has_api_server, situation, ()) = tokio::join!(
         context.comparison(),
         context.compatibility(),
         lag::gather(context),
         Box::pin(filtered::gather(context)),
         Box::pin(revisions::is_plain(context)),
-        Observer::situation(&context.pair, &config.scope)
+        Box::pin(api_servers::gather_lease(context)),
+        Observer::situation(&context.pair, &config.scope),
+        Box::pin(context.share_contact())
     );
     let etcds = context.etcds().await;
     // After a failed read, use the check `prefix`. It assumes Kubernetes data unless it has read that there is none.
@@ -155,5 +170,7 @@ async fn gather_facts(context: &SwitchContext<'_>) -> Facts {
         filtered,
         kubernetes: compatibility.kubernetes,
         is_plain,
+        has_api_server,
+        sites: config.names(),
     }
 }

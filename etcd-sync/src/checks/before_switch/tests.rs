@@ -152,6 +152,8 @@ fn healthy_scenario() -> Scenario {
             unreadable: None,
             unasked_servers: None,
             paused_kinds: Default::default(),
+            needs_api_server: true,
+            hold_fault: None,
             primary_contact: None,
             compared: None,
             open_run: None,
@@ -173,6 +175,8 @@ fn healthy_scenario() -> Scenario {
         kubernetes: Sides { primary: true, standby: true },
         filtered: Ok(FilteredFact::default()),
         is_plain: false,
+        has_api_server: Ok(true),
+        sites: Sides::default(),
     };
     Scenario {
         facts,

@@ -1,4 +1,4 @@
-//! Credits the silence of the primary that the leader has already observed.
+//! Follows the evidence of the other observers: the silence that the leader has seen, and the monitor's contacts.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -12,35 +12,55 @@ use etcd_sync_pair::pair::Pair;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The silence in the leader's record, and the moment at which this command saw that record arrive.
+/// A single write may report a contact from just before the outage.
+const SIGHTINGS_MIN: u32 = 2;
+
 #[derive(Default)]
-pub(super) struct Credit(Cell<Option<(Duration, Instant)>>);
+pub(super) struct Credit {
+    /// The silence in the leader's record, and the moment at which this command saw that record arrive.
+    silence: Cell<Option<(Duration, Instant)>>,
+    /// The contacts that other observers have recorded while this command watched.
+    sightings: Cell<u32>,
+}
 
 impl Credit {
     /// The leader's silence and the time since, during which this command probes. Zero without a credit.
     pub fn total(&self) -> Duration {
-        self.0.get().map_or(Duration::ZERO, |(silence, seen_at)| silence + seen_at.elapsed())
+        self.silence.get().map_or(Duration::ZERO, |(silence, seen_at)| silence + seen_at.elapsed())
     }
 
-    /// Follows the record. Only one that is written after this call counts, which proves without a clock that it is
-    /// current. The credit ends if the leader removes the record.
+    /// Whether another observer keeps reaching the primary.
+    pub fn is_observed(&self) -> bool {
+        self.sightings.get() >= SIGHTINGS_MIN
+    }
+
+    /// Follows the records. Only one that is written after this call counts, which proves without a clock that it is
+    /// current. The credit ends if the leader removes its record, or if another observer has a contact.
     pub async fn collect(&self, config: &Config, pair: &Pair, primary: ClusterId) -> Infallible {
-        let mut last_written = None;
+        let mut last: Option<SilenceRead> = None;
         loop {
             if let Some(read) = SilenceRead::of(config, pair, primary).await
-                && last_written.replace(read.written).is_some_and(|last| last != read.written)
+                && let Some(last) = last.replace(read)
             {
-                self.0.set(read.silence.map(|silence| (silence, Instant::now())));
+                if read.observed != last.observed {
+                    self.sightings.update(|count| count + 1);
+                    self.silence.set(None);
+                } else if read.written != last.written {
+                    self.silence.set(read.silence.map(|silence| (silence, Instant::now())));
+                }
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
 
-/// One read of the leader's record.
+/// One read of the records.
+#[derive(Clone, Copy)]
 pub(super) struct SilenceRead {
-    /// The revision of the record. Zero if there is none.
+    /// The revision of the leader's record. Zero if there is none.
     written: Revision,
+    /// The revision of the last contact of another observer.
+    observed: Revision,
     /// The recorded silence, if it covers all addresses of this command. It may be stale.
     pub silence: Option<Duration>,
 }
@@ -48,11 +68,15 @@ pub(super) struct SilenceRead {
 impl SilenceRead {
     /// Returns `None` if the read fails, which gives no credit.
     pub async fn of(config: &Config, pair: &Pair, primary: ClusterId) -> Option<SilenceRead> {
-        let (stored, _) = pair.standby.get(&pair.keys.primary_silence).await.ok()?;
+        let keys = [&pair.keys.primary_silence, &pair.keys.primary_sighting, &pair.keys.verdict];
+        let reply = pair.standby.get_all(keys.map(Clone::clone)).await.ok()?;
+        let (stored, observations) = reply.gets.split_first()?;
         let record = stored.as_ref().and_then(|stored| PrimarySilence::decode(&stored.value).ok());
-        let record = record.filter(|record| record.covers(primary, &config.primary_addresses()));
+        let record =
+            record.filter(|record| record.silent_ms > 0 && record.covers(primary, &config.primary_addresses()));
         Some(SilenceRead {
-            written: stored.map_or(0, |stored| stored.mod_revision),
+            written: stored.as_ref().map_or(0, |stored| stored.mod_revision),
+            observed: observations.iter().flatten().map(|stored| stored.mod_revision).max().unwrap_or(0),
             silence: record.map(|record| Duration::from_millis(record.silent_ms)),
         })
     }

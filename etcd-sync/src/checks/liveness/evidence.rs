@@ -22,6 +22,8 @@ pub enum Liveness {
 /// The component of the primary that serves requests.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Server {
+    /// Only the monitor reaches it.
+    Observed,
     /// The API server at this URL.
     Api(String),
     /// The etcd at this endpoint, which is recorded but not configured.
@@ -43,6 +45,8 @@ pub enum Alive {
     Api(String),
     #[error("the primary is up: the synchronizer still receives from it, although this command cannot reach it")]
     Receiving,
+    #[error("the primary is up: the monitor still reaches it, although this command cannot")]
+    Observed,
     #[error("the primary may still be up ({0})")]
     Unknown(String),
     #[error("the primary responds ({0}), but no etcd member has a quorum and no API server is ready")]
@@ -73,6 +77,7 @@ impl Liveness {
             Liveness::Serving(Server::Api(url)) => Some(Alive::Api(url)),
             Liveness::Serving(Server::RecordedEtcd(endpoint)) => Some(Alive::RecordedEtcd(endpoint)),
             _ if receiving => Some(Alive::Receiving),
+            Liveness::Serving(Server::Observed) => Some(Alive::Observed),
             Liveness::Unknown(reason) => Some(Alive::Unknown(reason)),
             Liveness::Responding(server) => Some(Alive::Responding(server)),
             Liveness::Unreachable => None,
@@ -83,7 +88,7 @@ impl Liveness {
 impl Alive {
     /// Whether the primary probably accepts writes.
     pub fn serves(&self) -> bool {
-        matches!(self, Alive::Etcd | Alive::RecordedEtcd(_) | Alive::Api(_) | Alive::Receiving)
+        matches!(self, Alive::Etcd | Alive::RecordedEtcd(_) | Alive::Api(_) | Alive::Receiving | Alive::Observed)
     }
 }
 

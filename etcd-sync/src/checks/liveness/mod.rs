@@ -15,21 +15,23 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::role::Role;
+use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::role::role;
+use etcd_sync_pair::sighting::contradict_silence;
 use futures_util::FutureExt;
 use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
 
 use self::credit::{Credit, SilenceRead};
-use self::evidence::{Alive, Liveness};
-use self::position::{FinalPosition, await_final_position};
+use self::evidence::{Alive, Liveness, Server};
+use self::position::{Contacts, FinalPosition, await_final_position};
 use self::servers::probe_api_server;
 use super::responding_server;
 use crate::output::show;
 
 pub use self::recorded::{probe_addresses, probe_members, read_addresses};
-pub use self::servers::probe_etcd;
+pub use self::servers::{probe_cluster, probe_etcd};
 
 /// The time limit of a request to a primary that may be down.
 pub const PRIMARY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -88,15 +90,43 @@ impl<'a> PrimaryProbe<'a> {
         };
         let probes = async {
             let first = self.once().await;
-            check_first(first.clone().evidence(false))?;
-            Ok(self.repeat(first, "primary", time, &credit).await)
+            if let Err(refusal) = check_first(first.clone().evidence(false)) {
+                self.share(&first).await;
+                return Err(refusal);
+            }
+            let liveness = self.repeat(first, "primary", time, &credit).await;
+            self.share(&liveness).await;
+            Ok(liveness)
         };
         let watched = async { tokio::try_join!(probes, await_final_position(self.pair, || credit.total())) };
-        let (liveness, position) = tokio::select! {
+        let (liveness, mut position) = tokio::select! {
             watched = watched => watched?,
             never = collect_credit => match never {},
         };
+        position.contacts.observed = position::record(self.pair).await?.last_observation();
         Ok((liveness.evidence(position.receiving), position))
+    }
+
+    /// The last check before a promotion, with the `record` that it depends on. Returns the evidence that the primary has
+    /// come back since [`Self::watch`] found the `known` contacts. `is_brief` selects [`Self::briefly`].
+    pub async fn recheck(&self, known: &Contacts, record: &ClusterSnapshot, is_brief: bool) -> Option<Alive> {
+        if record.primary_contact != known.leader {
+            return Some(Alive::Receiving);
+        }
+        if record.last_observation() > known.observed {
+            return Some(Alive::Observed);
+        }
+        let liveness = if is_brief { self.briefly().await } else { self.once().await };
+        self.share(&liveness).await;
+        liveness.evidence(false)
+    }
+
+    /// Keeps a later command from crediting a silence that this probe has disproved.
+    async fn share(&self, liveness: &Liveness) {
+        let is_reached = matches!(liveness, Liveness::Serving(server) if *server != Server::Observed);
+        if let Some(recorded) = self.recorded.as_ref().filter(|_| is_reached) {
+            contradict_silence(self.pair, recorded.primary, None).await;
+        }
     }
 
     /// Whether the leader's record suggests that [`Self::watch`] will not have to wait for `time`.
@@ -129,7 +159,9 @@ impl<'a> PrimaryProbe<'a> {
             if liveness == Liveness::Unreachable && !credit.total().is_zero() {
                 countdown.set(WAITING, time.saturating_sub(credit.total()));
             }
-            if Instant::now() < next_probe {
+            if credit.is_observed() {
+                liveness = Liveness::Serving(Server::Observed);
+            } else if Instant::now() < next_probe {
                 tokio::time::sleep(POLL_INTERVAL).await;
             } else {
                 liveness = liveness.max(self.once().await);
@@ -147,7 +179,7 @@ impl<'a> PrimaryProbe<'a> {
     }
 
     /// Looks for a server that has returned since a probe a moment ago. It does not wait for those that drop packets.
-    pub async fn briefly(&self) -> Liveness {
+    async fn briefly(&self) -> Liveness {
         self.run(Box::pin(self.probe_etcd_and_api_server(BRIEF_TIMEOUT))).await
     }
 

@@ -4,7 +4,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use common_runtime::clock::now_ms;
-use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::link::state::{Checkpoint, PrimaryContact};
 use etcd_sync_model::journal::Loss;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::pair::Pair;
@@ -25,6 +26,21 @@ pub struct FinalPosition {
     pub loss: Loss,
     /// The synchronizer still receives from the primary, so the checkpoint may still move.
     pub receiving: bool,
+    pub contacts: Contacts,
+}
+
+/// The last recorded contacts with the primary, at the moment when it was found to be down.
+#[derive(Clone, Debug, Default)]
+pub struct Contacts {
+    pub leader: Option<PrimaryContact>,
+    /// See [`ClusterSnapshot::last_observation`].
+    pub observed: Revision,
+}
+
+impl Contacts {
+    pub fn of(record: &ClusterSnapshot) -> Contacts {
+        Contacts { leader: record.primary_contact.clone(), observed: record.last_observation() }
+    }
 }
 
 /// Waits until the checkpoint stops moving, or until the synchronizer is found to have contact with the primary.
@@ -50,8 +66,9 @@ pub async fn await_final_position(pair: &Pair, silence: impl Fn() -> Duration) -
         }
         receiving = record.primary_contact != contact || began.elapsed() > STABLE_WAIT_MAX;
     }
+    let contacts = Contacts::of(&record);
     let loss = Loss::new(&checkpoint, record.primary_contact, now_ms());
-    Ok(FinalPosition { checkpoint, loss, receiving })
+    Ok(FinalPosition { checkpoint, loss, receiving, contacts })
 }
 
 pub async fn record_with_checkpoint(pair: &Pair) -> Result<(ClusterSnapshot, Checkpoint)> {

@@ -9,6 +9,7 @@ use common_kube::ApiServer;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
+use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_pair::pair::Pair;
 use futures_util::future::join_all;
@@ -16,12 +17,15 @@ use futures_util::future::join_all;
 use super::evidence::{Liveness, Server};
 use super::servers::{probe_api_server, probe_member};
 
-/// Reads the addresses of the checkpoint's primary. `None` if no synchronizer has recorded them.
+/// Reads the addresses of the checkpoint's primary, or of a demoted cluster's successor. `None` if none are recorded.
 pub async fn read_addresses(Pair { standby, keys, .. }: &Pair) -> Result<Option<PrimaryAddresses>> {
-    let reply = standby.get_all([keys.primary_addresses.clone(), keys.checkpoint.clone()]).await;
+    let reply = standby.get_all([&keys.primary_addresses, &keys.checkpoint, &keys.role].map(Clone::clone)).await;
     let reply = reply.context("the primary's recorded addresses cannot be read")?;
-    let [Some(addresses), checkpoint] = &reply.gets[..] else { return Ok(None) };
+    let [Some(addresses), checkpoint, role] = &reply.gets[..] else { return Ok(None) };
     let addresses = PrimaryAddresses::decode(&addresses.value)?;
+    if matches!(Role::of_key(role.as_ref()), Role::Demoted { .. }) {
+        return Ok(Some(addresses));
+    }
     let primary = Checkpoint::read(checkpoint.as_ref()).get()?.map(|checkpoint| checkpoint.primary);
     Ok((Some(addresses.primary) == primary).then_some(addresses))
 }

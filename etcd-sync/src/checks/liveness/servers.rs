@@ -18,9 +18,14 @@ const READ_WITH_QUORUM: &str = "/api/v1/namespaces/kube-system";
 
 /// Probes the primary's API server. Also tries a read, because an unready server may still serve.
 pub async fn probe_api_server(server: Option<&ApiServer>, limit: Duration) -> Liveness {
-    let Some(Ok(cluster)) = server.map(|server| Cluster::from_server("primary", server)) else {
-        return Liveness::Unreachable;
-    };
+    match server.map(|server| Cluster::from_server("primary", server)) {
+        Some(Ok(cluster)) => probe_cluster(&cluster, limit).await,
+        Some(Err(_)) | None => Liveness::Unreachable,
+    }
+}
+
+/// Like [`probe_api_server`], with a client.
+pub async fn probe_cluster(cluster: &Cluster, limit: Duration) -> Liveness {
     let url = cluster.access().url();
     let ask = async |path: &str| {
         let request = Request::get(path).body(Vec::new()).expect("the path is valid");

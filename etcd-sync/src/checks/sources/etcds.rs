@@ -5,6 +5,7 @@ use std::time::Duration;
 use common_etcd::{Error, WatchError};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::link::holds::HoldFault;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, Phase, PrimaryContact};
@@ -56,6 +57,9 @@ pub struct StandbyFact {
     /// The API servers that could not be asked to read them.
     pub unasked_servers: Option<String>,
     pub paused_kinds: Paused,
+    /// The primary has had an API server.
+    pub needs_api_server: bool,
+    pub hold_fault: Option<HoldFault>,
     pub primary_contact: Option<PrimaryContact>,
     /// The monitor's last comparison, if it is recorded and still valid.
     pub compared: Option<Comparison>,
@@ -126,6 +130,8 @@ async fn standby(pair: &Pair) -> Result<StandbyFact, Error> {
     let receiving_links =
         receiving.into_iter().filter(|(_, primary)| is_other_primary(primary)).map(|(name, _)| name).collect();
     let role = record.role();
+    let needs_api_server = record.needs_api_server();
+    let hold_fault = record.current_hold_fault();
     let mut candidates = record.candidates.into_iter();
     Ok(StandbyFact {
         cluster: identity.cluster_id,
@@ -136,6 +142,8 @@ async fn standby(pair: &Pair) -> Result<StandbyFact, Error> {
         followers: candidates.map(|other| other.holder).collect(),
         paused: record.condition.map(|condition| condition.paused),
         paused_kinds: record.paused_kinds.clone(),
+        needs_api_server,
+        hold_fault,
         unreadable: record.read_back.as_ref().and_then(read_back::unreadable),
         unasked_servers: record.read_back.as_ref().and_then(read_back::unasked),
         primary_contact: record.primary_contact,

@@ -102,7 +102,7 @@ async fn role_of_primary(config: &Config, proof: Proof) -> Result<Option<Role>> 
             let found = role(&config.primary.at(&endpoint).etcd()?).await;
             found.map(Some).with_context(|| format!("the primary serves at {endpoint}, but its role cannot be read"))
         }
-        Liveness::Serving(Server::Etcd) => {
+        Liveness::Serving(Server::Etcd | Server::Observed) => {
             role(&pair.primary).await.map(Some).context("the primary serves, but its role cannot be read")
         }
         Liveness::Unreachable => Ok(None),

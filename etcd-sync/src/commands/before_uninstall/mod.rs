@@ -189,10 +189,10 @@ async fn promote(
     let config = operation.config;
     let probe = PrimaryProbe::new(config, pair).await?;
     let ensure_down = |alive| waiting.ensure_primary_down(alive).or_else(refuse);
-    let (alive, FinalPosition { loss, .. }) = probe.watch(silent_for, ensure_down).await?;
+    let (alive, FinalPosition { loss, contacts, .. }) = probe.watch(silent_for, ensure_down).await?;
     ensure_down(alive)?;
     space::check(space::estimate_promotion(pair, 0).await?.as_ref())?;
-    let account = estimate_data_loss(config, pair, loss.clone()).await?;
+    let account = estimate_data_loss(config, pair, loss).await?;
     let mut compared = String::new();
     let precondition = async |record: &ClusterSnapshot, checkpoint: &Checkpoint| {
         let verdict = record.current_verdict();
@@ -204,9 +204,7 @@ async fn promote(
             }
             None => "No comparison is recorded, so it is unknown whether keys are missing.".into(),
         };
-        // Check again that the primary is down: this command or the synchronizer may have reached it meanwhile.
-        let receiving = record.primary_contact != loss.seen;
-        ensure_down(probe.once().await.evidence(receiving))?;
+        ensure_down(probe.recheck(&contacts, record, false).await)?;
         let open_run = record.open_run.as_ref().map(|run| printable(&run.value));
         let other =
             links::other_receiving_links(&pair.standby, &pair.keys).await?.into_iter().next().map(|(name, _)| name);

@@ -19,6 +19,10 @@ pub struct CheckArgs {
     #[arg(long, value_name = "KEYS", default_value = "100", value_parser = limit)]
     pub limit: usize,
 
+    /// Also exit with 1 unless the pair is protected
+    #[arg(long, switch = false)]
+    pub fail: bool,
+
     /// Also compare values, not only keys
     #[arg(long, switch = false, help_heading = "Check")]
     pub deep: bool,

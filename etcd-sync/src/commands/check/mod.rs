@@ -8,13 +8,15 @@ use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::compare::check::{CheckReport, Replication, SourceRole, WithSourceRole};
+use etcd_sync_model::compare::check::{CheckReport, SourceRole, WithSourceRole};
 use etcd_sync_model::situation::{AdviceReport, WithSituation};
 use etcd_sync_pair::compare::timed::compare;
 use etcd_sync_pair::compat::output::CheckFields;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::role::{former_primary, role};
+use etcd_sync_pair::sighting::share_contact;
 use etcd_sync_pair::situation::Observer;
+use etcd_sync_pair::status::read_primary_status;
 use serde_json::Value;
 
 use self::flags::CheckArgs;
@@ -23,16 +25,17 @@ use crate::output::{CommandOutcome, CommandReport, Ending, palette};
 /// Time limit for reading the role of the source.
 const ROLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Compares both clusters. Exits with code 1 if they differ.
+/// Compares both clusters. Exits with code 1 if they differ, or with `--fail` if the pair is not protected.
 pub async fn run(config: Config, check: CheckArgs) -> Result<Ending> {
     let pair = Pair::new(&config)?;
     let encryption = config.encryption()?;
     let error_context = "cannot compare the clusters";
     let report = compare(&pair, &config.scope, &encryption, check.deep, check.timeout, error_context).await?;
-    let source = source_role(&pair).await;
-    let is_following = report.replication() == Replication::Running && source != Some(SourceRole::Demoted);
-    let advice = if is_following { None } else { advice(&config).await? };
-    let outcome = CommandOutcome::success_if(report.consistent());
+    let mut observer = Observer::for_command(&config)?;
+    let (source, advice, ()) = tokio::join!(source_role(&pair), Box::pin(observer.report()), share(&config, &pair));
+    let is_failing = check.fail && !advice.protected;
+    let advice = (is_failing || advice.is_beyond_comparison()).then_some(advice);
+    let outcome = CommandOutcome::success_if(report.consistent() && !is_failing);
     let report =
         CheckOutput { comparison: report, advice, source, scope: Scope::clone(&config.scope), limit: check.limit };
     Ok(Ending::new(report, Ok(outcome)))
@@ -71,10 +74,11 @@ impl CommandReport for CheckOutput {
     }
 }
 
-/// The advice for the pair, unless it is replicating.
-async fn advice(config: &Config) -> Result<Option<AdviceReport>> {
-    let report = Observer::for_command(config)?.report().await;
-    Ok(report.is_beyond_comparison().then_some(report))
+/// Tells a later failover that the primary has answered.
+async fn share(config: &Config, pair: &Pair) {
+    if let Ok(primary) = read_primary_status(pair, ROLE_TIMEOUT).await {
+        Box::pin(share_contact(config, pair, primary.head)).await;
+    }
 }
 
 /// Reads whether the source was demoted. Returns `None` if this cluster is not a standby.

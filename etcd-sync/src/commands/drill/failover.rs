@@ -2,19 +2,21 @@
 
 use std::time::Instant;
 
+use anyhow::Result;
 use common_text::count;
 use etcd_sync_model::findings::Level;
 use etcd_sync_pair::damage::{DamageScan, damaged};
+use etcd_sync_pair::situation::Observer;
 
 use super::report::{Part, PartName, Trial};
 use super::trial::{part, trial};
-use crate::checks::{Readiness, fetch_last_comparison};
+use crate::checks::fetch_last_comparison;
 use crate::switch::Context;
 
-/// Looks for the last comparison, in the standby and at the monitor, and reads the standby's own history.
-pub async fn failover(context: &Context<'_>, preflight: &Readiness) -> Part {
+/// Asks whether the pair is protected and whether the monitor answers, and reads the standby's own history.
+pub async fn failover(context: &Context<'_>) -> Result<Part> {
     let began = Instant::now();
-    let mut trials = vec![recorded_comparison(preflight)];
+    let mut trials = vec![protection(context).await?];
     if let Some(monitor) = &context.procedure.readiness.monitor {
         trials.push(match fetch_last_comparison(monitor).await {
             Ok(compared) => {
@@ -24,23 +26,18 @@ pub async fn failover(context: &Context<'_>, preflight: &Readiness) -> Part {
         });
     }
     trials.push(history(context).await);
-    part(PartName::Failover, began, trials)
+    Ok(part(PartName::Failover, began, trials))
 }
 
-fn recorded_comparison(preflight: &Readiness) -> Trial {
-    let compared = preflight.facts.standby.as_ref().ok().and_then(|standby| standby.compared.as_ref());
-    match compared {
-        Some(compared) => trial(
-            "verdict",
-            Level::Pass,
-            format!("the last comparison is recorded on the standby: {} compared", count(compared.keys, "key")),
-        ),
-        None => {
-            let details = "no comparison is recorded on the standby, so a failover could not tell whether keys are \
-                missing. Check that the monitor is running and can write to the standby";
-            trial("verdict", Level::Warn, details)
-        }
-    }
+/// The verdict of `status`, which includes the monitor's last result.
+async fn protection(context: &Context<'_>) -> Result<Trial> {
+    let advice = Box::pin(Observer::for_command(context.config)?.report()).await;
+    Ok(if advice.protected {
+        trial("verdict", Level::Pass, "the pair is protected, and a recent comparison is recorded on the standby")
+    } else {
+        let details = format!("the pair is not protected: {}. `etcd-sync status` shows the steps", advice.title());
+        trial("verdict", Level::Fail, details)
+    })
 }
 
 async fn history(context: &Context<'_>) -> Trial {

@@ -39,7 +39,7 @@ pub async fn run(config: Config, options: DrillConfig) -> Result<Ending> {
     parts.push(kinds(&context, preflight.report.as_ref()).await);
     parts.extend(dns(&context, options.name.as_deref()).await?);
     parts.push(restart(&context).await);
-    parts.push(failover(&context, &preflight).await);
+    parts.push(failover(&context).await?);
     for part in parts.iter_mut().filter(|part| part.skipped.is_some()) {
         if let Some(reason) = why_not_applicable(&context, preflight.facts.is_plain, part.name) {
             *part = Part::not_applicable(part.name, reason);

@@ -203,6 +203,7 @@ impl Guards<'_> {
         let workloads = async { Ok(probe_workloads(&procedure.restart.workload_kubeconfigs).await) };
         let ((alive, position), workloads) =
             tokio::try_join!(probe.watch(flags.outage.silent_for, refuse_if_serving), workloads)?;
+        context.known_contacts.replace(position.contacts.clone());
         context.primary_silent_at.set(alive.is_none().then(Instant::now));
         let confirmation = decide::check_primary_down(alive.as_ref(), words, procedure.confirm.yes).or_else(refuse)?;
         let Some(alive) = alive else { return Ok((position, workloads)) };

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use common_runtime::config::ConfigError;
-use common_runtime::flags::duration;
+use common_runtime::flags::{Switch, duration};
 use etcd_sync_dns::flags::{DnsArgs, DnsConfig};
 use etcd_sync_model::findings::Purpose;
 
@@ -39,6 +39,10 @@ pub struct PreflightArgs {
     /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "table", help_heading = "Output")]
     pub output: TableOutput,
+
+    /// Also show the checks that passed
+    #[arg(long, switch = false, help_heading = "Output")]
+    pub verbose: bool,
 }
 
 /// The values of `--for`.
@@ -58,6 +62,7 @@ pub struct PreflightConfig {
     pub purpose: Purpose,
     pub dns: DnsConfig,
     pub output: TableOutput,
+    pub is_verbose: bool,
 }
 
 impl PreflightConfig {
@@ -71,6 +76,7 @@ impl PreflightConfig {
             },
             dns: DnsConfig::new(args.dns)?,
             output: args.output,
+            is_verbose: args.verbose,
         })
     }
 }

@@ -1,4 +1,4 @@
-//! `etcd-sync preflight`: runs the checks before a switch, and writes nothing.
+//! `etcd-sync preflight`: runs the checks before a switch, and changes no data.
 
 pub mod flags;
 
@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 use etcd_sync_config::Config;
+use etcd_sync_core::link::side::Sides;
+use etcd_sync_core::link::site_names::SiteNames;
 use etcd_sync_dns::Dns;
 use etcd_sync_model::findings::{Level, worst};
 use etcd_sync_model::situation::{self, AdviceReport, Situation, advise};
@@ -20,7 +22,8 @@ use crate::checks::liveness::position::await_final_position;
 use crate::checks::liveness::probe_primary;
 use crate::checks::outage::{Outage, OutageJson};
 use crate::checks::{Readiness, ReadinessJson, SwitchOptions, before_switch};
-use crate::output::findings::text;
+use crate::output::findings::{open_rows, rows, summary};
+use crate::output::text::{paragraph, with_visible_verdict};
 use crate::output::{CommandOutcome, CommandReport, Ending, palette, refuse, to_json};
 
 /// Reports the findings. The exit code is 1 for warnings and 2 for failures.
@@ -43,13 +46,14 @@ pub async fn run(config: Config, options: PreflightConfig) -> Result<Ending> {
         Level::Fail => CommandOutcome::Failed,
     };
     let outage = readiness.outage.take().zip(primary);
-    Ok(Ending::new(PreflightReport { readiness, advice, outage }, Ok(outcome)))
+    Ok(Ending::new(PreflightReport { readiness, advice, outage, is_verbose: options.is_verbose }, Ok(outcome)))
 }
 
 struct PreflightReport {
     readiness: Readiness,
     advice: AdviceReport,
     outage: Option<(Outage, SilentPrimary)>,
+    is_verbose: bool,
 }
 
 /// A primary that cannot be read.
@@ -60,16 +64,37 @@ struct SilentPrimary {
 
 impl CommandReport for PreflightReport {
     fn text(&self) -> String {
-        let findings = match &self.outage {
-            Some((outage, primary)) => outage.text(primary.alive.as_ref(), palette()),
-            None => text(&self.readiness.findings, palette()),
+        let PreflightReport { readiness: Readiness { findings, facts, .. }, advice, .. } = self;
+        let (mut text, verdict) = match &self.outage {
+            Some((outage, SilentPrimary { alive })) => {
+                let verdict = outage.verdict(alive.as_ref(), palette());
+                (verdict.clone() + &outage.reasons(palette()), verdict)
+            }
+            None => {
+                let rows = if self.is_verbose { rows(findings, palette()) } else { open_rows(findings, palette()) };
+                let verdict = summary(findings, palette());
+                (format!("{}{rows}\n{verdict}", sites_text(&facts.sites)), verdict)
+            }
         };
-        if self.advice.situation.is_replicating() { findings } else { format!("{findings}\n{}", self.advice.text()) }
+        if !advice.situation.is_replicating() {
+            text += &format!("\n{}", advice.text());
+        }
+        with_visible_verdict(text, &verdict)
     }
 
     fn json(&self) -> Value {
         let failover = self.outage.as_ref().map(|(outage, primary)| outage.json(primary.alive.as_ref()));
         to_json(PreflightJson { readiness: self.readiness.json(), situation: &self.advice, failover })
+    }
+}
+
+/// Says which sites the findings mean, because they speak of the primary and the standby.
+fn sites_text(sites: &SiteNames) -> String {
+    match sites {
+        Sides { primary: Some(primary), standby: Some(standby) } => {
+            paragraph(&format!("The primary is {primary}, and the standby is {standby}."))
+        }
+        _ => String::new(),
     }
 }
 

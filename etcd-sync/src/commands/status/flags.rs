@@ -12,7 +12,11 @@ pub struct StatusArgs {
     #[command(flatten)]
     pub output: OutputArgs,
 
-    /// Also show epochs, cluster IDs and revisions
+    /// Exit with 1 unless the pair is protected
+    #[arg(long, switch = false)]
+    pub fail: bool,
+
+    /// Show all details, with epochs, cluster IDs and revisions
     #[arg(long, switch = false)]
     pub verbose: bool,
 }

@@ -20,6 +20,7 @@ use etcd_sync_pair::record::ledgers::{damaged_keys, waiting_keys};
 use etcd_sync_pair::record::links::{Link, others};
 use etcd_sync_pair::saved::count_saved;
 use etcd_sync_pair::saved::reverted::reverted_edits;
+use etcd_sync_pair::sighting::share_contact;
 use etcd_sync_pair::situation::Observer;
 use etcd_sync_pair::status::{read_primary_status, read_standby_status};
 use serde::Serialize;
@@ -32,7 +33,7 @@ use crate::kubernetes::volumes::standby_pods;
 use crate::output::text::{labelled, paragraph};
 use crate::output::{CommandOutcome, CommandReport, Ending, palette, to_json};
 
-/// Reports the link's status. Exits with code 1 unless it is replicating.
+/// Reports the link's status. Exits with code 1 unless it is replicating, and with `--fail` protected.
 pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
     let pair = Pair::new(&config)?;
     let encryption = config.encryption_or_none();
@@ -52,8 +53,13 @@ pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
     let read_pods = async { if has_volumes { standby_pods(&config, &pair).await } else { VolumePods::default() } };
     let mut observer = observer.with_standby_record(record.clone());
     let read_hook = pair.standby.get(&pair.keys.uninstall_hook);
+    let read_primary = async {
+        let primary = read_primary_status(&pair, Duration::MAX).await?;
+        share_contact(&config, &pair, primary.head).await;
+        Ok(primary)
+    };
     let (primary, advice, volume_pods, hook) =
-        tokio::join!(read_primary_status(&pair, Duration::MAX), observer.report(), read_pods, read_hook);
+        tokio::join!(Box::pin(read_primary), observer.report(), read_pods, read_hook);
     let (hook, _) = hook.context("the standby's record cannot be read")?;
     let hook = hook.map(|stored| HookRecord::decode(&stored.value));
     let (primary, former_primary) = match primary.map(|primary| (primary.head, primary.former_role)) {
@@ -64,6 +70,7 @@ pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
         Ok((_, Err(error))) | Err(error) => (Err(error), None),
     };
     let status = Status {
+        standby_name: config.names().standby,
         link: config.link,
         others: others.iter().map(Link::text).collect(),
         record,
@@ -78,7 +85,7 @@ pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
         waiting: waiting.len() as u64,
         now_ms: now_ms(),
     };
-    let outcome = CommandOutcome::success_if(status.is_replicating());
+    let outcome = CommandOutcome::success_if(if options.fail { advice.protected } else { status.is_replicating() });
     Ok(Ending::new(StatusReport { status, advice, volume_pods, hook, is_verbose: options.verbose }, Ok(outcome)))
 }
 
@@ -93,17 +100,17 @@ struct StatusReport {
 
 impl CommandReport for StatusReport {
     fn text(&self) -> String {
-        let mut text = self.status.text(&self.advice, self.is_verbose, palette());
+        let mut notes = String::new();
         match &self.hook {
-            Some(Ok(hook)) => text += &paragraph(&hook.text(self.status.now_ms)),
-            Some(Err(error)) => text += &labelled("WARNING: ", &error.to_string()),
+            Some(Ok(hook)) => notes += &paragraph(&hook.text(self.status.now_ms)),
+            Some(Err(error)) => notes += &labelled("WARNING: ", &error.to_string()),
             None => {}
         }
         if !self.volume_pods.is_empty() {
-            text += &labelled("WARNING: ", &standby_summary(&self.volume_pods));
-            text += &format!("         -> {}\n", standby_remedy(&self.volume_pods));
+            notes += &labelled("WARNING: ", &standby_summary(&self.volume_pods));
+            notes += &format!("         -> {}\n", standby_remedy(&self.volume_pods));
         }
-        text
+        self.status.text(&self.advice, &notes, self.is_verbose, palette())
     }
 
     fn json(&self) -> Value {

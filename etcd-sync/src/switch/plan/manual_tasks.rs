@@ -16,8 +16,29 @@ const SCRIPT: &str = "ensure-asm-template.sh";
 pub const STOP_API_SERVER: &str =
     "mkdir -p /etc/kubernetes/stopped && mv /etc/kubernetes/manifests/kube-apiserver.yaml /etc/kubernetes/stopped/";
 
-/// The manual tasks, urgent ones first. Empty until the run is complete.
+/// Undoes [`STOP_API_SERVER`].
+const START_API_SERVER: &str = "mv /etc/kubernetes/stopped/kube-apiserver.yaml /etc/kubernetes/manifests/";
+
+/// The tasks for a promoted cluster that does not serve.
+fn start_tasks(run: &Run) -> Vec<ManualTask> {
+    let new = run.standby_name.as_deref().unwrap_or("the new primary");
+    let start = format!(
+        "Start the API servers of {new}. If they were stopped for a rejoin, run on each of its control plane nodes:"
+    );
+    let again = format!(
+        "Run the same `etcd-sync {}` again. It finishes the run, and lists the other tasks.",
+        run.command.name()
+    );
+    let mut tasks = vec![ManualTask::urgent(start).with_command(START_API_SERVER), ManualTask::urgent(again)];
+    tasks.extend(unstopped_task(&run.unstopped_pods));
+    tasks
+}
+
+/// The manual tasks, urgent ones first. Empty until the run is complete, unless it waits for an API server.
 pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
+    if run.lacks_api_server() {
+        return start_tasks(run);
+    }
     if run.state != State::Completed || !run.command.is_switch() {
         return Vec::new();
     }

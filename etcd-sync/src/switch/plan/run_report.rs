@@ -156,6 +156,11 @@ pub fn end_text(run: &Run) -> String {
         State::Completed => text += &format!("The {} is complete (run {}).\n", run.command.name(), run.id),
         State::Abandoned => text += &format!("Run {} was abandoned.\n", run.id),
         State::Undone => text += &format!("Run {} was reversed by `etcd-sync undo` or `discard`.\n", run.id),
+        State::Open if run.lacks_api_server() => {
+            let new = run.standby_name.as_deref().unwrap_or("the standby");
+            let command = run.command.name();
+            text += &paragraph(&format!("The {command} has promoted {new}, but NOTHING SERVES YET (run {}).", run.id));
+        }
         State::Open => {
             let next = run.next().map_or("", Step::name);
             let advice = format!(
@@ -175,7 +180,9 @@ pub fn end_text(run: &Run) -> String {
                 None => "from the start of this command",
             };
             let took = span(recovery.until_ms.since(recovery.from_ms));
-            text += &labelled("Recovery time   ", &format!("{took}, {from} until the domain was verified"));
+            let until =
+                if run.has_waited_for_api_server() { "an API server answered" } else { "the domain was verified" };
+            text += &labelled("Recovery time   ", &format!("{took}, {from} until {until}"));
         }
     }
     text

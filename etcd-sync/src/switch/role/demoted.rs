@@ -3,12 +3,15 @@
 use anyhow::Result;
 use common_kms::Encryption;
 use etcd_sync_config::Config;
+use etcd_sync_core::etcd::request::{Op, Txn};
+use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::guards::holds::Holds;
 use etcd_sync_pair::guards::pods::Pods;
 use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::addresses::completed;
 
 use super::BecomeStandby;
 use super::primary::release;
@@ -28,6 +31,28 @@ impl DemotedPrimary<'_> {
         let DemotedPrimary { config, pair, encryption } = *self;
         let operation = BecomeStandby { config, pair: &pair.reversed(), encryption, guards };
         operation.guard_stopped(role_unchanged(&pair.keys, demoted.role_entry.as_ref())).await
+    }
+
+    /// Records the addresses of the standby, so that `undo --reclaim` has the same evidence as a failover.
+    pub async fn record_successor(&self) -> Result<()> {
+        let DemotedPrimary { config, pair: Pair { primary, standby, keys }, .. } = *self;
+        let key = keys.primary_addresses.clone();
+        let (identity, stored, members) =
+            tokio::join!(standby.identity(), primary.get(&key), standby.refresh_members());
+        let names = config.names();
+        // A pod's default address of its API server means nothing in the other cluster.
+        let api_server = config.api_servers.standby.as_ref().filter(|server| server.flag.is_some());
+        let configured = PrimaryAddresses {
+            api_server: api_server.map(|server| server.url.clone()),
+            proxy: config.standby.proxy().map(|proxy| proxy.url.to_string()),
+            primary_name: names.standby,
+            standby_name: names.primary,
+            ..PrimaryAddresses::new(identity?.cluster_id, config.standby.endpoints())
+        };
+        let value = completed(&configured, standby, stored?.0.as_ref()).encode();
+        let put = Op::Put { key, value, lease: 0 };
+        primary.txn(Txn { compares: vec![], success: vec![put], failure: vec![] }).await?;
+        Ok(members?)
     }
 
     /// Lifts these guards. Call it before the mark is cleared, so that an interrupted command can be repeated. Returns

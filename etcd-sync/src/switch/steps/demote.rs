@@ -44,11 +44,20 @@ pub fn plan(context: &super::Context<'_>, flags: Option<&WriterFlags>) -> Result
 
 /// Executes the step, unless it is turned off.
 pub async fn demote(context: &super::Context<'_>, flags: &WriterFlags, journal: &Journal) -> Result<StepOutcome> {
-    if flags.mark_primary_demoted {
-        mark_primary_demoted(&context.pair, journal).await
-    } else {
-        Ok(SkipReason::DemotionDisabled.into())
+    if !flags.mark_primary_demoted {
+        return Ok(SkipReason::DemotionDisabled.into());
     }
+    let outcome = mark_primary_demoted(&context.pair, journal).await?;
+    if outcome.details == Details::Demoted
+        && let Err(error) = Box::pin(context.demoted_primary().record_successor()).await
+    {
+        warn!(
+            error = format!("{error:#}"),
+            "the old primary has no record of the new one's members, so `undo --reclaim` can probe only the configured \
+             addresses"
+        );
+    }
+    Ok(outcome)
 }
 
 /// Marks the primary as demoted by this run. Never replaces another run's mark.

@@ -10,6 +10,7 @@ mod port;
 mod promote;
 mod restart;
 mod rewind;
+mod serving;
 mod since;
 mod takeover;
 mod volume_pods;
@@ -123,7 +124,11 @@ impl Steps for SwitchSteps<'_> {
             (Step::ClientPort, _) => port::client_port(context).await,
             (Step::DnsSwitch, _) => dns::dns_switch(context, journal).await?,
             (Step::DnsVerify, _) => dns::dns_verify(context).await?,
-            (Step::DnsInside, _) => dns::dns_inside(context).await?,
+            // This is the first step that needs an API server. The check runs even if the lookup is skipped.
+            (Step::DnsInside, _) => match Box::pin(serving::missing_api_server(context)).await? {
+                Some(outcome) => outcome,
+                None => dns::dns_inside(context).await?,
+            },
             (Step::MarkPrimaryDemoted | Step::StopWriters | Step::Drain | Step::Compare, Failover { .. })
             | (Step::Drain | Step::Compare, Rewind(_))
             | (Step::StopReplication | Step::SaveNewer | Step::Rewind, Switchover { .. } | Failover { .. })

@@ -1,7 +1,5 @@
 //! The step `promote`: one transaction makes the standby the primary and blocks the synchronizers of all its links.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result};
 use common_runtime::clock::now_ms;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
@@ -15,8 +13,6 @@ use super::compare::{ComparedRevisions, compared_revisions};
 use super::demote::{demoted_by, guard_demoted};
 use super::since::{check_no_new_deletions, deleted_since, written_since};
 use super::takeover::Takeover;
-use crate::checks::liveness::PrimaryProbe;
-use crate::checks::liveness::evidence::Liveness;
 use crate::checks::liveness::position::record_with_checkpoint;
 use crate::output::refuse;
 use crate::switch::Context;
@@ -24,9 +20,6 @@ use crate::switch::account::{add_live_revision, ledgers};
 use crate::switch::journal::Journal;
 use crate::switch::plan::{SwitchRefusal, decide};
 use crate::switch::role::{PromotionRequest, existing_promotion_outcome};
-
-/// A full probe of the primary is repeated before the promotion if the last one is older.
-const PROBE_AGE_MAX: Duration = Duration::from_secs(2);
 
 /// Promotes a standby that has caught up, unless keys in scope changed after the comparison, or the old primary has
 /// its role back.
@@ -98,7 +91,6 @@ pub async fn promote_for_failover(
     check_no_new_deletions(context, scanner, journal).await?;
     let id = journal.run().id.clone();
     let AcceptedRisks { unchecked, live_primary, serves_nothing, .. } = journal.run().accepted;
-    let planned_contact = journal.run().loss.as_ref().and_then(|loss| loss.seen.clone());
     let mut takeover = Takeover::new(&context.pair);
     let outcome = context
         .become_primary()
@@ -113,10 +105,7 @@ pub async fn promote_for_failover(
                     }
                     return Ok(());
                 }
-                // Check again that the primary is down: this command or the synchronizer may have reached it meanwhile.
-                let receiving = record.primary_contact != planned_contact;
-                let primary_liveness = if receiving { Liveness::Unreachable } else { probe_again(context).await? };
-                decide::check_primary_still_down(primary_liveness.evidence(receiving), serves_nothing).or_else(refuse)
+                decide::check_primary_still_down(context.recheck_primary(record).await?, serves_nothing).or_else(refuse)
             },
         )
         .await;
@@ -136,12 +125,6 @@ pub async fn promoted_already(context: &Context<'_>, journal: &mut Journal) -> R
         Some(verified) => warn_of_late_writes(context, verified.primary, outcome).await,
         None => outcome,
     }))
-}
-
-async fn probe_again(context: &Context<'_>) -> Result<Liveness> {
-    let probe = PrimaryProbe::new(context.config, &context.pair).await?;
-    let was_just_silent = context.primary_silent_at.get().is_some_and(|at| at.elapsed() < PROBE_AGE_MAX);
-    Ok(if was_just_silent { probe.briefly().await } else { probe.once().await })
 }
 
 /// Whether the run has already promoted the standby.

@@ -46,6 +46,7 @@ mod platform;
 mod preflight;
 mod primary_down;
 mod profiles;
+mod protection;
 mod prune;
 mod range_stream;
 mod readiness;

@@ -27,6 +27,7 @@ mod owners;
 mod passive;
 mod platform;
 mod proof;
+mod protection;
 mod proxy;
 mod prune;
 mod readiness;

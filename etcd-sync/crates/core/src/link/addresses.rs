@@ -29,6 +29,9 @@ pub struct PrimaryAddresses {
     /// The endpoints and members that were recorded for this cluster before, the most recent first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<String>,
+    /// An API server has used the primary's etcd, so the standby needs one too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_had_api_server: bool,
     /// The name of the cluster at these addresses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub primary_name: Option<String>,
@@ -40,15 +43,38 @@ pub struct PrimaryAddresses {
 versioned_record!(PrimaryAddresses, name: "record of the primary's addresses", format: 1);
 
 impl PrimaryAddresses {
-    /// Adds the addresses that `stored` has for the same cluster to the earlier ones.
+    /// A record of nothing but the configured endpoints.
+    pub fn new(primary: ClusterId, endpoints: &[String]) -> PrimaryAddresses {
+        PrimaryAddresses {
+            format: Self::FORMAT,
+            primary,
+            endpoints: endpoints.to_vec(),
+            api_server: None,
+            proxy: None,
+            members: Vec::new(),
+            is_balanced: false,
+            earlier: Vec::new(),
+            has_had_api_server: false,
+            primary_name: None,
+            standby_name: None,
+        }
+    }
+
+    /// Whether a probe of the recorded addresses includes this endpoint.
+    pub fn has(&self, endpoint: &String) -> bool {
+        [&self.endpoints, &self.members, &self.earlier].iter().any(|list| list.contains(endpoint))
+    }
+
+    /// Keeps what `stored` knows about the same cluster. Its addresses become earlier ones.
     pub fn replacing(mut self, stored: &PrimaryAddresses) -> PrimaryAddresses {
         if stored.primary == self.primary {
             for endpoint in stored.endpoints.iter().chain(&stored.members).chain(&stored.earlier) {
-                if ![&self.endpoints, &self.members, &self.earlier].iter().any(|list| list.contains(endpoint)) {
+                if !self.has(endpoint) {
                     self.earlier.push(endpoint.clone());
                 }
             }
             self.earlier.truncate(EARLIER_MAX);
+            self.has_had_api_server |= stored.has_had_api_server;
         }
         self
     }

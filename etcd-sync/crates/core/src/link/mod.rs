@@ -35,6 +35,7 @@ pub mod role;
 pub mod same_id;
 pub mod saved;
 pub mod side;
+pub mod sighting;
 pub mod silence;
 pub mod site_names;
 pub mod state;

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::etcd::cluster_id::ClusterId;
 use crate::versioned_record;
 
-/// An unbroken silence that lasted until the record was written.
+/// An unbroken silence that lasted until the record was written. Another observer's [sighting](super::sighting) breaks it too.
 ///
 /// The record has no time of day, because clocks differ. It counts only for a reader that has seen it change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

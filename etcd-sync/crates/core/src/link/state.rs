@@ -55,6 +55,10 @@ pub struct StateKeys {
     pub primary_addresses: Bytes,
     /// The [`super::silence::PrimarySilence`].
     pub primary_silence: Bytes,
+    /// The last [`super::sighting::Sighting`].
+    pub primary_sighting: Bytes,
+    /// The [`super::holds::HoldFaultRecord`].
+    pub hold_fault: Bytes,
     /// The primary's plain keys that had a lease when the leader last listed them.
     pub leased_keys: Bytes,
     /// The result of the chart's last uninstall hook.
@@ -121,6 +125,8 @@ impl StateKeys {
             primary_contact: name("primary-contact"),
             primary_addresses: name("primary-addresses"),
             primary_silence: name("primary-silence"),
+            primary_sighting: name("primary-sighting"),
+            hold_fault: name("hold-fault"),
             leased_keys: name("leased-keys"),
             uninstall_hook: name("uninstall-hook"),
             gate_removed: name("gate-removed"),

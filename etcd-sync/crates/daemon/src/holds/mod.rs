@@ -3,6 +3,7 @@
 //! The task is independent of sessions, because the holds matter most while replication is paused or the primary is
 //! down.
 
+mod fault;
 mod primary;
 mod task;
 
@@ -88,6 +89,7 @@ impl Daemon {
         HoldTask {
             keeper: self.keeper(fence),
             pair: self.pair(),
+            fence: fence.clone(),
             scope: Arc::clone(&self.scope),
             keyring: Arc::clone(&self.encryption.keyring),
             health: Arc::clone(&self.health),

@@ -8,17 +8,19 @@ use common_etcd::{Watch, WatchMessage};
 use common_runtime::retry;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Event;
-use etcd_sync_core::link::holds::is_hold;
+use etcd_sync_core::link::fence::Fence;
+use etcd_sync_core::link::holds::{HoldFault, is_hold};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::guards::holds::{GuardError, Keeper, Pass};
 use etcd_sync_pair::pair::Pair;
-use tokio::sync::watch::{Receiver, channel};
+use tokio::sync::watch::{Receiver, Sender, channel};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, warn};
 
+use super::fault;
 use super::primary::{self, Leases};
 use crate::health::Health;
 use crate::quota::QuotaGuard;
@@ -26,10 +28,13 @@ use crate::quota::QuotaGuard;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Minimum time between two passes. Some programs take their Lease back from any other holder.
 const PASS_INTERVAL_MIN: Duration = Duration::from_millis(200);
+/// A session has contact with the primary every second.
+const CONTACT_AGE_MAX: Duration = Duration::from_secs(2);
 
 pub(super) struct HoldTask {
     pub keeper: Keeper,
     pub pair: Pair,
+    pub fence: Fence,
     pub scope: Arc<Scope>,
     pub keyring: Arc<Keyring>,
     pub health: Arc<Health>,
@@ -71,13 +76,24 @@ impl HoldTask {
                 None => pending().await,
             }
         };
+        let (fault_sender, last_fault) = channel(None);
+        let health = Arc::clone(&self.health);
+        let current_fault = || {
+            // While the primary answers but its Leases cannot be read, a new controller gets no hold.
+            let is_blind = cluster.is_some() && sender.borrow().is_none() && health.contact_age() < CONTACT_AGE_MAX;
+            if is_blind { Some(HoldFault::Failing) } else { *last_fault.borrow() }
+        };
+        let standby = self.pair.standby.clone();
+        let fence = self.fence.clone();
         tokio::select! {
             never = follow => match never {},
-            () = self.keep(receiver) => self.health.set_holds(None),
+            never = fault::publish(&standby, &fence, current_fault) => match never {},
+            () = self.keep(receiver, fault_sender) => self.health.set_holds(None),
         }
     }
 
-    async fn keep(&mut self, mut leases: Receiver<Leases>) {
+    /// `fault` gets the result of each pass.
+    async fn keep(&mut self, mut leases: Receiver<Leases>, fault: Sender<Option<HoldFault>>) {
         let mut watch = None;
         let mut logged = None;
         loop {
@@ -96,6 +112,7 @@ impl HoldTask {
                 Err(GuardError::Fenced) => return,
                 Err(error) => {
                     self.health.set_holds(None);
+                    fault.send_replace(Some(HoldFault::Failing));
                     if logged.replace(error.to_string()) != logged {
                         warn!(%error, "cannot keep the standby's controllers held; retrying");
                     }
@@ -104,6 +121,7 @@ impl HoldTask {
                 }
             };
             logged = None;
+            fault.send_replace(self.keeper.is_over_limit().then_some(HoldFault::TooMany));
             self.health.set_holds(Some(pass.holds.len() as u64));
             let has_holds = !pass.holds.is_empty();
             if !has_holds {

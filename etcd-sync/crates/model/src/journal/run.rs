@@ -12,7 +12,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::account::{Account, Cause};
-use super::{Action, Command, Loss, PlannedStep, Replanned, RewindTarget, Step, StepOutcome, StepStatus, VolumePods};
+use super::{
+    Action, Command, Details, Loss, PlannedStep, Replanned, RewindTarget, Step, StepOutcome, StepStatus, VolumePods,
+};
 
 /// The maximum size of the lost keys' names in a journal entry, which must fit into one etcd request.
 const STORED_NAMES_BYTES: usize = 32 * 1024;
@@ -152,6 +154,10 @@ impl StepRecord {
     /// `None` if the step is running or was interrupted.
     pub fn status(&self) -> Option<StepStatus> {
         self.outcome.as_ref().map(|outcome| outcome.status)
+    }
+
+    fn found_no_api_server(&self) -> bool {
+        self.outcome.as_ref().is_some_and(|outcome| outcome.details == Details::NoApiServer)
     }
 }
 
@@ -323,6 +329,16 @@ impl Run {
         self.plan.iter().map(|planned| planned.step).find(|step| !self.is_finished(*step))
     }
 
+    /// Whether the run has stopped after its promotion, because nothing serves.
+    pub fn lacks_api_server(&self) -> bool {
+        self.state == State::Open && self.steps.last().is_some_and(StepRecord::found_no_api_server)
+    }
+
+    /// Whether any attempt has stopped for that reason.
+    pub fn has_waited_for_api_server(&self) -> bool {
+        self.steps.iter().any(StepRecord::found_no_api_server)
+    }
+
     /// Whether it is proved that nothing was lost.
     pub fn has_lost_nothing(&self) -> bool {
         let account = self.account();
@@ -400,7 +416,10 @@ impl Run {
             let last: &StepRecord = self.last(step)?;
             matches!(last.status(), Some(StepStatus::Done | StepStatus::Warned)).then_some(last.ended_ms?)
         };
-        let until_ms = verified(Step::DnsInside).or(verified(Step::DnsVerify))?;
+        let mut until_ms = verified(Step::DnsInside).or(verified(Step::DnsVerify))?;
+        if self.has_waited_for_api_server() {
+            until_ms = self.last(Step::DnsInside).filter(|_| self.is_finished(Step::DnsInside))?.ended_ms?;
+        }
         Some(OutagePeriod { from_ms, until_ms: until_ms.max(from_ms) })
     }
 }

@@ -14,11 +14,9 @@ pub fn advise(state: &PairState) -> Advice {
     let standby = state.standby().or((advice.situation == Situation::NotStarted).then_some(Side::Standby));
     let advice = Advice { standby, ..advice };
     let follower = advice.follower().and_then(|side| *state.clusters.get(side));
-    let runs_blocked_pods = follower.is_some_and(|cluster| cluster.runs_blocked_pods);
-    let withholds_resource = follower.is_some_and(|cluster| cluster.withholds_resource);
+    let defect = follower.and_then(|cluster| cluster.defect);
     let is_complete = follower.is_some_and(|cluster| cluster.last_check == LastCheck::Complete);
-    let is_protected = is_complete && !withholds_resource && !runs_blocked_pods;
-    Advice { is_protected, withholds_resource, runs_blocked_pods, ..advice }
+    Advice { is_protected: is_complete && defect.is_none(), defect, ..advice }
 }
 
 fn classify(state: &PairState) -> Advice {
@@ -432,13 +430,5 @@ fn only(situation: Situation, steps: impl IntoIterator<Item = Step>) -> Advice {
 }
 
 fn several(situation: Situation, choices: Vec<Choice>) -> Advice {
-    Advice {
-        situation,
-        choices,
-        evidence: Sides::default(),
-        standby: None,
-        is_protected: false,
-        withholds_resource: false,
-        runs_blocked_pods: false,
-    }
+    Advice { situation, choices, evidence: Sides::default(), standby: None, is_protected: false, defect: None }
 }

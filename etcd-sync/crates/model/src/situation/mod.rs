@@ -5,6 +5,7 @@
 
 mod action;
 mod decide;
+mod defect;
 mod installation;
 mod report;
 mod state;
@@ -17,6 +18,7 @@ use etcd_sync_core::link::side::{Side, Sides};
 
 pub use self::action::{Action, Choice, Premise, Step, Switched, Task};
 pub use self::decide::advise;
+pub use self::defect::Defect;
 pub use self::installation::{Installation, LOSE_ITS_WRITES};
 pub use self::report::{AdviceReport, WithSituation, not_protected};
 pub use self::state::{
@@ -34,12 +36,11 @@ pub struct Advice {
     pub evidence: Sides<Option<DirectWrites>>,
     /// The cluster that the link copies into, if the roles show one.
     pub standby: Option<Side>,
-    /// The standby follows the primary, and a recent check has found no missing key. Nothing else may look healthy.
+    /// The standby follows the primary, has no defect, and a recent check has found no missing key or different value.
+    /// Nothing else may look healthy.
     pub is_protected: bool,
-    /// The standby follows the primary, except for a resource that it cannot decrypt.
-    pub withholds_resource: bool,
-    /// The standby follows the primary, but a pod runs there in spite of the pod block.
-    pub runs_blocked_pods: bool,
+    /// The defect of a standby that follows the primary.
+    pub defect: Option<Defect>,
 }
 
 impl Advice {

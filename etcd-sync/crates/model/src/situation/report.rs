@@ -70,7 +70,7 @@ impl AdviceReport {
             situation: advice.situation,
             name: advice.situation.name(),
             protected: advice.is_protected,
-            has_other_problem: advice.withholds_resource || advice.runs_blocked_pods,
+            has_other_problem: advice.defect.is_some(),
             title: installation.title(advice),
             summary: installation.summary(advice),
             direction: advice.standby.map(|standby| {
@@ -84,6 +84,11 @@ impl AdviceReport {
     /// Whether this says something that a comparison of the keys cannot show.
     pub fn is_beyond_comparison(&self) -> bool {
         !self.situation.is_replicating() || self.has_other_problem
+    }
+
+    /// The situation in a few words.
+    pub fn title(&self) -> &str {
+        &self.title
     }
 
     /// The situation in one or two sentences.

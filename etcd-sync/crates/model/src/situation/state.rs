@@ -6,6 +6,8 @@ use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Phase, PrimaryContact, STALLED_MS};
 use etcd_sync_core::revision::PrimaryRevision;
 
+use super::defect::Defect;
+
 /// The maximum age of a contact that counts as current. A leader records one every few seconds.
 const CONTACT_AGE_MAX_MS: u64 = 30_000;
 
@@ -35,10 +37,10 @@ pub struct ClusterState {
     pub has_synchronizer: bool,
     /// The synchronizer has a backlog and makes no progress.
     pub is_stalled: bool,
-    /// No change of some resource is applied, because the cluster cannot decrypt one of its values.
-    pub withholds_resource: bool,
-    /// A pod runs in spite of the pod block.
-    pub runs_blocked_pods: bool,
+    /// The most urgent defect. It counts only while the cluster follows its primary.
+    pub defect: Option<Defect>,
+    /// The cluster's primary has had an API server.
+    pub needs_api_server: bool,
     /// The cluster has rejoined, and no synchronizer has written to it since.
     pub has_just_rejoined: bool,
     /// `undo --reclaim` on the other cluster has overridden this cluster's promotion, or its unfinished switchover.
@@ -141,6 +143,8 @@ pub enum LastCheck {
     Unusable,
     /// Keys were missing on the standby.
     KeysMissing,
+    /// No key was missing, but values were known to differ.
+    ValuesDiffer,
     /// No key was missing.
     Complete,
 }

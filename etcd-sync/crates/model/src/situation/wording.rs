@@ -43,10 +43,9 @@ impl Installation {
     pub(super) fn title(&self, advice: &Advice) -> String {
         let name = |side: Side| self.label(side);
         let title = match advice.situation {
-            _ if advice.withholds_resource => "the standby cannot decrypt a resource",
-            _ if advice.runs_blocked_pods => "a copied program runs on the standby",
+            _ if let Some(defect) = advice.defect => defect.title(),
             Situation::Replicating if advice.is_protected => "replicating",
-            Situation::Replicating => "keys are missing on the standby",
+            Situation::Replicating => "the standby lacks keys or values of the primary",
             Situation::Unmonitored => "no recent check is recorded",
             Situation::Reversed if advice.is_protected => "replicating in the other direction",
             Situation::Reversed => "no recent check shows a complete standby",
@@ -79,17 +78,15 @@ impl Installation {
         let [primary, standby] = Side::BOTH.map(|side| self.label(side));
         let name = |side: Side| self.label(side);
         match advice.situation {
-            Situation::Replicating if advice.withholds_resource => format!(
-                "{standby} follows {primary}, except for a resource that it cannot decrypt. Give it the primary's \
-                 encryption keys."
-            ),
-            _ if advice.runs_blocked_pods => "The standby follows the primary, but pods run there in spite of the pod \
-                 block, and can act on production. `etcd-sync preflight` names them. Delete them, or add their \
-                 namespaces to --run-namespace."
-                .to_owned(),
+            _ if let Some((defect, side)) = advice.defect.zip(advice.standby) => {
+                let this = name(side);
+                let other = name(side.other());
+                format!("{this} follows {other}, but {}. {}.", defect.evidence(this), defect.remedy(other, this))
+            }
             Situation::Replicating if advice.is_protected => format!("{standby} follows {primary}."),
             Situation::Replicating => format!(
-                "{standby} follows {primary}, but the last check found missing keys. `etcd-sync check` lists them."
+                "{standby} follows {primary}, but the last check found missing keys or different values. `etcd-sync check \
+                 --deep` lists them."
             ),
             Situation::Unmonitored => format!(
                 "{standby} follows {primary}, but no monitor has recorded a recent check. A failover could not tell \
@@ -186,6 +183,7 @@ impl Installation {
                     _ if despite_live_primary => "",
                     LastCheck::Unusable => " There is no recent check, so the command asks how to continue.",
                     LastCheck::KeysMissing => " Keys are missed, so the command first lists the objects at risk.",
+                    LastCheck::ValuesDiffer => " Values differ, so the command first lists them.",
                     LastCheck::Complete => "",
                 };
                 format!("Promote {this}. Writes that only {other} has are lost.{caveat}")
@@ -219,7 +217,9 @@ impl Installation {
             Action::Accept => format!(
                 "Review and approve it. Data of {this} is DISCARDED. The keys that the review counts are saved first."
             ),
-            Action::Abandon => "Abandon the run. A promotion stays; a demotion mark without one is cleared.".into(),
+            Action::Abandon => {
+                format!("Abandon the run on {this}. A promotion stays; a demotion mark without one is cleared.")
+            }
             Action::Unlink => format!("Remove the record of the link from {this}. Its data stays."),
             Action::Status => "Run the commands for the current direction.".into(),
             Action::StartSynchronizer if self.in_pod => {
@@ -231,9 +231,11 @@ impl Installation {
             Action::StartSynchronizer => {
                 format!("Start the synchronizer that writes to {this}. It reverts edits made there.")
             }
-            Action::StartMonitor if self.in_pod => "Start the Deployment etcd-sync-monitor, or read its log.".into(),
+            Action::StartMonitor if self.in_pod => {
+                format!("Start the Deployment etcd-sync-monitor in the cluster of {this}, or read its log.")
+            }
             Action::StartMonitor => {
-                "Start the monitor. If it is running, wait for its next check, or read its log.".into()
+                format!("Start the monitor of {this}. If it is running, wait for its next check, or read its log.")
             }
             Action::Manual(task) => task_text(task, this, other),
         };
@@ -268,7 +270,9 @@ fn task_text(task: Task, this: &str, other: &str) -> String {
         Task::StopWriters => format!("Keep the API servers or other clients of {this} from writing to it."),
         Task::StopCluster => format!("Stop the etcd at {this}, and its API servers."),
         Task::StopSynchronizer => format!("Stop the synchronizer that writes to {this}."),
-        Task::RestartSynchronizer => "Read the leader's log, then restart the synchronizer.".into(),
+        Task::RestartSynchronizer => {
+            format!("Read the leader's log, then restart the synchronizer that writes to {this}.")
+        }
         Task::FixCause => "Fix the reported cause. Replication then resumes by itself.".into(),
         Task::CorrectEndpoints => "Correct --primary-endpoints, --standby-endpoints or --link. If a cluster became a \
                                    standby by mistake, stop its synchronizer and remove its record with `etcd-sync \

@@ -1,5 +1,7 @@
 //! Finds the API servers of a cluster in its etcd.
 
+use std::time::Duration;
+
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
@@ -7,11 +9,21 @@ use etcd_sync_core::etcd::kv::{KeyRange, Revision, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::object::lease::Lease;
 use etcd_sync_core::scope::Scope;
+use tokio::time::{Instant, sleep};
+
+const ENDPOINT_LEASES: &str = "masterleases/";
+const IDENTITY_LEASES: &str = "leases/kube-system/apiserver-";
+
+/// The time within which a running API server renews a lease.
+pub const RENEWAL_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The maximum number of API servers that are read for one prefix.
 const SERVERS_MAX: i64 = 20;
 /// An API server renews its identity Lease every ten seconds. The Lease outlives the server by an hour.
 const IDENTITY_AGE_MAX_SECONDS: u64 = 15;
+/// The time that the only API server of a standby may be gone, beyond that age.
+pub const GRACE_SECONDS: u64 = 15;
 
 /// The key below `masterleases/` that an API server renews every ten seconds. The server deletes it when it stops. That
 /// of a killed server expires within 15 seconds.
@@ -26,7 +38,7 @@ pub struct EndpointLease {
 pub async fn endpoint_leases(etcd: &Etcd, prefixes: &[&str]) -> Result<Vec<EndpointLease>, Error> {
     let mut leases = Vec::new();
     for prefix in prefixes {
-        let directory = format!("{prefix}masterleases/");
+        let directory = format!("{prefix}{ENDPOINT_LEASES}");
         let range = KeyRange::prefix(directory.as_bytes());
         for kv in etcd.read(ReadRange { range, limit: SERVERS_MAX, keys_only: true, revision: 0 }).await?.kvs {
             leases.push(EndpointLease { address: printable(&kv.key[directory.len()..]), renewed: kv.mod_revision });
@@ -40,13 +52,56 @@ pub async fn is_running(etcd: &Etcd, scope: &Scope, encryption: &Encryption) -> 
     if !endpoint_leases(etcd, &Vec::from_iter(scope.kubernetes_prefixes())).await?.is_empty() {
         return Ok(true);
     }
-    // With --endpoint-reconciler-type=none, a server has only its identity Lease.
-    for range in scope.ranges_below("leases/kube-system/apiserver-") {
+    has_renewed_identity(etcd, scope, encryption, IDENTITY_AGE_MAX_SECONDS).await
+}
+
+/// Whether an API server is known to renew its leases in this etcd. `grace_seconds` allows for its restart.
+///
+/// Unlike [`is_running`], this ignores a key below `masterleases/` that never expires. Other tools copy such keys.
+pub async fn is_serving(
+    etcd: &Etcd,
+    scope: &Scope,
+    encryption: &Encryption,
+    grace_seconds: u64,
+) -> Result<bool, Error> {
+    for range in scope.ranges_below(ENDPOINT_LEASES) {
+        let found = etcd.read(ReadRange { range, limit: SERVERS_MAX, keys_only: false, revision: 0 }).await?.kvs;
+        if found.iter().any(|stored| stored.lease != 0) {
+            return Ok(true);
+        }
+    }
+    has_renewed_identity(etcd, scope, encryption, IDENTITY_AGE_MAX_SECONDS + grace_seconds).await
+}
+
+/// Whether an API server renews a lease after the revision `since`. That of a killed server remains for a while.
+pub async fn await_renewal(etcd: &Etcd, scope: &Scope, since: Revision) -> Result<bool, Error> {
+    let deadline = Instant::now() + RENEWAL_TIMEOUT;
+    let ranges = [ENDPOINT_LEASES, IDENTITY_LEASES].map(|directory| scope.ranges_below(directory)).concat();
+    while Instant::now() < deadline {
+        for range in ranges.iter().cloned() {
+            let found = etcd.read(ReadRange { range, limit: SERVERS_MAX, keys_only: true, revision: 0 }).await?.kvs;
+            if found.iter().any(|lease| lease.mod_revision > since) {
+                return Ok(true);
+            }
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(false)
+}
+
+/// With `--endpoint-reconciler-type=none`, a server has only its identity Lease.
+async fn has_renewed_identity(
+    etcd: &Etcd,
+    scope: &Scope,
+    encryption: &Encryption,
+    age_max_seconds: u64,
+) -> Result<bool, Error> {
+    for range in scope.ranges_below(IDENTITY_LEASES) {
         let found = etcd.read(ReadRange { range, limit: SERVERS_MAX, keys_only: false, revision: 0 }).await?.kvs;
         encryption.unwrap_keys(&found).await;
         let plain = found.iter().filter_map(|stored| encryption.keyring.decrypt(&stored.key, &stored.value).ok());
         let mut renewals = plain.filter_map(|plain| Lease::decode(&plain)?.renewed);
-        if renewals.any(|renewed| renewed.abs_diff(now_ms().seconds()) <= IDENTITY_AGE_MAX_SECONDS) {
+        if renewals.any(|renewed| renewed.abs_diff(now_ms().seconds()) <= age_max_seconds) {
             return Ok(true);
         }
     }

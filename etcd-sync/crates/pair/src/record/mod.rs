@@ -1,5 +1,6 @@
 //! Reads and changes a cluster's role, and its record of a link.
 
+pub mod addresses;
 pub mod history;
 pub mod identity;
 pub mod ledgers;

@@ -9,15 +9,18 @@ use common_runtime::clock::now_ms;
 use common_runtime::retry::{self, Retryable};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::band::BandMark;
 use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::history::HistoryRecord;
+use etcd_sync_core::link::holds::HoldFaultRecord;
 use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::reclaim::{RECLAIM, Reclaim};
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::Promotion;
 use etcd_sync_core::link::side::Sides;
+use etcd_sync_core::link::sighting::Sighting;
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, Condition, StateKeys};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
@@ -104,6 +107,9 @@ async fn read_once(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterSnapshot, Err
         &keys.paused_kinds,
         &keys.verdict,
         &keys.rejoin,
+        &keys.primary_sighting,
+        &keys.primary_addresses,
+        &keys.hold_fault,
         &reclaim_key,
         &link_role_key,
     ];
@@ -141,6 +147,9 @@ async fn read_once(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterSnapshot, Err
         approval_request: Fact::decode(take(&keys.approval_request), approvals::decode_request),
         approval: Fact::decode(take(&keys.approval), approvals::decode_approval),
         revision_bump_marker: Fact::decode(take(&keys.revision_bump_marker), BandMark::decode),
+        sighting: Fact::decode(take(&keys.primary_sighting), Sighting::decode),
+        primary_addresses: Fact::decode(take(&keys.primary_addresses), PrimaryAddresses::decode),
+        hold_fault: Fact::decode(take(&keys.hold_fault), HoldFaultRecord::decode),
         copied: take(&keys.copied),
         condition: conflict.or_else(|| records::condition(&condition.as_ref()?.value)),
         condition_revision: condition.map_or(StandbyRevision::ZERO, |kv| StandbyRevision(kv.mod_revision)),

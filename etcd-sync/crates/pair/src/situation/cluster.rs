@@ -13,9 +13,10 @@ use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::direction::{ClusterRecord, is_promoted_later};
+use etcd_sync_model::findings::read_back;
 use etcd_sync_model::journal::{Command, Run, State};
 use etcd_sync_model::situation::{
-    ClusterRole, ClusterState, LastCheck, OpenRun, PairState, Pause, Promoted, RunCommand, Source, is_stalled,
+    ClusterRole, ClusterState, Defect, LastCheck, OpenRun, PairState, Pause, Promoted, RunCommand, Source, is_stalled,
 };
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_model::verdict::is_old;
@@ -134,7 +135,8 @@ impl<'a> ClusterReading<'a> {
             pause: pause(record),
             has_synchronizer: !record.candidates.is_empty(),
             is_stalled: self.is_stalled(record, peer),
-            withholds_resource: record.paused_kinds.has_unreadable_resource(),
+            defect: defect(record),
+            needs_api_server: record.needs_api_server(),
             has_just_rejoined: self.has_just_rejoined(record),
             is_overridden: self.is_overridden(record, peer, keys).await?,
             last_check: self.last_check(record),
@@ -245,6 +247,7 @@ impl<'a> ClusterReading<'a> {
         match record.current_verdict() {
             Some(verdict) if verdict.unproved > 0 || is_old(verdict.ended_ms, contact_ms) => LastCheck::Unusable,
             Some(verdict) if verdict.missed.count > 0 => LastCheck::KeysMissing,
+            Some(verdict) if verdict.mismatched.count > 0 => LastCheck::ValuesDiffer,
             Some(_) => LastCheck::Complete,
             None => LastCheck::Unusable,
         }
@@ -268,6 +271,18 @@ impl<'a> ClusterReading<'a> {
             peer?.checkpoint.as_ref().map(Checkpoint::applied).map(PrimaryRevision::get)
         }
     }
+}
+
+/// The most urgent of the defects that the link's record shows by itself.
+fn defect(record: &ClusterSnapshot) -> Option<Defect> {
+    let is_unreadable = record.read_back.as_ref().and_then(read_back::unreadable).is_some();
+    let found = [
+        record.paused_kinds.has_unreadable_resource().then_some(Defect::Undecryptable),
+        is_unreadable.then_some(Defect::Unreadable),
+        record.paused_kinds.lacks_objects().then_some(Defect::SkippedKinds),
+        record.current_hold_fault().map(Defect::from),
+    ];
+    found.into_iter().flatten().min()
 }
 
 fn pause(record: &ClusterSnapshot) -> Option<Pause> {

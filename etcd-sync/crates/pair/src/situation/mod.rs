@@ -9,19 +9,22 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use common_etcd::Error;
+use common_kms::Encryption;
 use etcd_sync_config::{Config, environment, link_arguments};
 use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::situation::{
-    Advice, AdviceReport, ClusterRole, ClusterState, Installation, PairState, Pause, Situation, advise,
+    Advice, AdviceReport, ClusterRole, ClusterState, Defect, Installation, PairState, Pause, Situation, advise,
 };
 use etcd_sync_model::snapshot::ClusterSnapshot;
+use futures_util::future::try_join;
 
 use self::activity::WriteCountCache;
 use self::brake::BrakeMomentCache;
 use self::cluster::{RECORD_TIMEOUT, read_both, within};
 use self::pods::UnwantedPodsCache;
+use crate::cluster::api_servers::{self, GRACE_SECONDS};
 use crate::pair::Pair;
 
 /// Reads the state of a pair, and renders the advice for this installation. It never writes.
@@ -107,7 +110,7 @@ impl Observer {
         self.demoted_primary = state.clusters.primary.filter(is_replaced);
         let advice = advise(&state);
         let counted = match advice.situation {
-            _ if let Some(side) = advice.follower() => return Box::pin(self.with_unwanted_pods(state, side)).await,
+            _ if let Some(side) = advice.follower() => return Box::pin(self.with_defect(state, side)).await,
             Situation::TwoPrimaries(_) => Side::BOTH.to_vec(),
             Situation::SynchronizerStopped(side) => vec![side],
             Situation::ApprovalPending(Topic::Brake) => return Box::pin(self.with_brake_moment(state)).await,
@@ -122,17 +125,30 @@ impl Observer {
         state
     }
 
-    /// Adds whether the standby on `side` runs blocked pods. If that cannot be read, it counts as not answering.
-    async fn with_unwanted_pods(&mut self, mut state: PairState, side: Side) -> PairState {
-        let read = self.unwanted_pods.read(
-            self.pair.etcd(side),
-            &self.pair.keys,
-            &self.scope,
-            self.encryption_config.as_deref(),
-        );
-        let found = within(RECORD_TIMEOUT, read).await;
+    /// Adds the defects of the standby on `side` that its record does not show. If they cannot be read, it counts as not
+    /// answering.
+    async fn with_defect(&mut self, mut state: PairState, side: Side) -> PairState {
         let cluster = state.clusters.get_mut(side);
-        *cluster = cluster.zip(found).map(|(cluster, runs_blocked_pods)| ClusterState { runs_blocked_pods, ..cluster });
+        let Some(known) = *cluster else { return state };
+        let standby = self.pair.etcd(side);
+        let encryption_config = self.encryption_config.as_deref();
+        let lacks_api_server = async {
+            if !known.needs_api_server {
+                return Ok(false);
+            }
+            let encryption = Encryption::load(encryption_config).unwrap_or_else(|_| Encryption::none());
+            Ok(!api_servers::is_serving(standby, &self.scope, &encryption, GRACE_SECONDS).await?)
+        };
+        let runs_pods = self.unwanted_pods.read(standby, &self.pair.keys, &self.scope, encryption_config);
+        let found = within(RECORD_TIMEOUT, try_join(lacks_api_server, runs_pods)).await;
+        *cluster = found.map(|(lacks_api_server, runs_pods)| {
+            let defects = [
+                known.defect,
+                lacks_api_server.then_some(Defect::NoApiServer),
+                runs_pods.then_some(Defect::BlockedPods),
+            ];
+            ClusterState { defect: defects.into_iter().flatten().min(), ..known }
+        });
         state
     }
 

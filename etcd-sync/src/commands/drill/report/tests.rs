@@ -49,7 +49,7 @@ fn text_fits_the_terminal_and_markdown_cells_are_escaped() {
     let drill = drill(&[Level::Pass, Level::Warn, Level::Fail]);
     let text = drill.text(Palette::PLAIN);
     assert_fits_terminal(&text);
-    assert!(text.contains("NOT READY: score 25 of 100; 1 of 2 parts not rehearsed"), "{text}");
+    assert!(text.contains("\nNOT READY. Failed: check. Warnings: check. 1 of 2 parts not rehearsed.\n"), "{text}");
     let markdown = drill.markdown();
     let rows = markdown.lines().filter(|line| line.starts_with("| ") && line.contains("check"));
     assert!(rows.map(|row| row.replace("\\|", "").matches('|').count()).all(|bars| bars == 4), "{markdown}");
@@ -59,14 +59,14 @@ fn text_fits_the_terminal_and_markdown_cells_are_escaped() {
 #[test]
 fn drill_with_skipped_parts_is_only_ready_in_part() {
     let mut drill = drill(&[Level::Pass]);
-    let headline = "READY IN PART: score 50 of 100; 1 of 2 parts not rehearsed";
+    let headline = "READY IN PART. 1 of 2 parts not rehearsed.";
     for report in [drill.text(Palette::PLAIN), drill.markdown()] {
         assert!(report.contains(&format!("\n{headline}\n")) || report.contains(&format!("**{headline}**")), "{report}");
     }
     let json = json!(drill.json());
     assert_eq!((&json["verdict"], &json["partsNotRehearsed"]), (&"ready-in-part".into(), &1.into()), "{json:#}");
     drill.parts.pop();
-    assert!(drill.text(Palette::PLAIN).contains("\nREADY: score 100 of 100\n"), "{}", drill.text(Palette::PLAIN));
+    assert!(drill.text(Palette::PLAIN).contains("\nREADY.\n"), "{}", drill.text(Palette::PLAIN));
     assert_eq!(json!(drill.json())["verdict"], "ready");
 }
 

@@ -3,12 +3,15 @@
 use std::time::Duration;
 
 use common_text::style::{Palette, Tone};
-use common_text::{count, moment, span, wrap};
+use common_text::{count, first, moment, span, wrap};
 use etcd_sync_model::findings::Level;
 use serde::Serialize;
 
 use super::{Drill, DrillResult, Part, Trial};
-use crate::output::text::labelled;
+use crate::output::text::{labelled, paragraph, with_visible_verdict};
+
+/// The number of failed trials, and of those with warnings, that the verdict names.
+const REASONS_SHOWN: usize = 5;
 
 /// Returns the trials that did not pass.
 fn warnings_and_failures(part: &Part) -> impl Iterator<Item = &Trial> {
@@ -34,19 +37,26 @@ impl Drill {
             DrillResult::ReadyInPart => palette.paint(Tone::Warning, "READY IN PART"),
             DrillResult::NotReady => palette.paint(Tone::Bad, "NOT READY"),
         };
-        let not_rehearsed = match self.not_rehearsed() {
-            0 => String::new(),
-            not_rehearsed => {
-                format!("; {not_rehearsed} of {} not rehearsed", count(self.applicable_parts().count() as u64, "part"))
-            }
+        let names = |level: Level| {
+            let mut names =
+                Vec::from_iter(self.trials().filter(|trial| trial.level == level).map(|trial| &trial.name[..]));
+            names.dedup();
+            (!names.is_empty()).then(|| first(&names, names.len() as u64, REASONS_SHOWN))
         };
-        format!("{label}: score {} of 100{not_rehearsed}", self.score())
+        let parts = count(self.applicable_parts().count() as u64, "part");
+        let reasons = [
+            names(Level::Fail).map(|names| format!(" Failed: {names}.")),
+            names(Level::Warn).map(|names| format!(" Warnings: {names}.")),
+            (self.not_rehearsed() > 0).then(|| format!(" {} of {parts} not rehearsed.", self.not_rehearsed())),
+        ];
+        format!("{label}.{}", String::from_iter(reasons.into_iter().flatten()))
     }
 
     /// The report for a terminal of 80 columns.
     pub fn text(&self, palette: Palette) -> String {
         let Drill { link, by, at_ms, .. } = self;
-        let mut text = format!("DRILL of link {link}, {} by {by}\n{}\n\n", moment(*at_ms), self.headline(palette));
+        let verdict = paragraph(&self.headline(palette));
+        let mut text = format!("DRILL of link {link}, {} by {by}\n{verdict}\n", moment(*at_ms));
         for part in &self.parts {
             let first = format!("  {:11} {:>7}  ", part.name.name(), span_ms(part.took_ms));
             text += &labelled(&first, &summary(part));
@@ -57,7 +67,7 @@ impl Drill {
             }
         }
         text += &format!("\nNothing that serves users was changed. It took {}.\n", span_ms(self.took_ms()));
-        text
+        with_visible_verdict(text, &verdict)
     }
 
     pub fn markdown(&self) -> String {

@@ -30,6 +30,7 @@ use crate::output::reverted::{self, RevertedEditsJson};
 #[derive(Clone, Debug)]
 pub struct Status {
     pub link: String,
+    pub standby_name: Option<String>,
     /// The other links of the standby, with their prefixes.
     pub others: Vec<String>,
     pub record: ClusterSnapshot,
@@ -58,13 +59,16 @@ const UNREACHABLE_AFTER_MS: u64 = 30_000;
 impl Status {
     /// Whether a leader is applying all changes from a reachable primary to this standby.
     pub fn is_replicating(&self) -> bool {
-        let has_healthy_leader = self.record.condition.is_none() && !self.record.candidates.is_empty();
-        has_healthy_leader
-            && self.record.role() == Role::Standby
+        self.has_working_leader()
             && self.silent_ms().is_none()
             && self.former_primary.is_none()
             && !self.is_stalled()
             && !self.record.paused_kinds.has_unreadable_resource()
+    }
+
+    /// Whether this is a standby whose leader is not paused.
+    fn has_working_leader(&self) -> bool {
+        self.record.condition.is_none() && !self.record.candidates.is_empty() && self.record.role() == Role::Standby
     }
 
     /// The time at which the synchronizer last reached the primary. If the link is streaming and no contact is recorded
@@ -80,13 +84,11 @@ impl Status {
 
     /// Whether there is a backlog and the leader makes no progress with it.
     fn is_stalled(&self) -> bool {
-        let should_apply = self.record.condition.is_none()
-            && !self.record.candidates.is_empty()
-            && self.record.role() == Role::Standby;
         let phase = self.checkpoint.as_ref().map(|checkpoint| checkpoint.phase);
         let contact_age_ms = self.last_contact_ms().map(|at_ms| self.now_ms.ms_since(at_ms));
         let is_reported = self.record.primary_contact.as_ref().is_some_and(|contact| contact.stalled);
-        should_apply && is_stalled(phase, self.lag().is_some_and(|lag| lag > 0), is_reported, contact_age_ms)
+        self.has_working_leader()
+            && is_stalled(phase, self.lag().is_some_and(|lag| lag > 0), is_reported, contact_age_ms)
     }
 
     /// The time since the last contact, if neither this command nor the synchronizer can reach the primary.

@@ -54,6 +54,7 @@ fn record() -> ClusterSnapshot {
 fn streaming() -> Status {
     Status {
         link: "main".into(),
+        standby_name: None,
         others: vec![],
         record: record(),
         checkpoint: Some(Checkpoint { revision: PrimaryRevision(153), at_ms: UnixMs(1_000), ..checkpoint() }),

@@ -1,4 +1,4 @@
-//! Renders `etcd-sync status`: the state of the pair first, then the next steps, then the details.
+//! Renders `etcd-sync status`: the state of the pair first, then the details, and the next steps last.
 
 use std::time::Duration;
 
@@ -20,6 +20,7 @@ use crate::output::guards::holds::left_after_promotion;
 use crate::output::guards::{gate, pods};
 use crate::output::link_status::{end_of_replication, primary_now};
 use crate::output::reverted;
+use crate::output::text::with_visible_verdict;
 
 /// The maximum number of damaged keys in one row.
 const DAMAGED_KEYS_SHOWN: usize = 3;
@@ -31,16 +32,31 @@ const LABEL_WIDTH: usize = 13;
 type Row = (String, String);
 
 impl Status {
-    /// The whole report. `is_verbose` adds epochs, cluster IDs and revisions.
-    pub fn text(&self, advice: &AdviceReport, is_verbose: bool, palette: Palette) -> String {
+    /// The whole report, with the caller's `notes`. Unless it `is_verbose`, a pair that does not replicate gets only the rows
+    /// that need action.
+    pub fn text(&self, advice: &AdviceReport, notes: &str, is_verbose: bool, palette: Palette) -> String {
         let mut first = self.overview(advice.direction.as_ref(), palette);
         first.extend(self.problems(palette));
         let mut details = self.details();
+        let mut omitted = String::new();
         if is_verbose {
             details.extend(self.positions());
+        } else if !advice.situation.is_replicating() {
+            let routine = details.extract_if(.., |(label, _)| self.is_routine(label)).count();
+            omitted = format!("(--verbose adds {})\n", count((routine + self.positions().len()) as u64, "row"));
         }
-        let state = advice.warning(palette) + &advice.state_text();
-        format!("{state}{}{}\n{}", table(&first), advice.next_text(), table(&details))
+        let verdict = advice.warning(palette);
+        let state = format!("{verdict}{}{}", advice.state_text(), table(&first));
+        with_visible_verdict(format!("{state}\n{}{omitted}{notes}{}", table(&details), advice.next_text()), &verdict)
+    }
+
+    /// Whether a row of the details never needs an action.
+    fn is_routine(&self, label: &str) -> bool {
+        match label {
+            "Link" | "Leader" | "Standing by" | "Read back" | "Holds" | "Pods" | "Rewind" => true,
+            "Waiting" => self.record.role() == Role::Standby,
+            _ => false,
+        }
     }
 
     /// The direction, the lag and the last check.
@@ -87,9 +103,13 @@ impl Status {
             let duration = age(self.now_ms.since(*since_ms));
             rows.push(bad("PAUSED", format!("{paused} (for {duration}, reported by {holder})")));
         }
-        if let Some(silent) = self.silent_ms() {
-            let text = format!("no contact with the primary for {}", age(Duration::from_millis(silent)));
-            rows.push((palette.paint(Tone::Warning, "SILENT"), text));
+        match (&self.primary, self.silent_ms()) {
+            (Err(error), Some(silent)) => {
+                let text = format!("no contact with the primary for {}: {error}", age(Duration::from_millis(silent)));
+                rows.push((palette.paint(Tone::Warning, "SILENT"), text));
+            }
+            (Err(error), None) => rows.push(row("Primary now", format!("not known: {error}"))),
+            (Ok(_), _) => {}
         }
         rows.extend(self.record.approval_request.known().map(|request| row("APPROVAL", self.approval_text(&request))));
         rows.extend(self.former_primary.as_ref().map(former_primary_text).map(|reason| row("DEMOTED SOURCE", reason)));
@@ -99,20 +119,21 @@ impl Status {
             rows.push(bad("STALLED", text));
         }
         rows.extend(self.record.paused_kinds.lines().map(|line| row("Paused kind", line)));
+        let on_site =
+            |text: String| self.standby_name.as_ref().map(|name| format!("on {name}, ")).unwrap_or_default() + &text;
         let needs_guards = matches!(self.record.role(), Role::Standby | Role::Demoted { .. });
         if !self.guards.holds.is_empty() && !needs_guards {
-            rows.push(bad("HOLDS LEFT", left_after_promotion(&self.guards.holds)));
+            rows.push(bad("HOLDS LEFT", on_site(left_after_promotion(&self.guards.holds))));
         }
         if self.guards.has_pod_block && !needs_guards {
-            rows.push(bad("PODS BLOCKED", pods::left_after_promotion()));
+            rows.push(bad("PODS BLOCKED", on_site(pods::left_after_promotion())));
         }
         if self.guards.has_gate && self.record.role() == Role::Primary {
-            rows.push(bad("GATE LEFT", gate::left_after_promotion()));
+            rows.push(bad("GATE LEFT", on_site(gate::left_after_promotion())));
         }
         if self.record.role() == Role::Standby && self.checkpoint.is_some() {
             rows.extend(self.rewind.warning().map(|warning| row("UNDO LOG FULL", warning)));
         }
-        rows.extend(self.primary.as_ref().err().map(|error| row("Primary now", format!("not known: {error}"))));
         rows
     }
 
@@ -225,7 +246,8 @@ impl Status {
         let number = |field: &str| self.record.copy_progress()?[field].as_u64();
         match (checkpoint.phase, number("done"), number("total")) {
             _ if checkpoint.is_rewinding() => "stopped for the rewind of a failover".into(),
-            (Phase::Streaming, ..) => name.into(),
+            (Phase::Streaming, ..) if self.primary.is_ok() && self.has_working_leader() => name.into(),
+            (Phase::Streaming, ..) => format!("complete up to revision {} of the primary", checkpoint.applied()),
             (_, Some(done), Some(total)) => format!("{name} ({done} of {total} keys)"),
             _ => name.into(),
         }

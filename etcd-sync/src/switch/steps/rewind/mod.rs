@@ -33,7 +33,6 @@ use serde_json::json;
 
 use self::write::StoppedStandby;
 use super::{demote, promote, writers};
-use crate::checks::liveness::probe_primary;
 use crate::flags::output::FileOrStdout;
 use crate::output::{refuse, show};
 use crate::saved::backup::Backup;
@@ -283,15 +282,14 @@ impl<'a> RewindSteps<'a> {
 
     pub(super) async fn promote(&self, context: &Context<'_>, journal: &mut Journal) -> Result<StepOutcome> {
         let AcceptedRisks { live_primary, serves_nothing, .. } = journal.run().accepted;
-        let validate = async |_: &ClusterSnapshot, checkpoint: &Checkpoint| {
+        let validate = async |record: &ClusterSnapshot, checkpoint: &Checkpoint| {
             if !checkpoint.is_rewinding() {
                 return refuse(SwitchRefusal::RewindReleased);
             }
             if self.stops_primary() || live_primary {
                 return Ok(());
             }
-            let alive = probe_primary(context.config, &context.pair).await?.evidence(false);
-            decide::check_primary_still_down(alive, serves_nothing).or_else(refuse)
+            decide::check_primary_still_down(context.recheck_primary(record).await?, serves_nothing).or_else(refuse)
         };
         let run = journal.run().id.clone();
         if self.stops_primary() {

@@ -77,6 +77,8 @@ impl Life {
                 }
             }
             Step::HidePrimary => self.hide_primary().await?,
+            Step::HideNewPrimary => self.hide_new_primary().await?,
+            Step::CutOffSynchronizer => self.cut_off_synchronizer().await?,
             Step::Switchover(users) => self.switch_over(users).await?,
             Step::Failover { outage, loses_writes } => self.fail_over(outage, loses_writes).await?,
             Step::FailoverToMoment => self.fail_over_to_moment().await?,

@@ -5,7 +5,8 @@
 //! - The stated loss covers the real loss, and names no key that was not lost. What cannot be known is called unknown.
 //! - A healthy pair needs no `--accept…` flag, and the advice always ends in a healthy pair.
 //! - While a site of three members has a quorum, replication resumes, every command works, and nothing calls it down.
-//! - No command creates a second primary while the first can be reached at an address that was recorded for it.
+//! - No command creates a second primary while the first can be reached at an address that was recorded for it, or
+//!   while any observer has reached it lately.
 //! - `status`, `/check`, the dashboard's data and the alert's metric look healthy only if the pair is protected.
 //! - No recovery fills a quota, or reads a large history of the cluster that serves users.
 
@@ -132,6 +133,7 @@ async fn three_members_in_a_list() -> Result<()> {
     let short = [
         Step::FailMember { serving: false, member: 0, fault: Fault::SlowDisk },
         Step::RepairMembers,
+        Step::CutOffSynchronizer,
         Step::FailMember { serving: true, member: 0, fault: Fault::Hang },
         Step::Switchover(Users::Move),
         Step::Reunite,
@@ -159,6 +161,7 @@ async fn three_members_behind_a_load_balancer() -> Result<()> {
         Step::FailMember { serving: true, member: 0, fault: Fault::NoPeers },
         Step::HidePrimary,
         Step::Switchover(Users::Move),
+        Step::HideNewPrimary,
         Step::Reunite,
     ];
     let setup = Setup { follows_roles: false, in_pods: false, layout: Layout::Balancer };

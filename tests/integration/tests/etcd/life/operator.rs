@@ -187,6 +187,12 @@ impl Operator {
         }
     }
 
+    /// The process IDs of the synchronizers.
+    pub fn synchronizers(&self) -> Vec<u32> {
+        let services = self.services.iter().filter(|((_, program), _)| *program == Program::Synchronizer);
+        services.map(|(_, service)| service.daemon.id()).collect()
+    }
+
     pub fn monitors(&self) -> impl Iterator<Item = &Daemon> {
         self.services
             .iter()

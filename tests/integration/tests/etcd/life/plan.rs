@@ -40,6 +40,10 @@ pub enum Step {
     RepairMembers,
     /// The primary is reachable only at the own address of one member, and the operator tries a failover.
     HidePrimary,
+    /// After a switchover, the same holds for the new primary, and the operator tries to reclaim the old one.
+    HideNewPrimary,
+    /// A firewall cuts off the synchronizer alone, and the operator tries a failover during a short outage.
+    CutOffSynchronizer,
     Switchover(Users),
     Failover {
         outage: Outage,
@@ -128,6 +132,8 @@ impl Step {
             Step::FailMember { fault: Fault::SlowDisk, .. } => "slow disk",
             Step::RepairMembers => "repair of members",
             Step::HidePrimary => "hidden primary",
+            Step::HideNewPrimary => "hidden new primary",
+            Step::CutOffSynchronizer => "synchronizer behind a firewall",
             Step::Switchover(Users::Move) => "switchover",
             Step::Switchover(Users::Stay) => "rehearsed switchover",
             Step::Failover { outage: Outage::Partition(Users::Stay), .. } => "rehearsed failover",
@@ -161,7 +167,11 @@ pub fn steps_with_member_faults(seed: u64, switches: usize) -> Vec<Step> {
         if plan.random.one_in(2) {
             plan.steps.push(Step::RepairMembers);
         }
+        let before = plan.steps.len();
         plan.add_switch();
+        if plan.steps[before] == Step::Switchover(Users::Move) && plan.random.one_in(2) {
+            plan.steps.insert(before + 1, Step::HideNewPrimary);
+        }
         plan.steps.push(Step::RepairMembers);
     }
     plan.steps
@@ -191,6 +201,9 @@ impl Plan {
         self.steps.push(Step::FailMember { serving: self.random.one_in(2), member, fault });
         if self.random.one_in(4) {
             self.steps.push(Step::HidePrimary);
+        }
+        if self.random.one_in(8) {
+            self.steps.push(Step::CutOffSynchronizer);
         }
     }
 

@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_harness::compare::dump;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::firewall::Firewall;
 use etcd_sync_harness::haproxy::Haproxy;
 use etcd_sync_harness::ports;
 use etcd_sync_harness::virtual_ip::VirtualIp;
@@ -133,6 +134,12 @@ impl Site {
     pub async fn hide(&mut self) {
         let is_last_failed = self.failure.as_ref().is_some_and(|failure| failure.member == 2);
         self.cut_off_except(Some(self.member_ports[if is_last_failed { 1 } else { 2 }])).await;
+    }
+
+    /// Reconnects the site, behind this firewall.
+    pub async fn filter(&mut self, firewall: Firewall) -> Result<()> {
+        self.address.firewall = firewall;
+        self.connect().await
     }
 
     async fn cut_off_except(&mut self, kept: Option<u16>) {

@@ -1,6 +1,7 @@
 //! Sites of three members, and the evidence on which a new primary is created.
 
 mod members;
+mod observers;
 mod promotion;
 mod slow;
 

@@ -76,7 +76,8 @@ async fn switchover_stops_if_the_old_primary_was_reclaimed_meanwhile() -> Result
     let sites = Sites::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     let _daemon = sites.synchronize().await?;
     let reclaim = async {
-        let mut args = ["undo", "--reclaim", "--yes"].map(str::to_owned).to_vec();
+        let mut args =
+            ["undo", "--reclaim", "--yes", "--despite-live-primary=lose its writes"].map(str::to_owned).to_vec();
         args.extend(sites.link.primary.flags(Side::Primary));
         args.push(format!("--standby-endpoints={}", nowhere()?));
         let output = run_command(&args).await?;

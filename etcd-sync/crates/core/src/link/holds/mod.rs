@@ -4,6 +4,7 @@
 //! holds to restore while the primary is down, and those to release at the promotion.
 
 mod changes;
+mod fault;
 mod select;
 #[cfg(test)]
 mod tests;
@@ -17,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::revision::StandbyRevision;
 
 pub use self::changes::{Change, Planner, Renewal, Unencryptable, release, renew};
+pub use self::fault::{HoldFault, HoldFaultRecord};
 pub use self::select::{HOLDS_MAX, RETENTION_MS, Selection, Source, select};
 use crate::etcd::kv::{KeyValue, Revision, printable};
 use crate::object::encryption::Keyring;

@@ -26,6 +26,9 @@ impl Account {
 
     /// Adds the losses recorded in the standby's link state. A switchover skips those that its own comparison covers.
     pub fn add_link_state(&mut self, state: &LinkState) {
+        if let Some(seen) = &state.sighting {
+            self.add_primary_revision(seen.revision, seen.at_ms);
+        }
         self.add_ledgers(&state.ledgers);
         self.add_named(Cause::PausedKinds, state.paused_kinds.resources());
         let is_sibling = |name: &String| {

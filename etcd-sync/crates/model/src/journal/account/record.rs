@@ -8,7 +8,7 @@ use etcd_sync_core::link::approval::ApprovalRequest;
 use etcd_sync_core::link::foreign::{Damage, DamageKind};
 use etcd_sync_core::link::ledger::UNKNOWN_ORIGIN;
 use etcd_sync_core::link::paused::Paused;
-use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
+use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact, StateKeys};
 use etcd_sync_core::link::too_large::TooLarge;
 use etcd_sync_core::revision::StandbyRevision;
 
@@ -26,6 +26,8 @@ pub struct LinkState {
     pub last_check: Option<CheckRecord>,
     /// The number of differences in that result that have no name, and that replication has probably resolved since.
     pub unexamined: u64,
+    /// Another observer's contact with the primary, after the leader's last one.
+    pub sighting: Option<PrimaryContact>,
     /// The other links into this standby.
     pub other_links: Vec<String>,
     pub ledgers: Ledgers,

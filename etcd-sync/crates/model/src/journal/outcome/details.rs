@@ -110,6 +110,8 @@ pub enum Details {
     ResolvedInPod { pod: String, coredns_restarts: u64 },
     /// No lookup in a pod returned the new addresses.
     NotResolvedInPod { coredns_restarts: u64 },
+    /// No API server of the promoted cluster answers.
+    NoApiServer,
     /// No pod was found to restart, or to run the lookup.
     NoPod,
     /// A restart of `pods` pods ran. The message lists the `problems`.

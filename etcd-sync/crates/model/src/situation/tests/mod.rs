@@ -181,3 +181,15 @@ NEXT:
 ";
     assert_eq!(AdviceReport::new(&advise(&pair(Some(old), Some(new))), &installation()).text(), expected);
 }
+
+#[test]
+fn first_command_of_any_advice_is_on_the_last_screen() {
+    // `status` ends with the choices, and may repeat its verdict in one more line.
+    const LINES: usize = 23;
+    let installation = installation();
+    for advice in all_advice() {
+        let text = AdviceReport::new(&advice, &installation).next_text();
+        let from_first_command = text.lines().skip_while(|line| !line.starts_with("         etcd-sync"));
+        assert!(from_first_command.count() <= LINES, "{text}");
+    }
+}

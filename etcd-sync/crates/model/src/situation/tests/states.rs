@@ -99,7 +99,7 @@ fn links_into(base: ClusterState) -> impl Iterator<Item = ClusterState> {
         ClusterState { is_stalled: true, ..running },
     ];
     paused.chain(others).flat_map(|link| {
-        let checks = [LastCheck::Unusable, LastCheck::KeysMissing, LastCheck::Complete];
+        let checks = [LastCheck::Unusable, LastCheck::KeysMissing, LastCheck::ValuesDiffer, LastCheck::Complete];
         let states_with_activity =
             move |activity| checks.map(|last_check| ClusterState { last_check, direct_writes: activity, ..link });
         [None, Some(DirectWrites::NONE)].into_iter().flat_map(states_with_activity)

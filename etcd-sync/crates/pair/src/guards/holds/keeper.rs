@@ -72,6 +72,11 @@ impl Keeper {
         self.renewal_due
     }
 
+    /// Whether some of the primary's Leases had no room for a hold, when they were last known.
+    pub fn is_over_limit(&self) -> bool {
+        self.beyond_limit > 0
+    }
+
     /// Stops or resumes the renewals. They are the bulk of the writes, and only older clients need them.
     pub fn allow_renewals(&mut self, may_renew: bool) {
         self.may_renew = may_renew;

@@ -1,5 +1,7 @@
 //! Records for how long the primary's whole site has been silent, so that a failover need not wait that time again.
 
+mod sightings;
+
 use std::cell::Cell;
 use std::convert::Infallible;
 use std::time::Duration;
@@ -10,10 +12,12 @@ use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::silence::PrimarySilence;
 use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::snapshot::read_snapshot;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
+use self::sightings::Sightings;
 use super::health::Health;
 use super::quota::QuotaGuard;
 
@@ -98,15 +102,27 @@ impl<P: SilenceProbe> SilenceRecorder<'_, P> {
     async fn publish(&self, fence: &Fence, observed: &Cell<Option<(ClusterId, Silence)>>) -> Infallible {
         let key = &fence.keys.primary_silence;
         let mut written_at: Option<Instant> = None;
+        let mut sightings = Sightings::default();
         loop {
             sleep(POLL_INTERVAL).await;
-            let current = observed.get().filter(|(_, silence)| {
-                silence.length() >= SILENCE_MIN && silence.until.elapsed() <= PROBE_MAX && self.is_unbroken(silence)
-            });
-            match current.filter(|_| !self.quota.is_full()) {
+            let current = observed.get().filter(|(_, silence)| self.is_unbroken(silence));
+            if current.is_none() {
+                sightings = Sightings::default();
+            } else if !sightings.has_begun() && self.read_sightings(&mut sightings).await.is_none() {
+                // A contact before the first read would go unnoticed, so the count starts again.
+                observed.set(None);
+                continue;
+            }
+            let is_recordable = |silence: &Silence| {
+                silence.length() >= SILENCE_MIN && silence.until.elapsed() <= PROBE_MAX && !self.quota.is_full()
+            };
+            match current.filter(|(_, silence)| is_recordable(silence)) {
                 Some((primary, silence)) if written_at.is_none_or(|at| at.elapsed() >= WRITE_INTERVAL) => {
                     written_at = Some(Instant::now());
-                    let silent_ms = silence.length().as_millis() as u64;
+                    if self.read_sightings(&mut sightings).await.is_none() {
+                        continue;
+                    }
+                    let silent_ms = sightings.limit(silence.length(), silence.until).as_millis() as u64;
                     let probed = self.config.primary_addresses();
                     let value = PrimarySilence { format: PrimarySilence::FORMAT, primary, silent_ms, probed }.encode();
                     self.write(fence, Op::Put { key: key.clone(), value, lease: 0 }).await;
@@ -115,6 +131,14 @@ impl<P: SilenceProbe> SilenceRecorder<'_, P> {
                 _ => {}
             }
         }
+    }
+
+    /// Returns `None` if the read fails.
+    async fn read_sightings(&self, sightings: &mut Sightings) -> Option<()> {
+        let read = Box::pin(read_snapshot(&self.pair.standby, &self.pair.keys)).await;
+        let record = read.inspect_err(|error| debug!(%error, "cannot read the other observers' contacts")).ok()?;
+        sightings.update(&record, Instant::now());
+        Some(())
     }
 
     /// Whether no session has reached the primary since the silence began.

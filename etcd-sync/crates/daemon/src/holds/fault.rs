@@ -1,0 +1,43 @@
+//! Stores a lasting fault of the holds in the standby, so that the pair does not count as protected.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use common_etcd::Etcd;
+use etcd_sync_core::etcd::request::{Op, Txn};
+use etcd_sync_core::link::fence::Fence;
+use etcd_sync_core::link::holds::{HoldFault, HoldFaultRecord};
+use tokio::time::{Instant, sleep};
+use tracing::debug;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A state is stored once it has lasted this long, so that a conflict or a new session causes no alarm.
+const SETTLE_TIME: Duration = Duration::from_secs(3);
+
+/// Keeps the record in line with `current`.
+pub(super) async fn publish(standby: &Etcd, fence: &Fence, current: impl Fn() -> Option<HoldFault>) -> Infallible {
+    // The record of an earlier task is not known, so the first state is always written.
+    let mut stored = None;
+    let mut fault = current();
+    let mut since = Instant::now();
+    loop {
+        sleep(POLL_INTERVAL).await;
+        if std::mem::replace(&mut fault, current()) != fault {
+            since = Instant::now();
+        }
+        if since.elapsed() < SETTLE_TIME || stored == Some(fault) {
+            continue;
+        }
+        let key = fence.keys.hold_fault.clone();
+        let change = match fault {
+            Some(fault) => {
+                Op::Put { key, value: HoldFaultRecord { format: HoldFaultRecord::FORMAT, fault }.encode(), lease: 0 }
+            }
+            None => Op::Delete { key },
+        };
+        match standby.txn(Txn { compares: fence.leads_standby(), success: vec![change], failure: vec![] }).await {
+            Ok(_) => stored = Some(fault),
+            Err(error) => debug!(%error, "cannot record the state of the holds"),
+        }
+    }
+}

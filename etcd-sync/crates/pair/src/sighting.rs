@@ -1,0 +1,58 @@
+//! Tells a later failover that a program other than the leader has reached the primary.
+
+use std::time::Duration;
+
+use common_etcd::Error;
+use common_runtime::clock::now_ms;
+use etcd_sync_config::Config;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
+use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::etcd::request::{Op, Txn};
+use etcd_sync_core::link::fence::is_standby;
+use etcd_sync_core::link::sighting::Sighting;
+use etcd_sync_core::link::silence::PrimarySilence;
+use etcd_sync_core::revision::PrimaryRevision;
+use etcd_sync_model::status::Head;
+use tracing::debug;
+
+use crate::pair::Pair;
+use crate::record::addresses::add_members;
+use crate::status::answer_within;
+
+/// The time for which a command may be delayed by its contribution.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Records what a command that has read the primary knows better than the leader: a new member, or that the primary is
+/// up. Usually it writes nothing. A failure does not concern the command, whose user may be unable to write.
+pub async fn share_contact(config: &Config, pair: &Pair, head: Head) {
+    let added = async {
+        if let Err(error) = answer_within(TIMEOUT, add_members(pair, config.primary.endpoints())).await {
+            debug!(%error, "cannot record the primary's members");
+        }
+    };
+    tokio::join!(Box::pin(added), contradict_silence(pair, head.cluster, Some(head.revision)));
+}
+
+/// Records a sighting if the leader reports that the primary is silent.
+pub async fn contradict_silence(pair: &Pair, primary: ClusterId, revision: Option<PrimaryRevision>) {
+    let contradict = async {
+        let (silence, _) = pair.standby.get(&pair.keys.primary_silence).await?;
+        let is_about_primary =
+            |stored: &KeyValue| PrimarySilence::decode(&stored.value).is_ok_and(|silence| silence.primary == primary);
+        if !silence.as_ref().is_some_and(is_about_primary) {
+            return Ok(());
+        }
+        let sighting = Sighting { format: Sighting::FORMAT, primary, revision, at_ms: now_ms(), is_repeated: false };
+        store(pair, &sighting).await
+    };
+    if let Err(error) = answer_within(TIMEOUT, Box::pin(contradict)).await {
+        debug!(%error, "cannot record that the primary is up");
+    }
+}
+
+/// Stores a sighting, unless the standby has been promoted.
+pub async fn store(Pair { standby, keys, .. }: &Pair, sighting: &Sighting) -> Result<(), Error> {
+    let put = Op::Put { key: keys.primary_sighting.clone(), value: sighting.encode(), lease: 0 };
+    let written = standby.txn(Txn { compares: vec![is_standby(keys)], success: vec![put], failure: vec![] }).await;
+    written.map(drop).map_err(|failure| failure.error().clone())
+}
