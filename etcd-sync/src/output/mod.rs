@@ -12,6 +12,7 @@ pub mod private_file;
 mod refusal;
 mod reporter;
 pub mod reverted;
+pub mod site;
 pub mod task;
 pub mod text;
 

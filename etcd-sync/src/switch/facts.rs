@@ -21,6 +21,7 @@ use super::Context;
 use super::plan::{Orphans, SwitchRefusal, decide};
 use super::role::ensure_links_are_readable;
 use crate::output::refuse;
+use crate::output::site::Site;
 
 /// The time limit for finding out which cluster an API server belongs to.
 const API_TIMEOUT: Duration = Duration::from_secs(5);
@@ -59,7 +60,10 @@ pub async fn check_api_server(context: &Context<'_>) -> Result<()> {
         anyhow::Ok(header.is_some_and(|header| listed["items"][0]["metadata"]["uid"] == *header.uid))
     };
     match is_served_from(&context.pair.primary).await {
-        Ok(true) => refuse(SwitchRefusal::UsesPrimaryApiServer),
+        Ok(true) => refuse(SwitchRefusal::UsesPrimaryApiServer {
+            primary: Site::primary(context.config),
+            standby: Site::standby(context.config),
+        }),
         Ok(false) => Ok(()),
         // The preflight reports a primary that is down.
         Err(_) if is_served_from(&context.pair.standby).await? => Ok(()),

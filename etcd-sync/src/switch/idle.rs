@@ -160,22 +160,17 @@ pub async fn await_idle(
 }
 
 impl IdleTimeout {
-    /// The failure message for the journal.
-    pub fn text(&self, waited: Duration) -> String {
-        self.text_for("primary", waited)
-    }
-
-    /// Like [`Self::text`], with another name for the cluster.
-    pub fn text_for(&self, cluster: &str, waited: Duration) -> String {
+    /// The failure message for the journal. `cluster` is a name, or a description such as "the primary".
+    pub fn text(&self, cluster: &str, waited: Duration) -> String {
         let waited = span(waited);
         let needed = self.required_idle_time.as_secs();
         match &self.last {
             Some(last) => format!(
-                "the {cluster} still receives writes after {waited} ({last}). Stop its API servers and other writers, \
+                "{cluster} still receives writes after {waited} ({last}). Stop its API servers and other writers, \
                  or close its etcd port 2379"
             ),
             None => format!(
-                "no write was seen, but the {cluster} must be idle for {needed} s and the wait ended after {waited}. \
+                "no write was seen, but {cluster} must be idle for {needed} s and the wait ended after {waited}. \
                  Set --writers-timeout to at least {} s",
                 needed + MARGIN
             ),
@@ -228,7 +223,8 @@ mod tests {
     #[test]
     fn short_timeout_is_not_reported_as_ongoing_writes() {
         let text = |last: Option<&str>| {
-            IdleTimeout { last: last.map(str::to_owned), required_idle_time: IDLE_TIME }.text(Duration::from_secs(10))
+            IdleTimeout { last: last.map(str::to_owned), required_idle_time: IDLE_TIME }
+                .text("the primary", Duration::from_secs(10))
         };
         let none = text(None);
         assert!(

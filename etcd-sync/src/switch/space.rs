@@ -6,6 +6,7 @@ use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::waiting::activation_growth;
 
 use crate::output::refuse;
+use crate::output::site::Site;
 use crate::output::text::paragraph;
 
 /// The plan's paragraph. Empty if the growth is negligible.
@@ -13,9 +14,10 @@ pub fn text(estimate: Option<&SpaceEstimate>) -> String {
     estimate.map(|estimate| paragraph(&estimate.text())).unwrap_or_default()
 }
 
-/// Refuses a plan that does not fit.
-pub fn check(estimate: Option<&SpaceEstimate>) -> Result<()> {
-    estimate.map_or(Ok(()), SpaceEstimate::check).or_else(refuse)
+/// Refuses a plan that does not fit into the etcd of `site`.
+pub fn check(estimate: Option<&SpaceEstimate>, site: &Site) -> Result<()> {
+    let fits = estimate.map_or(Ok(()), SpaceEstimate::check);
+    fits.or_else(|no_space| refuse(site.locate(no_space)))
 }
 
 /// Estimates a promotion of the standby, after writes that need `earlier_growth`. Returns `None` if that is negligible.

@@ -34,6 +34,7 @@ use self::plan::{
     AcceptPlan, AcceptRefusal, AcceptResult, AfterApproval, PlanJson, ResultJson, TxnOutcome, check_role, txn_outcome,
 };
 use crate::commands::change::{self, Change};
+use crate::output::site::Site;
 use crate::output::{CommandOutcome, CommandReport, Ending, OnRefusal, Question, SetOnFailure, refuse, to_json};
 use crate::saved::backup::Backup;
 
@@ -142,7 +143,7 @@ impl<'a> Change for Accept<'a> {
 
     fn plan_text(&self, report: &AcceptReport) -> String {
         match &report.plan {
-            Some(plan) => plan.text(self.options.limit),
+            Some(plan) => plan.text(self.options.limit, &Site::standby(self.config)),
             None => "No approval is pending for this link.\n".to_owned(),
         }
     }

@@ -19,6 +19,7 @@ use tracing::warn;
 use self::flags::ActivateArgs;
 use crate::checks::liveness::evidence::{Alive, Liveness, SERVES_NOTHING, Server};
 use crate::checks::liveness::{PrimaryProbe, position};
+use crate::output::site::Site;
 use crate::output::{CommandOutcome, CommandReport, Ending, refuse, to_json};
 use crate::switch::role::{Activated, BecomePrimary};
 
@@ -77,9 +78,10 @@ pub async fn promoting_link(pair: &Pair) -> Result<Option<PromotingLink>> {
 pub async fn refuse_if_primary_serves(config: &Config, proof: Proof) -> Result<()> {
     if matches!(role_of_primary(config, proof).await?, Some(Role::None | Role::Primary)) {
         return refuse(format!(
-            "the primary of link {0} is still running and uses the volumes that are waiting here. Stop that primary \
-             first. To keep it running instead, remove this link and its waiting objects with `etcd-sync unlink {0}`",
-            config.link
+            "the primary of link {0} is still running and uses the volumes that are waiting here. Stop {1} first. To \
+             keep it running instead, remove this link and its waiting objects with `etcd-sync unlink {0}`",
+            config.link,
+            Site::primary(config).or("that primary")
         ));
     }
     Ok(())
@@ -107,9 +109,10 @@ async fn role_of_primary(config: &Config, proof: Proof) -> Result<Option<Role>> 
         }
         Liveness::Unreachable => Ok(None),
         Liveness::Serving(Server::Api(url)) => refuse(format!(
-            "{}. It may still use the volumes that are waiting here. Stop it first. If it is no longer the primary, make \
-             its etcd reachable, so that its role can be read",
-            Alive::Api(url)
+            "{}. It may still use the volumes that are waiting here. Stop {} first. If it is no longer the primary, \
+             make its etcd reachable, so that its role can be read",
+            Alive::Api(url),
+            Site::primary(config).or("it")
         )),
         Liveness::Responding(_) | Liveness::Unknown(_) => match (proof, liveness.evidence(false)) {
             (Proof::Needed { serves_nothing: false, .. }, Some(alive)) => refuse(format!(

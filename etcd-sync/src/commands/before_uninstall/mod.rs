@@ -41,6 +41,7 @@ use super::activate::{PromotingLink, Proof, promoting_link, refuse_if_primary_se
 use crate::checks::liveness::PrimaryProbe;
 use crate::checks::liveness::position::FinalPosition;
 use crate::output::guards::gate;
+use crate::output::site::Site;
 use crate::output::{CommandOutcome, print, refuse};
 use crate::switch::account::{add_repairs, link_state};
 use crate::switch::plan::SwitchRefusal;
@@ -191,7 +192,7 @@ async fn promote(
     let ensure_down = |alive| waiting.ensure_primary_down(alive).or_else(refuse);
     let (alive, FinalPosition { loss, contacts, .. }) = probe.watch(silent_for, ensure_down).await?;
     ensure_down(alive)?;
-    space::check(space::estimate_promotion(pair, 0).await?.as_ref())?;
+    space::check(space::estimate_promotion(pair, 0).await?.as_ref(), &Site::standby(config))?;
     let account = estimate_data_loss(config, pair, loss).await?;
     let mut compared = String::new();
     let precondition = async |record: &ClusterSnapshot, checkpoint: &Checkpoint| {

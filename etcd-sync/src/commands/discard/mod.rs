@@ -35,6 +35,7 @@ use super::rejoin::flags::KEYS_SHOWN;
 use super::rejoin::space::Growth;
 use super::rejoin::steps::EntryPoint;
 use crate::commands::rejoin::plan::{Divergence, StartingPoint};
+use crate::output::site::Site;
 use crate::output::task::ManualTask;
 use crate::output::text::paragraph;
 use crate::output::{CommandOutcome, Ending, OnRefusal, Question, palette, refuse, show};
@@ -215,6 +216,7 @@ impl Discard<'_> {
     }
 
     fn dns_reminder(&self) -> Option<String> {
-        dns_reminder(self.state.promotion_run()?)
+        let config = self.shared.config;
+        dns_reminder(self.state.promotion_run()?, &Site::standby(config), &Site::primary(config))
     }
 }

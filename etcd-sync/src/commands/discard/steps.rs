@@ -23,6 +23,7 @@ use crate::commands::rejoin::context::Rejoin;
 use crate::commands::rejoin::differences::SaveResult;
 use crate::commands::rejoin::plan::RejoinResult;
 use crate::commands::rejoin::steps::{EntryPoint, RejoinSteps, unless_interrupted};
+use crate::output::site::Site;
 use crate::saved::backup::Backup;
 use crate::switch::Steps;
 use crate::switch::journal::Journal;
@@ -192,7 +193,9 @@ impl<'a> DiscardSteps<'a> {
         };
         let Rejoin { config, encryption, .. } = self.shared;
         clear_demoted(DemotedPrimary { config, pair, encryption }, token).await?;
-        let message = "the primary is no longer marked as demoted. Start its writers if they are stopped";
+        let site = Site::primary(config);
+        let message =
+            format!("{} is no longer marked as demoted. Start its writers if they are stopped", site.or("the primary"));
         Ok(StepOutcome::done(Details::DemotionCleared, message))
     }
 }

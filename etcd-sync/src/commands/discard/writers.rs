@@ -9,6 +9,7 @@ use tracing::warn;
 
 use super::flags::DiscardConfig;
 use crate::commands::rejoin::context::Rejoin;
+use crate::output::site::Site;
 use crate::output::task::command_text;
 use crate::output::text::paragraph;
 use crate::output::{Confirmation, instruct};
@@ -35,6 +36,7 @@ pub async fn ask_to_stop(shared: &Rejoin<'_>, options: &DiscardConfig) -> Result
 
 /// Runs the command that stops the writers, if there is one, and waits until the cluster receives no writes.
 pub async fn stop_writers(shared: &Rejoin<'_>, options: &DiscardConfig, run: &str) -> Result<StepOutcome> {
+    let site = Site::standby(shared.config);
     let command = options.stop_command.as_deref();
     let limit = options.writers_timeout;
     if let Some(command) = command
@@ -42,7 +44,7 @@ pub async fn stop_writers(shared: &Rejoin<'_>, options: &DiscardConfig, run: &st
             shell::run(command, "stop-discarded-command", &[], &[("ETCD_SYNC_RUN", run.to_owned())], limit).await
     {
         let command = redacted_command(command);
-        let message = format!("{command} {error}. Fix it, or stop the writers by hand");
+        let message = format!("{command} {error}. Fix it, or stop the writers{} by hand", site.after("of"));
         return Ok(StepOutcome::failed(Details::CommandFailed, message));
     }
     let scope = &shared.config.scope;
@@ -62,7 +64,7 @@ pub async fn stop_writers(shared: &Rejoin<'_>, options: &DiscardConfig, run: &st
             StepOutcome::done(Details::WritesStopped { revision }, message)
         }
         IdleResult::TimedOut(timed_out) => {
-            StepOutcome::failed(Details::NotIdle, timed_out.text_for(shared.display_names().target, limit))
+            StepOutcome::failed(Details::NotIdle, timed_out.text(site.or("the discarded cluster"), limit))
         }
     })
 }

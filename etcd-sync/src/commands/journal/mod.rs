@@ -17,6 +17,7 @@ use tokio::time::timeout;
 use self::flags::JournalArgs;
 use crate::checks::liveness::PRIMARY_TIMEOUT;
 use crate::kubernetes::volumes;
+use crate::output::site::Site;
 use crate::output::task::ManualTask;
 use crate::output::text::paragraph;
 use crate::output::{CommandOutcome, CommandReport, Ending, palette, refuse, to_json};
@@ -151,6 +152,13 @@ enum JournalRefusal {
 /// Returns the abandoned run and a message for the operator. Refuses if there is nothing to abandon.
 async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -> Result<(Option<Run>, String)> {
     let folder = options.journal_folder.as_deref();
+    let primary = Site::primary(config);
+    let standby = Site::standby(config);
+    let out_of_space = format!(
+        "Replication stays stopped, because {} is out of space. Compact and defragment it, run `etcdctl alarm \
+         disarm`, and then run `etcd-sync journal --abandon` again.",
+        standby.or("the standby")
+    );
     // This comes first, so that an interruption cannot leave replication stopped without a run to abandon.
     let rewind_note = match release_rewind(pair).await {
         Ok(None) => None,
@@ -159,10 +167,7 @@ async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -
             "The standby is partly rewound, so it needs a resync from the primary. Until that ends, it matches no \
              revision.",
         ),
-        Err(error) if is_out_of_space(&error) => Some(
-            "Replication stays stopped, because the standby is out of space. Compact and defragment it, run `etcdctl \
-             alarm disarm`, and then run `etcd-sync journal --abandon` again.",
-        ),
+        Err(error) if is_out_of_space(&error) => Some(out_of_space.as_str()),
         Err(error) => return Err(error),
     };
     let Some(mut journal) = Journal::open(&pair.standby, &pair.keys, folder).await? else {
@@ -178,51 +183,62 @@ async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -
     let promoted_by = record.promotion.known().map(|promotion| promotion.run);
     let mut message = format!("Run {} was abandoned.\n", run.id);
     let mut append = |text: &str| message += &paragraph(text);
+    let subject = standby.or("This cluster");
+    let cluster = standby.or("this cluster");
+    let old_primary = primary.or("the old primary");
     if run.command == Command::Discard {
-        append(match record.role() {
-            Role::Standby => "This cluster is already the standby. Run `etcd-sync discard` again to finish the copy.",
-            _ if run.last(Step::ReturnToWaiting).is_some() => {
-                "This cluster is still promoted, but its volumes may be waiting. To keep using it, run `etcd-sync \
-                 activate` before you start its API servers."
+        append(&match record.role() {
+            Role::Standby => {
+                format!("{subject} is already the standby. Run `etcd-sync discard` again to finish the copy.")
             }
-            _ => "This cluster is still promoted, and its data is unchanged.",
+            _ if run.last(Step::ReturnToWaiting).is_some() => format!(
+                "{subject} is still promoted, but its volumes may be waiting. To keep using it, run `etcd-sync \
+                 activate` before you start its API servers."
+            ),
+            _ => format!("{subject} is still promoted, and its data is unchanged."),
         });
     } else if run.command == Command::Undo {
-        append(match record.role() {
-            Role::Standby => {
-                "This cluster is already the standby. Make sure that your domain points at the old primary, and that its \
+        append(&match record.role() {
+            Role::Standby => format!(
+                "{subject} is already the standby. Make sure that your domain points at {old_primary}, and that its \
                  API servers run. The synchronizer restores the guards."
-            }
+            ),
             _ if run.last(Step::ClearDemotion).is_some_and(|step| step.status() != Some(StepStatus::Skipped)) => {
-                "This cluster is still promoted, but the old primary may have lost its demotion mark and its guards. Keep \
-                 that cluster's API servers stopped until `etcd-sync rejoin` or `etcd-sync discard`."
+                format!(
+                    "{subject} is still promoted, but {old_primary} may have lost its demotion mark and its guards. \
+                 Keep {}'s API servers stopped until `etcd-sync rejoin` or `etcd-sync discard`.",
+                    primary.or("that cluster")
+                )
             }
-            _ => "This cluster is still promoted, and its data is unchanged.",
+            _ => format!("{subject} is still promoted, and its data is unchanged."),
         });
     } else if promoted_by.as_ref() == Some(&run.id) {
         let remaining = run.plan.iter().map(|planned| planned.step).filter(|step| !run.is_finished(*step));
         let remaining: Vec<&str> = remaining.map(Step::name).collect();
         append(&format!(
-            "The run promoted this cluster, and it stays the primary. Do the remaining steps yourself: {}. Use \
+            "The run promoted {cluster}, and it stays the primary. Do the remaining steps yourself: {}. Use \
              `etcd-sync dns switch` and `etcd-sync restart-services`, or see docs/runbook.md.",
             remaining.join(", ")
         ));
     } else if run.last(Step::TakeRole).is_some() {
-        append(
-            "The run may have made this cluster a standby. Run `etcd-sync rejoin` or `etcd-sync run` to finish the \
-             copy.",
-        );
+        append(&format!(
+            "The run may have made {cluster} a standby. Run `etcd-sync rejoin` or `etcd-sync run` to finish the copy."
+        ));
     } else if run.command == Command::Rejoin {
         append("Nothing was changed.");
     } else if record.role() == Role::Primary {
         let run_suffix = promoted_by.map(|by| format!(" (by run {by})")).unwrap_or_default();
         append(&format!(
-            "This run promoted nothing, but this cluster is already the primary{run_suffix}. Do not use the other cluster. \
-             Keep its API servers stopped until `etcd-sync rejoin` makes it the standby."
+            "This run promoted nothing, but {cluster} is already the primary{run_suffix}. Do not use {}. Keep its API \
+             servers stopped until `etcd-sync rejoin` makes it the standby.",
+            primary.or("the other cluster")
         ));
     } else {
         let writers = if run.without_kubernetes { "clients" } else { "API servers" };
-        append(&format!("Nothing was promoted. Start the primary's {writers}, if they were stopped."));
+        append(&format!(
+            "Nothing was promoted. Start {}'s {writers}, if they were stopped.",
+            primary.or("the primary")
+        ));
         if let Some(note) = rewind_note {
             append(note);
         }
@@ -230,7 +246,7 @@ async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -
             append(&clear_mark(config, pair, &run.id, run.last(Step::Promote).is_some()).await);
         }
         if run.last(Step::StopWriters).is_some() && !run.without_kubernetes {
-            let uncordon = volumes::cordons(config, &pair.primary).await.uncordon_task("the primary");
+            let uncordon = volumes::cordons(config, &pair.primary).await.uncordon_task(primary.or("the primary"));
             message += &ManualTask::text(uncordon.as_slice(), palette());
         }
     }
@@ -267,7 +283,9 @@ async fn clear_mark(config: &Config, pair: &Pair, run: &str, may_have_guards: bo
         Err(error) if error.is::<EarlierMark>() => return format!("The demotion mark stays, because {error}."),
         Err(error) => format!("{error:#}"),
     };
-    let not_cleared = format!("The primary's demotion mark could not be cleared ({reason}).");
+    let site = Site::primary(config);
+    let primary = site.or("the primary");
+    let not_cleared = format!("{}'s demotion mark could not be cleared ({reason}).", site.or("The primary"));
     if may_have_guards {
         return format!(
             "{not_cleared} Its pods may be blocked and its controllers held. Run `etcd-sync journal --abandon` again \
@@ -275,8 +293,8 @@ async fn clear_mark(config: &Config, pair: &Pair, run: &str, may_have_guards: bo
         );
     }
     format!(
-        "{not_cleared} It is harmless now, but it blocks the next switchover. When the primary is up, run `etcd-sync \
-         journal --abandon` again, or run this on the primary: etcdctl del {}",
+        "{not_cleared} It is harmless now, but it blocks the next switchover. When {primary} is up, run `etcd-sync \
+         journal --abandon` again, or run this on {primary}: etcdctl del {}",
         printable(&pair.keys.role)
     )
 }

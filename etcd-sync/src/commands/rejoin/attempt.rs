@@ -11,6 +11,7 @@ use super::plan::RejoinResult;
 use super::space::Growth;
 use super::state::RejoinState;
 use crate::kubernetes::volumes;
+use crate::output::site::Site;
 use crate::output::task::ManualTask;
 use crate::output::{CommandOutcome, is_refusal, show};
 use crate::saved::backup::Backup;
@@ -93,7 +94,7 @@ impl Rejoin<'_> {
     /// Shows the pods that end and the space that the run needs. Refuses a run whose values could not be saved.
     pub async fn check_consequences(&self, state: &RejoinState, growth: &Growth, backup: &Backup) -> Result<()> {
         self.show_ending_pods(state).await?;
-        growth.show_and_check(&self.pair, backup).await?;
+        growth.show_and_check(&self.pair, backup, &Site::standby(self.config)).await?;
         if !self.options.confirm.dry_run {
             backup.check_terminal()?;
             backup.check_later_values()?;
@@ -122,7 +123,8 @@ impl Rejoin<'_> {
             hand_over(config, pair, &mut done).await;
             progress.manual_tasks.extend(volumes::new_standby_tasks(config, pair, with_volumes).await);
             let cordons = volumes::cordons(config, pair.etcd(cordoned)).await;
-            progress.manual_tasks.extend(cordons.uncordon_task(&format!("the {cordoned}")));
+            let site = Site::new(config.connection(cordoned).name());
+            progress.manual_tasks.extend(cordons.uncordon_task(site.or(&format!("the {cordoned}"))));
         }
         // Report even after an error, because the role may have changed and values may be saved.
         let outcome = CommandOutcome::success_if(done.is_good());

@@ -36,6 +36,7 @@ use self::report::RejoinReport;
 use self::state::RejoinState;
 use self::steps::{EntryPoint, RejoinSteps};
 use crate::commands::change::{self, Change};
+use crate::output::site::Site;
 use crate::output::text::labelled;
 use crate::output::{CommandOutcome, Ending, OnRefusal, Question, palette, refuse, show, with_report};
 use crate::switch::journal::Journal;
@@ -95,7 +96,8 @@ impl Change for Rejoin<'_> {
 
     fn decide(&self, Facts { work, is_idle, .. }: &Facts) -> Result<RejoinReport> {
         let progress = work.progress(self.options.confirm.dry_run);
-        Ok(RejoinReport { writes: None, plan: work.plan().cloned(), is_idle: *is_idle, progress })
+        let idle_standby = is_idle.then(|| Site::standby(self.config));
+        Ok(RejoinReport { writes: None, plan: work.plan().cloned(), idle_standby, progress })
     }
 
     fn plan_text(&self, report: &RejoinReport) -> String {

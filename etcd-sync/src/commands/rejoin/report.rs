@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::attempt::{Attempt, Progress};
 use super::plan::{OutcomeJson, RejoinPlan, WritesOfBoth, WritesOfBothJson};
+use crate::output::site::Site;
 use crate::output::task::ManualTask;
 use crate::output::text::{labelled, paragraph};
 use crate::output::{CommandReport, SetOnFailure, palette, to_json};
@@ -16,8 +17,8 @@ pub struct RejoinReport {
     /// The writes of both clusters, if the operator must name the loser.
     pub writes: Option<WritesOfBoth>,
     pub plan: Option<RejoinPlan>,
-    /// The cluster is already a standby, and no synchronizer writes to it.
-    pub is_idle: bool,
+    /// The cluster, if it is already a standby and no synchronizer writes to it.
+    pub idle_standby: Option<Site>,
     pub progress: Progress,
 }
 
@@ -45,14 +46,16 @@ impl RejoinReport {
         if self.progress.has_earlier_warnings() {
             next.push(
                 "The last rejoin ended with a warning. Read it with `etcd-sync journal`, and compare the keys with \
-                 `etcd-sync check --deep`.",
+                 `etcd-sync check --deep`."
+                    .to_owned(),
             );
         }
-        if self.is_idle {
-            next.push(
-                "Install the synchronizer on the standby (docs/install.md): none is running. If users were switched \
-                 to the standby by hand, run this command with --already-switched --switched-back instead.",
-            );
+        if let Some(site) = &self.idle_standby {
+            let standby = site.or("the standby");
+            next.push(format!(
+                "Install the synchronizer on {standby} (docs/install.md): none is running. If users were switched to \
+                 {standby} by hand, run this command with --already-switched --switched-back instead."
+            ));
         }
         (!next.is_empty()).then(|| next.join(" "))
     }

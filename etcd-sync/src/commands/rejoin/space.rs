@@ -6,12 +6,10 @@ use etcd_sync_pair::cluster::space::{NEGLIGIBLE_GROWTH_BYTES, SpaceGuard, least_
 use etcd_sync_pair::pair::Pair;
 
 use crate::output::show;
+use crate::output::site::Site;
 use crate::output::text::labelled;
 use crate::saved::backup::Backup;
 use crate::switch::space;
-
-const MAY_NOT_FIT: &str = "The copy may not fit. It then pauses before etcd reaches its quota. To avoid that, first raise \
-                           etcd's --quota-backend-bytes, or compact and defragment it.";
 
 /// The most that the database grows, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -30,7 +28,7 @@ impl Growth {
 
     /// Adds the space to the plan, and refuses if it must use the reserve. A copy in key order usually needs much less
     /// than the estimate, and it pauses before it fills the database. So a copy that may fit is tried.
-    pub async fn show_and_check(self, pair: &Pair, backup: &Backup) -> Result<()> {
+    pub async fn show_and_check(self, pair: &Pair, backup: &Backup, standby: &Site) -> Result<()> {
         backup.show_and_check_space(pair, self.saved).await?;
         let saved_in_etcd = if backup.location() == Location::Etcd { self.saved } else { 0 };
         let most = SpaceGuard::for_promotion(&pair.standby).estimate(self.written + saved_in_etcd).await;
@@ -40,9 +38,14 @@ impl Growth {
         // Even the smallest copy pauses if the database's file has reached the reserve.
         let mut least = most;
         least.growth_bytes = least_growth(most.growth_bytes).max(1);
-        space::check(Some(&least))?;
+        space::check(Some(&least), standby)?;
         if most.check().is_err() {
-            show(&labelled("NOTE: ", MAY_NOT_FIT));
+            let note = format!(
+                "The copy may not fit. It then pauses before etcd reaches its quota. To avoid that, first raise etcd's \
+                 --quota-backend-bytes{}, or compact and defragment it.",
+                standby.after("on")
+            );
+            show(&labelled("NOTE: ", &note));
         }
         Ok(())
     }

@@ -23,6 +23,7 @@ use etcd_sync_pair::record::snapshot::read_snapshot;
 use super::context::Rejoin;
 use super::plan::{Facts, LocalKeys, RejoinRefusal, StartingPoint, decide_start};
 use crate::output::refuse;
+use crate::output::site::Site;
 
 /// Values read at once in the search for a key to synchronize.
 const PAGE: i64 = 100;
@@ -143,10 +144,10 @@ impl Rejoin<'_> {
                 .await
                 .context("the holds cannot be read")?;
             if !holds.is_empty() {
-                return refuse(RejoinRefusal::HoldsLeft { holds });
+                return refuse(RejoinRefusal::HoldsLeft { site: Site::primary(self.config), holds });
             }
             if PodBlock::new(new, scope).exists().await.context("the pod block cannot be read")? {
-                return refuse(RejoinRefusal::PodBlockLeft);
+                return refuse(RejoinRefusal::PodBlockLeft { site: Site::primary(self.config) });
             }
         }
         if matches!(start, StartingPoint::Diverged(_))

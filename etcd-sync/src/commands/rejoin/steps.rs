@@ -13,6 +13,7 @@ use super::differences::SaveResult;
 use super::late_writes::WriteRecorder;
 use super::plan::{RejoinPlan, RejoinResult, recovered_outcome};
 use super::state::RejoinState;
+use crate::output::site::Site;
 use crate::saved::backup::Backup;
 use crate::switch::Steps;
 use crate::switch::journal::Journal;
@@ -56,7 +57,11 @@ impl<'a> RejoinSteps<'a> {
             EntryPoint::Role(rejoining) => Some((*rejoining).clone()),
             EntryPoint::Plan(_) | EntryPoint::Caller | EntryPoint::End(_) => None,
         };
-        let mut done = RejoinResult { display_names: rejoin.display_names(), ..RejoinResult::default() };
+        let mut done = RejoinResult {
+            display_names: rejoin.display_names(),
+            standby: Site::standby(rejoin.config),
+            ..RejoinResult::default()
+        };
         if let Some(rejoining) = &rejoining {
             done.saved = rejoining.saved;
             done.file = (!rejoining.file.is_empty()).then(|| rejoining.file.clone());
@@ -130,9 +135,10 @@ impl<'a> RejoinSteps<'a> {
                     error
                 } else {
                     error.context(format!(
-                        "the synchronizer {} is still copying, and overwrites values that cannot be saved. Stop it \
+                        "the synchronizer {} is still copying{}, and overwrites values that cannot be saved. Stop it \
                          now (kubectl scale deployment etcd-sync --replicas=0 in its namespace, or stop its service)",
-                        others.join(", ")
+                        others.join(", "),
+                        Site::standby(rejoin.config).after("to")
                     ))
                 });
             }

@@ -12,6 +12,7 @@ use etcd_sync_pair::record::snapshot::read_snapshot;
 use super::context::Rejoin;
 use super::flags::RejoinArgs;
 use super::plan::{ManualSwitch, RejoinRefusal};
+use crate::output::site::Site;
 use crate::output::text::paragraph;
 use crate::output::{self, Confirmation, PARTLY_DONE, Unconfirmed, refuse, show_paragraph};
 use crate::switch::role::{BecomePrimary, PromotionRequest};
@@ -98,7 +99,10 @@ impl Rejoin<'_> {
             return Ok(None);
         }
         if let Some(leader) = record.candidates.into_iter().next() {
-            return refuse(RejoinRefusal::StillSynchronized { holder: leader.holder });
+            return refuse(RejoinRefusal::StillSynchronized {
+                site: Site::primary(self.config),
+                holder: leader.holder,
+            });
         }
         let revision = checkpoint.revision.reversed();
         let at_ms = checkpoint.at_ms;
@@ -109,7 +113,10 @@ impl Rejoin<'_> {
     pub async fn promote_switched(&self) -> Result<String> {
         let pair = self.pair.reversed();
         let precondition = async |record: &ClusterSnapshot, _: &Checkpoint| match record.candidates.first() {
-            Some(leader) => refuse(RejoinRefusal::StillSynchronized { holder: leader.holder.clone() }),
+            Some(leader) => refuse(RejoinRefusal::StillSynchronized {
+                site: Site::primary(self.config),
+                holder: leader.holder.clone(),
+            }),
             None => Ok(()),
         };
         let operation = BecomePrimary::new(self.config, &pair, &self.encryption);

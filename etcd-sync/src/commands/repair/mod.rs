@@ -20,6 +20,7 @@ use serde_json::Value;
 use crate::commands::change::{self, Change};
 use crate::flags::confirm::ConfirmArgs;
 use crate::output::reverted::{self, RevertedEditsJson};
+use crate::output::site::Site;
 use crate::output::{CommandOutcome, CommandReport, Ending, Question, refuse, to_json};
 use crate::switch::space;
 
@@ -38,13 +39,14 @@ pub async fn run(config: Config, options: ConfirmArgs) -> Result<Ending> {
     let keys = keys_for_writes(&etcd, &StateKeys::new(&config.link)).await;
     let keys = keys.context("the standby's record cannot be read")?;
     let history = History { standby: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption };
-    Ok(change::run(&Repair { history, label: config.standby.label() }, options).await)
+    Ok(change::run(&Repair { history, label: config.standby.label(), site: Site::standby(&config) }, options).await)
 }
 
 struct Repair<'a> {
     history: History<'a>,
     /// The standby, as messages call it.
     label: String,
+    site: Site,
 }
 
 struct Facts {
@@ -74,7 +76,7 @@ impl Change for Repair<'_> {
     }
 
     async fn question(&self, _: &mut Self::Facts, report: &mut RepairReport) -> Result<Option<Question>> {
-        space::check(report.space.as_ref())?;
+        space::check(report.space.as_ref(), &self.site)?;
         let question = Question::for_keys(report.found.len() as u64, "repair them");
         let loss = "The changes that other clients made to these keys are reverted.";
         Ok((!report.found.is_empty()).then(|| question.changing(&self.label, loss)))

@@ -26,6 +26,7 @@ use self::plan::{
 };
 use crate::checks::revisions::Revisions;
 use crate::flags::output::FileOrStdout;
+use crate::output::site::Site;
 use crate::output::{CommandOutcome, CommandReport, Ending, print, private_file, refuse, to_json};
 
 /// Reports both clusters' revisions. Exits with code 1 if the standby's is too low.
@@ -37,7 +38,13 @@ pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
     let record = read_snapshot(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let revisions = Revisions { primary: PrimaryRevision(primary.revision), standby: record.revision };
     if revisions.watches_can_resume() {
-        let report = RevisionsReport { revisions, steps: Vec::new(), is_announced: false, script: None };
+        let report = RevisionsReport {
+            site: Site::standby(&config),
+            revisions,
+            steps: Vec::new(),
+            is_announced: false,
+            script: None,
+        };
         return Ok(Ending::new(report, Ok(CommandOutcome::Success)));
     }
     if !matches!(record.role(), Role::None | Role::Standby) {
@@ -51,7 +58,7 @@ pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
     let layout = layout(&config, &pair.standby, options.layout).await?;
     let steps = steps(layout, &members, revisions.standby.get(), revisions.bump(), is_announced).or_else(refuse)?;
 
-    let mut report = RevisionsReport { revisions, steps, is_announced, script: None };
+    let mut report = RevisionsReport { site: Site::standby(&config), revisions, steps, is_announced, script: None };
     if options.prepare {
         let cluster_id = pair.standby.identity().await.context("the standby's cluster ID cannot be read")?.cluster_id;
         let role_revision =
@@ -87,6 +94,8 @@ fn write_script(text: &str, options: &RevisionsArgs) -> Result<ScriptOutput> {
 }
 
 struct RevisionsReport {
+    /// The standby.
+    site: Site,
     revisions: Revisions,
     /// The steps that raise the standby's revision.
     steps: Vec<Step>,
@@ -96,7 +105,7 @@ struct RevisionsReport {
 
 impl CommandReport for RevisionsReport {
     fn text(&self) -> String {
-        self.revisions.text(&self.steps, self.is_announced, self.script.as_ref())
+        self.revisions.text(&self.steps, self.is_announced, self.script.as_ref(), &self.site)
     }
 
     fn json(&self) -> serde_json::Value {

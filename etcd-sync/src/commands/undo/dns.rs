@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use anyhow::Context;
+use etcd_sync_config::Config;
 use etcd_sync_dns::Dns;
 use etcd_sync_dns::flags::{DnsChange, DnsConfig};
 use etcd_sync_dns::plan::list;
 use etcd_sync_model::journal::{Action, Details, Run, SkipReason, StepOutcome};
 
+use crate::output::site::Site;
 use crate::output::task::ManualTask;
 
 /// The reason why the operator must point the domain back.
@@ -31,27 +33,35 @@ pub fn plan(config: &DnsConfig, run: Option<&Run>) -> Action {
 }
 
 /// Restores the addresses that the domain had before the promoting `run`. `planned` is the action of the step.
-pub async fn restore_dns(mut config: DnsConfig, run: Option<&Run>, planned: &Action) -> Result<StepOutcome, DnsLeft> {
+pub async fn restore_dns(
+    config: &Config,
+    mut dns_config: DnsConfig,
+    run: Option<&Run>,
+    planned: &Action,
+) -> Result<StepOutcome, DnsLeft> {
+    let primary = Site::primary(config);
+    let old_primary = primary.or("the old primary");
     let manual = |task: String| Err(DnsLeft::Manual(ManualTask::urgent(task)));
-    let Some(target) = &mut config.target else {
+    let Some(target) = &mut dns_config.target else {
         return manual(match planned {
-            Action::RestoreDns { domain, addresses } => switch_advice(domain, addresses),
-            _ => "Make sure that your domain points at the old primary.".to_owned(),
+            Action::RestoreDns { domain, addresses } => switch_advice(domain, old_primary, addresses),
+            _ => format!("Make sure that your domain points at {old_primary}."),
         });
     };
     let Some(previous) = run.and_then(Run::previous_addresses) else {
         return manual(format!(
-            "Make sure that {} does not point at this cluster ({}). To change it, run `etcd-sync dns switch \
-             --dns-address ADDRESS` with the old primary's address.",
+            "Make sure that {} does not point at {} ({}). To change it, run `etcd-sync dns switch \
+             --dns-address ADDRESS` with {old_primary}'s address.",
             target.name,
+            Site::standby(config).or("this cluster"),
             list(&target.addresses)
         ));
     };
-    let advice = switch_advice(&target.name, &previous);
+    let advice = switch_advice(&target.name, old_primary, &previous);
     let message = format!("the domain points at the old primary again: {}", list(&previous));
     target.addresses = previous;
     let switched = async {
-        let dns = Dns::new(&config)?.context("--domain is not set")?;
+        let dns = Dns::new(&dns_config)?.context("--domain is not set")?;
         dns.switch().await?;
         let answers = dns.verify(&|_| ()).await?;
         anyhow::ensure!(dns.points_at_target(&answers), "{}", dns.report(&answers).summary());
@@ -68,6 +78,6 @@ pub async fn restore_dns(mut config: DnsConfig, run: Option<&Run>, planned: &Act
     }
 }
 
-fn switch_advice(domain: &str, addresses: &BTreeSet<IpAddr>) -> String {
-    format!("Point {domain} at the old primary with `etcd-sync dns switch --dns-address {}`.", list(addresses))
+fn switch_advice(domain: &str, old_primary: &str, addresses: &BTreeSet<IpAddr>) -> String {
+    format!("Point {domain} at {old_primary} with `etcd-sync dns switch --dns-address {}`.", list(addresses))
 }

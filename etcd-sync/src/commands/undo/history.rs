@@ -22,6 +22,7 @@ use futures_util::TryStreamExt;
 
 use super::plan::{ChangeKind, ChangedKey, UndoRefusal, classify_key};
 use crate::output::refuse;
+use crate::output::site::Site;
 use crate::switch::space;
 
 /// This cluster's history since its promotion.
@@ -87,7 +88,7 @@ impl HistorySincePromotion<'_> {
             };
             replaced.extend(is_replaced.then_some((kv, Reason::Discarded)));
         }
-        space::check(self.estimate_space(written).await?.as_ref())?;
+        space::check(self.estimate_space(written).await?.as_ref(), &Site::standby(self.config))?;
         if exceeds_limits(replaced.iter().map(|(kv, _)| *kv)) {
             return refuse(UndoRefusal::TooMany(count(replaced.len() as u64, "key")));
         }

@@ -23,6 +23,7 @@ use self::flags::UndoConfig;
 use self::report::{UndoReport, Undone};
 use self::steps::UndoSteps;
 use super::change::{self, Change};
+use crate::output::site::Site;
 use crate::output::text::paragraph;
 use crate::output::{CommandOutcome, Ending, Question, show};
 use crate::switch::plan::run_report;
@@ -129,7 +130,7 @@ impl Change for Undo<'_> {
     async fn question(&self, facts: &mut Facts, _: &mut UndoReport) -> Result<Option<Question>> {
         let Some(promoted) = &facts.promoted else { return Ok(None) };
         show(&space::text(promoted.space.as_ref()));
-        space::check(promoted.space.as_ref())?;
+        space::check(promoted.space.as_ref(), &Site::standby(self.config))?;
         let loss = match plan::replaced_values(&promoted.written) {
             0 => "No value that users wrote there is replaced.".to_owned(),
             values => format!("It loses {} written since the promotion, saved first.", count(values, "value")),
@@ -144,7 +145,8 @@ impl Change for Undo<'_> {
         if let Some(error) = error {
             return Err(error);
         }
-        report.undone = Some(Undone { tasks: steps.manual_tasks(&run).await, run });
+        report.undone =
+            Some(Undone { standby: Site::standby(self.config), tasks: steps.manual_tasks(&run).await, run });
         Ok(CommandOutcome::ActionRequired)
     }
 

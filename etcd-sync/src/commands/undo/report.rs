@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use super::plan::reclaim::ReclaimPlan;
 use super::plan::{ChangedKey, PlanJson, plan_json, undone_run};
+use crate::output::site::Site;
 use crate::output::task::ManualTask;
 use crate::output::{CommandReport, palette, to_json};
 
@@ -30,6 +31,8 @@ pub(super) struct UndoReport {
 pub(super) struct Undone {
     /// The run, which is unfinished if the change of DNS has failed.
     pub run: Run,
+    /// The cluster that is the standby again.
+    pub standby: Site,
     pub tasks: Vec<ManualTask>,
 }
 
@@ -54,8 +57,9 @@ impl CommandReport for UndoReport {
     fn text(&self) -> String {
         let Some(undone) = &self.undone else { return String::new() };
         format!(
-            "\nThis cluster is the standby again. Its synchronizer resumes automatically;\ncheck it with `etcd-sync \
+            "\n{} is the standby again. Its synchronizer resumes automatically;\ncheck it with `etcd-sync \
              status`.\n{}",
+            undone.standby.or("This cluster"),
             ManualTask::text(&undone.tasks, palette())
         )
     }

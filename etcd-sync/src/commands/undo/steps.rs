@@ -25,6 +25,7 @@ use super::old_primary::{check_data, old_primary};
 use super::plan::{ChangedKey, UndoRefusal};
 use crate::kubernetes::volumes;
 use crate::output::refuse;
+use crate::output::site::Site;
 use crate::output::task::ManualTask;
 use crate::switch::Steps;
 use crate::switch::journal::Journal;
@@ -73,18 +74,21 @@ impl<'a> UndoSteps<'a> {
     /// The tasks that remain after the role change of `run`, until the old primary serves the users again.
     pub async fn manual_tasks(self, run: &Run) -> Vec<ManualTask> {
         let Undo { config, pair, .. } = self.undo;
-        let start = "Start the old primary's API servers if they were stopped.";
+        let primary = Site::primary(config);
+        let old_primary = primary.or("the old primary");
+        let start = format!("Start {old_primary}'s API servers if they were stopped.");
         let mut tasks = Vec::from_iter(was_demoted(run).then(|| ManualTask::urgent(start)));
         let with_volumes = run.note(Step::TakeRole).and_then(|note| VolumePods::deserialize(note).ok());
         let stop_pods =
             volumes::new_standby_tasks(config, pair, with_volumes.unwrap_or_else(VolumePods::unknown)).await;
-        let uncordon = volumes::cordons(config, &pair.primary).await.uncordon_task("the old primary");
+        let uncordon = volumes::cordons(config, &pair.primary).await.uncordon_task(old_primary);
         tasks.extend(stop_pods.into_iter().chain(uncordon).map(ManualTask::into_urgent));
         tasks.extend(self.tasks);
-        tasks.push(ManualTask::later(
-            "Restart the clients that connected to this cluster after the promotion. They may wait for revisions that \
-             the old primary has not reached.",
-        ));
+        tasks.push(ManualTask::later(format!(
+            "Restart the clients that connected to {} after the promotion. They may wait for revisions that \
+             {old_primary} has not reached.",
+            Site::standby(config).or("this cluster")
+        )));
         tasks
     }
 
@@ -135,8 +139,9 @@ impl<'a> UndoSteps<'a> {
             (&mut self.stopping).await;
             pending().await
         };
+        let restore = restore_dns(self.undo.config, self.undo.options.dns.clone(), self.promoting_run, &planned.action);
         let restored = tokio::select! {
-            restored = Box::pin(restore_dns(self.undo.options.dns.clone(), self.promoting_run, &planned.action)) => restored,
+            restored = Box::pin(restore) => restored,
             never = stop_programs => never,
         };
         Ok(match restored {
@@ -160,8 +165,9 @@ impl<'a> UndoSteps<'a> {
             return StepOutcome::done(Details::GuardsRestored, "the guards are in place");
         };
         self.tasks.push(ManualTask::urgent(format!(
-            "This cluster still acts: {error:#}. The synchronizer tries again. Start it, and wait for \"Start Sync \
-             update\" in its log."
+            "{} still acts: {error:#}. The synchronizer tries again. Start it, and wait for \"Start Sync update\" in \
+             its log.",
+            Site::standby(self.undo.config).or("This cluster")
         )));
         StepOutcome::warned(Details::MessageOnly, format!("{error:#}"))
     }

@@ -29,6 +29,7 @@ use etcd_sync_pair::saved::count_saved;
 use self::flags::UnlinkArgs;
 use self::plan::{Contents, Facts, UnlinkPlan, UnlinkRefusal};
 use crate::commands::change::{self, Change};
+use crate::output::site::Site;
 use crate::output::{CommandOutcome, CommandReport, Ending, Question, refuse, to_json};
 use crate::switch::role::with_retries;
 
@@ -42,6 +43,7 @@ const FAILURES_MAX: usize = 5;
 pub async fn run(config: Config, options: UnlinkArgs) -> Result<Ending> {
     let command = Unlink {
         label: config.standby.label(),
+        site: Site::standby(&config),
         standby: config.standby.etcd()?,
         keys: StateKeys::new(&options.name),
         encryption: config.encryption_or_none(),
@@ -53,6 +55,7 @@ pub async fn run(config: Config, options: UnlinkArgs) -> Result<Ending> {
 struct Unlink {
     /// The standby, as messages call it.
     label: String,
+    site: Site,
     standby: Etcd,
     keys: StateKeys,
     encryption: Encryption,
@@ -81,6 +84,7 @@ impl Change for Unlink {
             waiting: waiting_keys(standby, keys).await?.len() as u64,
         };
         Ok(Facts {
+            site: self.site.clone(),
             known: known.iter().map(|found| (found.name.clone(), found.text())).collect(),
             scope: own.and_then(|found| found.scope.clone()),
             prefixes,
@@ -116,17 +120,19 @@ impl Change for Unlink {
         {
             return refuse(UnlinkRefusal::Changed { link: link.clone() });
         }
+        let on_site = self.site.after("on");
         let prefixes = facts.prefixes.unwrap_or_default();
         let block = PodBlock::of_recorded(standby, &prefixes);
         with_retries(|| Box::pin(block.lift(&[]))).await.with_context(|| {
             format!(
-                "the guards were not removed; run `{LIFT_COMMAND}` and `{REMOVE_COMMAND}`, and then this command again"
+                "the guards were not removed; run `{LIFT_COMMAND}` and `{REMOVE_COMMAND}`{on_site}, and then \
+                 this command again"
             )
         })?;
         let gates = self.gates(Some(prefixes.clone()));
         let removal = with_retries(|| Box::pin(gates.remove(&[]))).await;
         removal.with_context(|| {
-            format!("the gate was not removed; run `{REMOVE_COMMAND}`, and then this command again")
+            format!("the gate was not removed; run `{REMOVE_COMMAND}`{on_site}, and then this command again")
         })?;
         // The records name the holds, so release them first.
         self.holds().release(&[]).await.context("the holds were not released; run the command again")?;

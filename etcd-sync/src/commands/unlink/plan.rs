@@ -8,6 +8,7 @@ use etcd_sync_model::snapshot::ClusterSnapshot;
 use serde::Serialize;
 
 use crate::output::guards::holds::listed;
+use crate::output::site::Site;
 
 /// The reason why nothing is removed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -15,8 +16,11 @@ pub enum UnlinkRefusal {
     #[error("this cluster has no record of a link {link}; known links: {known}")]
     Unknown { link: String, known: String },
     /// A running synchronizer would recreate the record, or fail.
-    #[error("a synchronizer of the link {link} is running ({holder}): uninstall it first, then run the command again")]
-    SynchronizerRunning { link: String, holder: String },
+    #[error(
+        "a synchronizer of the link {link} is running{} ({holder}): uninstall it first, then run the command again",
+        site.after("for")
+    )]
+    SynchronizerRunning { site: Site, link: String, holder: String },
     #[error(
         "run {run} on the link {link} is not finished: finish it, or abandon it with `etcd-sync journal --abandon \
          --link {link}`"
@@ -28,6 +32,7 @@ pub enum UnlinkRefusal {
 
 /// The state of the cluster that has the link's record.
 pub struct Facts {
+    pub site: Site,
     pub record: ClusterSnapshot,
     /// The name and the description of each link of the cluster.
     pub known: Vec<(String, String)>,
@@ -59,6 +64,7 @@ pub struct Contents {
 /// The record that `unlink` would remove.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnlinkPlan {
+    pub site: Site,
     pub link: String,
     /// The link's key prefixes, for display. `None` if it has not recorded any.
     pub prefixes: Option<String>,
@@ -80,12 +86,17 @@ impl UnlinkPlan {
             return Err(UnlinkRefusal::Unknown { link, known });
         }
         if let Some(leader) = facts.record.candidates.first() {
-            return Err(UnlinkRefusal::SynchronizerRunning { link, holder: leader.holder.clone() });
+            return Err(UnlinkRefusal::SynchronizerRunning {
+                site: facts.site.clone(),
+                link,
+                holder: leader.holder.clone(),
+            });
         }
         if let Some(run) = &facts.record.open_run {
             return Err(UnlinkRefusal::OpenRun { link, run: printable(&run.value) });
         }
         Ok(UnlinkPlan {
+            site: facts.site.clone(),
             prefixes: facts.prefixes.as_ref().map(|prefixes| prefixes.join(", ")),
             checkpoint: facts.record.checkpoint.known(),
             role: facts.record.role(),
@@ -103,6 +114,7 @@ impl UnlinkPlan {
 
     pub fn text(&self) -> String {
         let UnlinkPlan { link, contents, others, .. } = self;
+        let cluster = self.site.or("this cluster");
         let Contents { keys, saved, waiting, holds, .. } = contents;
         let prefixes = self.prefixes.as_deref().unwrap_or("no prefixes on record");
         let mut lines = vec![format!("Link {link}: {prefixes}")];
@@ -131,7 +143,7 @@ impl UnlinkPlan {
                 Role::Primary => {
                     format!("activate them first, with the flags of this link: `etcd-sync activate --link {link}`.")
                 }
-                _ => format!("promote this cluster first: `etcd-sync failover --link {link}`."),
+                _ => format!("promote {cluster} first: `etcd-sync failover --link {link}`."),
             };
             lines.push(format!(
                 "This also deletes waiting objects, such as volumes and claims ({waiting}). If the primary of this \
@@ -147,12 +159,12 @@ impl UnlinkPlan {
             ));
         }
         if contents.has_pod_block {
-            lines.push(
-                "This also lifts the pod block. All copied workloads then start in this cluster. Their programs act on \
+            lines.push(format!(
+                "This also lifts the pod block. All copied workloads then start in {cluster}. Their programs act on \
                  whatever they manage outside it, and take the deleted waiting objects for unwanted. If the primary \
-                 serves, delete those workloads here first."
-                    .to_owned(),
-            );
+                 serves, delete those workloads {} first.",
+                self.site.place()
+            ));
         }
         if contents.has_gate {
             lines.push(
@@ -214,6 +226,7 @@ mod tests {
 
     fn plan(role: Role, others: &[&str]) -> UnlinkPlan {
         UnlinkPlan {
+            site: Site::default(),
             link: "prod".into(),
             prefixes: Some("/registry/".into()),
             checkpoint: Some(Checkpoint { revision: PrimaryRevision(7), at_ms: UnixMs(1_000), ..checkpoint() }),

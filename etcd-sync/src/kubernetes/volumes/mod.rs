@@ -15,6 +15,7 @@ use tracing::debug;
 
 use self::plan::{Cordons, deleted_pods_task, new_standby_task};
 use self::reader::VolumeReader;
+use crate::output::site::Site;
 use crate::output::task::ManualTask;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
@@ -33,7 +34,8 @@ pub async fn standby_pods(config: &Config, pair: &Pair) -> VolumePods {
 pub async fn new_standby_tasks(config: &Config, pair: &Pair, mut before: VolumePods) -> Vec<ManualTask> {
     let left = pods_with_volumes(config, pair).await;
     before.pods.retain(|pod| !left.pods.contains(pod));
-    deleted_pods_task(&before).into_iter().chain(new_standby_task(&left)).collect()
+    let standby = Site::standby(config);
+    deleted_pods_task(&before, &standby).into_iter().chain(new_standby_task(&left, &standby)).collect()
 }
 
 /// The pods of `pair.standby` that use the primary's volumes.

@@ -7,6 +7,7 @@ use serde::Deserialize;
 use super::RestartNote;
 use crate::kubernetes::restart::plan::{COMBINED_SELECTOR, ELASTICSEARCH};
 use crate::kubernetes::volumes::plan::{fencing_task, unstopped_task};
+use crate::output::site::Site;
 use crate::output::task::ManualTask;
 
 /// The script that the platform requires before each restart of Elasticsearch.
@@ -30,7 +31,7 @@ fn start_tasks(run: &Run) -> Vec<ManualTask> {
         run.command.name()
     );
     let mut tasks = vec![ManualTask::urgent(start).with_command(START_API_SERVER), ManualTask::urgent(again)];
-    tasks.extend(unstopped_task(&run.unstopped_pods));
+    tasks.extend(unstopped_task(&run.unstopped_pods, &Site::new(run.primary_name.as_deref())));
     tasks
 }
 
@@ -42,7 +43,12 @@ pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
     if run.state != State::Completed || !run.command.is_switch() {
         return Vec::new();
     }
-    let mut tasks = Vec::from_iter(unstopped_task(&run.unstopped_pods));
+    let old_site = Site::new(run.primary_name.as_deref());
+    let new_site = Site::new(run.standby_name.as_deref());
+    let old = old_site.or("the old primary");
+    let new = new_site.or("this cluster");
+    let on_new = new_site.after("on");
+    let mut tasks = Vec::from_iter(unstopped_task(&run.unstopped_pods, &old_site));
     tasks.extend(leased_keys_warning(run).map(ManualTask::urgent));
 
     let is_not_planned = |step| run.plan.iter().any(|planned| planned.step == step && planned.is_skipped());
@@ -58,8 +64,8 @@ pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
     }
     if is_not_planned(Step::RestartServices) && !run.without_platform {
         let description = format!(
-            "Restart the services that cache old state. If Elasticsearch is installed, run {SCRIPT} first. Then \
-             run:"
+            "Restart the services{on_new} that cache old state. If Elasticsearch is installed, run {SCRIPT} first. \
+             Then run:"
         );
         tasks.push(
             ManualTask::urgent(description)
@@ -67,10 +73,10 @@ pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
         );
     }
     if run.accepted.stale_clients {
-        let description = "Restart the external clients that watch this cluster. Otherwise they miss changes and report \
-             no error.";
+        let description =
+            format!("Restart the external clients that watch {new}. Otherwise they miss changes and report no error.");
         tasks.push(if run.without_kubernetes {
-            ManualTask::urgent("Restart clients that watch keys, or they will silently miss changes.")
+            ManualTask::urgent(format!("Restart clients that watch keys{on_new}, or they will silently miss changes."))
         } else if run.without_platform {
             ManualTask::urgent(description)
         } else {
@@ -84,8 +90,8 @@ pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
     let restarted = run.note(Step::RestartServices).and_then(|note| RestartNote::deserialize(note).ok());
     if restarted.is_some_and(|restarted| restarted.has_elasticsearch() && restarted.prepared.is_none()) {
         let description = format!(
-            "Run the platform's {SCRIPT}. Do not skip it (--before-elasticsearch-command can run it next time). \
-             Then restart Elasticsearch again:"
+            "Run the platform's {SCRIPT}{on_new}. Do not skip it (--before-elasticsearch-command can run it next \
+             time). Then restart Elasticsearch again:"
         );
         tasks.push(
             ManualTask::later(description)
@@ -95,13 +101,11 @@ pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
     if !run.without_platform {
         tasks.push(ManualTask::later("Clear the browser cache, then open the platform's page."));
     }
-    let old = run.primary_name.as_deref().unwrap_or("the old primary");
-    let new = run.standby_name.as_deref().unwrap_or("this cluster");
     if run.command == Command::Failover {
         tasks.push(ManualTask::later(format!("If users stayed on {old}, run `etcd-sync status`, not `rejoin`.")));
     }
     if run.status(Step::StopWriters) != Some(StepStatus::Done) {
-        tasks.extend(fencing_task(&run.volume_pods));
+        tasks.extend(fencing_task(&run.volume_pods, &old_site));
     }
     tasks.push(if run.without_kubernetes {
         ManualTask::later(format!("Keep clients from writing to {old}."))
@@ -112,12 +116,15 @@ pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
         ))
         .with_command(STOP_API_SERVER)
     });
-    tasks.push(ManualTask::later(format!("Then run `etcd-sync rejoin` here. Until then, {new} has no standby.")));
+    let purpose = old_site.after("to bring back");
+    tasks.push(ManualTask::later(format!(
+        "Then run `etcd-sync rejoin` here{purpose}. Until then, {new} has no standby."
+    )));
     if !run.without_platform {
-        tasks.push(ManualTask::later(
-            "If the old primary will never return, stop forwarding port 2379 on the virtual IPs. Otherwise keep \
-             it: `rejoin` and the synchronizer need it.",
-        ));
+        tasks.push(ManualTask::later(format!(
+            "If {old} will never return, stop forwarding port 2379 on the virtual IPs. Otherwise keep it: `rejoin` \
+             and the synchronizer need it."
+        )));
     }
     tasks
 }
@@ -126,13 +133,15 @@ pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
 pub fn leased_keys_warning(run: &Run) -> Option<String> {
     let keys = Some(&run.leased_keys).filter(|keys| !keys.is_empty())?;
     let found = if run.status(Step::StopWriters) == Some(StepStatus::Done) {
-        "An application may still hold the leases of these keys on the old primary"
+        "An application may still hold the leases of these keys"
     } else {
-        "These keys were last seen with a lease on the old primary"
+        "These keys were last seen with a lease"
     };
+    let old = run.primary_name.as_deref().unwrap_or("the old primary");
+    let place = Site::new(run.standby_name.as_deref()).place();
     Some(format!(
-        "{found}: {keys}. They are locks that no longer exist here, so the first node to arrive can take them. Stop or \
-         pause all nodes of that application before you move it. Otherwise, move its leader first."
+        "{found} on {old}: {keys}. They are locks that no longer exist {place}, so the first node to arrive can take \
+         them. Stop or pause all nodes of that application before you move it. Otherwise, move its leader first."
     ))
 }
 

@@ -7,6 +7,7 @@ use etcd_sync_model::journal::{Command, Step};
 use super::MissingKeys;
 use crate::checks::liveness::evidence::{Alive, LOSE_ITS_WRITES, SERVES_NOTHING};
 use crate::checks::unchecked::UncheckedReason;
+use crate::output::site::Site;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SwitchRefusal {
@@ -18,9 +19,11 @@ pub enum SwitchRefusal {
     /// The switchover would stop the API server that the command itself uses, so it would fail halfway, while neither
     /// cluster serves users.
     #[error(
-        "this command uses the API server of the primary, which the switchover stops. Run it on the standby cluster"
+        "this command uses the API server of {}, which the switchover stops. Run it on {}",
+        primary.or("the primary"),
+        standby.or("the standby cluster")
     )]
-    UsesPrimaryApiServer,
+    UsesPrimaryApiServer { primary: Site, standby: Site },
     #[error(
         "the primary's etcd is reached through kube-vip, which gives up its address when the API servers stop. The \
          members' own addresses do not answer ({}). Open them for this command and the synchronizer. If the \
@@ -142,8 +145,9 @@ pub enum SwitchRefusal {
     #[error("--accept-destroyed is {accepted}, but the rewind would destroy {}", count(*real, "object"))]
     OtherDestroyed { accepted: u64, real: u64 },
     /// The primary accepted a write after the comparison.
-    #[error("the primary accepted another write ({what}). Stop its API servers")]
+    #[error("{} accepted another write ({what}). Stop its API servers", primary.or("the primary"))]
     WrittenAfterComparison {
+        primary: Site,
         /// The key and its revision.
         what: String,
     },

@@ -9,6 +9,7 @@ use etcd_sync_pair::compare::timed::compare as compare_pair;
 use serde::{Deserialize, Serialize};
 
 use super::since::written_since;
+use crate::output::site::Site;
 use crate::switch::Context;
 use crate::switch::account::add_final_comparison;
 use crate::switch::incremental::IncrementalComparison;
@@ -46,10 +47,11 @@ pub async fn compare(
     };
     journal.update(record).await?;
     if let Some(write) = written_since(context, report.at.primary_revision).await? {
-        let message = format!("the primary accepted another write ({write}). Stop its API servers");
+        let site = Site::primary(context.config);
+        let message = format!("{} accepted another write ({write}). Stop its API servers", site.or("the primary"));
         return Ok(StepOutcome::failed(Details::NotIdle, message));
     }
-    Ok(comparison_outcome(&report, accept_mismatched, &method))
+    Ok(comparison_outcome(&report, accept_mismatched, &method, &Site::standby(context.config)))
 }
 
 /// Repeats the full comparison before the writers stop, if the incremental one was lost. A difference turns `outcome`
@@ -63,7 +65,8 @@ pub async fn refresh_comparison(
     if outcome.is_finished()
         && let Some(report) = incremental.restart_if_lost(context).await
     {
-        let repeated = comparison_outcome(&report, accept_mismatched, "the preflight's comparison was repeated");
+        let method = "the preflight's comparison was repeated";
+        let repeated = comparison_outcome(&report, accept_mismatched, method, &Site::standby(context.config));
         if !repeated.is_finished() {
             return repeated;
         }
@@ -81,7 +84,12 @@ pub fn compared_revisions(journal: &Journal) -> Option<ComparedRevisions> {
     serde_json::from_value(journal.run().note(Step::Compare)?.clone()).ok()
 }
 
-fn comparison_outcome(report: &CheckReport, accept_mismatched: Option<u64>, method: &str) -> StepOutcome {
+fn comparison_outcome(
+    report: &CheckReport,
+    accept_mismatched: Option<u64>,
+    method: &str,
+    standby: &Site,
+) -> StepOutcome {
     let is_or_are = |number: u64| if number == 1 { "is" } else { "are" };
     let at = &report.at;
     if let Some(paused) = &at.paused {
@@ -91,10 +99,11 @@ fn comparison_outcome(report: &CheckReport, accept_mismatched: Option<u64>, meth
     let different = Details::Different { revision, missed: report.missed.count, mismatched: report.mismatched.count };
     if report.missed.count > 0 {
         let message = format!(
-            "{} {} missing ({}); {method}. Restart a synchronizer pod to start a repair",
+            "{} {} missing ({}); {method}. Restart a synchronizer pod{} to start a repair",
             count(report.missed.count, "key"),
             is_or_are(report.missed.count),
-            key_list(&report.missed.first, report.missed.count)
+            key_list(&report.missed.first, report.missed.count),
+            standby.after("on")
         );
         return StepOutcome::failed(different, message);
     }

@@ -17,6 +17,7 @@ use crate::kubernetes::lookup::plan::{LookupFailure, PodRef};
 use crate::kubernetes::lookup::{self, LookupError};
 use crate::kubernetes::restart::restart_coredns;
 use crate::output::instruct;
+use crate::output::site::Site;
 use crate::switch::Context;
 use crate::switch::journal::Journal;
 
@@ -78,7 +79,8 @@ pub async fn dns_switch(context: &Context<'_>, journal: &mut Journal) -> Result<
                 _ => Details::MessageOnly,
             };
             let message = format!(
-                "{error}. To send users to this cluster now, point {} at {} by hand",
+                "{error}. To send users to {} now, point {} at {} by hand",
+                Site::standby(context.config).or("this cluster"),
                 target.name,
                 list(&target.addresses)
             );

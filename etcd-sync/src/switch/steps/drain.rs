@@ -13,6 +13,7 @@ use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::links::{from_same_primary, is_streaming};
 
+use crate::output::site::Site;
 use crate::switch::Context;
 
 /// The longest tolerated time without a leader, which is normal during a leader change.
@@ -64,7 +65,10 @@ pub async fn drain(
         if !record.candidates.is_empty() {
             leader_seen_at = Instant::now();
         } else if leader_seen_at.elapsed() > NO_LEADER_MAX {
-            let message = "no synchronizer is running. Start `etcd-sync run`";
+            let message = format!(
+                "no synchronizer is running. Start `etcd-sync run`{}",
+                Site::standby(context.config).after("for")
+            );
             return Ok(StepOutcome::failed(Details::NoSynchronizer, message));
         }
         let phase = checkpoint.phase.name();

@@ -15,6 +15,7 @@ use super::since::{check_no_new_deletions, deleted_since, written_since};
 use super::takeover::Takeover;
 use crate::checks::liveness::position::record_with_checkpoint;
 use crate::output::refuse;
+use crate::output::site::Site;
 use crate::switch::Context;
 use crate::switch::account::{add_live_revision, ledgers};
 use crate::switch::journal::Journal;
@@ -45,7 +46,10 @@ pub async fn promote_for_switchover(context: &Context<'_>, journal: &mut Journal
                     return refuse(SwitchRefusal::NoLongerDemoted);
                 }
                 if let Some(what) = written_since(context, verified).await? {
-                    return refuse(SwitchRefusal::WrittenAfterComparison { what });
+                    return refuse(SwitchRefusal::WrittenAfterComparison {
+                        primary: Site::primary(context.config),
+                        what,
+                    });
                 }
                 match deleted_since(context, standby).await? {
                     None => Ok(()),

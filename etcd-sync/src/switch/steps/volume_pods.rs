@@ -8,6 +8,7 @@ use etcd_sync_pair::preflight::is_reviewed;
 
 use crate::kubernetes::volumes::plan::{Claims, still_listed_text, stop_instructions};
 use crate::kubernetes::volumes::reader::VolumeReader;
+use crate::output::site::Site;
 use crate::output::{Confirmation, instruct};
 use crate::switch::Context;
 use crate::switch::journal::Journal;
@@ -43,7 +44,7 @@ impl<'a> SharedVolumes<'a> {
         if pods.is_empty() {
             return Ok(Confirmation::Yes);
         }
-        instruct(&stop_instructions(&pods));
+        instruct(&stop_instructions(&pods, &Site::primary(self.context.config)));
         if has_command {
             confirm.ask("Type stopped when you have done that, or if your command does it: ", "stopped")
         } else {
@@ -64,7 +65,7 @@ impl<'a> SharedVolumes<'a> {
         if confirm.yes {
             unstopped = without_reviewed(pods, &context.config.reviewed).truncated();
         } else if !pods.is_empty() {
-            instruct(&still_listed_text(&pods));
+            instruct(&still_listed_text(&pods, &Site::primary(context.config)));
             let answer = confirm.ask("Type confirmed if they are stopped, or press Enter to cancel: ", "confirmed")?;
             if answer != Confirmation::Yes {
                 return Ok(answer);

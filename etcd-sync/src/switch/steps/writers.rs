@@ -12,6 +12,7 @@ use tracing::info;
 
 use super::leases::{HeldLeases, Leases};
 use super::volume_pods::SharedVolumes;
+use crate::output::site::Site;
 use crate::output::task::command_text;
 use crate::output::{Confirmation, instruct};
 use crate::switch::Context;
@@ -28,6 +29,7 @@ pub fn plan(flags: Option<&WriterFlags>) -> Action {
 /// Runs `--stop-writers-command` or asks the operator to stop the writers, then waits until the primary is idle.
 pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &mut Journal) -> Result<StepOutcome> {
     let WriterFlags { stop_writers_command: command, writers_timeout, .. } = flags;
+    let site = Site::primary(context.config);
     let volumes = Box::pin(SharedVolumes::read(context)).await?;
     if let Confirmation::No(reason) = Box::pin(volumes.ask_to_stop_pods(command.is_some())).await? {
         return Ok(StepOutcome::failed(Details::NotConfirmed, reason.to_string()));
@@ -50,19 +52,23 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
             let variables = [("ETCD_SYNC_RUN", journal.run().id.clone())];
             if let Err(reason) = shell::run(command, "stop-writers-command", &[], &variables, *writers_timeout).await {
                 let command = redacted_command(command);
-                let message = format!("{command} {reason}. Fix it, or stop the API servers by hand");
+                let message =
+                    format!("{command} {reason}. Fix it, or stop the API servers{} by hand", site.after("of"));
                 return Ok(StepOutcome::failed(Details::CommandFailed, message));
             }
         }
         None => {
-            let text = "Stop all writes to the primary's etcd now. On each of its control plane nodes, run:";
-            let rest = "An API server may take 30 seconds to stop. Alternatively, block the client port of the primary's \
-                 etcd for everything except this command and the synchronizer.";
-            let indented = |text| wrap(text, "     ", "     ");
+            let primary = site.or("the primary");
+            let text = format!("Stop all writes to {primary}'s etcd now. On each of its control plane nodes, run:");
+            let rest = format!(
+                "An API server may take 30 seconds to stop. Alternatively, block the client port of {primary}'s etcd \
+                 for everything except this command and the synchronizer."
+            );
+            let indented = |text: &str| wrap(text, "     ", "     ");
             let text = if journal.run().without_kubernetes {
-                indented("Now stop every application that writes synchronized keys to the primary.")
+                indented(&format!("Now stop every application that writes synchronized keys to {primary}."))
             } else {
-                indented(text) + &command_text(STOP_API_SERVER, "       ") + &indented(rest)
+                indented(&text) + &command_text(STOP_API_SERVER, "       ") + &indented(&rest)
             };
             instruct(&text);
             let prompt = "Type stopped when you have done that: ";
@@ -78,7 +84,9 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
         Box::pin(leases.await_abandoned(Instant::now() + *writers_timeout, is_unattended)).await?;
     if is_renewed && !is_unattended {
         let message = format!(
-            "an application still renews the leases of these keys: {keys}. Stop it. To switch while it runs, pass --yes"
+            "an application still renews the leases of these keys{}: {keys}. Stop it. To switch while it runs, pass \
+             --yes",
+            site.after("on")
         );
         return Ok(StepOutcome::failed(Details::NotIdle, message));
     }
@@ -93,7 +101,7 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
     let revision = match quiet {
         IdleResult::Idle(revision) => revision,
         IdleResult::TimedOut(timed_out) => {
-            return Ok(StepOutcome::failed(Details::NotIdle, timed_out.text(*writers_timeout)));
+            return Ok(StepOutcome::failed(Details::NotIdle, timed_out.text(site.or("the primary"), *writers_timeout)));
         }
     };
     Ok(match Box::pin(volumes.confirm_pods_stopped(journal)).await? {

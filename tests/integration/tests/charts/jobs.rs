@@ -135,7 +135,7 @@ async fn create_object(plane: &ControlPlane, plural: &str, object: &Value) -> Re
 /// Runs the drill with the pod's TSIG key, service account and in-cluster configuration.
 async fn check_drill_reports_ready(release: &Release<'_>, bind: &Bind) -> Result<()> {
     let printed = successful_output(&release.run_cron_job("etcd-sync-drill", "drill").await?)?;
-    ensure!(printed.contains("\nREADY: score "), "{printed}");
+    ensure!(printed.contains("\nREADY."), "{printed}");
     for part in ["kinds", "dns-switch", "dns-verify", "dns-inside", "dns-remove", "restart"] {
         let line = printed.lines().find(|line| line.starts_with(&format!("  {part} ")));
         ensure!(line.is_some_and(|line| line.contains("passed") && !line.contains("FAILED")), "{part}: {printed}");

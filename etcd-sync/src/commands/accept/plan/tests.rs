@@ -15,6 +15,7 @@ use etcd_sync_model::recovery::losses::{LossClassifier, Replaced, Terminating};
 
 use super::*;
 use crate::fixture::{assert_fits_terminal, scope};
+use crate::output::site::Site;
 
 fn kv(name: &str, value: &'static str, revisions: (Revision, Revision)) -> KeyValue {
     let key = Bytes::from(format!("/registry/{name}"));
@@ -131,7 +132,7 @@ fn loss_table_includes_the_counts_reported_by_the_synchronizer() {
     losses.add_deletion(&scope(), b"/registry/configmaps/apps/a");
     losses.add_deletion(&scope(), b"/registry/secrets/other/a");
     plan.request.losses = Some(losses.clone());
-    let text = plan.text(9);
+    let text = plan.text(9, &Site::default());
     for row in [
         "   DELETED  REPLACED  REPORTED  RESOURCE    NAMESPACE\n",
         "         2         0         1  configmaps  apps\n",
@@ -140,7 +141,7 @@ fn loss_table_includes_the_counts_reported_by_the_synchronizer() {
         assert!(text.contains(row), "{text}");
     }
     let nothing_now = AcceptPlan { compared: true, ..AcceptPlan::new("default", plan.request.clone(), UnixMs(1)) };
-    let text = nothing_now.text(9);
+    let text = nothing_now.text(9, &Site::default());
     assert!(text.contains("secrets     other") && !text.contains("First keys"), "{text}");
 }
 
@@ -164,7 +165,7 @@ fn plan(topic: Topic) -> AcceptPlan {
 
 #[test]
 fn report_shows_evidence_losses_and_warning() {
-    let text = plan(Topic::OtherHistory).text(2);
+    let text = plan(Topic::OtherHistory).text(2, &Site::default());
     let expected = "\
 Link default is paused: the primary's history has diverged from the history that
 this standby copied; the primary was probably restored from a backup.
@@ -200,7 +201,7 @@ to promote it instead.
 #[test]
 fn report_fits_the_terminal_width_for_every_approval_reason() {
     for topic in Topic::ALL {
-        let text = plan(topic).text(9);
+        let text = plan(topic).text(9, &Site::default());
         assert_fits_terminal(&text);
         assert_eq!(serde_json::to_value(topic).unwrap(), topic.name());
         assert_eq!(AcceptPlan::new("default", request_for(topic), UnixMs(1)).confirmation(), topic.name());
@@ -232,7 +233,7 @@ fn approval_widens_to_all_namespaces_if_there_are_too_many_groups() {
     let approval = plan.approval(None, None, "me");
     assert!(approval.covers(&scope(), b"/registry/configmaps/elsewhere/a"));
     assert!(!approval.covers(&scope(), b"/registry/services/specs/apps/a"));
-    let words = plan.text(1).split_whitespace().collect::<Vec<_>>().join(" ");
+    let words = plan.text(1, &Site::default()).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(words.replace('\n', " ").contains("covers these resources in all namespaces"), "{words}");
 }
 

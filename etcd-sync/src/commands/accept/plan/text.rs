@@ -9,6 +9,7 @@ use etcd_sync_model::saved::Location;
 use serde::Serialize;
 
 use super::{AcceptPlan, Count};
+use crate::output::site::Site;
 use crate::output::text::{or_dash, paragraph, remainder};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -52,31 +53,34 @@ pub fn meaning(topic: Topic) -> &'static str {
 }
 
 /// The warning to read before approving.
-fn warning(topic: Topic) -> Option<&'static str> {
+fn warning(topic: Topic, standby: &Site) -> Option<String> {
     match topic {
-        Topic::OtherPrimary | Topic::OtherHistory => Some(
-            "If this standby has the newer data, do not approve. `etcd-sync status` shows how to promote it \
-             instead.",
-        ),
-        Topic::StandbyRestored => Some(
-            "If this cluster was promoted after the backup was taken, do not approve. Uninstall this synchronizer \
-             instead.",
-        ),
+        Topic::OtherPrimary | Topic::OtherHistory => Some(format!(
+            "If {} has the newer data, do not approve. `etcd-sync status` shows how to promote it instead.",
+            standby.or("this standby")
+        )),
+        Topic::StandbyRestored => Some(format!(
+            "If {} was promoted after the backup was taken, do not approve. Uninstall this synchronizer{} instead.",
+            standby.or("this cluster"),
+            standby.after("from")
+        )),
         Topic::EmptyPrimary => Some(
             "Check --primary-endpoints and --prefix first. An empty primary usually means that one of them is wrong. \
-             An etcd without Kubernetes needs --all-keys or --plain-prefix.",
+             An etcd without Kubernetes needs --all-keys or --plain-prefix."
+                .to_owned(),
         ),
-        Topic::Brake => Some(
-            "If the deletion on the primary was a mistake, do not approve. This standby still has the objects, and \
-             `etcd-sync status` shows how to keep them.",
-        ),
+        Topic::Brake => Some(format!(
+            "If the deletion on the primary was a mistake, do not approve. {} still has the objects, and `etcd-sync \
+             status` shows how to keep them.",
+            standby.or("This standby")
+        )),
         Topic::Deletions | Topic::Unproved => None,
     }
 }
 
 impl AcceptPlan {
     /// Renders the request and its losses, with at most `limit` keys and groups.
-    pub fn text(&self, limit: usize) -> String {
+    pub fn text(&self, limit: usize, standby: &Site) -> String {
         let request = &self.request;
         let mut text = String::new();
         let has_leases = matches!(request.evidence, Evidence::LeasedKeys { .. });
@@ -111,9 +115,9 @@ impl AcceptPlan {
                  approve if --standby-endpoints names the cluster that serves users.",
             );
         }
-        if let Some(advice) = warning(request.topic) {
+        if let Some(advice) = warning(request.topic, standby) {
             text.push('\n');
-            text += &paragraph(advice);
+            text += &paragraph(&advice);
         }
         text
     }

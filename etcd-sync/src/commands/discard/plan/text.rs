@@ -8,6 +8,7 @@ use etcd_sync_model::journal::{Run, Step, StepStatus};
 
 use super::{DiscardPlan, WritesSincePromotion};
 use crate::commands::rejoin::plan::{Change, ListedKey, Note, RejoinResult, StatusWording};
+use crate::output::site::Site;
 use crate::output::text::{labelled, paragraph, promotion_command};
 
 impl DiscardPlan {
@@ -60,31 +61,34 @@ impl WritesSincePromotion {
 }
 
 /// The reminder to point the domain back, if the `promotion` run may have changed it.
-pub fn dns_reminder(promotion: &Run) -> Option<String> {
+pub fn dns_reminder(promotion: &Run, discarded: &Site, kept: &Site) -> Option<String> {
     let step = promotion.last(Step::DnsSwitch)?;
     if step.status() == Some(StepStatus::Skipped) {
         return None;
     }
     let command = match promotion.previous_addresses() {
         Some(addresses) => format!("`etcd-sync dns switch --dns-address {}`", list(&addresses).replace(' ', "")),
-        None => "`etcd-sync dns switch` with the primary's --dns-address".to_owned(),
+        None => format!("`etcd-sync dns switch` with {}'s --dns-address", kept.or("the primary")),
     };
     Some(format!(
-        "Run {} pointed the domain at the discarded cluster, and this command does not change it. If it still points \
-         there, run {command}.",
-        promotion.id
+        "Run {} pointed the domain at {}, and this command does not change it. If it still points there, run \
+         {command}.",
+        promotion.id,
+        discarded.or("the discarded cluster")
     ))
 }
 
 /// The last lines of a discard: the status and the next step. `failed` is whether the command ends with an error.
 pub fn status_text(done: &RejoinResult, discarded: &str, run: Option<&Run>, failed: bool) -> String {
-    let start = if done.synchronizer {
-        "Start the standby's API servers, if you stopped any. Its synchronizer is running."
+    let synchronizer = if done.synchronizer {
+        "Its synchronizer is running."
     } else {
-        "Start the standby's API servers, if you stopped any. It receives changes only while its synchronizer \
-             runs, so start that too, with the same configuration as before."
+        "It receives changes only while its synchronizer runs, so start that too, with the same configuration as \
+         before."
     };
-    let wording = StatusWording { cluster: discarded, role: "is the standby again", start, if_complete: "" };
+    let start = &format!("{} {synchronizer}", done.start_api_servers());
+    let wording =
+        StatusWording { cluster: done.standby.or(discarded), role: "is the standby again", start, if_complete: "" };
     done.worded_status(&wording, run, failed)
 }
 

@@ -23,6 +23,7 @@ use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::situation::Obstacle;
 
 use crate::output::guards::holds::left_after_promotion;
+use crate::output::site::Site;
 
 pub use self::changes::{ListedKey, Note, RejoinPlan};
 pub use self::classify::{Change, KeyClass, Origin, Pair, classify_key};
@@ -136,10 +137,11 @@ pub enum RejoinRefusal {
     #[error("the cluster at --primary-endpoints was not promoted: its role is {found}")]
     NotPromoted { found: String },
     #[error(
-        "the cluster at --primary-endpoints is a standby, and the synchronizer {holder} still writes to it. If users \
-         work on that cluster now, uninstall the synchronizer first"
+        "{} is a standby, and the synchronizer {holder} still writes to it. If users work on that cluster now, \
+         uninstall the synchronizer first",
+        site.or("the cluster at --primary-endpoints")
     )]
-    StillSynchronized { holder: String },
+    StillSynchronized { site: Site, holder: String },
     /// The operator did not confirm that users were switched by hand.
     #[error("{switched}. {why}")]
     NotSwitched { switched: ManualSwitch, why: String },
@@ -179,10 +181,10 @@ pub enum RejoinRefusal {
     OtherHistory { evidence: String },
     #[error("run {run} on the new primary is not finished, so users may still be on the old primary")]
     UnfinishedRun { run: String },
-    #[error("on the new primary, {}", left_after_promotion(holds))]
-    HoldsLeft { holds: Vec<String> },
-    #[error("on the new primary, {}", crate::output::guards::pods::left_after_promotion())]
-    PodBlockLeft,
+    #[error("on {}, {}", site.or("the new primary"), left_after_promotion(holds))]
+    HoldsLeft { site: Site, holds: Vec<String> },
+    #[error("on {}, {}", site.or("the new primary"), crate::output::guards::pods::left_after_promotion())]
+    PodBlockLeft { site: Site },
     #[error(
         "the cluster that would become the standby is the one that became the primary last. Check `etcd-sync status`"
     )]
@@ -218,7 +220,7 @@ impl RejoinRefusal {
             | RejoinRefusal::NotSwitched { .. }
             | RejoinRefusal::NoPromotion { .. }
             | RejoinRefusal::HoldsLeft { .. }
-            | RejoinRefusal::PodBlockLeft
+            | RejoinRefusal::PodBlockLeft { .. }
             | RejoinRefusal::OtherLink
             | RejoinRefusal::OtherPrimary { .. }
             | RejoinRefusal::UnknownRole { .. }

@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::*;
 use crate::fixture::failover;
+use crate::output::site::Site;
 use crate::switch::plan::run_report;
 
 const OLD: ClusterId = ClusterId(0xa1);
@@ -239,6 +240,7 @@ fn plan() -> RejoinPlan {
 fn outcome() -> RejoinResult {
     RejoinResult {
         display_names: DisplayNames::REJOIN,
+        standby: Site::default(),
         file: Some("/backup/etcd-sync-rejoin-default-20260102T030405.678Z.jsonl".into()),
         saved: 9,
         later_file: Some("/backup/etcd-sync-rejoin-default-20260102T030405.678Z.jsonl.later".into()),

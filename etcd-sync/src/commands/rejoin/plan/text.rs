@@ -10,6 +10,7 @@ use etcd_sync_model::journal::{Run, Step};
 use serde::Serialize;
 
 use super::{DisplayNames, ListedKey, RejoinPlan};
+use crate::output::site::Site;
 use crate::output::text::{labelled, paragraph};
 
 /// The result of the final comparison.
@@ -35,6 +36,8 @@ pub enum FinalComparison {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RejoinResult {
     pub display_names: DisplayNames,
+    /// The cluster that becomes the standby.
+    pub standby: Site,
     /// The file of saved values, if there were any.
     pub file: Option<String>,
     /// The number of values in `file`.
@@ -148,7 +151,7 @@ impl RejoinResult {
 
     /// The last lines of a rejoin: one status, and the next step. `failed` is whether the command ends with an error.
     pub fn status_text(&self, run: Option<&Run>, failed: bool) -> String {
-        let start = self.start_standby();
+        let start = &self.start_standby();
         let revisions =
             " Also run `etcd-sync revisions`. It prints commands that keep watches working after the next switch.";
         let wording =
@@ -193,13 +196,18 @@ impl RejoinResult {
         paragraph(&status) + &labelled("Next: ", &next)
     }
 
-    fn start_standby(&self) -> &'static str {
-        if self.synchronizer {
-            "Start the standby's API servers, if you stopped any. A synchronizer is already running there."
+    fn start_standby(&self) -> String {
+        let synchronizer = if self.synchronizer {
+            "A synchronizer is already running there."
         } else {
-            "Start the standby's API servers, if you stopped any. It receives changes only while a synchronizer \
-                 runs for the new direction (docs/runbook.md#rejoin)."
-        }
+            "It receives changes only while a synchronizer runs for the new direction (docs/runbook.md#rejoin)."
+        };
+        format!("{} {synchronizer}", self.start_api_servers())
+    }
+
+    /// The first instruction after a complete copy.
+    pub fn start_api_servers(&self) -> String {
+        format!("Start {}'s API servers, if you stopped any.", self.standby.or("the standby"))
     }
 
     pub fn json(&self) -> OutcomeJson<'_> {

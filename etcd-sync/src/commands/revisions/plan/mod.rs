@@ -12,6 +12,7 @@ use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use serde::Serialize;
 
 use crate::checks::revisions::Revisions;
+use crate::output::site::Site;
 use crate::output::text::paragraph;
 
 pub use self::script::{SCRIPT_NAME, Script, ScriptOutput};
@@ -36,25 +37,28 @@ impl Revisions {
     }
 
     /// Renders the report. `marked` is whether the restore was announced.
-    pub fn text(&self, steps: &[Step], marked: bool, script: Option<&ScriptOutput>) -> String {
+    pub fn text(&self, steps: &[Step], marked: bool, script: Option<&ScriptOutput>, site: &Site) -> String {
         let mut text = format!("Revisions: {}.\n", self.line());
         if self.watches_can_resume() {
             return text;
         }
         text += "\n";
-        text += &paragraph(
-            "Raise the standby's revision once, on its etcd hosts. The steps below restore its own data with higher \
+        let standby = site.or("the standby");
+        text += &paragraph(&format!(
+            "Raise {standby}'s revision once, on its etcd hosts. The steps below restore its own data with higher \
              revisions. The standby is down during these steps. Users of the primary are not affected, and the \
              synchronizer resumes automatically. The data directory and the service name in these commands are \
-             assumed from --layout: check them first.",
-        );
+             assumed from --layout: check them first."
+        ));
         if marked {
             text += "The synchronizer expects this restore within the next hour.\n";
         }
         if let Some(script) = script {
             let members = steps.iter().map(|step| step.on.len()).max().unwrap_or(0);
-            text +=
-                &format!("\n{}\nOr run these steps, which do not check the cluster:\n", script.instructions(members));
+            text += &format!(
+                "\n{}\nOr run these steps, which do not check the cluster:\n",
+                script.instructions(standby, members)
+            );
         }
         for (index, step) in steps.iter().enumerate() {
             text += "\n";

@@ -62,8 +62,8 @@ pub enum ScriptOutput {
 }
 
 impl ScriptOutput {
-    /// Explains how to run the script on a cluster with this number of members.
-    pub fn instructions(&self, members: usize) -> String {
+    /// Explains how to run the script on the cluster `standby`, which has this number of members.
+    pub fn instructions(&self, standby: &str, members: usize) -> String {
         let (file, name) = match self {
             ScriptOutput::File(path) => (path.as_str(), path.rsplit_once('/').map_or(path.as_str(), |(_, name)| name)),
             ScriptOutput::Stdout => ("the script", SCRIPT_NAME),
@@ -80,7 +80,7 @@ impl ScriptOutput {
             ("restore", "on each host"),
             ("finish", "on each host, when etcd answers"),
         ];
-        let mut text = paragraph(&format!("Copy {file} to each etcd host of the standby, and run as root:"));
+        let mut text = paragraph(&format!("Copy {file} to each etcd host of {standby}, and run as root:"));
         for (phase, place) in phases.into_iter().filter(|(phase, _)| members > 1 || *phase != "copy") {
             text += &format!("  bash {name} {phase:7}   # {place}\n");
         }

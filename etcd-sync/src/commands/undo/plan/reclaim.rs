@@ -93,7 +93,7 @@ impl ReclaimPlan {
             ManualTask::urgent(format!("Start the API servers of {reclaimed} if they were stopped.")),
             ManualTask::urgent(format!("Point your domain and clients at the cluster of {reclaimed}.")),
             ManualTask::later(format!(
-                "Restart the clients that connected to {lost}. They may wait for revisions that this cluster has not \
+                "Restart the clients that connected to {lost}. They may wait for revisions that {reclaimed} has not \
                  reached."
             )),
             ManualTask::later(format!(

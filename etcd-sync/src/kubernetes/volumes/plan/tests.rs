@@ -3,6 +3,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use super::{stop_instructions, unstopped_task};
+use crate::output::site::Site;
 
 fn stored(object: &Value) -> KeyValue {
     key_value(&"/registry/any/key".into(), &object.to_string().into())
@@ -55,14 +56,14 @@ fn only_unfinished_pods_on_a_node_use_a_volume() {
 #[test]
 fn undecodable_objects_never_count_as_safe() {
     assert_eq!(find(&[json!("encrypted")], &[pod("db", None)]).pods.len(), 1);
-    assert!(unstopped_task(&find(&[volume("data")], &[json!("encrypted")])).is_some());
+    assert!(unstopped_task(&find(&[volume("data")], &[json!("encrypted")]), &Site::default()).is_some());
     assert!(Cordons::unknown().uncordon_task("the primary").is_some());
 }
 
 #[test]
 fn instructions_separate_the_pods_by_owner_and_quote_their_names() {
     let pods = [pod("db-0", Some("StatefulSet")), pod("agent", Some("DaemonSet")), pod("a;b", None)];
-    let text = stop_instructions(&find(&[volume("data")], &pods));
+    let text = stop_instructions(&find(&[volume("data")], &pods), &Site::default());
     let commands: Vec<&str> = text.lines().map(str::trim).filter(|line| line.starts_with("kubectl")).collect();
     let expected = [
         "kubectl cordon $(kubectl get nodes -o name)",
@@ -71,6 +72,25 @@ fn instructions_separate_the_pods_by_owner_and_quote_their_names() {
     ];
     assert_eq!(commands, expected);
     assert!(text.contains("DaemonSet pods: shop/agent on n1"), "{text}");
+}
+
+#[test]
+fn every_instruction_names_the_site() {
+    let site = Site::new(Some("site-a"));
+    let pods = [pod("db-0", Some("StatefulSet")), pod("agent", Some("DaemonSet")), pod("bare", None)];
+    let found = VolumePods { incomplete: true, ..find(&[volume("data")], &pods) };
+    assert_eq!(stop_instructions(&found, &site).matches("site-a").count(), 4);
+    assert!(still_listed_text(&found, &site).contains("site-a"));
+    for task in [
+        unstopped_task(&found, &site),
+        fencing_task(&found, &site),
+        deleted_pods_task(&found, &site),
+        new_standby_task(&found, &site),
+        new_standby_task(&VolumePods::unknown(), &site),
+    ] {
+        let text = task.unwrap().description;
+        assert!(text.contains("site-a") && !text.contains("the standby") && !text.contains("old primary"), "{text}");
+    }
 }
 
 #[test]

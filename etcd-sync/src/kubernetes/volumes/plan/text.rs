@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use common_text::{quoted, wrap};
 use etcd_sync_model::journal::{Pod, PodOwner, VolumePods};
 
+use crate::output::site::Site;
 use crate::output::task::{ManualTask, command_text};
 
 const CORDON: &str = "kubectl cordon $(kubectl get nodes -o name)";
@@ -37,30 +38,36 @@ pub fn standby_remedy(found: &VolumePods) -> String {
 }
 
 /// The instructions that precede those for the primary's API servers.
-pub fn stop_instructions(found: &VolumePods) -> String {
+pub fn stop_instructions(found: &VolumePods, primary: &Site) -> String {
     let paragraph = |text: &str| wrap(text, "     ", "     ");
     let command = |text: &String| command_text(text, "       ");
     let owned_by = |owner| found.pods.iter().filter(move |pod| pod.owner == owner);
+    let on_primary = primary.after("on");
 
-    let mut text = paragraph(
+    let mut text = paragraph(&format!(
         "First stop the pods that use volumes, or both clusters will write to them. Do not scale workloads down, \
-         because that is replicated, and never force a deletion. On the primary, run:",
-    );
+         because that is replicated, and never force a deletion. On {}, run:",
+        primary.or("the primary")
+    ));
     text += &command(&CORDON.to_owned());
     text.extend(delete_commands(owned_by(PodOwner::Workload)).iter().map(command));
     if found.incomplete {
-        text += &paragraph("Some pods could not be read. Find those that use a claim, and delete them too.");
+        text += &paragraph(&format!(
+            "Some pods{on_primary} could not be read. Find those that use a claim, and delete them too."
+        ));
     }
     let without_owner = delete_commands(owned_by(PodOwner::None));
     if !without_owner.is_empty() {
-        text += &paragraph("These pods have no owner, so no cluster creates them again. Save their YAML, then run:");
+        text += &paragraph(&format!(
+            "These pods have no owner, so no cluster creates them again. Save their YAML, then run{on_primary}:"
+        ));
         text.extend(without_owner.iter().map(command));
     }
     let of_daemon_sets: Vec<String> = owned_by(PodOwner::DaemonSet).map(Pod::with_node).collect();
     if !of_daemon_sets.is_empty() {
         text += &paragraph(&format!(
-            "A cordon does not stop these DaemonSet pods: {}. When the API servers have stopped, run this on each \
-             pod's node:",
+            "A cordon does not stop these DaemonSet pods{on_primary}: {}. When the API servers have stopped, run this \
+             on each pod's node:",
             of_daemon_sets.join(", ")
         ));
         text += &command(&STOP_ON_NODE.to_owned());
@@ -69,29 +76,32 @@ pub fn stop_instructions(found: &VolumePods) -> String {
 }
 
 /// The warning before the operator confirms that these pods are stopped.
-pub fn still_listed_text(found: &VolumePods) -> String {
-    let warning =
-        format!("WARNING: these pods may still write to their volumes: {found}. To stop one now, run on its node:");
+pub fn still_listed_text(found: &VolumePods, primary: &Site) -> String {
+    let warning = format!(
+        "WARNING: these pods{} may still write to their volumes: {found}. To stop one now, run on its node:",
+        primary.after("of")
+    );
     wrap(&warning, "     ", "     ") + &command_text(STOP_ON_NODE, "       ")
 }
 
 /// The task after a promotion while these pods of the old primary may run.
-pub(crate) fn unstopped_task(found: &VolumePods) -> Option<ManualTask> {
+pub(crate) fn unstopped_task(found: &VolumePods, primary: &Site) -> Option<ManualTask> {
     let description = format!(
-        "Stop these pods of the old primary, because both clusters can write to their volumes: {found}. On each \
-         pod's node, run:"
+        "Stop these pods of {}, because both clusters can write to their volumes: {found}. On each pod's node, run:",
+        primary.or("the old primary")
     );
     (!found.is_empty()).then(|| ManualTask::urgent(description).with_command(STOP_ON_NODE))
 }
 
 /// The task for the pods of a cluster that has just become the standby.
-pub fn new_standby_task(found: &VolumePods) -> Option<ManualTask> {
+pub fn new_standby_task(found: &VolumePods, standby: &Site) -> Option<ManualTask> {
+    let cluster = standby.or("the standby");
     if found.pods.is_empty() {
-        let description = "Check with `etcd-sync status` that no pod runs on the standby with a waiting volume.";
+        let description = format!("Check with `etcd-sync status` that no pod runs on {cluster} with a waiting volume.");
         return found.incomplete.then(|| ManualTask::later(description));
     }
     let description = format!(
-        "These pods of the standby may still write to the primary's volumes: {found}. As soon as its API servers \
+        "These pods of {cluster} may still write to the primary's volumes: {found}. As soon as its API servers \
          are up and `etcd-sync status` shows streaming, run this there. Then start any kubelets that you stopped, \
          and wait until the pods are gone:"
     );
@@ -99,9 +109,10 @@ pub fn new_standby_task(found: &VolumePods) -> Option<ManualTask> {
 }
 
 /// The task for pods with volumes whose Pods a command has deleted on the new standby.
-pub fn deleted_pods_task(found: &VolumePods) -> Option<ManualTask> {
+pub fn deleted_pods_task(found: &VolumePods, standby: &Site) -> Option<ManualTask> {
+    let cluster = standby.or("the standby");
     let description = format!(
-        "These pods of the standby are deleted, but their containers may still write to the primary's volumes: \
+        "These pods of {cluster} are deleted, but their containers may still write to the primary's volumes: \
          {found}. Start its API servers, and any kubelets that you stopped. Give it access to the storage only when \
          `crictl ps` shows none of them on its nodes."
     );
@@ -115,11 +126,12 @@ fn standby_command(found: &VolumePods) -> String {
 }
 
 /// The task after a failover that has not stopped these pods of the old primary.
-pub(crate) fn fencing_task(found: &VolumePods) -> Option<ManualTask> {
+pub(crate) fn fencing_task(found: &VolumePods, primary: &Site) -> Option<ManualTask> {
     let names = if found.pods.is_empty() { String::new() } else { format!(": {found}") };
     let description = format!(
-        "If nodes of the old primary still run, cut its access to the storage at once. Before you power it on, do \
-         that or keep its kubelets stopped. Otherwise its pods write to the volumes{names}."
+        "If nodes of {} still run, cut its access to the storage at once. Before you power it on, do \
+         that or keep its kubelets stopped. Otherwise its pods write to the volumes{names}.",
+        primary.or("the old primary")
     );
     (!found.is_empty()).then(|| ManualTask::later(description))
 }

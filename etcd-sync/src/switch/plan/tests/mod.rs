@@ -1,5 +1,7 @@
 #[cfg(test)]
 mod account;
+#[cfg(test)]
+mod site_names;
 
 use common_text::style::{Palette, Tone};
 use common_text::{UnixMs, WIDTH};

@@ -34,6 +34,7 @@ use serde_json::json;
 use self::write::StoppedStandby;
 use super::{demote, promote, writers};
 use crate::flags::output::FileOrStdout;
+use crate::output::site::Site;
 use crate::output::{refuse, show};
 use crate::saved::backup::Backup;
 use crate::switch::flags::WriterFlags;
@@ -162,7 +163,7 @@ impl<'a> RewindSteps<'a> {
         let estimate = space::estimate_promotion(&context.pair, written + saved).await?;
         show(&space::text(estimate.as_ref()));
         let is_accepted = context.procedure.accept.iter().any(|name| name == Check::Quota.name());
-        if is_accepted { Ok(()) } else { space::check(estimate.as_ref()) }
+        if is_accepted { Ok(()) } else { space::check(estimate.as_ref(), &Site::standby(context.config)) }
     }
 
     fn backup(&self, context: &Context<'_>) -> Backup {

@@ -12,6 +12,7 @@ use etcd_sync_undo_log::{LogKeys, Moment, Target};
 
 use crate::checks::liveness::position;
 use crate::output::refuse;
+use crate::output::site::Site;
 use crate::switch::Context;
 use crate::switch::plan::rewind_record::{abandoned, resumed, stop_ops};
 use crate::switch::steps::takeover::Takeover;
@@ -68,7 +69,10 @@ async fn commit_stop(
             return Ok(stopped);
         }
     }
-    let message = "the synchronizer keeps applying changes. Stop it, or wait until it has caught up";
+    let message = format!(
+        "the synchronizer keeps applying changes{}. Stop it, or wait until it has caught up",
+        Site::standby(context.config).after("to")
+    );
     Ok(StepOutcome::failed(Details::RetriesExhausted, message))
 }
 

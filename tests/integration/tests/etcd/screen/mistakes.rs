@@ -42,7 +42,7 @@ async fn restore_refuses_lost_writes_and_its_advice_puts_them_on_the_primary() -
     old.restart_all().await?;
     let file = sites.folder.path().join("lost writes.jsonl").display().to_string();
     let rejoin = sites.run(&["rejoin", "--yes", &format!("--backup={file}")]).await?;
-    ensure!(rejoin.is_complete(), "{rejoin:?}");
+    ensure!(rejoin.is_complete() && rejoin.contains_text("Next: Start site-a's API servers"), "{rejoin:?}");
 
     let refused = sites.run(&["restore", &file, "--yes"]).await?;
     ensure!(refused.code == Some(1) && old.get("/app/lost/0").await?.is_none(), "{refused:?}");
@@ -78,6 +78,6 @@ async fn keys_with_a_lease_are_not_listed_as_deletions() -> Result<()> {
 async fn drill_of_a_healthy_plain_pair_counts_only_the_parts_that_apply() -> Result<()> {
     let sites = Sites::start(3).await?;
     let drill = sites.run(&["drill"]).await?;
-    ensure!(drill.stdout.contains("\nREADY: score 100 of 100\n") && drill.contains_text("does not apply"), "{drill:?}");
+    ensure!(drill.stdout.contains("\nREADY.\n") && drill.contains_text("does not apply"), "{drill:?}");
     Ok(())
 }

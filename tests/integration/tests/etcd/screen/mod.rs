@@ -75,6 +75,9 @@ impl Sites {
         self.link.primary.kill_all()?;
         let failover = self.run(&["failover", "--yes"]).await?;
         ensure!(failover.is_complete(), "{failover:?}");
+        for task in ["Point your clients at site-b", "Keep clients from writing to site-a", "to bring back site-a"] {
+            ensure!(failover.contains_text(task), "{task}: {failover:?}");
+        }
         self.monitor.resume()
     }
 }

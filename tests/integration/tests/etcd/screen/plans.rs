@@ -51,7 +51,7 @@ async fn switchover_counts_down_and_explains_an_interruption() -> Result<()> {
     let note =
         "stopped in the step stop-writers, which may be partly done. These steps are done: mark-primary-demoted.";
     ensure!(!status.success() && words.contains(note) && words.contains("run the same command again"), "{shown}");
-    ensure!(!shown.contains(" INFO "), "{shown}");
+    ensure!(words.contains("writes synchronized keys to site-a.") && !shown.contains(" INFO "), "{shown}");
     Ok(())
 }
 
