@@ -39,7 +39,7 @@ use crate::scope::pods::PodRules;
 use crate::scope::policy::{Line, MatchLevel, Policy, lines_with};
 use crate::scope::prefixes::{Prefix, check_key, prefixes};
 use crate::scope::profiles::{Profiles, local_lines};
-use crate::scope::rules::{RULES_MAX, Rule, SYSTEM_NAMESPACES};
+use crate::scope::rules::{RULES_MAX, Rule, SYSTEM_NAMESPACES, first_match};
 
 /// The beginnings of the names of the objects in the synchronizer's installation.
 const OWN_NAMES: [&str; 3] = ["etcd-sync", "remote-etcd-", "sh.helm.release.v1.etcd-sync"];
@@ -214,8 +214,7 @@ impl Scope {
             return None;
         }
         let relative = self.split(key).map_or(&b""[..], |(_, relative)| relative);
-        let object = Parts::of(relative);
-        self.rules.iter().position(|rule| rule.matches(key, relative, object.as_ref(), header))
+        first_match(&self.rules, key, relative, header)
     }
 
     /// The rule that excludes an object by its labels or owners.

@@ -1,8 +1,11 @@
 //! The operator's rules, one line each: `include secrets namespace=cpaas-system name=plan-*`. The first that matches a key decides, before
 //! excluded namespaces and the cluster-local policy.
 
-use thiserror::Error;
+mod error;
+mod namespaces;
 
+pub use self::error::RuleError;
+pub(super) use self::namespaces::first_match;
 use crate::object::Header;
 use crate::object::object_key::Parts;
 use crate::scope::directory::{directory_of, keys_omit_group};
@@ -13,54 +16,6 @@ pub const SYSTEM_NAMESPACES: [&str; 3] = ["kube-node-lease", "kube-public", "kub
 
 /// The number of rules is limited because every key is matched against each.
 pub const RULES_MAX: usize = 1_000;
-
-/// Why a rule cannot be used.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum RuleError {
-    #[error("it must begin with include or exclude, as in: include secrets namespace=cpaas-system name=plan-*")]
-    NoAction,
-    #[error(
-        "include or exclude must be followed by a resource as kubectl names it (machines.cluster.x-k8s.io), or by \
-         key=KEY"
-    )]
-    NoResource,
-    #[error(
-        "{0:?} is not a resource: name it as kubectl does, like secrets or machines.cluster.x-k8s.io; * is every resource"
-    )]
-    BadResource(String),
-    #[error(
-        "{0:?} is a built-in group, and etcd keys do not contain its name: write one rule for each of its resources"
-    )]
-    BuiltInGroup(String),
-    #[error(
-        "{0:?} is not expected here. A resource may be followed by namespace=PATTERN, name=PATTERN, label=KEY=VALUE \
-         and owner=KIND/NAME, each at most once. Nothing may follow key="
-    )]
-    BadCondition(String),
-    #[error(
-        "label= and owner= work only in exclude rules. Write the exclude rule first, then include the rest by \
-         namespace= and name="
-    )]
-    IncludesByContent,
-    #[error("{0:?} is not a name pattern: expected text without a slash, in which * matches any characters")]
-    BadPattern(String),
-    #[error("it would match every object: name a resource, or add namespace= or name=")]
-    Everything,
-    #[error("namespace= does not apply to namespaces: write namespaces name=NAME")]
-    NamespaceOfNamespace,
-    #[error(
-        "{0} belongs to one cluster: the primary's accounts, tokens and controllers would replace the standby's own. \
-         Use name= to include single objects from it"
-    )]
-    OwnNamespace(String),
-    #[error("the key is outside the synchronized prefixes (--prefix, --plain-prefix)")]
-    KeyOutsidePrefixes,
-    #[error(
-        "key= needs a complete Kubernetes key. To match several objects, name the resource, as in: exclude secrets \
-         name=a-*"
-    )]
-    KeyPattern,
-}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rule {
@@ -212,7 +167,7 @@ impl Rule {
     /// Whether the rule excludes all objects of some namespaces, or the Namespace objects.
     pub(super) fn excludes_whole_namespaces(&self) -> bool {
         let Subject::Objects { resource, namespace, name, .. } = &self.subject else { return false };
-        let has_all_contents = *resource == Resource::Any && !is_any(namespace) && is_any(name);
+        let has_all_contents = *resource == Resource::Any && namespace.is_some() && is_any(name);
         !self.includes && !self.needs_content() && (has_all_contents || self.key_prefix().starts_with("namespaces/"))
     }
 
@@ -232,7 +187,8 @@ impl Rule {
         if self.includes && self.needs_content() {
             return Err(RuleError::IncludesByContent);
         }
-        if *resource == Resource::Any && is_any(namespace) && is_any(name) && !self.needs_content() {
+        let has_no_limit = *resource == Resource::Any && is_any(namespace) && is_any(name) && !self.needs_content();
+        if has_no_limit && !self.excludes_other_namespaces() {
             return Err(RuleError::Everything);
         }
         if is_namespaces && namespace.is_some() {
@@ -432,7 +388,8 @@ mod tests {
             ("include secrets name=", "\"\" is not a name pattern"),
             ("include secrets name=a/b", "\"a/b\" is not a name pattern"),
             ("exclude *", "every object"),
-            ("exclude * namespace=* name=**", "every object"),
+            ("include * namespace=* name=**", "every object"),
+            ("exclude * name=*", "every object"),
             ("exclude namespaces namespace=a", "namespaces name=NAME"),
             ("include * namespace=kube-system", "kube-system belongs to one cluster"),
             ("include secrets namespace=kube-public name=*", "kube-public belongs to one cluster"),
