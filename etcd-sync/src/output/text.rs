@@ -78,11 +78,18 @@ pub fn is_counted(limit: Option<usize>, plan_keys: usize, group_keys: usize) -> 
 pub fn counts_by_resource<'a>(scope: &Scope, keys: impl Iterator<Item = &'a [u8]>, indent: &str) -> String {
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
     keys.for_each(|key| *counts.entry(resource_name(scope, key)).or_default() += 1);
+    common_text::wrap(&resource_counts(&counts, RESOURCES_SHOWN), indent, indent)
+}
+
+/// Labels the counts of the `most` frequent resources. The plain keys of `--all-keys` have no resource and no prefix.
+pub fn resource_counts(counts: &BTreeMap<String, u64>, most: usize) -> String {
     let mut counts = Vec::from_iter(counts);
-    counts.sort_by_key(|(_, keys)| std::cmp::Reverse(*keys));
-    let name = |resource: &str| if resource.is_empty() { "keys".to_owned() } else { resource.to_owned() };
-    let counts = Vec::from_iter(counts.iter().map(|(resource, keys)| format!("{}: {keys}", name(resource))));
-    common_text::wrap(&common_text::first(&counts, counts.len() as u64, RESOURCES_SHOWN), indent, indent)
+    counts.sort_by_key(|(_, keys)| std::cmp::Reverse(**keys));
+    let labelled = counts.iter().map(|(resource, keys)| {
+        let label = if resource.is_empty() { "plain keys" } else { resource };
+        format!("{label}: {keys}")
+    });
+    common_text::first(&Vec::from_iter(labelled), counts.len() as u64, most)
 }
 
 /// The last line of a plan in which [`is_counted`] applies to a group.
@@ -95,4 +102,15 @@ const SCREEN_LINES: usize = 24;
 pub fn with_visible_verdict(report: String, verdict: &str) -> String {
     let is_hidden = report.rfind(verdict).is_some_and(|at| report[at..].lines().count() > SCREEN_LINES);
     if is_hidden { report + verdict } else { report }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_count_has_a_label() {
+        let counts = BTreeMap::from([(String::new(), 11), ("secrets".to_owned(), 12), ("/app/".to_owned(), 1)]);
+        assert_eq!(resource_counts(&counts, 2), "secrets: 12, plain keys: 11 and 1 more");
+    }
 }

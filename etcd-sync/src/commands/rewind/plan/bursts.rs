@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use bytes::Bytes;
-use common_text::{UnixMs, count, first, moment, wrap};
+use common_text::{UnixMs, count, moment, wrap};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::object::object_key::namespace_of;
@@ -15,7 +15,7 @@ use etcd_sync_model::recovery::relations::Group;
 use etcd_sync_undo_log::{Damaged, History};
 use serde::Serialize;
 
-use crate::output::text::resource_name;
+use crate::output::text::{resource_counts, resource_name};
 use crate::write_back::Selection;
 use crate::write_back::moment::revision_text;
 
@@ -243,14 +243,11 @@ impl<'a> Draft<'a> {
 
 impl Burst {
     pub(super) fn text(&self) -> String {
-        let mut resources = Vec::from_iter(&self.resources);
-        resources.sort_by_key(|(_, keys)| std::cmp::Reverse(**keys));
-        let resources: Vec<String> = resources.into_iter().map(|(name, keys)| format!("{name}: {keys}")).collect();
         let place = self.namespace.as_ref().map(|name| format!(" in namespace {name}")).unwrap_or_default();
         let mut summary = format!(
             "{}{place} ({}){}",
             count(self.keys.len() as u64, "key"),
-            first(&resources, resources.len() as u64, RESOURCES_SHOWN),
+            resource_counts(&self.resources, RESOURCES_SHOWN),
             if self.restore_until.is_none() { ", not finished" } else { "" }
         );
         if self.newer_keys > 0 {

@@ -138,6 +138,9 @@ impl fmt::Display for BrakeTrigger {
                 write!(f, "{keys} keys of this standby were {DELETED} within 60 s, and the limit is {limit}")
             }
             Self::WholeResource { resource, keys } => write!(f, "all {keys} {resource} were {DELETED} within 60 s"),
+            Self::WholePrefix { prefix, keys } if prefix.is_empty() => {
+                write!(f, "all {} were deleted on the primary within 60 s", count(*keys, "key"))
+            }
             Self::WholePrefix { prefix, keys } => {
                 write!(f, "all {} below {prefix} were deleted on the primary within 60 s", count(*keys, "key"))
             }
