@@ -62,7 +62,7 @@ pub fn decide(facts: &Facts) -> Vec<Finding> {
         Err(why) => {
             let evidence = format!("it is not known which user data is not synchronized ({why})");
             let warning = WarningId::NotCounted.about(&[&why]);
-            vec![facts.expected_in_failover(check, warning, Level::Warn, evidence, "run `etcd-sync plan`")]
+            vec![facts.expected_in_failover(check, warning, Level::Warn, evidence, "run `etcd-sync plan --verbose`")]
         }
     }
 }

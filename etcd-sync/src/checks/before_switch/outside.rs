@@ -31,7 +31,7 @@ use crate::kubernetes::access::{Access, BINDINGS, ROLES};
 const PAGE: i64 = 1_000;
 /// Resources that are read concurrently.
 const RESOURCES_AT_ONCE: usize = 128;
-/// Maximum number of resources in the list. `etcd-sync plan` lists all.
+/// Maximum number of resources in the list. `etcd-sync plan --verbose` lists all.
 const NAMED_MAX: usize = 10;
 
 /// The synchronized resources, classified by their profiles.

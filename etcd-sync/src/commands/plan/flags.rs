@@ -1,7 +1,7 @@
 //! The flags of `plan`.
 
 use clap::Args;
-use common_runtime::flags::non_empty_text;
+use common_runtime::flags::{Switch, non_empty_text};
 use etcd_sync_daemon::settings::DeletionLimitArgs;
 
 use crate::flags::output::{TableOutput, limit};
@@ -17,6 +17,13 @@ pub struct PlanArgs {
     /// Number of keys to show per outcome (0: all)
     #[arg(long, value_name = "KEYS", default_value = "10", value_parser = limit)]
     pub limit: usize,
+
+    /// Also show what needs no action.
+    ///
+    /// That is the passed checks, the keys of every outcome, the reasons for filtering, and the ordinary conflicts.
+    /// --limit 0 implies it.
+    #[arg(long, switch = false)]
+    pub verbose: bool,
 
     /// Show whether this key is synchronized, and why.
     ///

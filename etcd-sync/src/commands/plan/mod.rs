@@ -87,7 +87,19 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
     let ending_pods = ending_pods(&config, &pair.standby, &encryption, &guards).await?;
     let phase = checkpoint.as_ref().map(|checkpoint| checkpoint.phase.name());
     let failed = paused.is_some() || findings.iter().any(|finding| finding.level == Level::Fail);
-    let report = PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings, controllers, ending_pods };
+    let is_verbose = options.verbose || limit == usize::MAX;
+    let report = PlanReport {
+        plan,
+        scope,
+        conflicts,
+        first_sync,
+        paused,
+        phase,
+        findings,
+        controllers,
+        ending_pods,
+        is_verbose,
+    };
     Ok(Ending::new(report, Ok(CommandOutcome::success_if(!failed))))
 }
 

@@ -56,18 +56,24 @@ impl Controllers {
         found
     }
 
-    /// The section of the plan, or an empty string if there is nothing to say.
-    pub fn text(&self) -> String {
-        let lines: String = self.findings().iter().map(|finding| labelled("  - ", &finding.text())).collect();
+    /// The section of the plan, or an empty string if there is nothing to say. `is_verbose` adds the exempt controllers.
+    pub fn text(&self, is_verbose: bool) -> String {
+        let findings = if is_verbose { self.findings() } else { self.guards() };
+        let lines: String = findings.iter().map(|finding| labelled("  - ", &finding.text())).collect();
         if lines.is_empty() { lines } else { format!("\nControllers:\n{lines}") }
     }
 
     /// The findings of the check `outside`. Only a guard that should exist and does not is a warning.
     pub fn findings(&self) -> Vec<Finding> {
-        let pass = |text: String| Finding::pass(Check::Outside, text);
-        let running = |names: &[String], why: &str| {
-            (!names.is_empty()).then(|| pass(format!("these controllers are not held, {why}: {}", listed(names))))
-        };
+        let mut findings = self.guards();
+        if self.passive_standby {
+            findings.extend(self.exemptions());
+        }
+        findings
+    }
+
+    /// The state of the pod block and of the holds.
+    fn guards(&self) -> Vec<Finding> {
         if !self.passive_standby {
             let why = "because the standby is not passive (--passive-standby holds them)";
             return running(&self.without_hold, why).into_iter().collect();
@@ -80,8 +86,15 @@ impl Controllers {
             );
             Finding::warn(Check::Outside, WarningId::MissingHold.about(&[]), evidence, fix)
         });
-        let summary = pass(format!("the standby holds {}", count(self.with_hold.len() as u64, "controller")));
-        let others = [
+        let held = count(self.with_hold.len() as u64, "controller");
+        let summary = Finding::pass(Check::Outside, format!("the standby holds {held}"));
+        let pods = self.pods.iter().map(Running::finding);
+        pods.chain(missing).chain([summary]).collect()
+    }
+
+    /// The controllers that a passive standby lets run on purpose.
+    fn exemptions(&self) -> impl Iterator<Item = Finding> {
+        let exemptions = [
             running(&self.run_by_setting, "because --run-controller names them"),
             running(
                 &self.run_by_profile,
@@ -92,7 +105,11 @@ impl Controllers {
                 "because their namespaces are excluded (--hold-controller holds them)",
             ),
         ];
-        let pods = self.pods.iter().map(Running::finding);
-        pods.chain(missing).chain([summary]).chain(others.into_iter().flatten()).collect()
+        exemptions.into_iter().flatten()
     }
+}
+
+fn running(names: &[String], why: &str) -> Option<Finding> {
+    let text = || format!("these controllers are not held, {why}: {}", listed(names));
+    (!names.is_empty()).then(|| Finding::pass(Check::Outside, text()))
 }

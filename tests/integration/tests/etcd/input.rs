@@ -63,7 +63,7 @@ async fn yaml_files_may_end_in_a_separator_and_have_keys_without_values() -> Res
     let utf16: Vec<u8> = format!("\u{feff}{config}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     let encryption = file(folder.path(), "encryption-config", format!("{ENCRYPTION}---\n"))?;
     for content in [config.as_bytes(), &utf16] {
-        let output = plan(&link, &[&file(folder.path(), "config", content)?, &encryption]).await?;
+        let output = plan(&link, &[&file(folder.path(), "config", content)?, &encryption, "--verbose"]).await?;
         ensure!(output.code == Some(0) && output.contains_text("excluded namespace team-a"), "{output:?}");
     }
     for (flag, text) in
@@ -120,7 +120,7 @@ async fn flag_values_are_accepted_in_common_formats() -> Result<()> {
         let output = link.run(command, &["-o", word]).await?;
         ensure!(output.code == Some(0), "{output:?}");
     }
-    let output = link.run("plan", &["--exclude-namespace", "other, team-a"]).await?;
+    let output = link.run("plan", &["--exclude-namespace", "other, team-a", "--verbose"]).await?;
     ensure!(output.contains_text("excluded namespace team-a"), "{output:?}");
     let output = link.run("check", &["--timeout", "90"]).await?;
     ensure!(output.code == Some(2) && output.contains_text("like 90s"), "{output:?}");

@@ -80,6 +80,41 @@ async fn inside_excluded_namespaces_only_what_a_rule_includes_is_synchronized() 
     Ok(())
 }
 
+/// Users of backup tools report both mistakes: an application's CRDs and cluster roles are omitted
+/// (velero-io/velero#3359, #4876), or the Namespace objects of excluded namespaces are not (velero-io/velero#9180).
+#[tokio::test(flavor = "multi_thread")]
+async fn rules_can_limit_the_scope_to_some_namespaces() -> Result<()> {
+    let rules = ["--rule=include * namespace=team-a", "--rule=exclude * namespace=*"];
+    let copied = [
+        "namespaces/team-a",
+        "configmaps/team-a/settings",
+        "clusterroles/team-a",
+        "apiextensions.k8s.io/customresourcedefinitions/widgets.example.com",
+    ];
+    let local = ["namespaces/team-b", "configmaps/team-b/settings"];
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    for key in copied.iter().chain(&local) {
+        link.primary.put(format!("/registry/{key}"), "first").await?;
+    }
+    link.standby.put("/registry/namespaces/team-b", "own").await?;
+    let brief = link.run("plan", &rules).await?.stdout;
+    ensure!(brief.contains("4  create\n") && brief.contains("2  filtered\n"), "{brief}");
+    ensure!(!brief.contains("/registry/") && !brief.contains("  pass  ") && !brief.contains("NOTHING"), "{brief}");
+    let verbose = link.run("plan", &[rules[0], rules[1], "--verbose"]).await?.stdout;
+    ensure!(verbose.contains("/registry/namespaces/team-b") && verbose.contains("  pass  "), "{verbose}");
+
+    let _daemon = link.daemon(&rules)?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    link.primary.delete("/registry/namespaces/team-b").await?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    for key in copied {
+        ensure!(link.standby.get(format!("/registry/{key}")).await?.is_some(), "{key} was not copied");
+    }
+    ensure!(link.standby.get("/registry/configmaps/team-b/settings").await?.is_none());
+    ensure!(link.standby.get("/registry/namespaces/team-b").await?.is_some_and(|kv| kv.value == "own"));
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn plan_reports_matching_and_unused_rules() -> Result<()> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;

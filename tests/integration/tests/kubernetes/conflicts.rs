@@ -117,7 +117,7 @@ async fn plan(pair: &KubePair, more: &[&str]) -> Result<String> {
 }
 
 async fn plan_table(pair: &KubePair) -> Result<String> {
-    plan(pair, &[]).await
+    plan(pair, &["--verbose"]).await
 }
 
 fn object(api_version: &str, kind: &str, namespace: Option<&str>, name: &str) -> Value {

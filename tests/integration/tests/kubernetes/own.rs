@@ -131,7 +131,7 @@ async fn global_cluster_stays_local(pair: &KubePair) -> Result<()> {
     }
     await_key(pair, "/registry/platform.tkestack.io/clusters/business").await?;
     ensure!(pair.link.standby.get("/registry/platform.tkestack.io/clusters/global").await?.is_none(), "global came");
-    let plan = pair.link.run("plan", &[]).await?.stdout;
+    let plan = pair.link.run("plan", &["--verbose"]).await?.stdout;
     let named = plan.split_once("has an address or a node name of the primary").map_or("", |(_, rest)| rest);
     ensure!(named.contains("clusters/business") && !named.contains("clusters/global"), "{plan}");
     Ok(())

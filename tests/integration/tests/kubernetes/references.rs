@@ -61,7 +61,7 @@ pub async fn objects_that_would_block_the_standby_api_server_are_filtered(pair: 
                 "{explanation}"
             );
         }
-        let plan = pair.link.run("plan", &[]).await?.stdout;
+        let plan = pair.link.run("plan", &["--verbose"]).await?.stdout;
         ensure!(plan.contains("its Service or its parameters are not synchronized"), "{plan}");
         let report = pair.check(&[]).await?;
         ensure!(report["localMissedKeys"] == json!([]), "missed: {}", report["localMissedKeys"]);

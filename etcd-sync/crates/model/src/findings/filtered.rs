@@ -66,7 +66,7 @@ impl FilteredFact {
                     check,
                     WarningId::ContentRule.about(&[&keys, &rule]),
                     format!("not synchronized: {keys} excluded by the rule '{rule}'"),
-                    "to include them, remove or narrow that rule; `etcd-sync plan` lists them",
+                    "to include them, remove or narrow that rule; `etcd-sync plan --verbose` lists them",
                 ),
                 Cause::Chosen(setting) => {
                     Finding::pass(check, format!("not synchronized: {keys} excluded by {setting}"))

@@ -1,11 +1,14 @@
 //! Renders `etcd-sync plan`: the outcome for every key, and the conflicts.
 
+mod conflicts;
 pub mod explain;
+mod outcomes;
 mod overwrites;
 mod profiles;
 
 use std::sync::Arc;
 
+use common_text::count;
 use etcd_sync_core::link::pods::PodList;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::compare::conflicts::ConflictReport;
@@ -33,20 +36,34 @@ pub struct PlanReport {
     pub findings: Vec<Finding>,
     pub controllers: Option<Controllers>,
     pub ending_pods: PodList,
+    /// The text also lists what needs no action.
+    pub is_verbose: bool,
 }
 
 pub fn text(report: &PlanReport) -> String {
-    let PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings, controllers, ending_pods } = report;
-    let table =
-        as_table(plan, conflicts, first_sync) + &profiles::text(&plan.profiled(), scope.pod_rules().has_block());
-    let head = excluded(scope) + &preflight_table(findings) + &first_line(paused.is_some(), *phase);
-    let guards =
-        controllers.as_ref().map(Controllers::text).unwrap_or_default() + &ending_text("the standby", ending_pods);
-    head + &table + &rules_table(plan, scope) + &guards
+    let PlanReport { plan, scope, first_sync, controllers, is_verbose, .. } = report;
+    let mut text = excluded(scope);
+    text += &preflight_table(&report.findings, *is_verbose);
+    text += &first_line(report.paused.is_some(), report.phase);
+    text += &outcomes::text(plan, *is_verbose);
+    text += &first_sync.text();
+    if report.conflicts.groups.is_empty() && !first_sync.replaces_data() {
+        text += "\nNo conflicts found.\n";
+    }
+    text += &conflicts::text(&report.conflicts, *is_verbose);
+    text += &profiles::text(&plan.profiled(), scope.pod_rules().has_block());
+    text += &rules_table(plan, scope);
+    text.extend(controllers.as_ref().map(|controllers| controllers.text(*is_verbose)));
+    text += &ending_text("the standby", &report.ending_pods);
+    if !is_verbose {
+        text += "\n--verbose lists what is only counted here.\n";
+    }
+    text
 }
 
 pub fn json(report: &PlanReport) -> PlanJson<'_> {
-    let PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings, controllers, ending_pods } = report;
+    let PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings, controllers, ending_pods, .. } =
+        report;
     let rules = plan.rules(scope).map(|(rule, keys)| RuleJson { rule, keys });
     let groups = plan.groups().map(|(outcome, reason, group)| GroupJson {
         outcome,
@@ -106,13 +123,18 @@ fn rules_table(plan: &CopyPlan, scope: &Scope) -> String {
     format!("\nRules, with the number of the primary's keys that each one matches first:\n{rows}{hint}")
 }
 
-fn preflight_table(findings: &[Finding]) -> String {
+fn preflight_table(findings: &[Finding], is_verbose: bool) -> String {
     let mut text = "Preflight\n".to_owned();
-    for finding in findings {
+    let (shown, passed): (Vec<&Finding>, Vec<&Finding>) =
+        findings.iter().partition(|finding| is_verbose || finding.level != Level::Pass);
+    for finding in shown {
         text.push_str(&format!("  {}  {:13}  {}\n", finding.level.name(), finding.check.name(), finding.evidence));
         if let Some(fix) = &finding.fix {
             text.push_str(&format!("{:23}{fix}\n", ""));
         }
+    }
+    if !passed.is_empty() {
+        text.push_str(&format!("  {} passed\n", count(passed.len() as u64, "check")));
     }
     if findings.iter().any(|finding| finding.level == Level::Fail) {
         text.push_str("Nothing is written until the failed checks pass.\n");
@@ -127,51 +149,6 @@ fn first_line(paused: bool, phase: Option<&str>) -> String {
         (true, _) => "Replication is paused. This plan shows what a copy would do otherwise.\n".to_owned(),
         (false, None) => "This link has never run. This plan shows its first sync.\n".to_owned(),
         (false, Some(phase)) => format!("Link phase: {phase}. This plan shows what a full resync would do now.\n"),
-    }
-}
-
-fn as_table(plan: &CopyPlan, conflicts: &ConflictReport, first_sync: &FirstSync) -> String {
-    let mut text = String::new();
-    for (outcome, reason, group) in plan.groups() {
-        let reason = if reason.is_empty() { String::new() } else { format!("  ({reason})") };
-        text.push_str(&format!("{:>9}  {}{reason}\n", group.count, outcome.name()));
-        for key in &group.keys {
-            text.push_str(&format!("             {key}\n"));
-        }
-        let more = group.count - group.keys.len() as u64;
-        if more > 0 && !group.keys.is_empty() {
-            text.push_str(&format!("             … and {more} more (--limit 0 shows all)\n"));
-        }
-    }
-    text.push_str(&first_sync.text());
-    if conflicts.groups.is_empty() && !first_sync.replaces_data() {
-        text.push_str("\nNo conflicts found.\n");
-    }
-    conflicts_table(&mut text, conflicts);
-    text
-}
-
-fn conflicts_table(text: &mut String, conflicts: &ConflictReport) {
-    if !conflicts.groups.is_empty() {
-        text.push_str("\nConflicts:\n");
-    }
-    for group in &conflicts.groups {
-        text.push_str(&format!("{:>9}  {}\n", group.count, group.kind.name()));
-        text.push_str(&format!("             {}\n             {}\n", group.will_happen, group.what_to_do));
-        for example in &group.examples {
-            let detail = if example.detail.is_empty() { String::new() } else { format!("  ({})", example.detail) };
-            text.push_str(&format!("             {}{detail}\n", example.key));
-            for key in &example.standby_keys {
-                text.push_str(&format!("               standby: {key}\n"));
-            }
-        }
-        let more = group.count - group.examples.len() as u64;
-        if more > 0 && !group.examples.is_empty() {
-            text.push_str(&format!("             … and {more} more (--limit 0 shows more)\n"));
-        }
-    }
-    for gap in &conflicts.not_looked_into {
-        text.push_str(&format!("Note: {gap}\n"));
     }
 }
 

@@ -37,7 +37,7 @@ async fn fail_over_and_undo(fixture: &Fixture) -> Result<()> {
         job
     };
     api.create(&job("early")).await?;
-    let plan = pair.link.run("plan", &["--limit=5", ACTING]).await?;
+    let plan = pair.link.run("plan", &["--limit=5", "--verbose", ACTING]).await?;
     ensure!(plan.stdout.contains("1 of cronjobs.batch") && plan.contains_text("Set --passive-standby"), "{plan:?}");
     let daemon = pair.sync(&[DEFER, ACTING]).await?;
     api.create(&job("late")).await?;
