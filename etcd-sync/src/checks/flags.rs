@@ -26,11 +26,8 @@ pub struct ReadinessArgs {
     #[arg(long, value_name = "FILE", requires = "monitor")]
     pub monitor_token_file: Option<PathBuf>,
 
-    /// Addresses of the domain before the switch.
-    ///
-    /// Default: --active-cluster-vip, if that is an IP address.
-    #[arg(long, value_name = "IP,...", value_delimiter = ',')]
-    pub dns_from: Vec<IpAddr>,
+    #[command(flatten)]
+    pub dns_from: DnsFromArgs,
 
     /// Continue without proof of decryption.
     ///
@@ -38,6 +35,17 @@ pub struct ReadinessArgs {
     /// check then warns instead of failing.
     #[arg(long, switch = false)]
     pub allow_unproved_encryption: bool,
+}
+
+/// The counterpart of `--dns-address` for the other site.
+#[derive(Clone, Debug, Args)]
+pub struct DnsFromArgs {
+    /// Addresses of the domain before the switch.
+    ///
+    /// They belong to the cluster at --primary-endpoints, and a switch back restores them. Default:
+    /// --active-cluster-vip, if that is an IP address.
+    #[arg(long, value_name = "IP,...", value_delimiter = ',')]
+    pub dns_from: Vec<IpAddr>,
 }
 
 /// Thresholds for warnings and failures.
@@ -73,7 +81,7 @@ impl ReadinessArgs {
         ReadinessConfig {
             limits: self.limits,
             monitor: self.monitor.map(|url| Monitor { url, token_file }),
-            dns_from: self.dns_from,
+            dns_from: self.dns_from.dns_from,
             allow_unproved_encryption: self.allow_unproved_encryption,
             timeout,
         }

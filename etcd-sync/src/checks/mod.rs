@@ -16,6 +16,6 @@ pub mod unchecked;
 pub mod verdict;
 
 pub use self::before_switch::{Readiness, ReadinessJson, before_switch, without_primary};
-pub use self::options::{Monitor, ReadinessConfig, SwitchOptions};
+pub use self::options::{Monitor, ReadinessConfig, SwitchOptions, default_dns_from};
 pub use self::sources::comparison::{compare_values, fetch_last_comparison};
 pub use self::sources::connections::responding_server;

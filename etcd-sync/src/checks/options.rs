@@ -1,9 +1,11 @@
 //! The inputs that callers give to the checks before a switch.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use axum::http::Uri;
 use common_etcd::Etcd;
 use common_kms::Encryption;
 use etcd_sync_config::Config;
@@ -32,6 +34,20 @@ impl SwitchOptions<'_> {
     pub(crate) fn check_timeout(&self) -> Duration {
         if self.is_emergency { CHECK_TIMEOUT } else { self.readiness.timeout.max(CHECK_TIMEOUT) }
     }
+
+    /// The addresses that the domain should have now: `--dns-from`, or else its default.
+    pub(crate) fn primary_addresses(&self) -> BTreeSet<IpAddr> {
+        match self.readiness.dns_from.as_slice() {
+            [] => default_dns_from(self.config).into_iter().collect(),
+            addresses => addresses.iter().copied().collect(),
+        }
+    }
+}
+
+/// The default of `--dns-from`: the address of the primary's API server, if that is an IP address.
+pub fn default_dns_from(config: &Config) -> Option<IpAddr> {
+    let url: Uri = config.api_servers.primary.as_ref()?.url.parse().ok()?;
+    url.host()?.trim_matches(['[', ']']).parse().ok()
 }
 
 /// The settings of the checks before a switch.

@@ -1,13 +1,12 @@
 //! Applies `--follow-roles` to one-shot commands, by swapping the primary's and the standby's settings.
 
-use std::mem;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Direction;
-use etcd_sync_dns::flags::DnsConfig;
 use etcd_sync_model::direction::{Purpose, Roles, Stage};
 use etcd_sync_pair::direction::{self, FIRST_TIMEOUT, LATER_TIMEOUT, Observation};
 use etcd_sync_pair::pair::Pair;
@@ -15,7 +14,10 @@ use etcd_sync_pair::saved::count_saved;
 use tokio::time::timeout;
 
 use super::invocation::{CommandConfig, Invocation};
-use crate::commands::switchover::direction::addresses_before;
+use crate::commands::drill::flags::DrillConfig;
+use crate::commands::failover::flags::FailoverConfig;
+use crate::commands::switchover::direction::{addresses_before, reverse_dns};
+use crate::commands::switchover::flags::SwitchoverConfig;
 use crate::commands::undo::plan::UndoRefusal;
 use crate::flags::output::TableOutput;
 use crate::output::refuse;
@@ -29,7 +31,7 @@ const JOURNAL_TIMEOUT: Duration = Duration::from_secs(3);
 enum FollowRolesRefusal {
     #[error(
         "the cluster at --primary-endpoints serves users, and the configured dns-address belongs to the other \
-         cluster. Pass --dns-address on the command line"
+         cluster. Set dns-from, or pass --dns-address on the command line"
     )]
     DnsAddress,
     #[error(
@@ -105,54 +107,37 @@ async fn reverse_settings(config: &Config, command: &mut CommandConfig) -> Resul
             notices.push("--stop-writers-command is not run, because it stops the cluster at --primary-endpoints.");
         }
     }
-    let procedure = match command {
-        CommandConfig::Switchover(switchover) => Some(&mut switchover.procedure),
-        CommandConfig::Failover(failover) => Some(&mut failover.procedure),
-        CommandConfig::Drill(drill) => Some(&mut drill.procedure),
+    let recorded = recorded_addresses(config);
+    match command {
+        CommandConfig::Switchover(SwitchoverConfig { procedure, .. })
+        | CommandConfig::Failover(FailoverConfig { procedure, .. })
+        | CommandConfig::Drill(DrillConfig { procedure, .. }) => {
+            notices.extend(reverse_dns(config, &mut procedure.dns, &mut procedure.readiness.dns_from, recorded).await?);
+        }
         CommandConfig::Preflight(preflight) => {
-            notices.extend(reverse_dns(config, &mut preflight.dns, &mut preflight.readiness.dns_from).await?);
-            None
+            notices.extend(reverse_dns(config, &mut preflight.dns, &mut preflight.readiness.dns_from, recorded).await?);
         }
         CommandConfig::Undo(undo) => {
-            notices.extend(reverse_dns(config, &mut undo.dns, &mut Vec::new()).await?);
-            None
+            notices.extend(reverse_dns(config, &mut undo.dns, &mut Vec::new(), recorded).await?);
         }
-        CommandConfig::Dns(_) if !is_on_command_line("--dns-address") => return refuse(FollowRolesRefusal::DnsAddress),
-        _ => None,
-    };
-    if let Some(procedure) = procedure {
-        notices.extend(reverse_dns(config, &mut procedure.dns, &mut procedure.readiness.dns_from).await?);
-        if config.api_servers.standby_kubeconfig.is_some() && config.api_servers.standby.is_none() {
-            notices.push(
-                "--standby-kubeconfig is not used in this direction, so that cluster's API server is not checked. Set \
-                 --standby-api-server to have it checked.",
-            );
+        CommandConfig::Dns(dns) if !is_on_command_line("--dns-address") => {
+            reverse_dns(config, &mut dns.dns, &mut dns.dns_from, recorded).await?;
+            if dns.dns.target.is_none() {
+                return refuse(FollowRolesRefusal::DnsAddress);
+            }
         }
+        _ => {}
     }
     Ok(notices)
 }
 
-/// Swaps the domain's addresses before and after a switch. Without `--dns-from`, the journal may have the earlier ones.
-async fn reverse_dns(config: &Config, dns: &mut DnsConfig, from: &mut Vec<IpAddr>) -> Result<Option<&'static str>> {
-    let Some(target) = &mut dns.target else { return Ok(None) };
-    let earlier = if from.is_empty() {
-        // The journal is in a cluster that may be down, which must not stop a failover.
-        match timeout(JOURNAL_TIMEOUT, addresses_before(&Pair::new(config)?)).await {
-            Ok(Ok(addresses)) => addresses,
-            Ok(Err(_)) | Err(_) => None,
-        }
-    } else {
-        Some(from.iter().copied().collect())
-    };
-    let Some(earlier) = earlier else {
-        dns.target = None;
-        return Ok(Some(
-            "The domain is not switched in this direction, because the addresses of the cluster at \
-             --primary-endpoints are not known. Set --dns-from to them.",
-        ));
-    };
-    *from = mem::replace(&mut target.addresses, earlier).into_iter().collect();
-    Ok(None)
+/// The domain's addresses before the first switch. The journal is in a cluster that may be down, which must not stop a
+/// failover.
+async fn recorded_addresses(config: &Config) -> Result<Option<BTreeSet<IpAddr>>> {
+    match timeout(JOURNAL_TIMEOUT, addresses_before(&Pair::new(config)?)).await {
+        Ok(Ok(addresses)) => Ok(addresses),
+        Ok(Err(_)) | Err(_) => Ok(None),
+    }
 }
 
 fn is_on_command_line(flag: &str) -> bool {

@@ -2,6 +2,7 @@
 
 use std::io::IsTerminal;
 
+use clap::CommandFactory;
 use common_runtime::config::{ConfigError, Environment};
 use common_runtime::logging::LogLevel;
 use etcd_sync_config::environment::{namespace, operator_name, service_host, state_folder, with_operator_name};
@@ -93,7 +94,18 @@ impl Invocation {
     /// Reads and validates the command line, environment and file of this process.
     pub fn load() -> Result<Invocation, ConfigError> {
         let parse = |environment: &Environment| HELP.parse(&SOURCES, std::env::args_os(), environment);
-        load_settings(parse, |cli: &Cli| &cli.global, Invocation::new)
+        let validate = |cli, environment: &Environment| {
+            let mut invocation = Invocation::new(cli, environment)?;
+            match &mut invocation.command {
+                CommandConfig::Drill(drill) => {
+                    drill.overrides = SOURCES.overrides(Cli::command(), std::env::args_os(), environment)?;
+                }
+                CommandConfig::RestartServices(args) => args.require_api_server(&invocation.config.api_servers)?,
+                _ => {}
+            }
+            Ok(invocation)
+        };
+        load_settings(parse, |cli: &Cli| &cli.global, validate)
     }
 
     /// Validates the combination of flags. `environment` names this replica and its cluster.

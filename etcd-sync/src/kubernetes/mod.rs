@@ -7,6 +7,7 @@ pub mod list;
 pub mod lookup;
 pub mod machines;
 pub mod restart;
+pub mod rights;
 pub mod volumes;
 pub mod webhooks;
 mod workloads;

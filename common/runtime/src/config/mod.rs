@@ -5,6 +5,7 @@ mod deprecated;
 mod error;
 mod file;
 mod lists;
+mod overrides;
 mod sources;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use std::ffi::OsString;
 pub use deprecated::{Deprecated, Successor};
 pub use error::ConfigError;
 pub use file::parse_settings;
+pub use overrides::{Override, Overrides};
 pub use sources::{Sources, file_keys};
 
 /// Environment variables by name.

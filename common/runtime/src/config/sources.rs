@@ -195,7 +195,7 @@ impl Sources {
         }
     }
 
-    fn file(&self, matches: &ArgMatches, environment: &Environment) -> Option<PathBuf> {
+    pub(super) fn file(&self, matches: &ArgMatches, environment: &Environment) -> Option<PathBuf> {
         match matches.try_get_one::<PathBuf>(CONFIG).ok()? {
             Some(file) => Some(file.clone()),
             None if self.file_creator.is_some() && matches.subcommand_name() == self.file_creator => None,
@@ -216,7 +216,12 @@ impl Sources {
     }
 
     /// Returns the name and values of a flag's environment variable, if it is set.
-    fn lookup_variable(&self, arg: &Arg, flag: &str, environment: &Environment) -> Option<(String, Vec<OsString>)> {
+    pub(super) fn lookup_variable(
+        &self,
+        arg: &Arg,
+        flag: &str,
+        environment: &Environment,
+    ) -> Option<(String, Vec<OsString>)> {
         let variable = self.variable(flag);
         // Charts use an empty variable to mean "not set".
         let value = environment.get(&variable).filter(|value| !value.is_empty())?;
@@ -236,7 +241,10 @@ pub fn file_keys(command: &Command) -> BTreeSet<&str> {
 }
 
 /// The program's command and the subcommands on the command line, and the matches of each.
-fn selected_commands<'a>(command: &'a Command, matches: &'a ArgMatches) -> (Vec<&'a Command>, Vec<&'a ArgMatches>) {
+pub(super) fn selected_commands<'a>(
+    command: &'a Command,
+    matches: &'a ArgMatches,
+) -> (Vec<&'a Command>, Vec<&'a ArgMatches>) {
     let mut commands = vec![command];
     let mut all_matches = vec![matches];
     let mut command = command;
@@ -251,12 +259,12 @@ fn selected_commands<'a>(command: &'a Command, matches: &'a ArgMatches) -> (Vec<
     (commands, all_matches)
 }
 
-fn flag(arg: &Arg) -> Option<&str> {
+pub(super) fn flag(arg: &Arg) -> Option<&str> {
     arg.get_long().filter(|long| !matches!(*long, "help" | "version"))
 }
 
 /// The names of a flag that are equally valid in every layer: its own and its visible aliases.
-fn names(arg: &Arg) -> impl Iterator<Item = &str> {
+pub(super) fn names(arg: &Arg) -> impl Iterator<Item = &str> {
     flag(arg).into_iter().chain(arg.get_visible_aliases().unwrap_or_default())
 }
 
@@ -294,7 +302,7 @@ fn is_list(arg: &Arg) -> bool {
 }
 
 /// Looks up a flag in the file, and returns its origin and values.
-fn from_file(
+pub(super) fn from_file(
     sources: &Sources,
     arg: &Arg,
     flag: &str,

@@ -1,51 +1,68 @@
 //! Connection settings of both clusters' API servers.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use common_kube::{ApiServer, Cluster, Error};
 use common_net::Proxy;
 use common_runtime::config::{ConfigError, Environment};
+use etcd_sync_core::link::side::Side;
 
 use crate::args::KubernetesArgs;
 
+/// The settings of each cluster, by its current role.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ApiServers {
     pub primary: Option<ApiServer>,
     pub standby: Option<ApiServer>,
-    /// A kubeconfig of the standby; the failover commands prefer it.
+    /// The file of `--standby-kubeconfig`, while its cluster is the primary.
+    pub primary_kubeconfig: Option<PathBuf>,
+    /// The file of `--standby-kubeconfig`, while its cluster is the standby.
     pub standby_kubeconfig: Option<PathBuf>,
 }
 
 impl ApiServers {
-    /// Creates the standby's client from --standby-kubeconfig, --standby-api-server or the in-cluster settings, in that
-    /// order. Does not connect.
+    /// Creates the standby's client, if it has settings. Does not connect.
     pub async fn standby_cluster(&self) -> Result<Option<Cluster>, Error> {
-        match (&self.standby_kubeconfig, &self.standby) {
-            (Some(file), _) => Cluster::from_kubeconfig_with_timeout("standby".into(), file).await.map(Some),
-            (None, Some(server)) => Cluster::from_server("standby", server).map(Some),
-            (None, None) => Ok(None),
+        cluster(Side::Standby, self.standby_kubeconfig.as_deref(), self.standby.as_ref()).await
+    }
+
+    /// Creates the primary's client, if it has settings. Does not connect.
+    pub async fn primary_cluster(&self) -> Result<Option<Cluster>, Error> {
+        cluster(Side::Primary, self.primary_kubeconfig.as_deref(), self.primary.as_ref()).await
+    }
+
+    /// Exchanges the roles. Every setting stays with its cluster.
+    pub fn reversed(self) -> ApiServers {
+        ApiServers {
+            primary: self.standby,
+            standby: self.primary,
+            primary_kubeconfig: self.standby_kubeconfig,
+            standby_kubeconfig: self.primary_kubeconfig,
         }
     }
 
-    /// Creates the primary's client if --active-cluster-vip is set. Does not connect.
-    pub fn primary_cluster(&self) -> Result<Option<Cluster>, Error> {
-        self.primary.as_ref().map(|server| Cluster::from_server("primary", server)).transpose()
-    }
-
-    /// Swaps the clusters. The kubeconfig is dropped: it would name the primary, which commands do not modify.
-    pub fn reversed(self) -> ApiServers {
-        ApiServers { primary: self.standby, standby: self.primary, standby_kubeconfig: None }
-    }
-
-    /// The settings for the synchronizer. The kubeconfig is used only if the standby's API server is not otherwise
+    /// The settings for the synchronizer. The kubeconfig is used only if its cluster's API server is not otherwise
     /// known, because the file may be meant for operators.
     pub fn for_daemon(&self) -> ApiServers {
-        if self.standby.is_some() { self.for_pod() } else { self.clone() }
+        ApiServers {
+            primary_kubeconfig: self.primary_kubeconfig.clone().filter(|_| self.primary.is_none()),
+            standby_kubeconfig: self.standby_kubeconfig.clone().filter(|_| self.standby.is_none()),
+            ..self.clone()
+        }
     }
 
     /// The settings without the kubeconfig, which exists only on the operators' machines.
     pub fn for_pod(&self) -> ApiServers {
-        ApiServers { standby_kubeconfig: None, ..self.clone() }
+        ApiServers { primary_kubeconfig: None, standby_kubeconfig: None, ..self.clone() }
+    }
+}
+
+/// Creates a client from the kubeconfig, or else from the server's address.
+async fn cluster(role: Side, kubeconfig: Option<&Path>, server: Option<&ApiServer>) -> Result<Option<Cluster>, Error> {
+    match (kubeconfig, server) {
+        (Some(file), _) => Cluster::from_kubeconfig_with_timeout(role.to_string(), file).await.map(Some),
+        (None, Some(server)) => Cluster::from_server(role.name(), server).map(Some),
+        (None, None) => Ok(None),
     }
 }
 
@@ -81,6 +98,7 @@ pub(crate) fn api_servers(
     Ok(ApiServers {
         primary: primary.map(|server| ApiServer { proxy: primary_proxy, ..server }),
         standby: standby.or_else(|| ApiServer::of_pod(environment)),
+        primary_kubeconfig: None,
         standby_kubeconfig: args.standby_kubeconfig,
     })
 }

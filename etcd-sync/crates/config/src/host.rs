@@ -10,8 +10,8 @@ use common_runtime::flags::address;
 use crate::args::{ConnectionArgs, GlobalArgs};
 use crate::environment::{self, variable};
 
-/// The configuration of the packaged services.
-const DEFAULT_FILE: &str = "/etc/etcd-sync/config.yaml";
+/// The configuration of a host: of the packaged services, and of every command that is given no endpoints.
+pub const DEFAULT_FILE: &str = "/etc/etcd-sync/config.yaml";
 
 const CONFIG_VARIABLE: &str = "ETCD_SYNC_CONFIG";
 
@@ -37,8 +37,8 @@ impl ListenAddressArgs {
     }
 }
 
-/// Parses and validates the settings of this process. If the command needs endpoints and nothing gives any, it does so
-/// again with the host's file, and says that on stderr.
+/// Parses and validates the settings of this process. If the command lacks a setting, and nothing gives it a file or
+/// endpoints, it does so again with the host's file, and says that on stderr.
 pub fn load_settings<Cli, Valid>(
     parse: impl Fn(&Environment) -> Result<Cli, ConfigError>,
     global: impl Fn(&Cli) -> &GlobalArgs,
@@ -51,7 +51,7 @@ pub fn load_settings<Cli, Valid>(
     // A file that cannot be examined may exist, and the attempt to read it reports the cause.
     let may_exist = || Path::new(DEFAULT_FILE).try_exists().unwrap_or(true);
     match validate(cli, &environment) {
-        Err(ConfigError::Missing { flag, .. }) if flag.ends_with("-endpoints") && !has_source && may_exist() => {
+        Err(ConfigError::Missing { .. } | ConfigError::Requires { .. }) if !has_source && may_exist() => {
             eprintln!("Using the settings in {DEFAULT_FILE}.");
             environment.insert(CONFIG_VARIABLE.to_owned(), DEFAULT_FILE.into());
             validate(parse(&environment)?, &environment)

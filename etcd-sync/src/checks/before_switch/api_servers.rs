@@ -11,9 +11,7 @@ use etcd_sync_model::situation::Defect;
 use etcd_sync_pair::cluster::api_servers::{GRACE_SECONDS, is_serving};
 use etcd_sync_pair::preflight::FactError;
 use etcd_sync_pair::preflight::reads::read_fact;
-use etcd_sync_pair::preflight::sources::api_servers::{
-    ClientResult, PRIMARY_FLAG, STANDBY_FLAG, UNUSABLE_REMEDY, remedy,
-};
+use etcd_sync_pair::preflight::sources::api_servers::{ClientResult, UNUSABLE_REMEDY, address_flags, remedy};
 
 use super::context::SwitchContext;
 use super::facts::Facts;
@@ -41,10 +39,11 @@ pub enum ApiServerFact {
     },
 }
 
-pub async fn gather(SwitchContext { clusters, .. }: &SwitchContext<'_>) -> Sides<ApiServerFact> {
+pub async fn gather(SwitchContext { clusters, options, .. }: &SwitchContext<'_>) -> Sides<ApiServerFact> {
+    let flags = |side| address_flags(options.config.direction, side);
     let (primary, standby) = tokio::join!(
-        query_readiness(&clusters.primary, PRIMARY_FLAG),
-        query_readiness(&clusters.standby, STANDBY_FLAG)
+        query_readiness(&clusters.primary, flags(Side::Primary)),
+        query_readiness(&clusters.standby, flags(Side::Standby))
     );
     Sides { primary, standby }
 }

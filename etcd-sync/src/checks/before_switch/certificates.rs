@@ -105,10 +105,11 @@ fn read_configured_certificates(config: &Config, clusters: &ApiClients, now_ms: 
     for (side, connection) in [(Side::Primary, &config.primary), (Side::Standby, &config.standby)] {
         let files = connection.options().tls.unwrap_or_default();
         if let Some(file) = &files.ca {
-            facts.extend(read_ca_bundle(&format!("--{side}-cacert"), file, now_ms));
+            facts.extend(read_ca_bundle(&config.direction.flag(side, "cacert"), file, now_ms));
         }
         if let Some(file) = &files.cert {
-            let found = |found| describe_certificate(&format!("--{side}-cert"), file, CertificateUse::Identity, found);
+            let flag = config.direction.flag(side, "cert");
+            let found = |found| describe_certificate(&flag, file, CertificateUse::Identity, found);
             facts.extend(read(file).into_iter().map(found));
         }
     }

@@ -35,8 +35,10 @@ fn closed_primary(facts: &Facts, ports: &[PortFact]) -> Option<Finding> {
             describe(ports),
             reason_text.unwrap_or_default()
         );
-        let fix = "this machine cannot reach the primary, or --primary-endpoints is wrong. Run this command where \
-                   the synchronizer runs";
+        let fix = format!(
+            "this machine cannot reach the primary, or {} is wrong. Run this command where the synchronizer runs",
+            facts.endpoints_flag(Side::Primary)
+        );
         let warning = WarningId::PortClosed.about(&[&describe(ports), &reason_text.unwrap_or_default()]);
         return Some(facts.fail_unless_failover(Check::ClientPort, warning, evidence, fix));
     }

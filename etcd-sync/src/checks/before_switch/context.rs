@@ -41,7 +41,7 @@ impl<'a> SwitchContext<'a> {
             options,
             purpose,
             pair,
-            clusters: ApiClients { primary: servers.primary_cluster(), standby: servers.standby_cluster().await },
+            clusters: ApiClients { primary: servers.primary_cluster().await, standby: servers.standby_cluster().await },
             etcds: OnceCell::new(),
             compatibility: OnceCell::new(),
             comparison: OnceCell::new(),

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use axum::http::Uri;
 use etcd_sync_dns::plan::{
     Answer, Family, Obstacle, QueryResult, Records, ServerKind, Survey, Target, list, without_synthesized,
 };
@@ -13,7 +12,6 @@ use etcd_sync_pair::preflight::reads::read_fact;
 
 use super::context::SwitchContext;
 use super::facts::Facts;
-use crate::checks::options::SwitchOptions;
 
 /// The time limit for finding and querying the name servers.
 const LIMIT: Duration = Duration::from_secs(45);
@@ -43,7 +41,7 @@ pub async fn gather(context: &SwitchContext<'_>) -> Option<DnsFact> {
             Answer { server: "of the zone".into(), kind: ServerKind::Authoritative, result, is_optional: false };
         Survey { answers: vec![answer], obstacles: Vec::new() }
     });
-    Some(DnsFact { target: dns.target().clone(), from: primary_addresses(context.options), answers, obstacles })
+    Some(DnsFact { target: dns.target().clone(), from: context.options.primary_addresses(), answers, obstacles })
 }
 
 pub fn decide(facts: &Facts, dns: Option<DnsFact>) -> Vec<Finding> {
@@ -188,15 +186,4 @@ fn server_kind(answer: &Answer) -> &'static str {
         ServerKind::Authoritative => "the authoritative server",
         ServerKind::Resolver => "the resolver",
     }
-}
-
-/// The addresses that the domain should have now: `--dns-from`, or else the primary's VIP.
-fn primary_addresses(context: &SwitchOptions<'_>) -> BTreeSet<IpAddr> {
-    let configured_addresses = &context.readiness.dns_from;
-    if !configured_addresses.is_empty() {
-        return configured_addresses.iter().copied().collect();
-    }
-    let vip = context.config.api_servers.primary.as_ref().and_then(|server| server.url.parse::<Uri>().ok());
-    let host = vip.as_ref().and_then(Uri::host).map(|host| host.trim_matches(['[', ']']));
-    host.and_then(|host| host.parse().ok()).into_iter().collect()
 }

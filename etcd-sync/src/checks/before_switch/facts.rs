@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use common_text::UnixMs;
-use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_core::link::side::{Direction, Side, Sides};
 use etcd_sync_core::link::site_names::SiteNames;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_model::findings::comparison::Compared;
@@ -23,6 +23,8 @@ pub struct Facts {
     /// The time at which the last read finished.
     pub now_ms: UnixMs,
     pub link: String,
+    /// The direction of the link, relative to the flags.
+    pub direction: Direction,
     /// The overall state of the pair, which selects the remedy of some findings.
     pub situation: Situation,
     pub compared: Compared,
@@ -92,13 +94,20 @@ impl Facts {
 
     pub(super) fn standby_unreadable(&self, check: Check) -> Vec<Finding> {
         let reason_text = self.standby.as_ref().err().map(FactError::to_string).unwrap_or_default();
-        let fix = "check --standby-endpoints and the standby's certificates. No switch is possible without the \
-                   standby's etcd";
+        let fix = format!(
+            "check {} and the standby's certificates. No switch is possible without the standby's etcd",
+            self.endpoints_flag(Side::Standby)
+        );
         vec![Finding::fail(check, format!("the standby's etcd cannot be read ({reason_text})"), fix)]
     }
 
     pub(super) fn primary_down_remedy(&self) -> String {
-        self.remedy("check --primary-endpoints and the primary's certificates")
+        self.remedy(format!("check {} and the primary's certificates", self.endpoints_flag(Side::Primary)))
+    }
+
+    /// The flag that has the endpoints of the cluster with this role.
+    pub(super) fn endpoints_flag(&self, role: Side) -> String {
+        self.direction.flag(role, "endpoints")
     }
 
     /// Returns the remedy for the pair's situation, if the situation has one. Otherwise, returns `specific`. Before a

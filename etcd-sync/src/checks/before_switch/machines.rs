@@ -4,14 +4,14 @@
 use std::time::Duration;
 
 use common_etcd::{Error, Etcd};
+use common_kube::Access;
 use common_text::{count, first};
-use etcd_sync_config::ApiServers;
 use etcd_sync_core::etcd::kv::KeyRange;
-use etcd_sync_core::link::side::Sides;
+use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::findings::{Check, Finding, WarningId};
 use etcd_sync_pair::preflight::reads::read_fact;
-use etcd_sync_pair::preflight::sources::api_servers::{ClientResult, PRIMARY_FLAG, STANDBY_FLAG};
+use etcd_sync_pair::preflight::sources::api_servers::{AccessSettings, ClientResult, address_flags};
 
 use super::context::SwitchContext;
 use super::facts::Facts;
@@ -48,20 +48,11 @@ pub async fn gather(context: &SwitchContext<'_>) -> Sides<MachinesFact> {
     let clusters = &context.clusters;
     let pair = &context.pair;
     let config = context.options.config;
-    let (mut primary, mut standby) = tokio::join!(
-        read_machines(&clusters.primary, PRIMARY_FLAG, &pair.primary, &config.scope),
-        read_machines(&clusters.standby, STANDBY_FLAG, &pair.standby, &config.scope),
+    let flags = |side| address_flags(config.direction, side);
+    let (primary, standby) = tokio::join!(
+        read_machines(&clusters.primary, flags(Side::Primary), &pair.primary, &config.scope),
+        read_machines(&clusters.standby, flags(Side::Standby), &pair.standby, &config.scope),
     );
-    let ApiServers { primary: first, standby: second, standby_kubeconfig } = &config.api_servers;
-    // A kubeconfig has its own credentials, so no token flag is suggested for the standby then.
-    let second = second.as_ref().filter(|_| standby_kubeconfig.is_none());
-    for (fact, server, flag) in
-        [(&mut primary, first.as_ref(), "--primary-api-token-file"), (&mut standby, second, "--standby-api-token-file")]
-    {
-        if let MachinesFact::Failed { without_token, .. } = fact {
-            *without_token = server.filter(|server| server.token_file.is_none()).map(|_| flag);
-        }
-    }
     Sides { primary, standby }
 }
 
@@ -133,7 +124,7 @@ pub fn decide(facts: &Facts, machines: Sides<MachinesFact>) -> Vec<Finding> {
 
 async fn read_machines(cluster: &ClientResult, flag: &'static str, etcd: &Etcd, scope: &Scope) -> MachinesFact {
     let cluster = match cluster {
-        Err(error) => return failed(format!("{error:#}")),
+        Err(error) => return MachinesFact::Failed { why: format!("{error:#}"), without_token: None },
         Ok(Some(cluster)) => cluster,
         Ok(None) => {
             let stored = read_fact(COUNT_LIMIT, count_machines_in_etcd(etcd, scope)).await.ok();
@@ -143,12 +134,13 @@ async fn read_machines(cluster: &ClientResult, flag: &'static str, etcd: &Etcd, 
     match read_fact(LIMIT, list(cluster)).await {
         Ok(None) => MachinesFact::None,
         Ok(Some(machines)) => MachinesFact::Found(machines),
-        Err(why) => failed(why.to_string()),
+        Err(why) => {
+            let access = cluster.access();
+            let lacks_token = matches!(access, Access::Server(server) if server.token_file.is_none());
+            let without_token = lacks_token.then(|| AccessSettings::of(access).token);
+            MachinesFact::Failed { why: why.to_string(), without_token }
+        }
     }
-}
-
-fn failed(why: String) -> MachinesFact {
-    MachinesFact::Failed { why, without_token: None }
 }
 
 async fn count_machines_in_etcd(etcd: &Etcd, scope: &Scope) -> Result<u64, Error> {

@@ -23,6 +23,7 @@ mod outside;
 mod paused_kinds;
 mod promotion_space;
 mod readiness;
+mod reverse;
 mod revisions;
 mod role;
 mod synchronizer;
@@ -58,6 +59,7 @@ fn checks<'a>(context: &'a SwitchContext<'_>) -> Vec<LocalBoxFuture<'a, Decide>>
         check(compaction::gather(context), compaction::decide),
         check_facts(role::decide),
         check(failover::gather(context), failover::decide),
+        check(reverse::gather(context), reverse::decide),
         check(promotion_space::gather(context), promotion_space::decide),
         check_facts(revisions::decide),
         check_facts(paused_kinds::decide),
@@ -162,6 +164,7 @@ async fn gather_facts(context: &SwitchContext<'_>) -> Facts {
         limits: readiness.limits,
         now_ms: now_ms(),
         link: config.link.clone(),
+        direction: config.direction,
         situation,
         compared: comparison.compared.clone(),
         standby: etcds.standby.clone(),

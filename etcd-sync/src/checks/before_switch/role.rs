@@ -2,6 +2,7 @@
 
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::same_id::{SAME_ID_REMEDY, SameId};
+use etcd_sync_core::link::side::Side;
 use etcd_sync_model::findings::{Check, Finding, Level, WarningId};
 
 use super::facts::Facts;
@@ -16,7 +17,7 @@ pub fn decide(facts: &Facts) -> Vec<Finding> {
         Role::None => findings.push(Finding::fail(
             check,
             "the standby has no role: no synchronizer has ever run on it",
-            "check --link and --standby-endpoints",
+            format!("check --link and {}", facts.endpoints_flag(Side::Standby)),
         )),
         Role::Primary => findings.push(Finding::fail(
             check,
@@ -65,7 +66,7 @@ fn primary_role(facts: &Facts, standby: &StandbyFact, primary: &PrimaryFact) -> 
                 "the primary is cluster {}, but the standby was synchronized from cluster {recorded}",
                 primary.cluster
             ),
-            "check --primary-endpoints",
+            format!("check {}", facts.endpoints_flag(Side::Primary)),
         ));
     }
     if let Role::Demoted { token } = &primary.role

@@ -1,6 +1,7 @@
 //! Checks that a synchronizer is the leader and is streaming.
 
 use common_text::count;
+use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_model::findings::{Check, Finding, Level, WarningId};
 
@@ -15,7 +16,10 @@ pub fn decide(facts: &Facts) -> Vec<Finding> {
         Ok(None) => findings.push(Finding::fail(
             check,
             format!("the link {} has never synchronized anything", facts.link),
-            "check --link and --standby-endpoints, or install the synchronizer and wait for its first sync",
+            format!(
+                "check --link and {}, or install the synchronizer and wait for its first sync",
+                facts.endpoints_flag(Side::Standby)
+            ),
         )),
         Ok(Some(checkpoint)) if checkpoint.phase != Phase::Streaming => findings.push(Finding::fail(
             check,

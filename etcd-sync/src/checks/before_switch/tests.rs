@@ -10,7 +10,7 @@ use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::band::BAND;
 use etcd_sync_core::link::fixture;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_core::link::side::{Direction, Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_dns::plan::{Answer, QueryResult, Records, ServerKind, Target};
@@ -134,6 +134,7 @@ fn healthy_scenario() -> Scenario {
         },
         now_ms: UnixMs(NOW_S as u64 * 1_000),
         link: "default".into(),
+        direction: Direction::Configured,
         situation: Situation::Replicating,
         compared: Compared::Now(Comparison {
             keys: 18_204,

@@ -26,12 +26,11 @@ use tracing::subscriber::NoSubscriber;
 use self::credit::{Credit, SilenceRead};
 use self::evidence::{Alive, Liveness, Server};
 use self::position::{Contacts, FinalPosition, await_final_position};
-use self::servers::probe_api_server;
 use super::responding_server;
 use crate::output::show;
 
 pub use self::recorded::{probe_addresses, probe_members, read_addresses};
-pub use self::servers::{probe_cluster, probe_etcd};
+pub use self::servers::{probe_api_server, probe_etcd};
 
 /// The time limit of a request to a primary that may be down.
 pub const PRIMARY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -221,7 +220,8 @@ impl<'a> PrimaryProbe<'a> {
                 None => Liveness::Unreachable,
             }
         };
-        let api_server = probe_api_server(config.api_servers.primary.as_ref(), limit);
+        let api_server =
+            async { probe_api_server(config.api_servers.primary_cluster().await.ok().flatten(), limit).await };
         let (etcd, api_server, elsewhere) = tokio::join!(probe_etcd(&config.primary, limit), api_server, elsewhere);
         Liveness::strongest([etcd, api_server, elsewhere])
     }

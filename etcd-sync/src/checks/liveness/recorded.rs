@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use axum::http::Uri;
-use common_kube::ApiServer;
+use common_kube::{ApiServer, Cluster};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
@@ -42,7 +42,7 @@ pub async fn probe_addresses(config: &Config, recorded: &PrimaryAddresses, limit
         reached,
         probe_members(config, recorded, limit),
         earlier,
-        probe_api_server(api_server.as_ref(), limit)
+        probe_api_server(api_server.and_then(|server| Cluster::from_server("primary", &server).ok()), limit)
     );
     // Name the address that the operator has configured before, instead of a member behind it.
     let reached = Liveness::strongest(reached);

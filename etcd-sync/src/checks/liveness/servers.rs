@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use axum::http::Request;
 use common_etcd::{Error, Etcd};
-use common_kube::{ApiServer, Cluster};
+use common_kube::Cluster;
 use common_runtime::retry;
 use etcd_sync_config::Connection;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_pair::cluster::reconnect::{BROKEN_PAUSE, BROKEN_TRIES};
+use etcd_sync_pair::preflight::sources::api_servers::AccessSettings;
 use futures_util::future::join_all;
 
 use super::evidence::{Liveness, Server};
@@ -17,15 +18,8 @@ use super::evidence::{Liveness, Server};
 const READ_WITH_QUORUM: &str = "/api/v1/namespaces/kube-system";
 
 /// Probes the primary's API server. Also tries a read, because an unready server may still serve.
-pub async fn probe_api_server(server: Option<&ApiServer>, limit: Duration) -> Liveness {
-    match server.map(|server| Cluster::from_server("primary", server)) {
-        Some(Ok(cluster)) => probe_cluster(&cluster, limit).await,
-        Some(Err(_)) | None => Liveness::Unreachable,
-    }
-}
-
-/// Like [`probe_api_server`], with a client.
-pub async fn probe_cluster(cluster: &Cluster, limit: Duration) -> Liveness {
+pub async fn probe_api_server(cluster: Option<Cluster>, limit: Duration) -> Liveness {
+    let Some(cluster) = cluster else { return Liveness::Unreachable };
     let url = cluster.access().url();
     let ask = async |path: &str| {
         let request = Request::get(path).body(Vec::new()).expect("the path is valid");
@@ -36,7 +30,8 @@ pub async fn probe_cluster(cluster: &Cluster, limit: Duration) -> Liveness {
     match ask("/readyz").await {
         Ok(Ok(_)) => serving_result(),
         Ok(Err(kube::Error::Api(status))) if matches!(status.code, 401 | 403) => {
-            Liveness::Unknown(format!("its API server {url} rejects the token; check --primary-api-token-file"))
+            let token = AccessSettings::of(cluster.access()).token;
+            Liveness::Unknown(format!("its API server {url} rejects the token; check {token}"))
         }
         Ok(Err(kube::Error::Api(_))) => match ask(READ_WITH_QUORUM).await {
             Ok(Ok(_)) => serving_result(),

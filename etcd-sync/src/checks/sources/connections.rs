@@ -108,7 +108,7 @@ pub async fn inspect_all(config: &Config, clusters: &ApiClients, pair: &Pair) ->
 /// Names a server of the primary that responds, even with an error. An accepted connection is not enough, because a
 /// load balancer accepts it even if all backends are down. `other_api_server` is a URL that is not configured.
 pub async fn responding_server(config: &Config, pair: &Pair, other_api_server: Option<&str>) -> Option<String> {
-    let clusters = ApiClients { primary: config.api_servers.primary_cluster(), standby: Ok(None) };
+    let clusters = ApiClients { primary: config.api_servers.primary_cluster().await, standby: Ok(None) };
     let mut servers = servers(config, &clusters, pair);
     servers.retain(|server| server.side == Side::Primary);
     let other = other_api_server.and_then(|url| api_server(Side::Primary, url, config.primary.proxy()));

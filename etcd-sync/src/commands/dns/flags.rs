@@ -1,10 +1,13 @@
 //! The flags of `dns`.
 
+use std::net::IpAddr;
+
 use clap::{Args, Subcommand};
 use common_runtime::config::ConfigError;
 use etcd_sync_config::SOURCES;
 use etcd_sync_dns::flags::{DnsArgs, DnsConfig};
 
+use crate::checks::flags::DnsFromArgs;
 use crate::flags::confirm::ConfirmArgs;
 use crate::flags::output::TableOutput;
 
@@ -24,6 +27,9 @@ pub struct DnsVerifyArgs {
     #[command(flatten)]
     pub dns: DnsArgs,
 
+    #[command(flatten, next_help_heading = "Reversed roles")]
+    pub from: DnsFromArgs,
+
     /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "table", help_heading = "Output")]
     pub output: TableOutput,
@@ -36,6 +42,9 @@ pub struct DnsSwitchArgs {
     #[command(flatten)]
     pub dns: DnsArgs,
 
+    #[command(flatten, next_help_heading = "Reversed roles")]
+    pub from: DnsFromArgs,
+
     /// The plan and the confirmation.
     #[command(flatten)]
     pub confirm: ConfirmArgs,
@@ -47,21 +56,23 @@ pub struct DnsCommandConfig {
     pub action: DnsAction,
     /// The DNS settings, in which `target` is always set.
     pub dns: DnsConfig,
+    /// The target, if the roles are the reverse of the configuration.
+    pub dns_from: Vec<IpAddr>,
     pub output: TableOutput,
 }
 
 impl DnsCommandConfig {
     pub fn new(args: DnsCommandArgs) -> Result<DnsCommandConfig, ConfigError> {
-        let (action, dns, output) = match args {
-            DnsCommandArgs::Verify(args) => (DnsAction::Verify, args.dns, args.output),
-            DnsCommandArgs::Switch(args) => (DnsAction::Switch(args.confirm), args.dns, args.confirm.output),
+        let (action, dns, from, output) = match args {
+            DnsCommandArgs::Verify(args) => (DnsAction::Verify, args.dns, args.from, args.output),
+            DnsCommandArgs::Switch(args) => (DnsAction::Switch(args.confirm), args.dns, args.from, args.confirm.output),
         };
         let dns = DnsConfig::new(dns)?;
         if dns.target.is_none() {
             let flag_description = "the name at which users reach the platform, such as global.example.com";
             return Err(SOURCES.missing("domain", flag_description));
         }
-        Ok(DnsCommandConfig { action, dns, output })
+        Ok(DnsCommandConfig { action, dns, dns_from: from.dns_from, output })
     }
 }
 

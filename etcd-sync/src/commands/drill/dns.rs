@@ -12,7 +12,7 @@ use etcd_sync_model::journal::StepStatus;
 use etcd_sync_model::journal::redact::redacted_command;
 
 use super::report::{Part, PartName, Trial};
-use super::trial::{part, trial};
+use super::trial::{part, trial, without_api_server};
 use crate::switch::Context;
 use crate::switch::steps::await_lookup_in_pod;
 
@@ -133,7 +133,7 @@ async fn look_up_in_pod(context: &Context<'_>, scratch: &Dns) -> Part {
     let began = Instant::now();
     let name = &scratch.target().name;
     let Ok(cluster) = &context.standby else {
-        return Part::skipped(PartName::DnsInside, "no API server is configured for the standby");
+        return without_api_server(context, PartName::DnsInside);
     };
     let Some(pod) = context.lookup_pod() else {
         return Part::skipped(PartName::DnsInside, "--lookup-pod is not set");

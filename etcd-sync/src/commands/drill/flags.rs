@@ -4,8 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use common_runtime::config::{ConfigError, Environment};
+use common_runtime::config::{ConfigError, Environment, Overrides};
 use common_runtime::flags::duration;
+use etcd_sync_config::environment::service_host;
 use etcd_sync_dns::flags::{DnsArgs, domain};
 
 use crate::checks::flags::ReadinessArgs;
@@ -67,6 +68,9 @@ pub struct DrillConfig {
     pub json: Option<PathBuf>,
     /// The settings that a switchover would use.
     pub procedure: ProcedureConfig,
+    /// The settings that are not in the configuration file.
+    pub overrides: Overrides,
+    pub in_pod: bool,
 }
 
 impl DrillConfig {
@@ -92,6 +96,13 @@ impl DrillConfig {
             restart,
             before_elasticsearch_command: None,
         };
-        Ok(DrillConfig { name: drill_name, markdown, json, procedure: ProcedureConfig::new(procedure, environment)? })
+        Ok(DrillConfig {
+            name: drill_name,
+            markdown,
+            json,
+            procedure: ProcedureConfig::new(procedure, environment)?,
+            overrides: Overrides::default(),
+            in_pod: service_host(environment).is_some(),
+        })
     }
 }

@@ -17,8 +17,8 @@ use futures_util::StreamExt;
 use futures_util::future::join_all;
 use tracing::info;
 
-use super::report::{KindCount, KindFinding, Part, PartName, is_resource};
-use super::trial::{part, trial};
+use super::report::{KindCount, KindFinding, Part, PartName, is_resource, trials_of_kinds};
+use super::trial::{part, trial, without_api_server};
 use crate::switch::Context;
 
 /// Kinds that are listed concurrently.
@@ -27,7 +27,7 @@ const KINDS_AT_ONCE: usize = 32;
 /// Lists every synchronized kind, and compares the number of objects with the keys in etcd at the same revision.
 pub async fn kinds(context: &Context<'_>, report: Option<&CheckReport>) -> Part {
     let Ok(standby) = &context.standby else {
-        return Part::skipped(PartName::Kinds, "no API server is configured for the standby (--standby-api-server)");
+        return without_api_server(context, PartName::Kinds);
     };
     let Some(report) = report else {
         return Part::skipped(
@@ -49,11 +49,11 @@ pub async fn kinds(context: &Context<'_>, report: Option<&CheckReport>) -> Part 
             wanted.push(kind);
         }
     }
-    let mut trials = Vec::new();
+    let mut counted = Vec::new();
     for batch in wanted.chunks(KINDS_AT_ONCE) {
         for (kind, found) in batch.iter().zip(read(context, standby, batch).await) {
             let resource = resource_name(&kind.group, &kind.resource);
-            trials.push((&KindCount { resource, api_version: kind.api_version.clone(), found }).into());
+            counted.push(KindCount { resource, api_version: kind.api_version.clone(), found });
         }
     }
     let unserved = synchronized.into_iter().filter(|(_, seen)| !seen).map(|(resource, _)| KindCount {
@@ -61,7 +61,8 @@ pub async fn kinds(context: &Context<'_>, report: Option<&CheckReport>) -> Part 
         api_version: String::new(),
         found: KindFinding::NotServed,
     });
-    trials.extend(unserved.map(|kind| (&kind).into()));
+    counted.extend(unserved);
+    let mut trials = trials_of_kinds(&counted);
     // An unavailable API group is only a warning. Its synchronized resources were reported as failures above, and its
     // other resources belong to an aggregated API server.
     let unavailable = served.failed.iter().map(|(api_version, why)| {
@@ -85,6 +86,7 @@ async fn read(context: &Context<'_>, standby: &Cluster, kinds: &[&Resource]) -> 
         let counted: Vec<_> = pages.by_ref().take(requests.len()).collect().await;
         let stored: Result<u64, _> = counted.into_iter().map(|page| page.map(|page| page.count.unsigned_abs())).sum();
         findings.push(match (list.error, list.revision, stored) {
+            (Some(error), ..) if list.is_denied => KindFinding::Denied(error),
             (Some(error), ..) => {
                 blocked_conversion(context, kind).await.map_or(KindFinding::Failed(error), KindFinding::NotConverted)
             }

@@ -6,6 +6,7 @@ pub mod flags;
 mod kinds;
 mod report;
 mod restart;
+mod settings;
 mod trial;
 
 use std::path::Path;
@@ -39,7 +40,9 @@ pub async fn run(config: Config, options: DrillConfig) -> Result<Ending> {
     parts.push(kinds(&context, preflight.report.as_ref()).await);
     parts.extend(dns(&context, options.name.as_deref()).await?);
     parts.push(restart(&context).await);
-    parts.push(failover(&context).await?);
+    let mut failover = failover(&context).await?;
+    failover.trials.extend(settings::outside_file(&options.overrides, options.in_pod));
+    parts.push(failover);
     for part in parts.iter_mut().filter(|part| part.skipped.is_some()) {
         if let Some(reason) = why_not_applicable(&context, preflight.facts.is_plain, part.name) {
             *part = Part::not_applicable(part.name, reason);

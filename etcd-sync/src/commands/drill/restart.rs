@@ -6,7 +6,7 @@ use common_text::count;
 use etcd_sync_model::findings::Level;
 
 use super::report::{Part, PartName, Trial};
-use super::trial::{part, trial};
+use super::trial::{part, trial, without_api_server};
 use crate::kubernetes::restart::Search;
 use crate::kubernetes::restart::plan::ClusterPlan;
 use crate::switch::Context;
@@ -14,7 +14,7 @@ use crate::switch::Context;
 /// Looks for the pods, on the standby and in the workload clusters.
 pub async fn restart(context: &Context<'_>) -> Part {
     let Ok(standby) = &context.standby else {
-        return Part::skipped(PartName::Restart, "no API server is configured for the standby (--standby-api-server)");
+        return without_api_server(context, PartName::Restart);
     };
     let began = Instant::now();
     let config = &context.procedure.restart;

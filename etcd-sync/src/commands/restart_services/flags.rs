@@ -1,9 +1,11 @@
 //! The flags of `restart-services`.
 
 use clap::Args;
+use common_runtime::config::ConfigError;
+use etcd_sync_config::{ApiServers, SOURCES};
 
 use crate::flags::confirm::ConfirmArgs;
-use crate::kubernetes::flags::RestartArgs;
+use crate::kubernetes::flags::{RestartArgs, RestartConfig};
 
 /// `etcd-sync restart-services`.
 #[derive(Clone, Debug, Args)]
@@ -15,4 +17,17 @@ pub struct RestartServicesArgs {
     /// The plan and the confirmation.
     #[command(flatten)]
     pub confirm: ConfirmArgs,
+}
+
+impl RestartServicesArgs {
+    /// Fails if pods are to be restarted on the standby, and no API server is configured at all.
+    pub fn require_api_server(&self, servers: &ApiServers) -> Result<(), ConfigError> {
+        let restarts_on_standby = !RestartConfig::from(self.restart.clone()).labels.is_empty();
+        if restarts_on_standby && *servers == ApiServers::default() {
+            let remedy = "pass --standby-kubeconfig FILE, or --standby-api-server and --standby-api-token-file, or run \
+                          this command in a pod on the standby";
+            return Err(SOURCES.missing("standby-kubeconfig", remedy));
+        }
+        Ok(())
+    }
 }

@@ -5,6 +5,8 @@ pub mod flags;
 use anyhow::{Context, Result, bail};
 use common_runtime::countdown::Countdown;
 use etcd_sync_config::Config;
+use etcd_sync_core::link::side::Side;
+use etcd_sync_pair::preflight::sources::api_servers::address_flags;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -14,9 +16,6 @@ use crate::kubernetes::flags::RestartConfig;
 use crate::kubernetes::restart::plan::{RestartPlan, RestartReport};
 use crate::kubernetes::restart::{self, Search};
 use crate::output::{CommandOutcome, CommandReport, Ending, Question, SetOnFailure, to_json};
-
-const NO_API_SERVER: &str = "no API server is configured for the standby: pass --standby-kubeconfig FILE, or \
-    --standby-api-server and --standby-api-token-file, or run this command in a pod on the standby";
 
 /// Restarts the pods. Exits with code 1 if refused, or if pods are not ready in time. An unreachable cluster is an
 /// error, but the others are still restarted.
@@ -37,7 +36,11 @@ impl Change for RestartServices<'_> {
         let RestartConfig { labels, workload_labels, workload_kubeconfigs, namespace, .. } = self.restart;
         let mut search = Search::new(namespace.as_deref());
         if !labels.is_empty() {
-            search.add(&self.config.api_servers.standby_cluster().await?.context(NO_API_SERVER)?, labels);
+            let standby = self.config.api_servers.standby_cluster().await?.with_context(|| {
+                let flags = address_flags(self.config.direction, Side::Standby);
+                format!("no API server is configured for the standby: set {flags}")
+            })?;
+            search.add(&standby, labels);
         }
         search.add_workloads(workload_kubeconfigs, workload_labels).await;
         let plan = search.plan().await;

@@ -1,11 +1,13 @@
 //! The direction of a switchover, which can switch back with the configuration from before the first switch.
 
 use std::collections::BTreeSet;
+use std::mem;
 use std::net::IpAddr;
 
 use anyhow::{Context, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Direction;
+use etcd_sync_dns::flags::DnsConfig;
 use etcd_sync_model::direction::Purpose;
 use etcd_sync_pair::direction::{DirectionError, command_direction};
 use etcd_sync_pair::pair::Pair;
@@ -14,8 +16,10 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use super::flags::SwitchoverConfig;
+use crate::checks::default_dns_from;
 use crate::checks::liveness::PRIMARY_TIMEOUT;
 use crate::output::refuse;
+use crate::switch::flags::ProcedureConfig;
 use crate::switch::journal::Journal;
 
 #[derive(Debug, thiserror::Error)]
@@ -71,18 +75,36 @@ pub async fn choose(config: Config, options: &mut SwitchoverConfig) -> Result<(C
     if options.flags.writers.stop_writers_command.take().is_some() {
         notice += " --stop-writers-command is not run, because it stops the other cluster.";
     }
-    let dns = &mut options.procedure.dns;
-    if let Some(target) = &mut dns.target {
-        match addresses_before(&Pair::new(&config)?).await? {
-            Some(addresses) => target.addresses = addresses,
-            None => {
-                notice +=
-                    " You must switch the domain yourself, because the journal does not have its earlier addresses.";
-                dns.target = None;
-            }
-        }
+    let ProcedureConfig { dns, readiness, .. } = &mut options.procedure;
+    let recorded = async { addresses_before(&Pair::new(&config)?).await };
+    if let Some(dns_notice) = reverse_dns(&config, dns, &mut readiness.dns_from, recorded).await? {
+        notice = format!("{notice} {dns_notice}");
     }
     Ok((config.reversed(), Some(notice)))
+}
+
+/// Exchanges the two sites' addresses of the domain. Without `--dns-from`, those of the configured primary are the
+/// `recorded` ones, or else the flag's default. Returns a notice if none are known.
+pub async fn reverse_dns(
+    config: &Config,
+    dns: &mut DnsConfig,
+    from: &mut Vec<IpAddr>,
+    recorded: impl Future<Output = Result<Option<BTreeSet<IpAddr>>>>,
+) -> Result<Option<&'static str>> {
+    let Some(target) = &mut dns.target else { return Ok(None) };
+    let earlier = match from.as_slice() {
+        [] => recorded.await?.or_else(|| Some(BTreeSet::from([default_dns_from(config)?]))),
+        addresses => Some(addresses.iter().copied().collect()),
+    };
+    let Some(earlier) = earlier else {
+        dns.target = None;
+        return Ok(Some(
+            "The domain is not switched in this direction, because the addresses of the cluster at \
+             --primary-endpoints are not known. Set --dns-from to them.",
+        ));
+    };
+    *from = mem::replace(&mut target.addresses, earlier).into_iter().collect();
+    Ok(None)
 }
 
 /// Refuses to continue the unfinished `run` if the primary was reclaimed from it.

@@ -6,7 +6,7 @@ use etcd_sync_model::journal::{Details, StepOutcome};
 use etcd_sync_pair::cluster::api_servers::{RENEWAL_TIMEOUT, await_renewal, is_serving};
 
 use crate::checks::liveness::evidence::Liveness;
-use crate::checks::liveness::{PRIMARY_TIMEOUT, probe_cluster};
+use crate::checks::liveness::{PRIMARY_TIMEOUT, probe_api_server};
 use crate::switch::Context;
 
 /// The outcome that stops the run, unless an API server answers or the pair needs none.
@@ -24,7 +24,7 @@ async fn has_api_server(context: &Context<'_>) -> Result<bool> {
         return Ok(true);
     }
     if let Ok(cluster) = &context.standby {
-        match probe_cluster(cluster, PRIMARY_TIMEOUT).await {
+        match probe_api_server(Some(cluster.clone()), PRIMARY_TIMEOUT).await {
             Liveness::Serving(_) => return Ok(true),
             Liveness::Responding(_) => return Ok(false),
             Liveness::Unknown(_) | Liveness::Unreachable => {}

@@ -467,7 +467,15 @@ async fn read_every_kind(cluster: &Cluster, is_wanted: fn(&str, &str) -> bool) -
     let mut reads = Vec::new();
     for (api_version, error) in served.failed {
         let (resource, count, revision) = (String::new(), 0, None);
-        reads.push(KindRead { api_version, resource, count, revision, error: Some(error), is_access_error: true });
+        reads.push(KindRead {
+            api_version,
+            resource,
+            count,
+            revision,
+            error: Some(error),
+            is_access_error: true,
+            is_denied: false,
+        });
     }
     for kind in served.resources {
         if is_wanted(&kind.group, &kind.resource) {

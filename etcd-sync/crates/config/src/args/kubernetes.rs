@@ -59,7 +59,8 @@ pub struct KubernetesArgs {
 
     /// Kubeconfig of the standby.
     ///
-    /// Every command except `run` uses its current context instead of --standby-api-server.
+    /// Every command except `run` uses its current context instead of --standby-api-server. Like the other settings of
+    /// that cluster, it stays with it through a switch.
     #[arg(long, global = true, value_name = "FILE")]
     pub standby_kubeconfig: Option<PathBuf>,
 }

@@ -24,7 +24,7 @@ pub struct GlobalArgs {
     /// YAML file with settings.
     ///
     /// Each key is a flag without the leading dashes, and has a value or a list of values. Default: /etc/etcd-sync/config.yaml,
-    /// if the command needs endpoints and has none.
+    /// if the command lacks a setting and is given no endpoints.
     #[arg(long, global = true, value_name = "FILE")]
     pub config: Option<PathBuf>,
 

@@ -52,6 +52,19 @@ impl Direction {
         }
     }
 
+    /// The side whose flags describe the cluster that has `role` in this direction.
+    pub fn configured_side(self, role: Side) -> Side {
+        match self {
+            Direction::Configured => role,
+            Direction::Reversed => role.other(),
+        }
+    }
+
+    /// The flag that has `setting` for the cluster with `role`, such as `--standby-endpoints`.
+    pub fn flag(self, role: Side, setting: &str) -> String {
+        format!("--{}-{setting}", self.configured_side(role))
+    }
+
     /// The side that is read.
     pub fn source(self) -> Side {
         self.opposite().target()

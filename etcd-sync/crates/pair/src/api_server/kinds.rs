@@ -34,6 +34,9 @@ pub struct KindRead {
     /// The error concerns the connection or the user's permissions, not the objects.
     #[serde(skip)]
     pub is_access_error: bool,
+    /// The error concerns the user's permissions.
+    #[serde(skip)]
+    pub is_denied: bool,
 }
 
 /// The served versions of the built-in resources. Aggregated API servers are not queried. Fails if discovery is
@@ -62,7 +65,6 @@ pub async fn read_kind(cluster: &Cluster, kind: &Resource, pause_factor: u32) ->
     let mut token = None;
     let mut attempts = 1;
     let mut revision = None;
-    let mut is_access_error = false;
     let mut took = Duration::ZERO;
     let error = loop {
         sleep(took * pause_factor).await;
@@ -87,14 +89,19 @@ pub async fn read_kind(cluster: &Cluster, kind: &Resource, pause_factor: u32) ->
                 attempts += 1;
                 count = 0;
             }
-            Err(error) => {
-                is_access_error =
-                    matches!(error, Error::Timeout { .. } | Error::Unreachable { .. } | Error::Forbidden { .. });
-                break Some(error.to_string());
-            }
+            Err(error) => break Some(error),
         }
     };
-    KindRead { api_version: api_version.clone(), resource: resource.clone(), count, revision, error, is_access_error }
+    let is_denied = matches!(error, Some(Error::Forbidden { .. }));
+    KindRead {
+        api_version: api_version.clone(),
+        resource: resource.clone(),
+        count,
+        revision,
+        is_access_error: is_denied || matches!(error, Some(Error::Timeout { .. } | Error::Unreachable { .. })),
+        is_denied,
+        error: error.as_ref().map(Error::to_string),
+    }
 }
 
 /// A page of any list: the objects are counted and not kept.

@@ -196,7 +196,7 @@ async fn create_credentials(
         authority::print_api_server_ca(&found)?;
         pending.api_server_ca = Some(found);
     }
-    let primary = config.api_servers.primary_cluster()?.context("no API server is configured for the primary")?;
+    let primary = config.api_servers.primary_cluster().await?.context("no API server is configured for the primary")?;
     if let Some(created) = authority::sign_with_cluster_api(config, &primary, &key).await? {
         return Ok(created);
     }

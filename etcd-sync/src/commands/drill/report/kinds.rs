@@ -1,9 +1,12 @@
 //! Compares the number of objects that the standby's API server lists with the number of keys in its etcd.
 
-use common_text::count;
+use common_text::{count, first};
 use etcd_sync_model::findings::Level;
 
 use super::Trial;
+
+/// The number of resources that the trial for a missing permission names.
+const DENIED_NAMED_MAX: usize = 5;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KindCount {
@@ -25,6 +28,8 @@ pub enum KindFinding {
     },
     /// The list or the count failed with this error.
     Failed(String),
+    /// The user may not list the resource, according to this error.
+    Denied(String),
     /// The list failed, and the resource's conversion webhook is in this namespace, whose pods are blocked.
     NotConverted(String),
     /// The resource is synchronized, but the API server does not serve it.
@@ -46,7 +51,9 @@ impl From<&KindCount> for Trial {
                     count(*served, "object")
                 ),
             ),
-            KindFinding::Failed(error) => (Level::Fail, format!("cannot be listed ({api_version}): {error}")),
+            KindFinding::Failed(error) | KindFinding::Denied(error) => {
+                (Level::Fail, format!("cannot be listed ({api_version}): {error}"))
+            }
             KindFinding::NotConverted(namespace) => (
                 Level::Warn,
                 format!(
@@ -64,6 +71,21 @@ impl From<&KindCount> for Trial {
         };
         Trial { name: resource.clone(), level, details }
     }
+}
+
+/// One trial for each kind, except that those which the user may not list share one.
+pub fn trials_of_kinds(kinds: &[KindCount]) -> Vec<Trial> {
+    let (denied, others): (Vec<&KindCount>, Vec<&KindCount>) =
+        kinds.iter().partition(|kind| matches!(kind.found, KindFinding::Denied(_)));
+    let mut trials: Vec<Trial> = others.into_iter().map(Trial::from).collect();
+    if let Some(KindCount { found: KindFinding::Denied(error), .. }) = denied.first() {
+        let names: Vec<&str> = denied.iter().map(|kind| kind.resource.as_str()).collect();
+        let total = names.len() as u64;
+        let names = first(&names, total, DENIED_NAMED_MAX);
+        let details = format!("{} may not be listed ({names}): {error}", count(total, "resource"));
+        trials.push(Trial { name: "permissions".to_owned(), level: Level::Fail, details });
+    }
+    trials
 }
 
 /// Whether a row of a comparison report is a resource, rather than a plain prefix or `(others)`.

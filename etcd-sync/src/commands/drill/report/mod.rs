@@ -9,7 +9,7 @@ use common_text::UnixMs;
 use etcd_sync_model::findings::{Finding, Level};
 use serde::Serialize;
 
-pub use kinds::{KindCount, KindFinding, is_resource};
+pub use kinds::{KindCount, KindFinding, is_resource, trials_of_kinds};
 
 /// The result of a drill.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

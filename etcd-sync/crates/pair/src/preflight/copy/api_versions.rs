@@ -20,7 +20,7 @@ pub struct Input {
 }
 
 pub async fn gather(context: &CopyContext<'_>) -> Input {
-    let primary = if context.has_primary { context.clients.api_servers.primary_cluster() } else { Ok(None) };
+    let primary = if context.has_primary { context.clients.api_servers.primary_cluster().await } else { Ok(None) };
     let (primary_api, standby_api, samples) =
         tokio::join!(api_servers::read(primary), context.standby_api(), context.samples());
     Input { primary_api, standby_api: standby_api.clone(), primary_samples: samples.primary.clone() }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 use common_kube::{Access, Cluster, Error as ClusterError};
 use common_text::causes;
-use etcd_sync_core::link::side::Sides;
+use etcd_sync_core::link::side::{Direction, Side, Sides};
 use kube::Client;
 
 use crate::api_server::TIMEOUT;
@@ -13,9 +13,6 @@ use crate::api_server::TIMEOUT;
 /// The remedy if no client can be built from the flags and files.
 pub const UNUSABLE_REMEDY: &str = "fix the named file, or use another one. If no CA file is set, the system's CA \
                             certificates are used";
-/// The flags that set the addresses of the API servers.
-pub const PRIMARY_FLAG: &str = "--primary-api-server";
-pub const STANDBY_FLAG: &str = "--standby-kubeconfig, or --standby-api-server";
 
 /// The API server clients, which all checks share.
 pub type ApiClients = Sides<ClientResult>;
@@ -75,20 +72,45 @@ async fn served(client: &Client) -> Result<BTreeSet<String>, kube::Error> {
     Ok(core.versions.into_iter().chain(grouped).collect())
 }
 
+/// The names of the settings with which an API server is reached, for messages.
+#[derive(Clone, Copy, Debug)]
+pub struct AccessSettings {
+    pub address: &'static str,
+    pub token: &'static str,
+    pub cacert: &'static str,
+}
+
+impl AccessSettings {
+    pub fn of(access: &Access) -> AccessSettings {
+        let (address, token, cacert) = match access {
+            Access::Kubeconfig(_) => (
+                "the server of --standby-kubeconfig",
+                "the user of --standby-kubeconfig",
+                "the CA certificates of --standby-kubeconfig",
+            ),
+            Access::Server(server) => match server.flag {
+                Some("active-cluster-vip") => {
+                    ("--primary-api-server", "--primary-api-token-file", "--primary-api-cacert")
+                }
+                Some(_) => ("--standby-api-server", "--standby-api-token-file", "--standby-api-cacert"),
+                None => ("the pod's network", "the service account's token", "the service account's ca.crt"),
+            },
+        };
+        AccessSettings { address, token, cacert }
+    }
+}
+
+/// The flags that can set the address of the API server of the cluster with `role`.
+pub fn address_flags(direction: Direction, role: Side) -> &'static str {
+    match direction.configured_side(role) {
+        Side::Primary => "--primary-api-server",
+        Side::Standby => "--standby-kubeconfig, or --standby-api-server",
+    }
+}
+
 /// The remedy for a failed request to an API server.
 pub fn remedy(access: &Access, error: &anyhow::Error) -> String {
-    let (address, token, cacert) = match access {
-        Access::Kubeconfig(_) => (
-            "the server of --standby-kubeconfig",
-            "the user of --standby-kubeconfig",
-            "the CA certificates of --standby-kubeconfig",
-        ),
-        Access::Server(server) => match server.flag {
-            Some("active-cluster-vip") => ("--primary-api-server", "--primary-api-token-file", "--primary-api-cacert"),
-            Some(_) => ("--standby-api-server", "--standby-api-token-file", "--standby-api-cacert"),
-            None => ("the pod's network", "the service account's token", "the service account's ca.crt"),
-        },
-    };
+    let AccessSettings { address, token, cacert } = AccessSettings::of(access);
     let refused = matches!(error.downcast_ref::<kube::Error>(), Some(kube::Error::Api(status)) if matches!(status.code, 401 | 403));
     let text = format!("{error:#}").to_lowercase();
     if refused {

@@ -4,3 +4,4 @@ pub mod api_servers;
 pub mod members;
 pub mod prefixes;
 pub mod samples;
+pub mod signer;
