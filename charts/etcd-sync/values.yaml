@@ -256,8 +256,8 @@ console:
 drill:
   enabled: false
   schedule: "17 3 * * *"
-  # Flags in addition to console.flags: {drill-name: drill.example.com}. Outside cpaas-system, also set lookup-pod, the
-  # pod that resolves the name. The drill may run commands only in that pod's namespace.
+  # Flags in addition to console.flags: {drill-name: drill.example.com}. Outside cpaas-system, console.flags needs
+  # lookup-pod, the pod that resolves the name. The drill may run commands only in that pod's namespace.
   flags: {}
   # Secret with files for these flags: {dns-tsig-key-file: /etc/etcd-sync-drill/tsig.key}.
   secret: ""

@@ -68,7 +68,7 @@ fn split_commands(block: &str) -> Vec<String> {
     let mut commands = Vec::new();
     let mut lines = block.lines();
     while let Some(first) = lines.find(|line| !line.is_empty() && !line.starts_with('#')) {
-        let delimiter = first.split_once("<<'").and_then(|(_, rest)| rest.split('\'').next());
+        let delimiter = first.split_once("<<").and_then(|(_, rest)| rest.trim_start_matches('\'').split('\'').next());
         let mut command = first.to_owned();
         let mut last = first;
         while delimiter.map_or(last.ends_with('\\'), |delimiter| last != delimiter)

@@ -198,6 +198,31 @@ pub async fn await_ready(daemon: &Daemon, status: u16, text: &str, timeout: Dura
     .await
 }
 
+/// Rewrites flags as they would be if the two clusters had exchanged their roles since the flags were written.
+pub fn reversed_flags(flags: &[String]) -> Vec<String> {
+    const COUNTERPARTS: [(&str, &str); 4] = [
+        ("--active-cluster-vip=", "--standby-api-server=https://"),
+        ("--active-cluster-token-file=", "--standby-api-token-file="),
+        ("--dns-from=", "--dns-address="),
+        ("--primary-", "--standby-"),
+    ];
+    let reverse = |flag: &String| {
+        let mut replacements = COUNTERPARTS.into_iter().flat_map(|(one, other)| [(one, other), (other, one)]);
+        let replaced = replacements.find_map(|(from, to)| Some(format!("{to}{}", flag.strip_prefix(from)?)));
+        replaced.unwrap_or_else(|| flag.clone())
+    };
+    flags.iter().map(reverse).chain(["--follow-roles=true".to_owned()]).collect()
+}
+
+/// The text of a configuration file with the same settings as these flags.
+pub fn config_text(flags: &[String]) -> String {
+    let line = |flag: &String| {
+        let (name, value) = flag.split_once('=').unwrap_or((flag, "true"));
+        format!("{}: {value:?}\n", name.trim_start_matches("--"))
+    };
+    flags.iter().map(line).collect()
+}
+
 /// Generates ConfigMap keys that are in scope.
 pub fn config_keys(count: usize) -> Vec<Bytes> {
     (0..count).map(|i| Bytes::from(format!("/registry/configmaps/team-a/settings-{i:04}"))).collect()

@@ -29,6 +29,7 @@ done
 mount -n --bind .bin /usr/local/bin
 mount -n --bind .etc /etc
 set +e
+unset ETCD_SYNC_CONFIG
 while read -r; do . ~/.command; echo "[exit code $?]"; done
 "#;
 

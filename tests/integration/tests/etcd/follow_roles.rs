@@ -171,6 +171,12 @@ async fn follow_roles_works_after_rejoin_and_assigns_no_role_to_rebuilt_cluster(
         "{plan:?}"
     );
 
+    // Without --dns-from, the site's address is that of its API server, as in the configured direction.
+    let api_server = ["--primary-api-server=127.0.0.3:1", "--dns-command=true", "--accept=dns,api-servers"];
+    let by_default = [&FOLLOW[..], &dns[..2], &local[..2], &api_server, &["--dry-run"]].concat();
+    let plan = pair.run("switchover", &by_default).await?;
+    ensure!(plan.contains_text("shop.test at 127.0.0.3"), "{plan:?}");
+
     pair.a().wipe().await?;
     services.await_pause(TWO_PRIMARIES).await?;
     ensure!(pair.a().get(&pair.link.keys.role).await?.is_none() && pair.a().get("/price").await?.is_none());

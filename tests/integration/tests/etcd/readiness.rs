@@ -1,5 +1,6 @@
 //! `etcd-sync preflight` with the real programs: everything good passes, and each planted fault is named.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -8,7 +9,7 @@ use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::daemon::{Daemon, Output, run_command};
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::link::{Link, await_ready, config_keys};
+use etcd_sync_harness::link::{Link, await_ready, config_keys, reversed_flags};
 use etcd_sync_harness::soak;
 use serde_json::{Value, json};
 
@@ -49,7 +50,30 @@ async fn preflight(link: &Link, more: &[&str]) -> Result<PreflightResult> {
     Ok(PreflightResult { code: output.code, document })
 }
 
+/// Runs the preflight with settings that name the clusters the other way round.
+async fn reversed_preflight(link: &Link, more: &[&str]) -> Result<PreflightResult> {
+    let mut args = vec!["preflight".to_owned(), "-o=json".to_owned()];
+    args.extend(reversed_flags(&link.flags(more)));
+    let output = run_command(&args).await?;
+    let document = serde_json::from_str(&output.stdout).with_context(|| format!("no findings: {}", output.stderr))?;
+    Ok(PreflightResult { code: output.code, document })
+}
+
+/// Like [`preflight`], and requires the same warnings and failures on a reversed pair.
+async fn preflight_in_both_directions(link: &Link, more: &[&str]) -> Result<PreflightResult> {
+    let (found, reversed) = tokio::try_join!(preflight(link, more), reversed_preflight(link, more))?;
+    assert_eq!((found.code, found.problems()), (reversed.code, reversed.problems()), "{:#}", reversed.document);
+    Ok(found)
+}
+
 impl PreflightResult {
+    /// The check, the level and the ID of each warning and failure.
+    fn problems(&self) -> BTreeSet<String> {
+        let findings = self.document["findings"].as_array().into_iter().flatten();
+        let problems = findings.filter(|finding| finding["level"] != "pass");
+        problems.map(|finding| format!("{} {} {}", finding["check"], finding["level"], finding["id"])).collect()
+    }
+
     /// The worst finding of a check: its level and its texts.
     fn worst_finding(&self, check: &str) -> (&str, String) {
         let findings = self.document["findings"].as_array().into_iter().flatten();
@@ -153,7 +177,7 @@ Everything passed.";
     let lag = ["is caught up", "was N revision behind, and caught up within N.N s"];
     let text = lag.iter().fold(text, |text, one| text.replace(&format!("the standby {one}"), "the standby LAG"));
     assert_eq!(text, expected, "{}", output.stdout);
-    let found = preflight(&link, &[]).await?;
+    let found = preflight_in_both_directions(&link, &[]).await?;
     assert_eq!((found.code, &found.document["verdict"]), (Some(0), &json!("pass")));
     assert_eq!(
         (&found.document["comparison"]["now"], &found.document["comparison"]["missed"]),
@@ -169,7 +193,7 @@ async fn readiness_check_fails_and_names_missing_key() -> Result<()> {
     let key = &config_keys(10)[7];
     link.standby.delete(key).await?;
     link.standby.put("/registry/configmaps/team-a/only-here", "1").await?;
-    let found = preflight(&link, &[]).await?;
+    let found = preflight_in_both_directions(&link, &[]).await?;
     found.assert(
         "check",
         "fail",
@@ -184,9 +208,14 @@ async fn readiness_check_fails_and_names_missing_key() -> Result<()> {
     assert!(text.stdout.contains(summary) && text.contains_text("STATE: synchronizer-stopped"), "{}", text.stdout);
     // Missing Machines are highlighted, because a switch could destroy their virtual machines.
     link.primary.put("/registry/platform.tkestack.io/machines/m1", "{}").await?;
-    let found = preflight(&link, &[]).await?;
+    let found = preflight_in_both_directions(&link, &[]).await?;
     found.assert("check", "fail", &["2 keys", "machines/m1", "MACHINES ARE AMONG THEM"]);
     found.assert("machines", "warn", &["the primary's 1 Machine cannot be checked", "--primary-api-server"]);
+    reversed_preflight(&link, &[]).await?.assert(
+        "machines",
+        "warn",
+        &["the primary's 1 Machine", "--standby-api-server"],
+    );
     Ok(())
 }
 
@@ -196,7 +225,7 @@ async fn readiness_check_fails_if_encryption_keys_differ() -> Result<()> {
     let encrypted = |key: &str| format!("k8s:enc:aescbc:v1:{key}:nothing that can be decrypted");
     link.primary.put("/registry/secrets/team-a/password", encrypted("key-1")).await?;
     link.standby.put("/registry/secrets/kube-system/own", encrypted("key-of-the-standby")).await?;
-    let found = preflight(&link, &[]).await?;
+    let found = preflight_in_both_directions(&link, &[]).await?;
     found.assert("encryption", "fail", &["secrets are encrypted differently", "key-1", "key-of-the-standby"]);
     assert_eq!(found.code, Some(2));
     assert!(!found.document.to_string().contains("nothing that can be decrypted"), "a value is shown");
@@ -230,7 +259,7 @@ async fn lag_check_fails_until_standby_catches_up() -> Result<()> {
     for key in config_keys(10) {
         link.primary.put(key, "second").await?;
     }
-    let found = preflight(&link, &["--max-lag=1s", "--timeout=20s"]).await?;
+    let found = preflight_in_both_directions(&link, &["--max-lag=1s", "--timeout=20s"]).await?;
     found.assert("lag", "fail", &["revisions behind, and did not catch up within 1.0 s", "--max-lag"]);
     found.assert("synchronizer", "pass", &["leader is the leader"]);
     found.assert_fails(&["lag"]);
@@ -246,7 +275,7 @@ async fn a_paused_replication_fails_with_the_reason() -> Result<()> {
     daemon.pause()?;
     let condition = json!({"paused": "somebody planted this", "since_ms": 1, "holder": "leader"});
     link.standby.put(&link.keys.condition, condition.to_string()).await?;
-    let found = preflight(&link, &[]).await?;
+    let found = preflight_in_both_directions(&link, &[]).await?;
     found.assert("synchronizer", "fail", &["replication is paused: somebody planted this", "etcd-sync status"]);
     found.assert_fails(&["synchronizer"]);
     Ok(())
@@ -308,6 +337,9 @@ async fn preflight_promptly_falls_back_to_monitor_result_when_primary_hangs() ->
     // Without the monitor, its stored result is used.
     let found = preflight(&link, &["--for=failover"]).await?;
     found.assert("check", "warn", &["in the monitor's last comparison, ", "no key is missing"]);
+    if soak::is_enabled() {
+        assert_eq!(reversed_preflight(&link, &["--for=failover"]).await?.problems(), found.problems());
+    }
     link.standby.delete(&link.keys.verdict).await?;
     let found = preflight(&link, &["--for=failover"]).await?;
     found.assert("check", "warn", &["--monitor URL"]);
@@ -339,7 +371,7 @@ async fn wrong_dns_address_fails_and_long_ttl_warns() -> Result<()> {
     ] {
         let domain = format!("--domain={name}.example.test");
         let flags: Vec<&str> = ask.iter().chain([&domain]).map(String::as_str).collect();
-        let found = preflight(&link, &flags).await?;
+        let found = preflight_in_both_directions(&link, &flags).await?;
         found.assert("dns", level, parts);
         assert_eq!(found.code, Some(code), "{name}: {:#}", found.document);
     }

@@ -55,7 +55,9 @@ async fn readme_commands_synchronize_fail_over_and_switch_back() -> Result<()> {
     shell.run(&failover.replace("failover", "failover --dry-run")).await?;
     // The runbook's command must work in a new shell, with the file that the README has created.
     let [failover] = commands(&runbook(), "host-failover")?;
-    shell.run_expecting(&format!("env -u ETCD_SYNC_CONFIG {failover}"), SWITCHED).await?;
+    shell
+        .run_expecting(&format!("env -i PATH=\"$PATH\" HOME=\"$HOME\" ETCD_SYNC_SILENT_FOR=1s {failover}"), SWITCHED)
+        .await?;
     ensure_role(&link, &link.standby, "primary").await?;
     link.primary.restart_all().await?;
     shell.run_until(&status, "etcd-sync rejoin").await?;
@@ -82,8 +84,10 @@ async fn readme_catalog_commands_find_objects_after_primary_fails() -> Result<()
     synchronizer.terminate(WAIT_TIMEOUT).await?;
 
     let [database, run, search, unreplicated] = commands(&readme(), "catalog-search")?;
-    shell.run("export ETCD_SYNC_PRIMARY_ENDPOINTS=http://10.0.0.1:2379").await?;
-    shell.run("export ETCD_SYNC_STANDBY_ENDPOINTS=http://10.1.0.1:2379").await?;
+    let [folder, settings, _, _, _] = commands(&readme(), "plain-pair")?;
+    shell.run(&folder).await?;
+    // The catalog's example is about a Kubernetes pair.
+    shell.run(&settings.replace("all-keys: true\n", "")).await?;
     shell.run(&database).await?;
     shell.run(&run).await?;
     shell.run_until(&search, "checkout-0").await?;

@@ -73,9 +73,8 @@ async fn documented_commands_restore_from_a_snapshot_with_kubeadm_certificates()
     cluster.snapshot_save(&shell.home().join("snapshot.db")).await?;
     cluster.delete(&key).await?;
 
-    for command in commands::<5>(&page("snapshots.md"), "restore-from-snapshot")? {
-        shell.run(&command.replace("https://127.0.0.1:2379", &cluster.endpoint(0))).await?;
-    }
+    let [restore] = commands(&page("snapshots.md"), "restore-from-snapshot")?;
+    shell.run(&restore.replace("https://127.0.0.1:2379", &cluster.endpoint(0))).await?;
     ensure!(cluster.get(&key).await?.is_some(), "the key was not restored");
     Ok(())
 }

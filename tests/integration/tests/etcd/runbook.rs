@@ -11,11 +11,10 @@ use serde_json::{Value, json};
 
 use crate::readme::{SWITCHED, await_replication, ensure_role, example_pair};
 
-/// Installs a configuration file, and selects it with the runbook's commands.
+/// Installs the host's configuration file.
 async fn configure(shell: &Shell, config: &Value) -> Result<()> {
     std::fs::write(shell.home().join("config.yaml"), config.to_string())?;
-    shell.run("install -D config.yaml /etc/etcd-sync/config.yaml").await?;
-    shell.run_block(&runbook(), "host-environment").await.map(drop)
+    shell.run("install -D config.yaml /etc/etcd-sync/config.yaml").await.map(drop)
 }
 
 async fn start_replication(link: &Link) -> Result<Shell> {

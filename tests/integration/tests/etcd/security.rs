@@ -12,6 +12,7 @@ use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_pair::Side;
+use serde_json::Value;
 
 const PASSWORD: &str = "a password";
 
@@ -76,6 +77,7 @@ async fn documented_permissions_are_sufficient_and_minimal() -> Result<()> {
         let output = run_command(&args).await?;
         ensure!(output.code == Some(0), "{command}: {output:?}");
     }
+    check_rights_for_opposite_direction(&link, &flags).await?;
     // Only a user that may write the prefix can restore.
     let to = format!("--to=revision:{}", link.primary.revision().await?);
     link.primary.delete(lost).await?;
@@ -110,6 +112,25 @@ async fn documented_permissions_are_sufficient_and_minimal() -> Result<()> {
         ensure!(refused == denied, "{key}");
     }
     Ok(())
+}
+
+/// The preflight warns until the primary's user also has the standby's role, and its probe writes nothing.
+async fn check_rights_for_opposite_direction(link: &Link, flags: &[String]) -> Result<()> {
+    let args = [&["preflight", "--follow-roles", "-o=json"].map(str::to_owned)[..], flags].concat();
+    let finding = async || {
+        let report: Value = serde_json::from_str(&run_command(&args).await?.stdout)?;
+        let findings = report["findings"].as_array().into_iter().flatten();
+        findings.into_iter().find(|finding| finding["check"] == "reverse").cloned().context("no finding")
+    };
+    let revision = link.primary.revision().await?;
+    let lacking = finding().await?;
+    ensure!(lacking["id"] == "missing-etcd-rights", "{lacking}");
+    let folder = tempfile::tempdir()?;
+    user(&link.primary, Side::Primary, "grants-standby", &[], "/registry/", folder.path()).await?;
+    link.primary.etcdctl(&["user", "grant-role", "grants-primary-user", "etcd-sync-writer"]).await?;
+    let granted = finding().await?;
+    ensure!(granted["level"] == "pass" && link.primary.revision().await? == revision, "{granted}");
+    link.primary.etcdctl(&["role", "delete", "etcd-sync-writer"]).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

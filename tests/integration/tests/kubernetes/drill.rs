@@ -15,6 +15,7 @@ use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::objects::{APPS, GROUP, crd, create_crds, create_families, custom};
 use etcd_sync_harness::kube::{ControlPlane, PairOptions};
+use etcd_sync_harness::link::config_text;
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::relay::{Relay, RelayOptions};
 use etcd_sync_harness::{tools, transcript};
@@ -44,7 +45,9 @@ async fn a_healthy_pair_passes_and_nothing_is_changed() -> Result<()> {
         check_with_service_account(&sites).await?;
         check_cleanup_on_sigterm(&sites).await?;
         check_without_platform(&sites).await?;
-        check_kind_counts_are_batched(&fixture).await
+        check_kind_counts_are_batched(&fixture).await?;
+        daemon.terminate(WAIT_TIMEOUT).await?;
+        crate::one_file::check_both_directions(&sites).await
     };
     let outcome = outcome.await;
     fixture.pair.explain(Some(&daemon), outcome)
@@ -62,7 +65,9 @@ async fn check_passing_drill(fixture: &Fixture, sites: &Sites<'_>) -> Result<()>
     let (markdown, file) = (sites.folder.join("drill.md"), sites.folder.join("drill.json"));
     let (before, domain) = (snapshot_when_idle(sites).await?, sites.bind.lookup(DOMAIN).await);
     let files = [format!("--markdown={}", markdown.display()), format!("--json={}", file.display())];
-    let output = drill(sites, &[&files[0], &files[1]]).await?;
+    let config = sites.folder.join("config.yaml");
+    std::fs::write(&config, config_text(&sites.flags(sites.a, sites.b)) + "dns-verify-timeout: 20s\n")?;
+    let output = drill(sites, &[&files[0], &files[1], &format!("--config={}", config.display())]).await?;
     let after = [objects(sites.a.etcd).await?, objects(sites.b.etcd).await?];
     println!("{}", output.stdout);
     ensure!(output.code == Some(0), "{output:?}");
@@ -216,8 +221,10 @@ async fn check_with_service_account(sites: &Sites<'_>) -> Result<()> {
     let refused = run_command(&args).await?;
     let report: Value = serde_json::from_str(&refused.stdout).with_context(|| refused.stderr.clone())?;
     ensure!(refused.code == Some(1) && report["ready"] == false, "{report:#}");
-    let forbidden = finding(&report, "kinds", "secrets")?;
+    let forbidden = finding(&report, "kinds", "permissions")?;
     ensure!(forbidden.0 == "fail" && forbidden.1.contains("forbidden"), "{forbidden:?}");
+    let failed = findings_of_part(&report, "kinds").into_iter().filter(|trial| trial["level"] == "fail");
+    ensure!(failed.count() == 1, "one missing permission has several findings: {report:#}");
 
     api.create(&role("ClusterRole", None, read)).await?;
     api.create(&binding("ClusterRoleBinding", "ClusterRole", None)).await?;
@@ -254,12 +261,25 @@ async fn check_cleanup_on_sigterm(sites: &Sites<'_>) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn drill_reports_each_broken_component() -> Result<()> {
+    break_components(false).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
+async fn drill_reports_each_broken_component_of_a_reversed_pair() -> Result<()> {
+    break_components(true).await
+}
+
+async fn break_components(is_reversed: bool) -> Result<()> {
     let mut options = PairOptions::new();
     for plane in [&mut options.primary, &mut options.standby] {
         "/kubernetes.io".clone_into(&mut plane.etcd_prefix);
     }
     let fixture = Fixture::start_with(options).await?;
-    let sites = fixture.sites();
+    let sites = Sites { is_reversed, ..fixture.sites() };
+    if is_reversed {
+        sites.write_admin_token(sites.b).await?;
+    }
     fill(&fixture).await?;
     let daemon = sites.sync(sites.a, sites.b).await?;
     let outcome = async {
@@ -385,13 +405,13 @@ fn fits_terminal_width(line: &str) -> bool {
     line.chars().count() <= 80 || !line.trim().contains(' ')
 }
 
-fn findings_of_part(report: &Value, part: &str) -> Vec<Value> {
+pub fn findings_of_part(report: &Value, part: &str) -> Vec<Value> {
     let parts = report["drill"]["parts"].as_array().into_iter().flatten();
     let part = parts.filter(|one| one["name"] == part).find_map(|one| one["trials"].as_array());
     part.cloned().unwrap_or_default()
 }
 
-fn all_pass(report: &Value, part: &str) -> Result<()> {
+pub fn all_pass(report: &Value, part: &str) -> Result<()> {
     let trials = findings_of_part(report, part);
     ensure!(!trials.is_empty() && trials.iter().all(|trial| trial["level"] == "pass"), "{part}: {trials:#?}");
     Ok(())

@@ -12,6 +12,7 @@ use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::objects::{APPS, namespace};
 use etcd_sync_harness::kube::{ControlPlane, KubePair, Kwok, PairOptions};
+use etcd_sync_harness::link::reversed_flags;
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::tools;
 use etcd_sync_pair::Side;
@@ -44,6 +45,8 @@ pub struct Sites<'a> {
     pub prefix: &'a str,
     /// More settings for the synchronizer and all commands, as `--NAME=VALUE`.
     pub settings: &'a [&'a str],
+    /// Commands are given the sites the other way round, and follow the roles. This needs [`Sites::write_admin_token`].
+    pub is_reversed: bool,
 }
 
 pub struct Fixture {
@@ -57,6 +60,30 @@ pub struct Fixture {
 impl Sites<'_> {
     /// The flags for a link from `primary` to `standby`, and for switching the domain to `standby`.
     pub fn flags(&self, primary: Site<'_>, standby: Site<'_>) -> Vec<String> {
+        let mut flags = self.configured_flags(primary, standby);
+        if !self.is_reversed {
+            return flags;
+        }
+        flags.retain(|flag| !flag.starts_with("--standby-kubeconfig"));
+        let mut flags = reversed_flags(&flags);
+        flags.extend([
+            format!("--standby-kubeconfig={}", primary.plane.kubeconfig_file().display()),
+            format!("--primary-api-server={}", standby.plane.address()),
+            format!("--primary-api-token-file={}", self.folder.join("admin-token").display()),
+            format!("--primary-api-cacert={}", standby.plane.authority_file().display()),
+        ]);
+        flags
+    }
+
+    /// Writes the token with which reversed commands reach the standby's API server.
+    pub async fn write_admin_token(&self, standby: Site<'_>) -> Result<()> {
+        let binding = ["--clusterrole=cluster-admin", "--serviceaccount=kube-system:default"];
+        standby.plane.kubectl(&["create", "clusterrolebinding", "reversed", binding[0], binding[1]]).await?;
+        let token = standby.plane.api().token("kube-system", "default").await?;
+        Ok(std::fs::write(self.folder.join("admin-token"), token)?)
+    }
+
+    fn configured_flags(&self, primary: Site<'_>, standby: Site<'_>) -> Vec<String> {
         let mut flags = primary.etcd.flags(Side::Primary);
         flags.extend(standby.etcd.flags(Side::Standby));
         let (address, kubeconfig) = (standby.address, standby.plane.kubeconfig_file());
@@ -176,6 +203,7 @@ impl Fixture {
             domain: true,
             prefix: &primary.options().etcd_prefix,
             settings: &[],
+            is_reversed: false,
         }
     }
 }

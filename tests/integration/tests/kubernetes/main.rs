@@ -22,6 +22,7 @@ mod mistakes;
 mod namespaces;
 mod new_cluster;
 mod new_standby;
+mod one_file;
 mod own;
 mod owners;
 mod passive;

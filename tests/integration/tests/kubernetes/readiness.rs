@@ -5,6 +5,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use etcd_sync_harness::daemon::run_command;
 use etcd_sync_harness::kube::{ControlPlane, KubePair, PairOptions};
+use etcd_sync_harness::link::reversed_flags;
+use etcd_sync_harness::soak;
 use serde_json::{Value, json};
 
 const GROUP: &str = "platform.tkestack.io";
@@ -63,8 +65,17 @@ async fn token(plane: &ControlPlane) -> Result<tempfile::TempDir> {
     Ok(folder)
 }
 
-/// The level and evidence of a check's findings. If they differ in level, a failure is preferred.
+/// Runs one check. The long form requires the same level on a reversed pair, unless only one site has a kubeconfig.
 async fn run_check(args: &[String], check: &str) -> Result<(String, String)> {
+    let found = run_check_once(args, check).await?;
+    if soak::is_enabled() && !args.iter().any(|flag| flag.starts_with("--standby-kubeconfig")) {
+        assert_found(&run_check_once(&reversed_flags(args), check).await?, &found.0, &[]);
+    }
+    Ok(found)
+}
+
+/// The level and evidence of a check's findings. If they differ in level, a failure is preferred.
+async fn run_check_once(args: &[String], check: &str) -> Result<(String, String)> {
     let output = run_command(args).await?;
     let document: Value = serde_json::from_str(&output.stdout).with_context(|| output.stderr)?;
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -116,6 +127,7 @@ async fn preflight_checks_api_servers_and_machines() -> Result<()> {
     let daemon = pair.sync(&[]).await?;
     let outcome = async {
         check_with_kubeconfig(&pair, &by_kubeconfig).await?;
+        check_kubeconfig_follows_its_site(&pair, &args).await?;
         assert_found(&run_check(&args, "api-servers").await?, "pass", &["ready: the primary's", "the standby's"]);
         assert_found(&run_check(&args, "clocks").await?, "pass", &["the clocks of 4 servers agree"]);
         assert_found(&run_check(&args, "certificates").await?, "pass", &["all 4 certificates are valid"]);
@@ -193,5 +205,16 @@ async fn check_with_kubeconfig(pair: &KubePair, args: &[String]) -> Result<()> {
     let broken = folder.path().join("broken.conf");
     std::fs::write(&broken, "no kubeconfig")?;
     assert_found(&run_check(&with_file(&broken), "api-servers").await?, "fail", &["broken.conf cannot be used"]);
+    Ok(())
+}
+
+/// On a reversed pair, `--standby-kubeconfig` belongs to the primary.
+async fn check_kubeconfig_follows_its_site(pair: &KubePair, args: &[String]) -> Result<()> {
+    let mut args = reversed_flags(args);
+    args.retain(|flag| !flag.starts_with("--standby-api-"));
+    args.push(format!("--standby-kubeconfig={}", pair.primary.kubeconfig_file().display()));
+    let url = format!("ready: the primary's (https://{})", pair.primary.address());
+    assert_found(&run_check(&args, "api-servers").await?, "pass", &[&url, "the standby's"]);
+    assert_found(&run_check(&args, "tokens").await?, "pass", &["has the primary's signing keys"]);
     Ok(())
 }

@@ -4,11 +4,11 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 use etcd_sync_harness::bind::Key;
-use etcd_sync_harness::docs::{Shell, commands, readme};
+use etcd_sync_harness::docs::{Shell, commands, readme, runbook};
 use etcd_sync_harness::transcript::assert_matches_page;
 
 use super::program::Program;
-use crate::readme::{await_replication, example_pair};
+use crate::readme::{SWITCHED, await_replication, example_pair};
 
 const NAME_SERVER: &str = "10.0.0.53";
 
@@ -43,12 +43,21 @@ async fn readme_quotes_the_check_and_the_drill() -> Result<()> {
     shell.run_until(&check, "then only changes").await?;
     assert_matches_page(&readme(), "check", &output_of(&check).await?)?;
 
-    let [settings, key_file, drill] = commands(&readme(), "dns-drill")?;
-    shell.run(&settings).await?;
+    let [key_file, settings, drill] = commands(&readme(), "dns-drill")?;
     shell.run(&key_file).await?;
+    shell.run(&settings).await?;
     shell.run("export USER=ada HOSTNAME=bastion").await?;
     assert_matches_page(&readme(), "drill", &output_of(&drill).await?)?;
     let report: serde_json::Value = serde_json::from_slice(&fs::read(shell.home().join("drill.json"))?)?;
     ensure!(report["ready"] == true && report["partsNotRehearsed"] == 0, "{report}");
-    Ok(())
+
+    let with_variable = output_of("ETCD_SYNC_DNS_TSIG_KEY_FILE=~/tsig.key etcd-sync drill --dns-ttl 5").await?;
+    let warning = "would lack what this drill got from --dns-ttl, ETCD_SYNC_DNS_TSIG_KEY_FILE. Put that into /etc/";
+    ensure!(Vec::from_iter(with_variable.split_whitespace()).join(" ").contains(warning), "{with_variable}");
+
+    // The runbook's command switches the domain with nothing but the file.
+    link.primary.kill_all()?;
+    let [failover] = commands(&runbook(), "host-failover")?;
+    shell.run_expecting(&failover, SWITCHED).await?;
+    shell.run("etcd-sync dns verify --dns-verify-timeout 0s").await.map(drop)
 }

@@ -3,14 +3,14 @@
 mod hosts;
 pub mod leases;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::{Daemon, run_command};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, await_ready};
 use etcd_sync_harness::load::{Writer, WriterOptions};
-use etcd_sync_harness::{docs, ports, tools};
+use etcd_sync_harness::{docs, tools};
 use etcd_sync_pair::Side;
 
 const SHOP: [&str; 2] = ["--prefix=none", "--plain-prefix=/shop/"];
@@ -32,8 +32,9 @@ pub async fn await_value(cluster: &Cluster, key: &[u8], value: Option<&str>) -> 
 
 /// Checks that the failover of a plain pair fits a screen, starts with the loss, and gives the new address.
 fn ensure_short_failover(printed: &str, standby: &str) -> Result<()> {
-    // The roles, which go to stderr, follow the report.
-    let lines: Vec<&str> = printed.lines().take_while(|line| !line.starts_with("Primary: ")).collect();
+    // The file's name and the roles, which go to stderr, follow the report.
+    let is_on_stderr = |line: &str| line.starts_with("Using the settings in ") || line.starts_with("Primary: ");
+    let lines: Vec<&str> = printed.lines().take_while(|line| !is_on_stderr(line)).collect();
     // These lines depend on the time that has passed since the primary failed.
     let depends_on_time = |line: &str| line.starts_with("warn ") || line.ends_with("That time counts.");
     let lines: Vec<&str> = lines.into_iter().filter(|line| !depends_on_time(line)).collect();
@@ -196,53 +197,43 @@ async fn documented_etcd_permissions_work_with_any_prefix() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn guide_commands_fail_over_and_switch_back() -> Result<()> {
-    let (link, folder) = (link(ClusterOptions::default()).await?, tempfile::tempdir()?);
-    let (page, program) = (docs::page("plain-etcd.md"), tools::etcd_sync()?);
+    let (shell, link) = (docs::Shell::start(&[])?, link(ClusterOptions::default()).await?);
+    let page = docs::page("plain-etcd.md");
     let is_step = |line: &&str| line.strip_prefix("**").is_some_and(|rest| rest.starts_with(char::is_numeric));
     ensure!((1..=8).contains(&std::fs::read_to_string(&page)?.lines().filter(is_step).count()));
-    let path = format!("{}:{}", program.parent().context("a folder")?.display(), std::env::var("PATH")?);
     let (primary, standby) = (link.primary.endpoint(0), link.standby.endpoint(0));
-    let (home, ports) = (folder.path().display().to_string(), ports::free(2)?);
+    // The manual's commands must work with the default waiting time.
+    shell.run(&format!("PRIMARY={primary} STANDBY={standby}; unset ETCD_SYNC_SILENT_FOR")).await?;
     let run = async |block: &str| {
-        let listen = format!("127.0.0.1:{}", ports[usize::from(block == "monitor")]);
-        let environment = [
-            ("PATH", &path),
-            ("PRIMARY", &primary),
-            ("STANDBY", &standby),
-            ("HOME", &home),
-            ("ETCD_SYNC_LISTEN", &listen),
-        ];
-        docs::run_block(&page, block, &link.primary, &environment.map(|(name, value)| (name, value.as_str()))).await
+        let [command] = docs::commands(&page, block)?;
+        shell.run(&format!("{{ {command}\n}} </dev/null >out 2>err; code=$?; cat out err; [ $code = 0 ]")).await
     };
 
-    run("plan").await?;
-    let steps = async {
-        link.await_caught_up(WAIT_TIMEOUT).await?;
-        await_verdict(&link.standby, &link).await?;
-        ensure!(run("check").await?.contains("Everything passed"));
-
-        link.primary.kill_all()?;
-        ensure_short_failover(&run("failover").await?, &link.standby.endpoint(0))?;
-        link.standby.put("/shop/price", "2").await?;
-        link.primary.restart_all().await?;
-        link.primary.put("/shop/stray", "1").await?;
-        run("rejoin").await?;
-        link.standby.put("/shop/order", "1").await?;
-        await_value(&link.primary, b"/shop/order", Some("1")).await?;
-        await_verdict(&link.primary, &link).await?;
-
-        let printed = run("switch").await?;
-        ensure!(printed.contains("nothing was lost") && printed.contains(&format!("Primary: {standby}")), "{printed}");
-        link.primary.put("/shop/order", "2").await?;
-        run("rejoin-again").await?;
-        link.primary.put("/shop/last", "1").await?;
-        link.await_caught_up(WAIT_TIMEOUT).await
-    };
-    tokio::select! {
-        ended = run("run") => bail!("the synchronizer has ended: {ended:?}"),
-        ended = run("monitor") => bail!("the monitor has ended: {ended:?}"),
-        done = steps => done?,
+    shell.run_block(&page, "plan").await?;
+    for program in ["run", "monitor"] {
+        let [command] = docs::commands(&page, program)?;
+        shell.run(&format!("{command} 2>{program}.log &")).await?;
     }
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    await_verdict(&link.standby, &link).await?;
+    ensure!(shell.run_block(&page, "check").await?.contains("Everything passed"));
+
+    link.primary.kill_all()?;
+    ensure_short_failover(&run("failover").await?, &link.standby.endpoint(0))?;
+    link.standby.put("/shop/price", "2").await?;
+    link.primary.restart_all().await?;
+    link.primary.put("/shop/stray", "1").await?;
+    run("rejoin").await?;
+    link.standby.put("/shop/order", "1").await?;
+    await_value(&link.primary, b"/shop/order", Some("1")).await?;
+    await_verdict(&link.primary, &link).await?;
+
+    let printed = run("switch").await?;
+    ensure!(printed.contains("nothing was lost") && printed.contains(&format!("Primary: {standby}")), "{printed}");
+    link.primary.put("/shop/order", "2").await?;
+    run("rejoin-again").await?;
+    link.primary.put("/shop/last", "1").await?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
     for (cluster, role) in [(&link.primary, "primary"), (&link.standby, "standby")] {
         ensure!(cluster.get(&link.keys.role).await?.is_some_and(|kv| kv.value == role));
         let data = cluster.etcdctl(&["get", "--prefix", "/shop/"]).await?;

@@ -3,6 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
+use etcd_sync_harness::link::config_text;
 
 use super::{Sites, key};
 use crate::advice::shell_words;
@@ -77,7 +78,9 @@ async fn keys_with_a_lease_are_not_listed_as_deletions() -> Result<()> {
 #[tokio::test]
 async fn drill_of_a_healthy_plain_pair_counts_only_the_parts_that_apply() -> Result<()> {
     let sites = Sites::start(3).await?;
-    let drill = sites.run(&["drill"]).await?;
+    let file = sites.folder.path().join("config.yaml");
+    std::fs::write(&file, config_text(&sites.link.flags(&super::SETTINGS)))?;
+    let drill = sites.run(&["drill", &format!("--config={}", file.display())]).await?;
     ensure!(drill.stdout.contains("\nREADY.\n") && drill.contains_text("does not apply"), "{drill:?}");
     Ok(())
 }
