@@ -61,7 +61,7 @@ async fn monitor(config: MonitorConfig) -> Result<ExitCode> {
         members::start(&pair, every, &board);
     }
     let checks = Checks::start(Arc::clone(&config), pair.clone(), Arc::clone(&board));
-    tokio::spawn(sighting::run(pair.clone(), Arc::clone(&config)));
+    sighting::start(&pair, &config);
     let observed = tokio::spawn(observe::run(pair, Arc::clone(&config), Arc::clone(&board)));
     tokio::select! {
         served = http::serve(Arc::clone(&config), board, checks, stop) => served?,

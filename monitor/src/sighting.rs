@@ -3,17 +3,17 @@
 //! A failover must not take the primary for dead because only the synchronizer is cut off from it. The monitor writes as
 //! often as an idle leader would.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use common_etcd::Error;
 use common_runtime::clock::now_ms;
+use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::sighting::{SIGHTING_INTERVAL_MS, Sighting};
-use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_model::status::{Head, ReadError};
 use etcd_sync_model::verdict::CheckRecord;
@@ -28,44 +28,54 @@ use tracing::debug;
 use crate::flags::MonitorConfig;
 
 const INTERVAL: Duration = Duration::from_millis(SIGHTING_INTERVAL_MS);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A leader that has contact writes more often than this.
-const LEADER_QUIET_MAX: Duration = Duration::from_secs(8);
+const LEADER_QUIET_MAX: Duration = Duration::from_secs(7);
 
-/// Runs until it is dropped.
-pub async fn run(pair: Pair, config: Arc<MonitorConfig>) {
-    let mut leader = LeaderActivity { last_write: StandbyRevision::ZERO, since: Instant::now() };
+/// Starts the tasks.
+pub fn start(pair: &Pair, config: &MonitorConfig) {
+    tokio::spawn(record_members(pair.clone(), config.shared.primary.endpoints().to_vec()));
+    tokio::spawn(record_contacts(pair.clone()));
+}
+
+async fn record_members(pair: Pair, endpoints: Vec<String>) {
     loop {
-        let began = Instant::now();
-        let add_members = add_members(&pair, config.shared.primary.endpoints());
-        let (added, seen) = tokio::join!(answer_within(ANSWER_TIMEOUT, add_members), look(&pair, &mut leader));
-        if let Some(error) = added.err().or(seen.err()) {
-            debug!(%error, "the contact with the primary is not recorded");
+        if let Err(error) = add_members(&pair, &endpoints).await {
+            debug!(%error, "the primary's members are not recorded");
         }
-        sleep(INTERVAL.saturating_sub(began.elapsed())).await;
+        sleep(INTERVAL).await;
     }
 }
 
-/// The leader's last write, and the moment at which the monitor first saw it. The clocks of two hosts may differ.
-struct LeaderActivity {
-    last_write: StandbyRevision,
-    since: Instant,
-}
-
-impl LeaderActivity {
-    fn is_quiet(&mut self, record: &ClusterSnapshot) -> bool {
-        let last_write = record.last_write().max(record.contact_revision);
-        if std::mem::replace(&mut self.last_write, last_write) != last_write {
-            self.since = Instant::now();
+async fn record_contacts(pair: Pair) {
+    let mut last_write = None;
+    // The monitor's own clock measures the leader's quiet time, because the clocks of two hosts may differ.
+    let mut due = Instant::now();
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let Ok(written) = answer_within(INTERVAL, last_write_of_leader(&pair)).await else { continue };
+        if last_write.replace(written) != Some(written) {
+            due = Instant::now() + LEADER_QUIET_MAX;
+        } else if Instant::now() >= due {
+            // The next poll may come just after the interval has ended.
+            due = Instant::now() + INTERVAL - POLL_INTERVAL / 2;
+            if let Err(error) = look(&pair).await {
+                debug!(%error, "the contact with the primary is not recorded");
+            }
         }
-        self.since.elapsed() >= LEADER_QUIET_MAX
     }
 }
 
-async fn look(pair: &Pair, leader: &mut LeaderActivity) -> Result<(), ReadError> {
+async fn last_write_of_leader(Pair { standby, keys, .. }: &Pair) -> Result<Revision, Error> {
+    let reply = standby.get_all([&keys.primary_contact, &keys.checkpoint, &keys.copied].map(Clone::clone)).await?;
+    Ok(reply.gets.iter().flatten().map(|stored| stored.mod_revision).max().unwrap_or(0))
+}
+
+async fn look(pair: &Pair) -> Result<(), ReadError> {
     let record = answer_within(INTERVAL, read_snapshot(&pair.standby, &pair.keys)).await?;
     let is_in_reserve = record.condition.as_ref().is_some_and(|pause| pause.reason == PauseReason::QuotaReserve);
-    if !leader.is_quiet(&record) || record.role() != Role::Standby || is_in_reserve {
+    if record.role() != Role::Standby || is_in_reserve {
         return Ok(());
     }
     let identity = answer_within(ANSWER_TIMEOUT, pair.primary.identity()).await?;
@@ -86,7 +96,8 @@ async fn store(pair: &Pair, record: &ClusterSnapshot, head: Head) -> Result<(), 
     };
     match (sighting::store(pair, &seen).await, record.current_verdict()) {
         // The monitor's user may be limited to the key of its result. A write of that key shows the contact too.
-        (Err(Error::PermissionDenied { .. }), Some(verdict)) => {
+        // A result can be large, so this needs a leader that watches the quota.
+        (Err(Error::PermissionDenied { .. }), Some(verdict)) if !record.candidates.is_empty() => {
             let key = pair.keys.verdict.clone();
             let unchanged = Compare::ModRevision { key: key.clone(), revision: record.verdict.mod_revision() };
             let value = CheckRecord { primary_head: head.revision, ..verdict }.encode();

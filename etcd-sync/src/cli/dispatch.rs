@@ -16,7 +16,19 @@ use crate::commands;
 use crate::output::{CommandOutcome, Ending, Reporter, remark};
 
 /// Runs the command, and reports its ending with the advised next step.
-pub async fn dispatch(mut invocation: Invocation, reporter: Reporter) -> Result<CommandOutcome> {
+pub async fn dispatch(invocation: Invocation, reporter: Reporter) -> Result<CommandOutcome> {
+    let asks_for_protection = invocation.command.asks_for_protection();
+    match Box::pin(run_and_report(invocation, reporter)).await {
+        // A pair that cannot be read is not protected.
+        Err(error) if asks_for_protection => {
+            remark(&format!("etcd-sync: {error:#}\n"));
+            Ok(CommandOutcome::Differences)
+        }
+        result => result,
+    }
+}
+
+async fn run_and_report(mut invocation: Invocation, reporter: Reporter) -> Result<CommandOutcome> {
     if let Some(note) = invocation.command.first_interrupt_note() {
         interrupt::set_note(note);
         interrupt::print_note_on_signal().context("cannot listen for signals")?;
@@ -30,7 +42,6 @@ pub async fn dispatch(mut invocation: Invocation, reporter: Reporter) -> Result<
     };
     let name = invocation.command.profile().advised_name;
     let observer = name.and_then(|_| Observer::for_command(&invocation.config).ok());
-    let asks_for_protection = invocation.command.asks_for_protection();
     let ending = command(invocation).await.unwrap_or_else(Ending::from);
     let obstacle = ending.refusal().map(advice::obstacle);
     let is_error = ending.is_error();
@@ -41,14 +52,7 @@ pub async fn dispatch(mut invocation: Invocation, reporter: Reporter) -> Result<
             (None, _) => None,
         }
     };
-    match reporter.finish(ending, Box::pin(advice)).await {
-        // A pair that cannot be read is not protected.
-        Err(error) if asks_for_protection => {
-            remark(&format!("etcd-sync: {error:#}\n"));
-            Ok(CommandOutcome::Differences)
-        }
-        result => result,
-    }
+    reporter.finish(ending, Box::pin(advice)).await
 }
 
 /// A boxed command. Without optimization, each caller would hold several copies of its future on the stack.

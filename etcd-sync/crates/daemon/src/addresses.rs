@@ -52,6 +52,8 @@ impl AddressRecorder {
         }
         let Some(record) = AddressRecord::read(&self.pair).await? else { return self.update_demoted().await };
         if let Some(mut current) = record.refreshed(&self.endpoints.primary).await? {
+            // The scope may have changed to plain keys.
+            current.has_had_api_server &= self.scope.kubernetes_prefixes().next().is_some();
             if !current.has_had_api_server {
                 let found = api_servers::is_serving(&self.pair.primary, &self.scope, &self.encryption, 0).await;
                 // The next round asks again, and the members must not wait for that.

@@ -6,7 +6,6 @@ use common_etcd::Error;
 use common_runtime::clock::now_ms;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::sighting::Sighting;
@@ -17,6 +16,7 @@ use tracing::debug;
 
 use crate::pair::Pair;
 use crate::record::addresses::add_members;
+use crate::record::snapshot::read_snapshot;
 use crate::status::answer_within;
 
 /// The time for which a command may be delayed by its contribution.
@@ -36,13 +36,18 @@ pub async fn share_contact(config: &Config, pair: &Pair, head: Head) {
 /// Records a sighting if the leader reports that the primary is silent.
 pub async fn contradict_silence(pair: &Pair, primary: ClusterId, revision: Option<PrimaryRevision>) {
     let contradict = async {
-        let (silence, _) = pair.standby.get(&pair.keys.primary_silence).await?;
-        let is_about_primary =
-            |stored: &KeyValue| PrimarySilence::decode(&stored.value).is_ok_and(|silence| silence.primary == primary);
-        if !silence.as_ref().is_some_and(is_about_primary) {
+        let (Some(silence), _) = pair.standby.get(&pair.keys.primary_silence).await? else { return Ok(()) };
+        let record = read_snapshot(&pair.standby, &pair.keys).await?;
+        let is_about_primary = PrimarySilence::decode(&silence.value).is_ok_and(|silence| silence.primary == primary);
+        if !is_about_primary || silence.mod_revision < record.contact_revision.get() {
             return Ok(());
         }
-        let sighting = Sighting { format: Sighting::FORMAT, primary, revision, at_ms: now_ms(), is_repeated: false };
+        let mut sighting =
+            Sighting { format: Sighting::FORMAT, primary, revision, at_ms: now_ms(), is_repeated: false };
+        // The last revision that anyone has seen tells a failover what it loses.
+        if let Some(earlier) = record.current_sighting().filter(|_| revision.is_none()) {
+            sighting = Sighting { is_repeated: false, ..earlier };
+        }
         store(pair, &sighting).await
     };
     if let Err(error) = answer_within(TIMEOUT, Box::pin(contradict)).await {

@@ -12,15 +12,14 @@ use etcd_sync_pair::pair::Pair;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A single write may report a contact from just before the outage.
-const SIGHTINGS_MIN: u32 = 2;
-
 #[derive(Default)]
 pub(super) struct Credit {
     /// The silence in the leader's record, and the moment at which this command saw that record arrive.
     silence: Cell<Option<(Duration, Instant)>>,
     /// The contacts that other observers have recorded while this command watched.
     sightings: Cell<u32>,
+    /// The revision of the last such contact, also of one from before.
+    last_observation: Cell<Option<Revision>>,
 }
 
 impl Credit {
@@ -29,9 +28,13 @@ impl Credit {
         self.silence.get().map_or(Duration::ZERO, |(silence, seen_at)| silence + seen_at.elapsed())
     }
 
-    /// Whether another observer keeps reaching the primary.
-    pub fn is_observed(&self) -> bool {
-        self.sightings.get() >= SIGHTINGS_MIN
+    pub fn sightings(&self) -> u32 {
+        self.sightings.get()
+    }
+
+    /// `None` until the records have been read.
+    pub fn last_observation(&self) -> Option<Revision> {
+        self.last_observation.get()
     }
 
     /// Follows the records. Only one that is written after this call counts, which proves without a clock that it is
@@ -49,6 +52,7 @@ impl Credit {
                     self.silence.set(read.silence.map(|silence| (silence, Instant::now())));
                 }
             }
+            self.last_observation.set(last.map(|read| read.observed));
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }

@@ -15,6 +15,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::sighting::SIGHTING_INTERVAL_MS;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::role::role;
@@ -37,6 +38,9 @@ pub const PRIMARY_TIMEOUT: Duration = Duration::from_secs(5);
 
 const WAITING: &str = "waiting for an answer for another";
 
+/// The time within which a monitor that still reaches the primary records that again.
+const NEXT_SIGHTING_WITHIN: Duration = Duration::from_millis(2 * SIGHTING_INTERVAL_MS);
+
 /// The pause between two probes.
 const PAUSE: Duration = Duration::from_secs(1);
 /// How often a pause checks whether a credit has arrived.
@@ -55,7 +59,10 @@ pub struct PrimaryProbe<'a> {
 
 /// Probes the primary once. Fails if its recorded addresses cannot be read.
 pub async fn probe_primary(config: &Config, pair: &Pair) -> Result<Liveness> {
-    Ok(PrimaryProbe::new(config, pair).await?.once().await)
+    let probe = PrimaryProbe::new(config, pair).await?;
+    let liveness = probe.once().await;
+    probe.share(&liveness).await;
+    Ok(liveness)
 }
 
 /// Probes the primary once for the leader. Returns its ID if the pair's standby has that role, and has reached the
@@ -94,15 +101,16 @@ impl<'a> PrimaryProbe<'a> {
                 return Err(refusal);
             }
             let liveness = self.repeat(first, "primary", time, &credit).await;
+            let observed = credit.last_observation();
             self.share(&liveness).await;
-            Ok(liveness)
+            Ok((liveness, observed))
         };
         let watched = async { tokio::try_join!(probes, await_final_position(self.pair, || credit.total())) };
-        let (liveness, mut position) = tokio::select! {
+        let ((liveness, observed), mut position) = tokio::select! {
             watched = watched => watched?,
             never = collect_credit => match never {},
         };
-        position.contacts.observed = position::record(self.pair).await?.last_observation();
+        position.contacts.observed = observed.unwrap_or(position.contacts.observed);
         Ok((liveness.evidence(position.receiving), position))
     }
 
@@ -150,7 +158,8 @@ impl<'a> PrimaryProbe<'a> {
         if !matches!(first, Liveness::Serving(_)) {
             show(&format!("Checking for {} that the {name} is down.\n", humantime::format_duration(time)));
         }
-        let until = Instant::now() + time;
+        let mut until = Instant::now() + time;
+        let mut has_restarted = false;
         let mut next_probe = Instant::now() + PAUSE;
         let mut liveness = first;
         let countdown = Countdown::start(WAITING, time);
@@ -158,8 +167,14 @@ impl<'a> PrimaryProbe<'a> {
             if liveness == Liveness::Unreachable && !credit.total().is_zero() {
                 countdown.set(WAITING, time.saturating_sub(credit.total()));
             }
-            if credit.is_observed() {
+            if credit.sightings() > 1 {
                 liveness = Liveness::Serving(Server::Observed);
+            } else if credit.sightings() == 1 && !has_restarted {
+                // One contact may be from just before the outage. The silence begins after it.
+                has_restarted = true;
+                let wait = time.max(NEXT_SIGHTING_WITHIN);
+                until = Instant::now() + wait;
+                countdown.set(WAITING, wait);
             } else if Instant::now() < next_probe {
                 tokio::time::sleep(POLL_INTERVAL).await;
             } else {
@@ -175,6 +190,12 @@ impl<'a> PrimaryProbe<'a> {
 
     pub async fn once(&self) -> Liveness {
         self.run(Box::pin(self.probe_servers())).await
+    }
+
+    /// Probes only the recorded addresses, because the configured ones lead to another cluster.
+    pub async fn elsewhere(&self) -> Liveness {
+        let Some(recorded) = &self.recorded else { return Liveness::Unreachable };
+        self.run(Box::pin(probe_addresses(self.config, recorded, PRIMARY_TIMEOUT))).await
     }
 
     /// Looks for a server that has returned since a probe a moment ago. It does not wait for those that drop packets.

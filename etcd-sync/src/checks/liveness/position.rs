@@ -26,6 +26,8 @@ pub struct FinalPosition {
     pub loss: Loss,
     /// The synchronizer still receives from the primary, so the checkpoint may still move.
     pub receiving: bool,
+    /// Another observer has recorded a contact during the wait.
+    pub is_observed: bool,
     pub contacts: Contacts,
 }
 
@@ -67,8 +69,9 @@ pub async fn await_final_position(pair: &Pair, silence: impl Fn() -> Duration) -
         receiving = record.primary_contact != contact || began.elapsed() > STABLE_WAIT_MAX;
     }
     let contacts = Contacts::of(&record);
+    let is_observed = contacts.observed > first.last_observation();
     let loss = Loss::new(&checkpoint, record.primary_contact, now_ms());
-    Ok(FinalPosition { checkpoint, loss, receiving, contacts })
+    Ok(FinalPosition { checkpoint, loss, receiving, is_observed, contacts })
 }
 
 pub async fn record_with_checkpoint(pair: &Pair) -> Result<(ClusterSnapshot, Checkpoint)> {

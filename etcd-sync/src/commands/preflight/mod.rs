@@ -17,7 +17,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use self::flags::PreflightConfig;
-use crate::checks::liveness::evidence::Alive;
+use crate::checks::liveness::evidence::{Alive, Liveness, Server};
 use crate::checks::liveness::position::await_final_position;
 use crate::checks::liveness::probe_primary;
 use crate::checks::outage::{Outage, OutageJson};
@@ -106,7 +106,11 @@ async fn observe(config: &Config) -> Result<(AdviceReport, Option<SilentPrimary>
     }
     let pair = Pair::new(config)?;
     let primary = match tokio::try_join!(probe_primary(config, &pair), await_final_position(&pair, Duration::default)) {
-        Ok((liveness, position)) => Some(SilentPrimary { alive: liveness.evidence(position.receiving) }),
+        Ok((liveness, position)) => {
+            let observed = position.is_observed.then_some(Liveness::Serving(Server::Observed));
+            let liveness = Liveness::strongest(observed.into_iter().chain([liveness]));
+            Some(SilentPrimary { alive: liveness.evidence(position.receiving) })
+        }
         // No failover can be predicted. The full report shows what is wrong with the standby.
         Err(_) => None,
     };

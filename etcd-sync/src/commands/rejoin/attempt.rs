@@ -25,7 +25,7 @@ pub enum Work<P> {
     /// The steps after the role change, which an earlier attempt has made.
     Copy { prepared: PreparedRun, rejoining: Rejoining },
     /// None, for this reason. `unfinished` is a run that was interrupted before it recorded its end.
-    Nothing { reason: String, unfinished: Option<PreparedRun>, last_run: Option<Run> },
+    Nothing { reason: String, unfinished: Option<PreparedRun>, last_run: Option<Box<Run>> },
 }
 
 /// How far the command has come.
@@ -67,7 +67,7 @@ impl<P> Work<P> {
                 ..Progress::default()
             },
             Work::Nothing { reason, last_run, .. } => {
-                Progress { run: last_run.clone(), skipped: Some(reason.clone()), ..Progress::default() }
+                Progress { run: last_run.as_deref().cloned(), skipped: Some(reason.clone()), ..Progress::default() }
             }
         }
     }
@@ -88,7 +88,7 @@ impl Rejoin<'_> {
             let plan = journal.run().plan.clone();
             executor.prepare(Some(journal), plan)
         });
-        Ok(Work::Nothing { reason, unfinished: unfinished.transpose()?, last_run })
+        Ok(Work::Nothing { reason, unfinished: unfinished.transpose()?, last_run: last_run.map(Box::new) })
     }
 
     /// Shows the pods that end and the space that the run needs. Refuses a run whose values could not be saved.

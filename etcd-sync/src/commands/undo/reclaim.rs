@@ -188,7 +188,7 @@ impl Guard<'_> {
 
     async fn probe_once(&self) -> Liveness {
         if self.is_replaced {
-            Liveness::Unknown("another cluster answers at its endpoints".to_owned())
+            Liveness::Unknown("another cluster answers at its endpoints".to_owned()).max(self.probe.elsewhere().await)
         } else {
             self.probe.once().await
         }

@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::bind::{Bind, Key, Zone};
-use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::objects::{APPS, secret as a_secret};
 use etcd_sync_harness::kube::{ControlPlane, KubePair, Kwok};
@@ -45,6 +45,13 @@ async fn cron_jobs_run_a_drill_and_renew_certificates() -> Result<()> {
         let daemon = release.synchronizer("etcd-sync-7d9c5-aaaaa").await?;
         daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
         plugin_objects_stay_local(&sites.pair).await.context("installations")?;
+        let monitor = release.monitor("etcd-sync-monitor-6f9c8-aaaaa").await?;
+        let link = &sites.pair.link;
+        await_true("the monitor has stored a result", WAIT_TIMEOUT, || async {
+            Ok(link.standby.get(&link.keys.verdict).await?.is_some())
+        })
+        .await?;
+        drop(monitor);
         check_drill_reports_ready(&release, &bind).await.context("drill")?;
         let ends = daemon.metric("etcd_sync_certificate_expiry_timestamp_seconds{side=\"standby\"}").await;
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs_f64();

@@ -40,6 +40,7 @@ async fn a_healthy_pair_passes_and_nothing_is_changed() -> Result<()> {
     let outcome = async {
         fixture.pair.caught_up().await?;
         ready(sites.b.plane).await?;
+        sites.record_check_result(sites.a, sites.b).await?;
         check_passing_drill(&fixture, &sites).await?;
         check_without_domain(&fixture).await?;
         check_with_service_account(&sites).await?;
@@ -71,7 +72,7 @@ async fn check_passing_drill(fixture: &Fixture, sites: &Sites<'_>) -> Result<()>
     let after = [objects(sites.a.etcd).await?, objects(sites.b.etcd).await?];
     println!("{}", output.stdout);
     ensure!(output.code == Some(0), "{output:?}");
-    ensure!(output.stdout.contains("\nREADY: score "), "{}", output.stdout);
+    ensure!(output.stdout.contains("\nREADY."), "{}", output.stdout);
     transcript::assert_matches_manual("drill", &output.stdout, |text| sites.with_example_names(text))?;
 
     // The drill changes no objects and records nothing.
@@ -97,7 +98,7 @@ async fn check_passing_drill(fixture: &Fixture, sites: &Sites<'_>) -> Result<()>
     let text = std::fs::read_to_string(&markdown)?;
     for part in [
         "# Drill of link default",
-        "**READY: score ",
+        "**READY.",
         "## kinds",
         "## What a switchover would do",
         "mark-primary-demoted: mark the primary (",
@@ -172,7 +173,7 @@ async fn check_without_domain(fixture: &Fixture) -> Result<()> {
     ensure!(output.code == Some(0), "{output:?}");
     let headline = output.stdout.lines().nth(1).unwrap_or_default();
     ensure!(
-        headline.starts_with("READY IN PART: score ") && headline.ends_with("; 4 of 8 parts not rehearsed"),
+        headline.starts_with("READY IN PART.") && output.contains_text("4 of 8 parts not rehearsed."),
         "{}",
         output.stdout
     );
@@ -285,6 +286,7 @@ async fn break_components(is_reversed: bool) -> Result<()> {
     let outcome = async {
         fixture.pair.caught_up().await?;
         ready(sites.b.plane).await?;
+        sites.record_check_result(sites.a, sites.b).await?;
         check_broken_components(&sites, &daemon).await
     };
     let outcome = outcome.await;
@@ -392,7 +394,7 @@ async fn run_failing_drill(sites: &Sites<'_>, more: &[&str]) -> Result<(String, 
     let file = sites.folder.join("failed.json");
     let json = format!("--json={}", file.display());
     let output = drill(sites, &[more, &[&json]].concat()).await?;
-    ensure!(output.code == Some(1) && output.stdout.contains("\nNOT READY: score "), "{output:?}");
+    ensure!(output.code == Some(1) && output.stdout.contains("\nNOT READY. Failed: "), "{output:?}");
     ensure!(output.stdout.lines().all(fits_terminal_width), "{}", output.stdout);
     let report: Value = serde_json::from_str(&std::fs::read_to_string(&file)?)?;
     ensure!(report["ready"] == false, "{report:#}");

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use etcd_sync_harness::bind::{Bind, Key, Zone};
+use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::daemon::{Daemon, Output, run_command_with};
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
@@ -143,11 +144,24 @@ impl Sites<'_> {
     }
 
     pub fn daemon(&self, primary: Site<'_>, standby: Site<'_>) -> Result<Daemon> {
+        Daemon::start(&self.service_flags(primary, standby), &[])
+    }
+
+    /// Runs a monitor until it has stored its result, without which the pair is not protected.
+    pub async fn record_check_result(&self, primary: Site<'_>, standby: Site<'_>) -> Result<()> {
+        let monitor = Daemon::start_monitor("127.0.0.1", &self.service_flags(primary, standby), &[])?;
+        await_until("a result is on record", WAIT_TIMEOUT, || async {
+            Ok(standby.etcd.get("/etcd-sync/default/verdict").await?.is_none().then(|| monitor.tail()))
+        })
+        .await
+    }
+
+    fn service_flags(&self, primary: Site<'_>, standby: Site<'_>) -> Vec<String> {
         let mut flags = primary.etcd.flags(Side::Primary);
         flags.extend(standby.etcd.flags(Side::Standby));
         flags.push(self.prefix_flag());
         flags.extend(self.settings.iter().map(|&setting| setting.to_owned()));
-        Daemon::start(&flags, &[])
+        flags
     }
 
     /// Substitutes the manual's names into a transcript. `a` is the primary.

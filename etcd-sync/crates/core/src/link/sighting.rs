@@ -11,7 +11,7 @@ use crate::versioned_record;
 /// The time between two sightings of the monitor, while it reaches the primary and the leader records no contact.
 pub const SIGHTING_INTERVAL_MS: u64 = 5_000;
 
-/// Evidence that the primary was up although the leader did not hear from it.
+/// Evidence that the primary was up although the leader had no contact with it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Sighting {

@@ -101,6 +101,8 @@ impl<P: SilenceProbe> SilenceRecorder<'_, P> {
     /// Rewrites the record while the silence lasts, and removes it when the silence ends.
     async fn publish(&self, fence: &Fence, observed: &Cell<Option<(ClusterId, Silence)>>) -> Infallible {
         let key = &fence.keys.primary_silence;
+        // An earlier leader may have left its record.
+        self.write(fence, Op::Delete { key: key.clone() }).await;
         let mut written_at: Option<Instant> = None;
         let mut sightings = Sightings::default();
         loop {

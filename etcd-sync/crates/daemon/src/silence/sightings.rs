@@ -7,7 +7,7 @@ use etcd_sync_core::link::sighting::SIGHTING_INTERVAL_MS;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use tokio::time::Instant;
 
-/// The monitor may reach the primary for this long after its last sighting. It looks every two seconds.
+/// The monitor may reach the primary for this long after its last sighting, with a margin for the write.
 const UNRECORDED_MAX: Duration = Duration::from_millis(SIGHTING_INTERVAL_MS + 2_000);
 
 /// The other observers' contacts during one silence of the leader.
@@ -30,7 +30,8 @@ impl Sightings {
         if self.last_revision.replace(revision).is_some_and(|last| last != revision) {
             self.changed_at = Some(now);
         }
-        self.is_disproved = record.current_sighting().is_some_and(|sighting| !sighting.is_repeated);
+        let is_last = record.sighting.mod_revision() == revision;
+        self.is_disproved = is_last && record.current_sighting().is_some_and(|sighting| !sighting.is_repeated);
     }
 
     /// The part of the leader's `silence`, which lasted `until` then, in which no other observer had a contact.

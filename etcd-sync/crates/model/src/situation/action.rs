@@ -3,6 +3,7 @@
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::revision::PrimaryRevision;
 
+use super::defect::Defect;
 use super::state::LastCheck;
 
 /// One option for resolving a situation.
@@ -125,6 +126,8 @@ pub enum Task {
     RestartSynchronizer,
     /// Fix the recorded cause of a pause.
     FixCause,
+    /// Remove the defect of a standby that follows its primary.
+    FixDefect(Defect),
     /// Correct the endpoints or the link's name.
     CorrectEndpoints,
     /// Correct the endpoints, or give an empty standby a cluster ID of its own.

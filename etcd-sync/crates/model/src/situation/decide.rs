@@ -12,11 +12,7 @@ use super::{Advice, Situation};
 pub fn advise(state: &PairState) -> Advice {
     let advice = classify(state);
     let standby = state.standby().or((advice.situation == Situation::NotStarted).then_some(Side::Standby));
-    let advice = Advice { standby, ..advice };
-    let follower = advice.follower().and_then(|side| *state.clusters.get(side));
-    let defect = follower.and_then(|cluster| cluster.defect);
-    let is_complete = follower.is_some_and(|cluster| cluster.last_check == LastCheck::Complete);
-    Advice { is_protected: is_complete && defect.is_none(), defect, ..advice }
+    Advice { standby, ..advice }.with_protection(state)
 }
 
 fn classify(state: &PairState) -> Advice {

@@ -65,7 +65,7 @@ impl Defect {
             Defect::SkippedKinds => format!("Upgrade {standby}. `etcd-sync status` lists the kinds"),
             Defect::BlockedPods => {
                 format!(
-                    "`etcd-sync preflight` names them. Delete them on {standby}, or add their namespaces to --run-namespace"
+                    "Delete these pods on {standby}, or add their namespaces to --run-namespace. `etcd-sync preflight` names them"
                 )
             }
             Defect::HoldsFailing => format!("Fix the cause in the log of the synchronizer that writes to {standby}"),

@@ -50,6 +50,18 @@ impl Advice {
             matches!(self.situation, Situation::Replicating | Situation::Unmonitored | Situation::Reversed);
         self.standby.filter(|_| is_following)
     }
+
+    /// Decides whether the pair is protected. The remedy of a defect becomes the first step.
+    fn with_protection(self, state: &PairState) -> Advice {
+        let Some((side, cluster)) = self.follower().and_then(|side| Some((side, (*state.clusters.get(side))?))) else {
+            return self;
+        };
+        let Some(defect) = cluster.defect else {
+            return Advice { is_protected: cluster.last_check == LastCheck::Complete, ..self };
+        };
+        let steps = [Task::FixDefect(defect).on(side)].into_iter().chain(self.steps().copied()).collect();
+        Advice { defect: Some(defect), choices: vec![Choice { premise: None, steps }], ..self }
+    }
 }
 
 /// The named states of a pair. The runbook's table "What state am I in?" lists them.

@@ -81,7 +81,7 @@ impl Installation {
             _ if let Some((defect, side)) = advice.defect.zip(advice.standby) => {
                 let this = name(side);
                 let other = name(side.other());
-                format!("{this} follows {other}, but {}. {}.", defect.evidence(this), defect.remedy(other, this))
+                format!("{this} follows {other}, but {}.", defect.evidence(this))
             }
             Situation::Replicating if advice.is_protected => format!("{standby} follows {primary}."),
             Situation::Replicating => format!(
@@ -273,6 +273,7 @@ fn task_text(task: Task, this: &str, other: &str) -> String {
         Task::RestartSynchronizer => {
             format!("Read the leader's log, then restart the synchronizer that writes to {this}.")
         }
+        Task::FixDefect(defect) => format!("{}.", defect.remedy(other, this)),
         Task::FixCause => "Fix the reported cause. Replication then resumes by itself.".into(),
         Task::CorrectEndpoints => "Correct --primary-endpoints, --standby-endpoints or --link. If a cluster became a \
                                    standby by mistake, stop its synchronizer and remove its record with `etcd-sync \

@@ -20,7 +20,7 @@ pub fn completed(configured: &PrimaryAddresses, primary: &Etcd, stored: Option<&
         Route::Unknown => same.as_ref().is_some_and(|stored| stored.is_balanced),
     };
     let members = members(primary).or_else(|| Some(same.as_ref()?.members.clone())).unwrap_or_default();
-    let current = PrimaryAddresses { members, is_balanced, ..configured.clone() };
+    let current = PrimaryAddresses { members, is_balanced, earlier: Vec::new(), ..configured.clone() };
     same.iter().fold(current, PrimaryAddresses::replacing)
 }
 

@@ -32,7 +32,7 @@ const LABEL_WIDTH: usize = 13;
 type Row = (String, String);
 
 impl Status {
-    /// The whole report, with the caller's `notes`. Unless it `is_verbose`, a pair that does not replicate gets only the rows
+    /// The whole report, with the caller's `notes`. Unless it `is_verbose`, a pair in trouble gets only the rows
     /// that need action.
     pub fn text(&self, advice: &AdviceReport, notes: &str, is_verbose: bool, palette: Palette) -> String {
         let mut first = self.overview(advice.direction.as_ref(), palette);
@@ -41,7 +41,7 @@ impl Status {
         let mut omitted = String::new();
         if is_verbose {
             details.extend(self.positions());
-        } else if !advice.situation.is_replicating() {
+        } else if advice.is_beyond_comparison() {
             let routine = details.extract_if(.., |(label, _)| self.is_routine(label)).count();
             omitted = format!("(--verbose adds {})\n", count((routine + self.positions().len()) as u64, "row"));
         }

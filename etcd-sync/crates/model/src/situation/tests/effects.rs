@@ -37,6 +37,7 @@ pub fn apply(state: &mut PairState, step: Step) {
         Task::StopCluster => this = None,
         Task::StopSynchronizer => cluster.has_synchronizer = false,
         Task::RestartSynchronizer => cluster.is_stalled = false,
+        Task::FixDefect(_) => cluster.defect = None,
         Task::FixCause => cluster.pause = None,
         Task::UseNewerRelease => cluster.open_run = None,
         Task::Wait if cluster.open_run.is_some() => cluster.open_run = None,
