@@ -1,11 +1,12 @@
 //! Copies the differences with an embedded synchronizer, and runs the final comparison.
 
+use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use common_runtime::retry::{self, Retryable};
 use common_runtime::{Shutdown, ShutdownGuard};
-use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::link::state::{Condition, Phase};
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_daemon::flags::RunConfig;
 use etcd_sync_pair::cluster::space::PROMOTION_RESERVE_PERCENT;
@@ -24,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The command waits for a checkpoint, which only this interval writes on an idle link.
 const CHECKPOINT_INTERVAL_MAX: Duration = Duration::from_millis(500);
 
-/// A pause that lasts this long needs the operator.
+/// Pauses that last this long in all need the operator. A copy that keeps running into the same pause clears it in between.
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The maximum attempts of the final comparison. The synchronizer may still be repairing deletions by the standby's
@@ -65,7 +66,8 @@ impl Rejoin<'_> {
         let target = self.pair.primary.identity().await;
         let target = target.with_context(|| format!("the {} cannot be read", self.display_names().source))?.revision;
         let deadline = Instant::now() + self.options.timeout;
-        let mut paused: Option<(String, Instant)> = None;
+        let mut paused_for: HashMap<String, Duration> = HashMap::new();
+        let mut polled_at = Instant::now();
         loop {
             let record = (|| read_snapshot(&self.pair.standby, &self.pair.keys))
                 .retry(retry::constant(POLL_INTERVAL))
@@ -85,15 +87,12 @@ impl Rejoin<'_> {
             {
                 return Ok((checkpoint.revision, others));
             }
-            paused = match (record.condition, paused) {
-                (None, _) => None,
-                (Some(now), Some((reason, since))) if now.paused == reason => Some((reason, since)),
-                (Some(now), _) => Some((now.paused, Instant::now())),
-            };
-            if let Some((reason, since)) = &paused
-                && since.elapsed() > PAUSE_TIMEOUT
-            {
-                bail!("the copy is paused: {reason}. Fix the cause, then run this command again");
+            let elapsed = std::mem::replace(&mut polled_at, Instant::now()).elapsed();
+            if let Some(Condition { paused: reason, .. }) = record.condition {
+                let total = paused_for.entry(reason.clone()).and_modify(|total| *total += elapsed).or_default();
+                if *total > PAUSE_TIMEOUT {
+                    bail!("the copy is paused: {reason}. Fix the cause, then run this command again");
+                }
             }
             if Instant::now() > deadline {
                 bail!(
