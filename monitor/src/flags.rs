@@ -37,7 +37,7 @@ pub const HELP: Help = Help {
 /// Compare the standby's etcd with the primary's, and serve the result.
 ///
 /// The monitor serves a dashboard at /, a report for scripts at /check, and metrics at /metrics. It changes no
-/// synchronized data. It stores its last result and its contact with the primary in the standby's etcd, for `etcd-sync
+/// synchronized data. It writes its last result and its contact with the primary to the standby's etcd, for `etcd-sync
 /// failover`.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "etcd-sync-monitor", version, max_term_width = 120)]

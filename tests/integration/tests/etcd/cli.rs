@@ -180,7 +180,9 @@ async fn both_primary_api_server_flag_names_work_without_warning() -> Result<()>
 async fn only_reports_on_a_terminal_are_coloured() -> Result<()> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     link.primary.put("/registry/configmaps/team-a/a", "1").await?;
-    let args = |format: &str| [vec!["preflight".to_owned(), format!("--output={format}")], link.flags(&[])].concat();
+    let args = |format: &str| {
+        [vec!["preflight".to_owned(), "--verbose".to_owned(), format!("--output={format}")], link.flags(&[])].concat()
+    };
     let xterm = ("TERM", "xterm");
     let (_, shown) = Terminal::start_with(&args("table"), &[xterm])?.wait(WAIT_TIMEOUT).await?;
     ensure!(shown.contains("\x1b[32mpass\x1b[0m  ") && shown.contains("\x1b[31mFAIL\x1b[0m  "), "{shown}");

@@ -130,7 +130,7 @@ async fn installer_objects_overwritten_by_first_sync_are_not_reported_as_data_lo
     daemon.wait_line(SYNCED, WAIT_TIMEOUT).await?;
     let saved = link.run("restore", &["--saved", "--dry-run"]).await?;
     ensure!(saved.contains_text("12 values"), "{saved:?}");
-    let preflight = link.run("preflight", &[]).await?;
+    let preflight = link.run("preflight", &["--verbose"]).await?;
     ensure!(preflight.contains_text("is streaming") && !preflight.contains_text("has saved"), "{preflight:?}");
     let plan = link.run("failover", &["--dry-run", "--despite-live-primary=lose its writes"]).await?;
     ensure!(plan.contains_text("may be lost") && !plan.contains_text("LOSS:"), "{plan:?}");

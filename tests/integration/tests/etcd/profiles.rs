@@ -207,7 +207,7 @@ async fn defer_moves_the_live_copies_of_a_resource_that_a_new_profile_calls_acti
         };
         await_true(&format!("{key} waits"), WAIT_TIMEOUT, waits).await?;
     }
-    let preflight = link.run("preflight", &flags).await?;
+    let preflight = link.run("preflight", &[&flags[..], &["--verbose"]].concat()).await?;
     ensure!(preflight.contains_text("outside") && !preflight.contains_text(warning), "{preflight:?}");
     Ok(())
 }

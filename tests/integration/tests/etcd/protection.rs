@@ -22,9 +22,10 @@ use crate::passive::stream;
 const API_SERVER: &str = "/registry/masterleases/192.0.2.1";
 const CONTROLLER: &str = "/registry/leases/shop/operator";
 const SCREEN_LINES: usize = 24;
+const FAIL: &[&str] = &["--fail"];
 
 /// The warnings that a pair without real API servers has in any state.
-const REVIEWED: &str = "--reviewed=revisions,api-servers:address-not-set";
+const REVIEWED: &[&str] = &["--reviewed=revisions", "--reviewed=api-servers:address-not-set"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
@@ -142,10 +143,9 @@ impl Pair {
     /// Whether each view says that the pair is protected.
     async fn answers(&self) -> Result<Vec<(&'static str, bool)>> {
         let mut answers = Vec::new();
-        for (command, flag) in [("status", "--fail"), ("check", "--fail"), ("preflight", REVIEWED), ("drill", REVIEWED)]
-        {
-            let output = self.link.run(command, &[flag]).await?;
-            ensure!(flag == REVIEWED || matches!(output.code, Some(0 | 1)), "{output:?}");
+        for (command, flags) in [("status", FAIL), ("check", FAIL), ("preflight", REVIEWED), ("drill", REVIEWED)] {
+            let output = self.link.run(command, flags).await?;
+            ensure!(flags == REVIEWED || matches!(output.code, Some(0 | 1)), "{output:?}");
             ensure!(!output.stdout.contains("score"), "{output:?}");
             if command == "status" && output.code == Some(1) {
                 let screen = Vec::from_iter(output.stdout.lines().rev().take(SCREEN_LINES));

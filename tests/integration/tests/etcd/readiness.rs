@@ -139,7 +139,9 @@ async fn healthy_pair_passes_all_checks() -> Result<()> {
         Ok((link.candidates().await?.len() != 2).then(|| second.tail()))
     })
     .await?;
-    let output = run(&link, &[]).await?;
+    let brief = run(&link, &[]).await?;
+    assert_eq!(normalized(&brief.stdout), "N checks passed (--verbose lists them). Everything passed.");
+    let output = run(&link, &["--verbose"]).await?;
     assert_eq!(output.code, Some(0), "{output:?}");
     let long = |line: &&str| line.chars().count() > 80 && !line.contains('/');
     assert_eq!(output.stdout.lines().find(long), None, "{}", output.stdout);

@@ -388,7 +388,7 @@ async fn restore_and_status_name_a_paused_kind() -> Result<()> {
     let (fixture, _daemon) = start_with_undecryptable_secret().await?;
     let link = &fixture.link;
     crate::rewind::await_recording(link).await?;
-    let status = link.run("status", &[&fixture.flag()]).await?;
+    let status = link.run("status", &[&fixture.flag(), "--verbose"]).await?;
     ensure!(status.contains_text("except for the paused secrets"), "{status:?}");
     let to = format!("--to=revision:{}", link.checkpoint().await?.context("there is no checkpoint")?.revision);
     let output = crate::rewind::rewind(link, "restore", &[&to, &fixture.flag(), "--yes"]).await?;

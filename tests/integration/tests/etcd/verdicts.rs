@@ -40,7 +40,8 @@ async fn filtered_user_data_is_reported_until_marked_reviewed() -> Result<()> {
         [scope, "--reviewed=revisions", "--reviewed=filtered:namespace default", "--reviewed=filtered:/other/"];
     let output = link.run("preflight", &reviewed).await?;
     ensure!(output.code == Some(1) && output.contains_text("Nothing failed. Warnings: filtered."), "{output:?}");
-    let output = link.run("preflight", &[&reviewed[..], &["--reviewed=filtered:with a lease"]].concat()).await?;
+    let output =
+        link.run("preflight", &[&reviewed[..], &["--reviewed=filtered:with a lease", "--verbose"]].concat()).await?;
     ensure!(output.code == Some(0) && output.contains_text("reviewed: not synchronized: 20 keys"), "{output:?}");
 
     let journal = format!("--journal-folder={}", folder.path().display());
@@ -143,7 +144,7 @@ async fn preflight_reports_add_ons_with_external_or_unknown_side_effects() -> Re
     let _daemon = link.daemon(&[acting])?;
     link.await_equal(WAIT_TIMEOUT).await?;
     link.record_check_result(&[]).await?;
-    let output = link.run("preflight", &[acting]).await?;
+    let output = link.run("preflight", &[acting, "--verbose"]).await?;
     for (group, plural) in known.iter().filter_map(|resource| resource.split_once('/')) {
         ensure!(output.contains_text(&format!("{plural}.{group} (1)")), "{output:?}");
     }

@@ -81,6 +81,7 @@ async fn check_drill_and_switch(setup: &Setup) -> Result<(String, BTreeSet<Strin
     link.primary.put("/registry/configmaps/shop/settings", "first").await?;
     let _daemon = link.daemon(&[])?;
     link.await_caught_up(WAIT_TIMEOUT).await?;
+    link.record_check_result(&[]).await?;
     let before = setup.records().await?;
 
     let drill = run(&link, setup, "drill", &[&format!("--drill-name={}", setup.case.drill_name())]).await?;

@@ -65,7 +65,7 @@ async fn failover_needs_no_flag_after_a_compaction_during_the_outage() -> Result
 async fn preflight_does_not_warn_of_a_compaction_that_the_leader_has_watched() -> Result<()> {
     let (link, _daemon) = start_quiet_pair().await?;
     compact(&link.standby).await?;
-    let output = link.run("preflight", &[]).await?;
+    let output = link.run("preflight", &["--verbose"]).await?;
     ensure!(output.contains_text("pass failover") && !output.contains_text("compacted history"), "{output:?}");
     Ok(())
 }

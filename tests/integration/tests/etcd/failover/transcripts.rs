@@ -97,7 +97,8 @@ async fn runbook_matches_dns_switch_and_rejoin_output() -> Result<()> {
     let asked = fixture.run("failover", &["--dry-run", "--accept-unchecked"]).await?;
 
     transcript::assert_one_screen(&asked.stdout)?;
-    let remedy = "API server is not set -> set --primary-api-server";
+    ensure!(!asked.contains_text("the primary's API server"), "a warning repeats the outage: {}", asked.stdout);
+    let remedy = "whether keys are missing -> pass --monitor URL";
     ensure!(asked.contains_text(remedy), "a warning lacks its remedy: {}", asked.stdout);
     let failover = fixture.run("failover", &["--yes", "--accept-unchecked"]).await?;
     ensure!(failover.is_complete(), "{failover:?}");

@@ -119,7 +119,7 @@ async fn preflight_compares_users_and_roles() -> Result<()> {
         ensure!(output.code == Some(1) && output.contains_text(warning), "{output:?}");
         link.standby.etcdctl(&command).await?;
     }
-    let output = link.run("preflight", &SHOP).await?;
+    let output = link.run("preflight", &[&SHOP[..], &["--verbose"]].concat()).await?;
     ensure!(output.contains_text("the standby has the primary's users and roles"), "{output:?}");
     Ok(())
 }

@@ -12,12 +12,16 @@ use etcd_sync_harness::haproxy::Haproxy;
 use etcd_sync_harness::terminal::Terminal;
 use etcd_sync_harness::{ports, soak};
 use etcd_sync_pair::Side;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{FAILOVER, KEY, Sites};
 
 async fn start_behind_balancer() -> Result<(Sites, Haproxy, Daemon)> {
-    let mut sites = Sites::start(ClusterOptions::three(), ClusterOptions::default()).await?;
+    start_behind_balancer_with(ClusterOptions::three()).await
+}
+
+async fn start_behind_balancer_with(primary: ClusterOptions) -> Result<(Sites, Haproxy, Daemon)> {
+    let mut sites = Sites::start(primary, ClusterOptions::default()).await?;
     let balancer = Haproxy::in_front_of(&sites.link.primary).await?;
     sites.reach_at(Side::Primary, &balancer.endpoint(&sites.link.primary));
     let daemon = sites.synchronize().await?;
@@ -49,25 +53,21 @@ async fn switchover_continues_through_the_members_if_the_virtual_ip_goes_away() 
 
 #[tokio::test]
 async fn switchover_behind_kube_vip_needs_the_members_own_addresses() -> Result<()> {
-    let (sites, _balancer, _daemon) = start_behind_balancer().await?;
-    let link = &sites.link;
-    link.primary.put("/registry/leases/kube-system/plndr-cp-lock", "").await?;
-    let dry_run = ["switchover", "--dry-run"];
-    let output = sites.run(&dry_run).await?;
-    ensure!(output.code == Some(0), "{output:?}");
-
-    // The synchronizer rewrites the record only after its start, and when the members change.
-    let record = link.standby.get(&link.keys.primary_addresses).await?.context("no record")?;
-    let mut record: Value = serde_json::from_slice(&record.value)?;
-    record["members"] = json!([nowhere()?]);
-    await_true("the switchover refuses", WAIT_TIMEOUT, || async {
-        link.standby.put(&link.keys.primary_addresses, record.to_string()).await?;
-        let output = sites.run(&dry_run).await?;
-        Ok(output.code == Some(1) && output.contains_text("reached through kube-vip"))
-    })
-    .await?;
-    let output = sites.run(&["switchover", "--dry-run", "--accept=client-port"]).await?;
-    ensure!(output.code == Some(0), "{output:?}");
+    let unreachable = ports::free(3)?.into_iter().map(|port| ([127, 0, 0, 1], port).into()).collect();
+    for advertised in [Vec::new(), unreachable] {
+        let are_reachable = advertised.is_empty();
+        let (sites, _balancer, _daemon) =
+            start_behind_balancer_with(ClusterOptions { advertised, ..ClusterOptions::three() }).await?;
+        sites.link.primary.put("/registry/leases/kube-system/plndr-cp-lock", "").await?;
+        let output = sites.run(&["switchover", "--dry-run"]).await?;
+        if are_reachable {
+            ensure!(output.code == Some(0), "{output:?}");
+            continue;
+        }
+        ensure!(output.code == Some(1) && output.contains_text("reached through kube-vip"), "{output:?}");
+        let output = sites.run(&["switchover", "--dry-run", "--accept=client-port"]).await?;
+        ensure!(output.code == Some(0), "{output:?}");
+    }
     Ok(())
 }
 

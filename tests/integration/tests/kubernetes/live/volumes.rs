@@ -163,7 +163,7 @@ async fn discard(fixture: &Fixture) -> Result<()> {
 /// Checks the decoding of pods and nodes as an API server stores them.
 async fn check_preflight_finds_pods_and_cordons(sites: &Sites<'_>) -> Result<()> {
     sites.b.plane.kubectl(&["cordon", NODE]).await?;
-    let output = sites.command("preflight", sites.a, sites.b, &[]).await?;
+    let output = sites.command("preflight", sites.a, sites.b, &["--verbose"]).await?;
     ensure!(output.contains_text(&format!("will activate: at-once/new-0 on {NODE}, ")), "{output:?}");
     ensure!(output.contains_text(&format!("kubectl uncordon {NODE}")), "{output:?}");
     sites.b.plane.kubectl(&["uncordon", NODE]).await.map(drop)

@@ -91,7 +91,7 @@ async fn bootstrap_fetches_its_credentials(pair: &Pair) -> Result<()> {
 async fn preflight_needs_the_proxy(pair: &Pair) -> Result<()> {
     let direct = pair.command(&["preflight"], [&pair.etcd_flags[..], &pair.api_flags].concat()).await?;
     ensure!(direct.code != Some(0) && direct.contains_text("Connection refused"), "{direct:?}");
-    let output = pair.succeeds(&["preflight", "--reviewed=revisions", "--reviewed=failover"]).await?;
+    let output = pair.succeeds(&["preflight", "--verbose", "--reviewed=revisions", "--reviewed=failover"]).await?;
     ensure!(output.contains_text("cannot tell a failed primary from a failed proxy"), "{output:?}");
     ensure!(output.contains_text(":2379: open") && output.contains_text("the clocks of 4 servers"), "{output:?}");
     Ok(())
