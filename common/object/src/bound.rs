@@ -1,7 +1,7 @@
 //! Decodes the spec fields that refer to another required object, such as a claim's volume.
 //!
-//! Tags are those of k8s.io/api v0.36.3, `core/v1/generated.proto` and `admissionregistration/v1/generated.proto`, and
-//! of kube-aggregator.
+//! Tags are those of k8s.io/api v0.36.3, `core/v1/generated.proto` and `admissionregistration/v1/generated.proto`, of
+//! kube-aggregator, and of `api/platform/v1/generated.proto` in github.com/tkestack/tke.
 
 use serde_json::Value;
 
@@ -36,6 +36,8 @@ pub(super) fn bound_to(header: &Header, plain: &[u8]) -> String {
         ("admissionregistration.k8s.io", "ValidatingAdmissionPolicyBinding" | "MutatingAdmissionPolicyBinding") => {
             in_namespace(read(&[2, 2, 2, 2], "/spec/paramRef/namespace"), read(&[2, 2, 2, 1], "/spec/paramRef/name"))
         }
+        ("platform.tkestack.io", "Machine") => read(&[2, 2, 3], "/spec/clusterName"),
+        ("platform.tkestack.io", "ClusterCredential") => read(&[2, 3], "/clusterName"),
         _ => String::new(),
     }
 }

@@ -11,6 +11,7 @@
 mod bound;
 pub mod cbor;
 mod cbor_header;
+pub mod config_map;
 pub mod definition;
 pub mod document;
 pub mod encryption;
@@ -79,7 +80,7 @@ pub struct Header {
     pub annotations: Vec<(String, String)>,
     /// The object that the spec refers to, or empty. For a PersistentVolumeClaim, this is its volume's name. For a
     /// PersistentVolume, an APIService and an admission policy binding, it is the `namespace/name` of the claim,
-    /// Service or parameters.
+    /// Service or parameters. For a Machine or a ClusterCredential of TKEStack, it is the name of its cluster.
     pub bound_to: String,
     /// For a webhook configuration and an APIService, the namespaces of the Services that the API server calls.
     pub backend_namespaces: Vec<String>,

@@ -33,8 +33,9 @@ async fn record_added_keys(standby: &Etcd, fence: &Fence, scope: &Scope) -> Resu
     }
     let mut pages = Scan::keys(standby, scope.added_ranges(), PAGE);
     while let Some(page) = pages.next().await? {
-        let added: Vec<_> =
-            page.kvs.into_iter().filter(|kv| scope.in_scope(&kv.key) && !scope.includes_by_name(&kv.key)).collect();
+        // A key that a rule includes was in scope before.
+        let is_added = |kv: &KeyValue| scope.in_scope(&kv.key) && scope.rule_of(&kv.key, None).is_none();
+        let added: Vec<_> = page.kvs.into_iter().filter(is_added).collect();
         let put = |kv: &KeyValue| Op::Put { key: fence.keys.local_entry(&kv.key), value: Default::default(), lease: 0 };
         // Failed compares need no handling here, because the session's first transaction then fails too.
         let txn = |some: &[KeyValue]| Txn {

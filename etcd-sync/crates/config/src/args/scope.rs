@@ -70,8 +70,8 @@ pub struct ScopeArgs {
 
     /// Copy the workload clusters of Alauda Container Platform.
     ///
-    /// Copies their Cluster API objects in `cpaas-system`, and the Secrets that these own, label or refer to. Objects of
-    /// the cluster `global` are never copied (docs/install-platform.md).
+    /// Copies their objects and credentials in `cpaas-system`, and the platform's identity providers and alert rules.
+    /// Objects of the cluster `global` are never copied (docs/install-platform.md).
     #[arg(long, global = true, switch = false)]
     pub workload_clusters: bool,
 

@@ -97,6 +97,11 @@ impl Promotion {
     /// Value of `run` if the switch was manual, and `rejoin` recorded the promotion later.
     pub const BY_HAND: &str = "by-hand";
 
+    /// Whether `run` names a promotion that has no entry in the journal.
+    pub fn is_unjournaled(run: &str) -> bool {
+        matches!(run, Promotion::BY_UNINSTALLATION | Promotion::BY_HAND)
+    }
+
     /// The cluster's own revision at its promotion. `stored` is the promotion record.
     pub fn promoted_at(stored: &KeyValue) -> StandbyRevision {
         Promotion::decode(&stored.value)

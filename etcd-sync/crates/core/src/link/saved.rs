@@ -32,13 +32,15 @@ named_enum! {
         Discarded = "discarded",
         /// `rewind restore --from` replaced it with a saved value.
         Replaced = "replaced",
+        /// The command removed its owner, so the garbage collector deleted it.
+        Dependent = "dependent",
         /// A newer release saved the value for a reason that this one does not know.
         Unknown = "unknown",
     }
 }
 
 impl Reason {
-    const KNOWN: [Reason; 10] = [
+    const KNOWN: [Reason; 11] = [
         Reason::NotReplicated,
         Reason::Unproved,
         Reason::NeverActivated,
@@ -49,6 +51,7 @@ impl Reason {
         Reason::DeletedSince,
         Reason::Discarded,
         Reason::Replaced,
+        Reason::Dependent,
     ];
 
     /// The inverse of [`Reason::name`].

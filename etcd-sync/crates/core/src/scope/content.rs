@@ -8,7 +8,7 @@ use crate::object::encryption::Keyring;
 use crate::object::object_key::ObjectKey;
 use crate::object::{self, Header, Owner};
 use crate::scope::directory::{is_cluster_scoped, keys_omit_group};
-use crate::scope::platform::{GLOBAL, Membership, PLATFORM_CLUSTER_LABEL, PlatformObjects};
+use crate::scope::platform::{Membership, PlatformObjects, is_part_of_global};
 use crate::scope::profiles::Profiles;
 use crate::scope::{Decision, Reason, Scope};
 
@@ -126,9 +126,9 @@ pub fn is_installer(header: &Header) -> bool {
     header.installs.iter().any(|name| name == OWN_NAME)
 }
 
-/// The reason to filter a plugin or a Cluster API object of Alauda Container Platform.
+/// The reason to filter an object of Alauda Container Platform.
 fn platform_reason(scope: &Scope, objects: &PlatformObjects, key: &[u8], header: &Header) -> Option<Reason<'static>> {
-    if is_global_plugin(header) && !scope.includes_global && !scope.includes_by_name(key) {
+    if is_part_of_global(header) && !scope.includes_global && !scope.includes_by_name(key) {
         return Some(Reason::GlobalCluster);
     }
     match scope.depends_on_membership(key).then(|| objects.membership(key, header))? {
@@ -138,14 +138,9 @@ fn platform_reason(scope: &Scope, objects: &PlatformObjects, key: &[u8], header:
     }
 }
 
-/// Whether an object installs a plugin of the platform into the cluster `global`. It can name that cluster's nodes.
-pub fn is_global_plugin(header: &Header) -> bool {
-    header.kind == "ModuleInfo" && header.label(PLATFORM_CLUSTER_LABEL) == Some(GLOBAL)
-}
-
 /// The reason to filter an Endpoints object, EndpointSlice or lock that describes the processes of one cluster. The key
 /// alone cannot decide this, because users create objects of the same kinds.
-fn cluster_specific_reason(profiles: &Profiles, header: &Header) -> Option<Reason<'static>> {
+pub fn cluster_specific_reason(profiles: &Profiles, header: &Header) -> Option<Reason<'static>> {
     let is_managed = || {
         MANAGED_BY.iter().any(|(label, value)| header.label(label) == Some(value))
             || CONTROLLER_MANAGERS.contains(&header.manager.as_str())

@@ -21,6 +21,7 @@ mod reason;
 pub mod rules;
 mod settings;
 mod snapshot;
+mod upgrade;
 
 pub use self::config::{EXCLUDED_NAMESPACES, ScopeConfig};
 pub use self::error::ScopeError;
@@ -29,6 +30,7 @@ pub use self::prefixes::{STATE_ROOT, with_slashes};
 pub use self::reason::{Decision, Reason};
 
 use self::rules::RuleError;
+use self::upgrade::Upgrade;
 use crate::etcd::kv::{KeyRange, KeyValue};
 use crate::object::Header;
 use crate::object::object_key::ObjectKey;
@@ -79,8 +81,7 @@ pub struct Scope {
     fingerprint: Fingerprint,
     /// Fingerprints of the same flags with an earlier, shorter cluster-local policy.
     wider_fingerprints: Vec<String>,
-    earlier_fingerprints: Vec<String>,
-    added_directories: Vec<String>,
+    upgrade: Upgrade,
     absent_rules_file: Option<String>,
 }
 
@@ -105,7 +106,7 @@ impl Scope {
 
         let directory = |name: &String| directory_of(name).ok_or_else(|| ScopeError::BadResource(name.clone()));
         let deferred = sorted(&config.deferred.iter().map(directory).collect::<Result<Vec<_>, _>>()?);
-        let fingerprint_with = |patterns: &[String]| {
+        let hash = |patterns: &[String], platform_patterns: &[&str]| {
             let mut fingerprint = Fingerprint::default();
             for kind in [false, true] {
                 let prefixes = prefixes.iter().filter(|prefix| prefix.plain == kind);
@@ -118,13 +119,15 @@ impl Scope {
                 fingerprint.list(std::iter::once("live volumes"));
             }
             if config.workload_clusters {
-                fingerprint.list(std::iter::once("workload clusters"));
+                fingerprint.list(std::iter::once("workload clusters").chain(platform_patterns.iter().copied()));
             }
             if !deferred.is_empty() {
                 fingerprint.list(std::iter::once("deferred").chain(deferred.iter().map(String::as_str)));
             }
             fingerprint
         };
+        let platform_patterns = Vec::from_iter(platform::added_patterns());
+        let fingerprint_with = |patterns: &[String]| hash(patterns, &platform_patterns);
         let hashed = sorted(patterns.iter().filter(|pattern| !profiles::UNHASHED_PATTERNS.contains(&pattern.as_str())));
         let fingerprint = fingerprint_with(&hashed);
         let wider_fingerprints =
@@ -144,8 +147,11 @@ impl Scope {
 
         let ranges = prefixes.iter().flat_map(Prefix::ranges).collect();
         let is_default = |name: &String| EXCLUDED_NAMESPACES.contains(&name.as_str());
-        let includes_more =
-            !config.rules.is_empty() || config.workload_clusters || !config.included_namespaces.iter().all(is_default);
+        let upgrade = if config.workload_clusters {
+            Upgrade::of_workload_clusters(hash(&hashed, &[]), &excluded_namespaces)
+        } else {
+            Upgrade::of_first_release(config)
+        };
         Ok(Scope {
             prefixes,
             ranges,
@@ -165,8 +171,7 @@ impl Scope {
             pod_rules: PodRules::default(),
             controllers: ControllerSettings::new(config)?,
             fingerprint,
-            earlier_fingerprints: if includes_more { Vec::new() } else { config.earlier_fingerprints.clone() },
-            added_directories: config.added_directories.clone(),
+            upgrade,
             absent_rules_file: config.absent_rules_file.clone(),
         })
     }
@@ -186,7 +191,7 @@ impl Scope {
         let relative = &key[prefix.text.len()..];
         if let Some(name) = namespace_of(relative).and_then(|name| find(&self.excluded_namespaces, name)) {
             match rule {
-                None if self.workload_clusters && platform::may_belong_to_workload(relative) => {}
+                None if self.workload_clusters && platform::is_selected(relative) => {}
                 None => return Decision::Out(Reason::ExcludedNamespace(name)),
                 Some(_) if is_own_installation(relative) => return Decision::Out(Reason::OwnInstallation),
                 Some(_) => {}
@@ -349,28 +354,6 @@ impl Scope {
     /// matters.
     pub fn fingerprint(&self) -> String {
         self.fingerprint.to_string()
-    }
-
-    /// Whether a checkpoint with this fingerprint was written with the same flags, by this release or an earlier one.
-    pub fn matches(&self, recorded: &str) -> bool {
-        recorded == self.fingerprint() || self.is_upgrade_of(recorded) || self.narrows(recorded)
-    }
-
-    /// Whether `recorded` is an earlier release's fingerprint of the same flags, and the scope has only shrunk since.
-    /// Such a link needs no resync.
-    pub fn narrows(&self, recorded: &str) -> bool {
-        self.wider_fingerprints.iter().any(|wider| wider == recorded)
-    }
-
-    /// Whether `recorded` is an earlier release's fingerprint of the same flags, and the scope has grown only by
-    /// [`Scope::added_ranges`].
-    pub fn is_upgrade_of(&self, recorded: &str) -> bool {
-        recorded != self.fingerprint() && self.earlier_fingerprints.iter().any(|earlier| earlier == recorded)
-    }
-
-    /// The ranges that have come into scope with the upgrade.
-    pub fn added_ranges(&self) -> Vec<KeyRange> {
-        self.added_directories.iter().flat_map(|directory| self.ranges_below(directory)).collect()
     }
 }
 

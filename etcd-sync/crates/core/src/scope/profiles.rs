@@ -23,6 +23,7 @@ pub(super) const UNHASHED_PATTERNS: &[&str] = &[
     "evictionrequests/**",
     "evictions/**",
     "karpenter.sh/nodeclaims/**",
+    "platform.tkestack.io/clustercredentials/cc-global",
     "podschedulingcontexts/**",
 ];
 

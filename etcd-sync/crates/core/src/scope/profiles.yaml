@@ -239,6 +239,10 @@
   label: platform
   why: The virtual IP and the control-plane nodes of this cluster.
   source: https://github.com/alauda/acp-docs
+- keys: [platform.tkestack.io/clustercredentials/cc-global]
+  class: local
+  why: The credential with which the platform reaches this cluster.
+  source: https://github.com/alauda/knowledge
 - keys: [cluster.alauda.io/clustermodules/global]
   class: local
   label: platform
@@ -476,6 +480,10 @@
   expected-surplus: true
   why: The platform records logouts and inspections on each cluster, and removes the old records.
   source: https://github.com/alauda/knowledge
+- resources: [alertrules.ait.alauda.io, connectors.dex.coreos.com]
+  class: passive
+  why: They only tell each cluster which rules to evaluate, and through which providers users log in.
+  source: https://github.com/alauda/acp-docs/tree/f5a958d5/docs/shared/crds
 - resources: [alaudafeaturegates.alauda.io, clusteralaudafeaturegates.alauda.io]
   class: passive
   why: They switch features of the platform on and off, and name no node or address of one cluster.

@@ -14,6 +14,12 @@ const TRANSIENT: [&str; 8] =
     ["allocator", "apiserver_identity", "cluster_ca", "event", "lease_holder", "node_identity", "pod", "request"];
 
 impl Scope {
+    /// Whether the control plane makes and removes such objects by itself, like pods and Events.
+    pub fn is_transient(&self, key: &[u8]) -> bool {
+        let line = self.split(key).and_then(|(_, relative)| self.policy.find(relative, |_| false));
+        line.is_some_and(|line| TRANSIENT.contains(&line.reason.as_str()))
+    }
+
     /// Like [`Scope::for_snapshot`], for the cluster that the snapshot was taken from. Objects that must only not reach
     /// a standby are in scope, and transient ones are not.
     pub fn for_own_snapshot(&self, prefixes: &[String], namespaces: &[String]) -> Scope {

@@ -153,7 +153,7 @@ fn assign(objects: &BTreeMap<Bytes, PlatformObject>) -> HashMap<Bytes, Membershi
     let membership = |index: usize| {
         let object = objects[index];
         // The platform names its own Secrets after `global`, such as the credentials of its registry.
-        let is_reserved = object.is_secret && is_open(index) && is_named_after(&object.name, GLOBAL);
+        let is_reserved = !object.is_custom && is_open(index) && is_named_after(&object.name, GLOBAL);
         match (of_global[index], of_workload[index]) {
             (true, true) => Membership::Shared,
             (false, true) if is_reserved && own[index].is_none() => Membership::Shared,
@@ -174,8 +174,10 @@ fn by_name(object: &PlatformObject, clusters: &HashSet<&str>) -> Option<Membersh
             .into_iter()
             .filter_map(|ending| name.strip_suffix(ending))
             .find(|rest| clusters.contains(rest))?
-    } else {
+    } else if object.is_custom {
         clusters.get(name).copied().or_else(|| beginnings.find(|beginning| clusters.contains(beginning)))?
+    } else {
+        return None;
     };
     Some(if cluster == GLOBAL { Membership::Global } else { Membership::Workload })
 }

@@ -3,13 +3,13 @@
 use bytes::Bytes;
 use serde_json::Value;
 
-use super::{GLOBAL, Membership, NAMESPACE, PLATFORM_CLUSTER_LABEL, platform_key};
+use super::table::TABLE;
+use super::{GLOBAL, Membership, NAMESPACE, platform_key};
 use crate::etcd::kv::{KeyValue, Revision};
 use crate::object::encryption::Keyring;
 use crate::object::{self, Header};
 use crate::scope::Scope;
 
-const CLUSTER_LABEL: &str = "cluster.x-k8s.io/cluster-name";
 const CLUSTER_GROUP: &str = "cluster.x-k8s.io";
 
 /// The fields of custom resources that name their cluster.
@@ -21,11 +21,13 @@ const REFERENCE_FIELDS: [&str; 2] = ["machineInventories", "resources"];
 /// The lower-case endings of the fields that name a Secret.
 const SECRET_FIELDS: [&str; 3] = ["secret", "secretname", "secretref"];
 
-/// A Cluster API object, provider object or Secret in the platform's namespace.
+/// A Cluster API object, provider object, ConfigMap or Secret in the platform's namespace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlatformObject {
     pub key: Bytes,
     pub name: String,
+    /// The object is neither a ConfigMap nor a Secret.
+    pub is_custom: bool,
     pub is_secret: bool,
     pub is_cluster: bool,
     /// `None` if the value cannot be decrypted or decoded.
@@ -48,14 +50,15 @@ impl PlatformObject {
     /// Returns `None` unless the key can belong to a cluster.
     pub fn read(scope: &Scope, keyring: &Keyring, stored: &KeyValue) -> Option<PlatformObject> {
         let key = platform_key(scope.split(&stored.key)?.1)?;
-        let is_secret = key.group.is_none();
+        let is_custom = key.group.is_some();
         let is_cluster = key.group == Some(CLUSTER_GROUP) && key.resource == "clusters";
         let plain = keyring.decrypt(&stored.key, &stored.value).unwrap_or_default();
         let header = object::header(&plain).ok();
         // An object that is stored as CBOR is judged by its header alone.
-        let fields: Value = if is_secret { Value::Null } else { serde_json::from_slice(&plain).unwrap_or_default() };
+        let fields: Value = if is_custom { serde_json::from_slice(&plain).unwrap_or_default() } else { Value::Null };
         let in_fields = CLUSTER_FIELDS.into_iter().filter_map(|pointer| fields.pointer(pointer)?.as_str());
-        let clusters = header.iter().flat_map(clusters_in).chain(in_fields).chain(is_cluster.then_some(key.name));
+        let in_header = header.iter().flat_map(|header| TABLE.clusters_in(header));
+        let clusters = in_header.chain(in_fields).chain(is_cluster.then_some(key.name));
         let declared = declared_by(clusters);
         let mut references = Vec::new();
         for part in ["spec", "status"] {
@@ -64,7 +67,8 @@ impl PlatformObject {
         Some(PlatformObject {
             key: Bytes::copy_from_slice(&stored.key),
             name: key.name.to_owned(),
-            is_secret,
+            is_custom,
+            is_secret: !is_custom && key.resource == "secrets",
             is_cluster,
             header,
             declared,
@@ -82,16 +86,9 @@ impl PlatformObject {
     }
 }
 
-/// The membership that an object's labels state.
+/// The membership that an object's name and labels state.
 pub(super) fn declared_in(header: &Header) -> Option<Membership> {
-    declared_by(clusters_in(header))
-}
-
-/// The clusters that the labels name. The platform also puts its label on objects that do not come from Cluster API, so
-/// that label counts only against a copy.
-fn clusters_in(header: &Header) -> impl Iterator<Item = &str> {
-    let of_global = header.label(PLATFORM_CLUSTER_LABEL).filter(|name| *name == GLOBAL);
-    header.label(CLUSTER_LABEL).into_iter().chain(of_global)
+    declared_by(TABLE.clusters_in(header))
 }
 
 /// `global` prevails if an object names several clusters. A name may have the form `NAMESPACE/NAME`.

@@ -12,6 +12,8 @@ const CLUSTER: &str = "cluster.x-k8s.io/clusters";
 const MACHINE: &str = "cluster.x-k8s.io/machines";
 const INFRASTRUCTURE: &str = "infrastructure.cluster.x-k8s.io/dcsclusters";
 const HOST: &str = "elemental.cattle.io/machineinventories";
+const SET: &str = "addons.cluster.x-k8s.io/clusterresourcesets";
+const CONFIG_MAP: &str = "configmaps";
 const SECRET: &str = "secrets";
 
 fn scope_with(rules: &[&str]) -> Scope {
@@ -21,7 +23,11 @@ fn scope_with(rules: &[&str]) -> Scope {
 
 fn stored(directory: &str, name: &str, mut object: Value, revision: Revision) -> KeyValue {
     object["apiVersion"] = json!("v1");
-    object["kind"] = json!(if directory == SECRET { "Secret" } else { "Object" });
+    object["kind"] = json!(match directory {
+        SECRET => "Secret",
+        CONFIG_MAP => "ConfigMap",
+        _ => "Object",
+    });
     object["metadata"]["name"] = json!(name);
     object["metadata"]["uid"] = json!(format!("{directory}/{name}"));
     let key = format!("/registry/{directory}/cpaas-system/{name}").into();
@@ -59,6 +65,7 @@ fn only_the_objects_of_workload_clusters_are_copied() {
         "identityRef": {"namespace": "other", "name": "elsewhere"},
     }});
     let of_platform = json!({"metadata": {"labels": {"cpaas.io/cluster-name": "global"}}});
+    let credential = |name| json!({"metadata": {"labels": {"platform.tkestack.io/clustercredential": name}}});
     let cases = [
         (CLUSTER, "global", json!({}), Global),
         (INFRASTRUCTURE, "global", credentials, Global),
@@ -80,6 +87,13 @@ fn only_the_objects_of_workload_clusters_are_copied() {
         (HOST, "shop-spare", json!({}), Workload),
         (HOST, "host-1", json!({"status": {"plan": {"secretRef": {"name": "plan-1"}}}}), Workload),
         (SECRET, "plan-1", json!({}), Workload),
+        (SET, "shop-addons", json!({"spec": {"resources": [{"kind": "ConfigMap", "name": "cni"}]}}), Workload),
+        (CONFIG_MAP, "cni", json!({}), Workload),
+        (CONFIG_MAP, "csi", owned_by(SET, "shop-addons"), Workload),
+        (SECRET, "tke-cluster-imported", json!({}), Workload),
+        (SECRET, "other-name", credential("cc-x7k2"), Workload),
+        (SECRET, "tke-cluster-own", credential("cc-global"), Global),
+        (CONFIG_MAP, "shop-settings", json!({}), Unknown),
         (HOST, "shopping", json!({}), Unknown),
         (HOST, "audit-policy", json!({}), Unknown),
         (SECRET, "shop-notes", json!({}), Unknown),
@@ -103,7 +117,11 @@ fn some_keys_stay_out_whatever_their_values_say() {
         (SECRET, "etcd-sync-encryption"),
         (SECRET, "sh.helm.release.v1.shop.v1"),
         ("elemental.cattle.io/seedimages", "shop-image"),
-        ("configmaps", "shop"),
+        ("configmaps", "etcd-sync"),
+        ("serviceaccounts", "shop"),
+        (SECRET, "tke-cluster-global"),
+        ("monitoring.coreos.com/prometheusrules", "cpaas-node-rules"),
+        ("monitoring.coreos.com/prometheusrules", "etcd-sync"),
     ] {
         assert!(!scope.in_scope(&stored(directory, name, labelled("shop"), 1).key), "{name}");
     }
