@@ -252,8 +252,8 @@ spec:
       active_cluster_token: << .MiConfig.active_cluster_token | default "" | quote >>
       monitor_check_interval: << .MiConfig.monitor_check_interval | default 1 >>
       detail: << .MiConfig.detail | default false >>
-      # An installation from before this field keeps its scope.
-      workload_clusters: << .MiConfig.workload_clusters | default false >>
+      # The platform's guide posts a ModuleInfo without this field, so only an explicit false turns it off.
+      workload_clusters: << ne (toString .MiConfig.workload_clusters) "false" >>
       # If the platform encrypts at rest, both clusters have this file.
       encryption:
         hostFile: /etc/kubernetes/encryption-provider.conf

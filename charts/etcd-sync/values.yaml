@@ -23,7 +23,7 @@ monitor_check_interval: 1
 # Log a line for every key that is written, deleted or buffered. Values are never logged.
 detail: false
 
-# On Alauda Container Platform: copy the Cluster API objects and Secrets of all workload clusters from cpaas-system.
+# On Alauda Container Platform: copy the workload clusters, identity providers and alert rules from cpaas-system.
 # The platform's form turns this on (docs/install-platform.md).
 workload_clusters: false
 

@@ -5,6 +5,7 @@ pub mod credentials;
 pub mod flags;
 mod manifests;
 mod node_files;
+mod old_primary;
 mod plan;
 mod pod_commands;
 mod secrets;
@@ -15,6 +16,7 @@ use common_text::style::Tone;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::scope::platform;
 use etcd_sync_model::findings::refusal;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::pair::Pair;
@@ -49,11 +51,13 @@ pub async fn run(mut config: Config, options: BootstrapArgs) -> Result<CommandOu
         return renew(config, &options, link.as_ref()).await;
     }
     let credentials = credentials::prepare(&mut config, &options, link.as_ref()).await?;
-    if !options.skip_preflight {
-        check(&config, &options).await?;
-    }
+    let is_checked = !options.skip_preflight && check(&config, &options).await?;
     node_files::store(&config, &options).await?;
     credentials.store(&config, &options).await?;
+    if is_checked && link.is_some_and(|link| link.role != Role::Standby) {
+        let namespace = options.namespace.as_deref().unwrap_or(platform::NAMESPACE);
+        Box::pin(old_primary::guard_if_superseded(&config.reversed(), namespace)).await?;
+    }
     Ok(CommandOutcome::Success)
 }
 
@@ -68,8 +72,9 @@ async fn renew(mut config: Config, options: &BootstrapArgs, link: Option<&Link>)
     }
 }
 
-/// Runs the preflight. Refuses a configuration that would stop a running link or pause a copy.
-async fn check(config: &Config, options: &BootstrapArgs) -> Result<()> {
+/// Runs the preflight. Refuses a configuration that would stop a running link or pause a copy. Returns whether both
+/// clusters could be read.
+async fn check(config: &Config, options: &BootstrapArgs) -> Result<bool> {
     let pair = Pair::new(config)?;
     let encryption = config.encryption()?;
     let record = record(config).await?;
@@ -91,7 +96,7 @@ async fn check(config: &Config, options: &BootstrapArgs) -> Result<()> {
                 check_address(config, &pair).await?;
             }
             print_warning(&format!("the preflight is incomplete: {error}\n{NOT_PAUSED_NOTE}"));
-            return Ok(());
+            return Ok(false);
         }
     };
     if link.is_receiving(now_ms()) {
@@ -103,7 +108,7 @@ async fn check(config: &Config, options: &BootstrapArgs) -> Result<()> {
         PreflightDecision::Passed => {}
         PreflightDecision::FailureIgnored => print(NOT_PAUSED_NOTE),
     }
-    Ok(())
+    Ok(true)
 }
 
 /// Compares the address of a primary that cannot be read with the one at which it was last reached.

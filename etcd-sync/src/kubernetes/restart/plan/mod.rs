@@ -18,13 +18,18 @@ pub use report::{ClusterReport, FailedPod, OwnerReport, RestartReport};
 /// The label selector for Elasticsearch, which is restarted before a switchover and at the end of every switch.
 pub const ELASTICSEARCH: &str = "service_name=cpaas-elasticsearch";
 
-/// The services with stale state on the promoted cluster (step 8 of the runbook).
-pub const SERVICES: [&str; 3] =
-    [ELASTICSEARCH, "service_name in (alertmanager,vmselect,vminsert)", "service_name=cluster-transformer"];
+/// The services with stale state on the promoted cluster (step 8 of the runbook). The platform's knowledge base adds
+/// `apollo`, which caches the clusters and runs Dex. Its label is inferred from those of the other services.
+pub const SERVICES: [&str; 4] = [
+    ELASTICSEARCH,
+    "service_name in (alertmanager,vmselect,vminsert)",
+    "service_name=cluster-transformer",
+    "service_name=apollo",
+];
 
 /// [`SERVICES`] as one selector, for manual instructions.
 pub const COMBINED_SELECTOR: &str =
-    "service_name in (cpaas-elasticsearch,alertmanager,vmselect,vminsert,cluster-transformer)";
+    "service_name in (cpaas-elasticsearch,alertmanager,vmselect,vminsert,cluster-transformer,apollo)";
 
 /// The services with stale state in workload clusters (step 8 of the runbook).
 pub const WORKLOAD_SERVICES: [&str; 1] = ["service_name=warlock"];

@@ -1,0 +1,54 @@
+//! An installation on an old primary sets its guards. An upgrade or a restart there does not.
+
+use anyhow::{Result, ensure};
+use etcd_sync_harness::daemon::{Daemon, Output, run_command};
+use etcd_sync_harness::exact::WAIT_TIMEOUT;
+use etcd_sync_harness::link::{Link, reversed_flags};
+use serde_json::json;
+
+use super::{FORCED, key, put, run, start_pair, stream};
+
+const GUARDS: [&str; 2] =
+    ["/registry/configmaps/kube-public/etcd-sync", "/registry/validatingadmissionpolicies/etcd-sync-pod-block"];
+
+/// Runs the chart's hook on `link.primary`.
+async fn run_hook(link: &Link) -> Result<Output> {
+    let output = run_command(&[vec!["bootstrap".to_owned()], reversed_flags(&link.flags(&[]))].concat()).await?;
+    ensure!(output.code == Some(0), "{output:?}");
+    Ok(output)
+}
+
+async fn verify_guards(link: &Link, is_expected: bool) -> Result<()> {
+    for key in GUARDS {
+        ensure!(link.primary.get(key).await?.is_some() == is_expected, "{key} must exist: {is_expected}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_an_installation_guards_the_old_primary_and_its_advice_lifts_the_guards() -> Result<()> {
+    let link = start_pair().await?;
+    stream(&link, &[]).await?.terminate(WAIT_TIMEOUT).await?;
+    let failover = run(&link, "failover", None, &FORCED).await?;
+    ensure!(failover.is_complete(), "{failover:?}");
+
+    let deployment = key("deployments", "etcd-sync");
+    put(&link.primary, &deployment, json!({})).await?;
+    run_hook(&link).await?;
+    let restarted = Daemon::start(&reversed_flags(&link.flags(&[])), &[])?;
+    restarted.wait_line("rejoin", WAIT_TIMEOUT).await?;
+    restarted.terminate(WAIT_TIMEOUT).await?;
+    verify_guards(&link, false).await?;
+
+    link.primary.delete(deployment).await?;
+    for _attempt in 0..2 {
+        let installation = run_hook(&link).await?;
+        ensure!(installation.contains_text("run `etcd-sync discard` instead"), "{installation:?}");
+        verify_guards(&link, true).await?;
+    }
+    let discard = run(&link, "discard", Some("--backup"), &["--yes", "--stop-discarded-command=true"]).await?;
+    ensure!(discard.code == Some(0), "{discard:?}");
+    verify_guards(&link, false).await?;
+    ensure!(link.primary.get(link.keys.role.clone()).await?.is_none());
+    Ok(())
+}
