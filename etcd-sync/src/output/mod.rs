@@ -4,6 +4,7 @@
 //! [`Reporter`] prints as text or as one JSON document.
 
 mod confirm;
+pub mod dependents;
 mod ending;
 pub mod findings;
 pub mod guards;

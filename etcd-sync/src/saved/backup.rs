@@ -216,16 +216,15 @@ impl Backup {
         &self,
         pair: &Pair,
         source: &Etcd,
-        values: &[&KeyValue],
-        reason: Reason,
+        values: &[(&KeyValue, Reason)],
         role: &Compare,
     ) -> Result<Location> {
         if self.medium == Medium::Etcd {
-            self.save_in_etcd(pair, role, &Vec::from_iter(values.iter().map(|kv| (*kv, reason)))).await?;
+            self.save_in_etcd(pair, role, values).await?;
             return Ok(Location::Etcd);
         }
         let mut writer = self.begin_for(source, values.len() as u64).await?;
-        values.iter().try_for_each(|kv| writer.add(kv, reason))?;
+        values.iter().try_for_each(|(kv, reason)| writer.add(kv, *reason))?;
         writer.finish()?;
         self.store(pair, role).await
     }

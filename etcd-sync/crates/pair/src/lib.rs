@@ -10,6 +10,7 @@ pub mod compare;
 pub mod compat;
 pub mod copy;
 pub mod damage;
+pub mod dependents;
 pub mod direction;
 pub mod guards;
 pub mod lag;

@@ -1,6 +1,7 @@
 //! Counts the user data on the primary that is not synchronized.
 
 mod by_content;
+mod left_behind;
 
 use std::collections::BTreeMap;
 
@@ -14,11 +15,13 @@ use etcd_sync_model::findings::filtered::{Cause, FilteredFact};
 use etcd_sync_model::findings::{Check, Finding, Level, WarningId};
 use etcd_sync_pair::cluster::directories::{directory_end, first_keys};
 use etcd_sync_pair::cluster::prefixes::COMPACTOR;
+use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::preflight::reads::{FactError, read_fact};
 use etcd_sync_pair::record::links::{from_same_primary, is_streaming, other_ranges};
 use futures_util::TryStreamExt;
 
 use self::by_content::Candidates;
+use self::left_behind::Unexplained;
 use super::context::SwitchContext;
 use super::facts::Facts;
 use crate::checks::options::SwitchOptions;
@@ -43,7 +46,7 @@ pub async fn gather(context: &SwitchContext<'_>) -> Result<FilteredFact, FactErr
     etcds.standby.as_ref().map_err(|_| FactError::Unreachable(Side::Standby))?;
     let count = async {
         let other_link_ranges = other_ranges(&pair.standby, &pair.keys).await?;
-        let mut fact = count_filtered_keys(&pair.primary, &config.scope, encryption, &other_link_ranges).await?;
+        let mut fact = count_filtered_keys(pair, &config.scope, encryption, &other_link_ranges).await?;
         for (name, record) in from_same_primary(&pair.standby, &pair.keys).await? {
             fact.other_links.insert(name, is_streaming(&record));
         }
@@ -54,7 +57,10 @@ pub async fn gather(context: &SwitchContext<'_>) -> Result<FilteredFact, FactErr
 
 pub fn decide(facts: &Facts) -> Vec<Finding> {
     let check = Check::Filtered;
-    match facts.filtered.as_ref().map(FilteredFact::findings) {
+    let findings = |fact: &FilteredFact| {
+        Vec::from_iter(fact.findings().into_iter().chain(left_behind::findings(&fact.left_behind)))
+    };
+    match facts.filtered.as_ref().map(findings) {
         Ok(findings) if findings.is_empty() => {
             vec![Finding::pass(check, "no user data is filtered by its key, its lease or your rules")]
         }
@@ -70,13 +76,15 @@ pub fn decide(facts: &Facts) -> Vec<Finding> {
 /// Reads all keys in scope, and the values of the objects that a `label=` or `owner=` rule can match. `elsewhere` holds
 /// the ranges of other links.
 async fn count_filtered_keys(
-    primary: &Etcd,
+    pair: &Pair,
     scope: &Scope,
     encryption: &Encryption,
     elsewhere: &[KeyRange],
 ) -> Result<FilteredFact, Error> {
+    let primary = &pair.primary;
     let mut fact = FilteredFact::default();
     let mut candidates = Candidates::new(scope);
+    let mut unexplained = Unexplained::new(scope);
     let bulk = scope.bulk_out_of_scope();
     for range in scope.ranges().iter().flat_map(|range| range.without(&bulk)) {
         let mut pages = primary.pages(ReadRange { range, limit: PAGE, keys_only: true, revision: 0 });
@@ -86,9 +94,11 @@ async fn count_filtered_keys(
                 .filter_map(|kv| cause(scope, kv))
                 .for_each(|cause| *fact.counts.entry(cause).or_default() += 1);
             page.kvs.iter().for_each(|kv| candidates.add(kv));
+            page.kvs.iter().for_each(|kv| unexplained.add(kv));
         }
     }
     fact.counts.extend(candidates.count(primary, encryption).await?);
+    fact.left_behind = Box::pin(unexplained.left_behind(pair, encryption)).await?;
     let known =
         [scope.ranges(), elsewhere, &[KeyRange::prefix(STATE_ROOT), KeyRange::single(COMPACTOR.into())]].concat();
     match count_keys_by_directory(primary, KeyRange::all().without(&known)).await {

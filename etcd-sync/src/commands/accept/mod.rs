@@ -6,22 +6,26 @@ pub mod plan;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use bytes::Bytes;
 use common_etcd::WriteError;
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
 use common_runtime::retry;
 use etcd_sync_config::Config;
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Topic, is_same_request};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::history::RaftMark;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_model::recovery::approval::approval_txn;
+use etcd_sync_model::recovery::losses::Loss;
 use etcd_sync_model::saved::SavedBy;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::cluster::space::growth_by;
 use etcd_sync_pair::compare::losses::LossScan;
 use etcd_sync_pair::compat::approvals::{decode_request, encode_approval};
+use etcd_sync_pair::dependents::{Dependents, Removal};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use serde::Serialize;
@@ -35,7 +39,9 @@ use self::plan::{
 };
 use crate::commands::change::{self, Change};
 use crate::output::site::Site;
-use crate::output::{CommandOutcome, CommandReport, Ending, OnRefusal, Question, SetOnFailure, refuse, to_json};
+use crate::output::{
+    CommandOutcome, CommandReport, Ending, OnRefusal, Question, SetOnFailure, dependents, refuse, to_json,
+};
 use crate::saved::backup::Backup;
 
 /// Maximum attempts to write the approval. A write is retried after a transient error, or if the synchronizer has
@@ -101,6 +107,8 @@ struct Losses<'a> {
     /// `None` if the approval cannot remove anything.
     scan: Option<LossScan<'a>>,
     plan: AcceptPlan,
+    /// The objects without a copy that the garbage collector would delete.
+    dependents: Vec<KeyValue>,
     /// The space that the affected values need if they are saved in etcd.
     saved_growth: u64,
 }
@@ -122,19 +130,25 @@ impl<'a> Change for Accept<'a> {
         let valid = record.approval.known().filter(|approval| approval.approves(request, plan.now_ms));
         plan.approved = valid.map(|approval| (approval.given_ms, approval.by));
         if request.topic == Topic::StandbyRestored {
-            return Ok(Some(Losses { pending, scan: None, plan, saved_growth: 0 }));
+            return Ok(Some(Losses { pending, scan: None, plan, dependents: Vec::new(), saved_growth: 0 }));
         }
         let encryption = self.encryption.get_or_try_init(async || self.config.encryption()).await?;
         let scan = LossScan::begin(self.pair, scope, encryption, record, checkpoint.as_ref(), request).await?;
         plan.compared = true;
         let mut saved_growth = 0;
+        let mut removal = Removal::default();
         scan.losses(|standby, loss| {
+            let keys = if loss == Loss::Replaced { &mut removal.replaced } else { &mut removal.removed };
+            keys.insert(Bytes::copy_from_slice(&standby.key));
             saved_growth += growth_by([standby]);
             plan.add(scope, standby, loss, self.options.limit);
             Ok(())
         })
         .await?;
-        Ok(Some(Losses { pending, scan: Some(scan), plan, saved_growth }))
+        let dependents = Dependents { pair: self.pair, scope, encryption }.without_copy(&removal).await?;
+        plan.dependents = dependents::keys(&dependents);
+        saved_growth += growth_by(&dependents);
+        Ok(Some(Losses { pending, scan: Some(scan), plan, dependents, saved_growth }))
     }
 
     fn decide(&self, losses: &Self::Facts) -> Result<AcceptReport> {
@@ -162,9 +176,9 @@ impl<'a> Change for Accept<'a> {
     }
 
     async fn execute(&self, losses: Self::Facts, report: &mut AcceptReport) -> Result<CommandOutcome> {
-        let Losses { pending, scan, mut plan, .. } = losses.context("no approval is pending")?;
+        let Losses { pending, scan, mut plan, dependents, .. } = losses.context("no approval is pending")?;
         if let Some(scan) = scan.as_ref().filter(|_| plan.count() > 0) {
-            self.save(scan, &plan, &mut report.result).await?;
+            self.save(scan, &plan, &dependents, &mut report.result).await?;
         }
         plan.now_ms = now_ms();
         let approval = plan.approval(pending.mark, pending.record.approval.known().as_ref(), &self.options.by);
@@ -183,12 +197,19 @@ impl Accept<'_> {
         Backup::new(SavedBy::Accept, &self.config.link, self.options.backup.clone(), self.options.in_pod)
     }
 
-    /// Saves the current value of every affected key.
-    async fn save(&self, scan: &LossScan<'_>, plan: &AcceptPlan, result: &mut AcceptResult) -> Result<()> {
+    /// Saves the current value of every affected key, and the `dependents`.
+    async fn save(
+        &self,
+        scan: &LossScan<'_>,
+        plan: &AcceptPlan,
+        dependents: &[KeyValue],
+        result: &mut AcceptResult,
+    ) -> Result<()> {
         let backup = self.backup();
-        let mut file = backup.begin_for(&self.pair.standby, plan.count()).await?;
+        let mut file = backup.begin_for(&self.pair.standby, plan.count() + dependents.len() as u64).await?;
         let scanned = scan.losses(|standby, _| file.add(standby, Reason::Approved)).await;
         scanned.context("cannot save the values, so nothing was approved")?;
+        dependents.iter().try_for_each(|kv| file.add(kv, Reason::Dependent))?;
         result.saved = file.keys();
         result.saved_in = backup.finish(file, self.pair, &is_standby(&self.pair.keys)).await?;
         Ok(())

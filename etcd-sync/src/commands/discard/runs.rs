@@ -38,7 +38,7 @@ pub async fn all(pair: &Pair) -> Result<Vec<Run>> {
 /// The token of the kept cluster's demotion mark, if the mark is from one of `runs` or was set by hand.
 pub fn own_demotion<'a>(role: &'a Role, runs: &[Run]) -> Option<&'a str> {
     let Role::Demoted { token } = role else { return None };
-    (token == Promotion::BY_HAND || runs.iter().any(|run| run.id == *token)).then_some(token)
+    (Promotion::is_unjournaled(token) || runs.iter().any(|run| run.id == *token)).then_some(token)
 }
 
 /// Finds the unfinished runs that a discard replaces: the run that promoted the discarded cluster, and a rejoin of the

@@ -29,7 +29,8 @@ impl PlanBuilder {
     pub fn add(&mut self, ClassifiedKey { class, key, old, new_revision, is_superseded, .. }: &ClassifiedKey) {
         self.plan.add(key, *class, old.as_ref().map(|kv| kv.mod_revision), (*new_revision).map(PrimaryRevision::get));
         self.plan.differences.superseded += u64::from(*is_superseded);
-        let is_live = old.is_some() && !matches!(class, KeyClass::KeptLocal | KeyClass::NeverActivated);
+        let is_live =
+            old.is_some() && !matches!(class, KeyClass::KeptLocal | KeyClass::NeverActivated | KeyClass::Dependent);
         // Leave claims and webhooks to the copy, because their values decide whether they wait.
         if is_live
             && kind_of(&self.scope, key)

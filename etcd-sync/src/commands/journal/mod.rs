@@ -263,7 +263,7 @@ async fn clear_stale_mark(config: &Config, pair: &Pair) -> Result<(Option<Run>, 
     let record = read_snapshot(&pair.standby, &pair.keys).await?;
     let runs = Journal::all(&pair.standby, &pair.keys).await?;
     let run = runs.into_iter().find(|run| run.id == token);
-    let abandoned = run.as_ref().map_or(token == Promotion::BY_HAND, |run| run.state == State::Abandoned);
+    let abandoned = run.as_ref().map_or(Promotion::is_unjournaled(&token), |run| run.state == State::Abandoned);
     if record.role() != Role::Standby || !abandoned {
         return refuse(JournalRefusal::MarkStays { run: token });
     }

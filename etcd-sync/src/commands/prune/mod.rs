@@ -20,8 +20,9 @@ use etcd_sync_core::scope::{Decision, Scope, content};
 use etcd_sync_model::compare::check::{CheckReport, Difference, Finding, SurplusReason};
 use etcd_sync_model::saved::{Location, SavedBy};
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_pair::cluster::space::growth;
+use etcd_sync_pair::cluster::space::{growth, growth_by};
 use etcd_sync_pair::compare::timed::compare;
+use etcd_sync_pair::dependents::{Dependents, Removal};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::role::keys_for_writes;
 use etcd_sync_pair::record::snapshot::read_snapshot;
@@ -35,7 +36,7 @@ use self::plan::{
     may_prune,
 };
 use crate::commands::change::{self, Change};
-use crate::output::{CommandOutcome, CommandReport, Ending, Question, SetOnFailure, refuse, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, Question, SetOnFailure, dependents, refuse, to_json};
 use crate::saved::backup::Backup;
 use crate::write_back::primary::on_primary;
 
@@ -62,7 +63,8 @@ struct Prune<'a> {
 }
 
 impl Change for Prune<'_> {
-    type Facts = (Vec<Candidate>, PlannedAt);
+    /// The plan, and the values of its dependents.
+    type Facts = (PrunePlan, Vec<KeyValue>);
     type Plan = PruneReport;
 
     async fn read(&self) -> Result<Self::Facts> {
@@ -83,11 +85,14 @@ impl Change for Prune<'_> {
             surplus: report.surplus.count,
             now_s: i64::try_from(unix_time().as_secs()).unwrap_or(i64::MAX),
         };
-        Ok((candidates, at))
+        let plan = PrunePlan::new(candidates, &options.selection(), &config.scope, at);
+        let removed = plan.selected.iter().map(|row| row.candidate.key.clone()).collect();
+        let search = Dependents { pair, scope: &config.scope, encryption };
+        Ok((plan, search.without_copy(&Removal { removed, ..Removal::default() }).await?))
     }
 
-    fn decide(&self, (candidates, at): &Self::Facts) -> Result<PruneReport> {
-        let plan = PrunePlan::new(candidates.clone(), &self.options.selection(), &self.config.scope, at.clone());
+    fn decide(&self, (plan, dependents): &Self::Facts) -> Result<PruneReport> {
+        let plan = PrunePlan { dependents: dependents::keys(dependents), ..plan.clone() };
         Ok(PruneReport { plan, done: None, saved_in: None })
     }
 
@@ -95,11 +100,11 @@ impl Change for Prune<'_> {
         report.plan.text(self.options.limit)
     }
 
-    async fn question(&self, _: &mut Self::Facts, report: &mut PruneReport) -> Result<Option<Question>> {
+    async fn question(&self, (_, dependents): &mut Self::Facts, report: &mut PruneReport) -> Result<Option<Question>> {
         let count = report.plan.count();
         may_delete(count, self.options.deletion_limit, self.options.accept_deletions).or_else(refuse)?;
         let saved_growth = growth(report.plan.selected.iter().map(|row| row.candidate.size_bytes));
-        self.backup().show_and_check_space(&self.pair, saved_growth).await?;
+        self.backup().show_and_check_space(&self.pair, saved_growth + growth_by(&*dependents)).await?;
         if !self.options.confirm.dry_run {
             self.backup().check_terminal()?;
         }
@@ -107,10 +112,10 @@ impl Change for Prune<'_> {
         Ok((count > 0).then(|| Question::for_keys(count, "delete them").changing(&self.config.standby.label(), loss)))
     }
 
-    async fn execute(&self, _: Self::Facts, report: &mut PruneReport) -> Result<CommandOutcome> {
+    async fn execute(&self, (_, dependents): Self::Facts, report: &mut PruneReport) -> Result<CommandOutcome> {
         let done = report.done.insert(PruneTally::default());
         let backup = self.backup();
-        let saved = self.save(&backup, &report.plan, done).await?;
+        let saved = self.save(&backup, &report.plan, &dependents, done).await?;
         if !saved.is_empty() {
             let location = report.saved_in.insert(backup.location());
             delete_all(&self.pair, self.config, saved, location, done).await?;
@@ -128,10 +133,16 @@ impl Prune<'_> {
         Backup::new(SavedBy::Prune, &self.config.link, self.options.backup.clone(), self.options.in_pod)
     }
 
-    /// Saves the keys that are unchanged since the plan, and returns them with their revisions.
-    async fn save(&self, backup: &Backup, plan: &PrunePlan, done: &mut PruneTally) -> Result<Vec<(Bytes, Revision)>> {
+    /// Saves the keys that are unchanged since the plan, and returns them with their revisions. Also saves `dependents`.
+    async fn save(
+        &self,
+        backup: &Backup,
+        plan: &PrunePlan,
+        dependents: &[KeyValue],
+        done: &mut PruneTally,
+    ) -> Result<Vec<(Bytes, Revision)>> {
         let pair = &self.pair;
-        let mut file = backup.begin_for(&pair.standby, plan.count()).await?;
+        let mut file = backup.begin_for(&pair.standby, plan.count() + dependents.len() as u64).await?;
         let planned = plan.selected.iter().map(|row| &row.candidate);
         let values = pair.standby.get_many(planned.clone().map(|planned| planned.key.clone()), 0);
         let mut reads = iter(planned).zip(values);
@@ -145,6 +156,9 @@ impl Prune<'_> {
                     saved.push((planned.key.clone(), kv.mod_revision));
                 }
             }
+        }
+        if !saved.is_empty() {
+            dependents.iter().try_for_each(|kv| file.add(kv, Reason::Dependent))?;
         }
         backup.finish(file, pair, &is_standby(&pair.keys)).await?;
         Ok(saved)

@@ -11,6 +11,7 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::provenance::LOCAL_KEYS_MAX;
 use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::waiting::value_waits;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
@@ -20,6 +21,7 @@ use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
 use etcd_sync_model::saved::{Location, SavedBy};
 use etcd_sync_pair::cluster::space::growth_by;
 use etcd_sync_pair::cluster::workload_clusters;
+use etcd_sync_pair::dependents::{Dependents, Removal};
 use etcd_sync_pair::record::ledgers::{local_keys, waiting_values};
 use futures_util::TryStreamExt;
 
@@ -60,9 +62,35 @@ pub struct ClassifiedKey {
     pub is_superseded: bool,
     /// The most that the database grows by the copy of this key.
     copy_growth: u64,
+    /// The new primary's value will wait, so the old primary's object disappears.
+    is_hidden: bool,
 }
 
 impl ClassifiedKey {
+    /// A value that only the old primary has, and that the comparison does not find.
+    fn only_old(class: KeyClass, kv: KeyValue) -> ClassifiedKey {
+        ClassifiedKey {
+            class,
+            key: kv.key.clone(),
+            revision: kv.mod_revision,
+            old: Some(kv),
+            new_revision: None,
+            is_superseded: false,
+            copy_growth: 0,
+            is_hidden: false,
+        }
+    }
+
+    /// Adds the key if the old primary's object disappears, or may do so.
+    fn add_to(&self, removal: &mut Removal) {
+        let key = || Bytes::copy_from_slice(&self.key);
+        if self.is_hidden || (self.class.is_lost() && !self.class.is_copied()) {
+            removal.removed.insert(key());
+        } else if self.class.is_lost() {
+            removal.replaced.insert(key());
+        }
+    }
+
     /// The old primary's value, if it must be saved.
     pub fn value_to_save(&self) -> Option<&KeyValue> {
         self.old.as_ref().filter(|_| self.class.is_lost() && !self.is_superseded)
@@ -152,6 +180,7 @@ impl Rejoin<'_> {
                 if let Some(kv) = one.value_to_save() {
                     let reason = match self.file_kind() {
                         SavedBy::Rejoin => one.class.reason_to_save(origin, &divergence),
+                        _ if one.class == KeyClass::Dependent => Reason::Dependent,
                         other => other.reason(),
                     };
                     file.add(kv, reason)?;
@@ -207,6 +236,7 @@ impl Rejoin<'_> {
         mut each: impl AsyncFnMut(Vec<ClassifiedKey>) -> Result<()>,
     ) -> Result<()> {
         let scope = &self.config.scope;
+        let mut removal = Removal::default();
         self.pages(scope.ranges(), async |mut chunk| {
             chunk.lead.retain(|kv| scope.decide_kv(kv) == Decision::InScope);
             chunk.follow.retain(|kv| scope.decide_kv(kv) == Decision::InScope);
@@ -220,6 +250,7 @@ impl Rejoin<'_> {
             });
             let mut page: Vec<ClassifiedKey> = classified.collect();
             self.prove_superseded(&mut page, classifier.divergence, classifier.replicated.as_ref()).await?;
+            page.iter().for_each(|one| one.add_to(&mut removal));
             each(page).await
         })
         .await?;
@@ -230,20 +261,13 @@ impl Rejoin<'_> {
         let mut found = self.pair.primary.get_many(keys, 0);
         for kv in waiting {
             if found.try_next().await?.flatten().is_none_or(|new| new.value != kv.value) {
-                let key = kv.key.clone();
-                let revision = kv.mod_revision;
-                never_activated.push(ClassifiedKey {
-                    class: KeyClass::NeverActivated,
-                    key,
-                    revision,
-                    old: Some(kv),
-                    new_revision: None,
-                    is_superseded: false,
-                    copy_growth: 0,
-                });
+                never_activated.push(ClassifiedKey::only_old(KeyClass::NeverActivated, kv));
             }
         }
-        each(never_activated).await
+        each(never_activated).await?;
+        let search = Dependents { pair: &self.pair, scope, encryption: &self.encryption };
+        let dependents = search.without_copy(&removal).await?.into_iter();
+        each(dependents.map(|kv| ClassifiedKey::only_old(KeyClass::Dependent, kv)).collect()).await
     }
 
     fn classify(
@@ -259,10 +283,12 @@ impl Rejoin<'_> {
         };
         let is_listed = old.as_ref().zip(state.local.as_ref()).is_some_and(|(kv, local)| local.contains(kv));
         let is_local = is_listed || filtered(&old, &classifier.old_kinds);
+        let waits = new.as_ref().is_some_and(|kv| value_waits(&classifier.scope, keyring, kv));
+        let is_hidden = waits && old.is_some() && !is_local;
         let pair = Pair {
             old: old.as_ref(),
             // Ignore a value that is deferred until promotion, because it does not replace a local object.
-            new: new.as_ref().filter(|kv| !(is_local && value_waits(&classifier.scope, keyring, kv))),
+            new: new.as_ref().filter(|_| !(is_local && waits)),
             old_filtered: is_local,
             new_filtered: filtered(&new, &classifier.new_kinds),
             new_is_local: new.as_ref().is_some_and(|kv| {
@@ -288,6 +314,7 @@ impl Rejoin<'_> {
             new_revision: new_revision.map(PrimaryRevision),
             is_superseded,
             copy_growth: growth_by(new.as_ref().filter(|_| found.is_copied())),
+            is_hidden,
         }
     }
 

@@ -303,7 +303,8 @@ async fn save_replaced(
     backup.check_room(&pair, &replaced, growth_by(plan.planned().map(|item| &item.earlier))).await?;
     // A second `--from saved` must not swap the values back.
     let reason = if options.source.from.is_some() { Reason::Replaced } else { Reason::Rewound };
-    let location = backup.save_all(&pair, &target.pair.primary, &replaced, reason, &role).await?;
+    let values = Vec::from_iter(replaced.into_iter().map(|kv| (kv, reason)));
+    let location = backup.save_all(&pair, &target.pair.primary, &values, &role).await?;
     show_paragraph(&format!("The replaced values are saved in {}.", location.describe()));
     Ok(Some(location))
 }

@@ -24,7 +24,7 @@ use super::flags::UndoConfig;
 use super::history::HistorySincePromotion;
 use super::old_primary::{check_data, is_superseded, old_primary};
 use super::plan::{ChangedKey, UndoRefusal};
-use crate::output::refuse;
+use crate::output::{dependents, refuse};
 use crate::switch::Executor;
 use crate::switch::role::ending_pods;
 
@@ -47,6 +47,8 @@ pub struct Promoted {
     /// The pods that end when the cluster becomes the standby again.
     pub ending: PodList,
     pub written: Vec<ChangedKey>,
+    /// The keys of the objects without a copy that the garbage collector will delete.
+    pub dependents: Vec<String>,
     pub space: Option<SpaceEstimate>,
     /// The role of the old primary.
     pub old_role: Role,
@@ -107,10 +109,11 @@ impl<'a> Undo<'a> {
         }
         Box::pin(check_data(config)).await?;
         let written = self.history_since(revision).written().await?;
+        let dependents = dependents::keys(&self.history_since(revision).dependents(&written).await?);
         let space = self.history_since(revision).estimate_space(&written).await?;
         let guards = Guards::of(&checkpoint).restarting();
         let ending = ending_pods(config, &pair.standby, &self.encryption, &guards).await?;
-        Ok(Promoted { record, promotion, revision, checkpoint, ending, written, space, old_role })
+        Ok(Promoted { record, promotion, revision, checkpoint, ending, written, dependents, space, old_role })
     }
 
     /// Reads the run of a promotion. An entry that this release cannot decode stays as it is, and gives `None`.

@@ -16,7 +16,9 @@ use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_pair::cluster::changes::{changes_since, is_compacted};
 use etcd_sync_pair::cluster::space::{SpaceEstimate, growth_by};
+use etcd_sync_pair::dependents::{Dependents, Removal};
 use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::waiting::waiting;
 use etcd_sync_pair::saved::write::{SaveOutcome, exceeds_limits, save_for_run, space_for_saving};
 use futures_util::TryStreamExt;
 
@@ -73,8 +75,20 @@ impl HistorySincePromotion<'_> {
         Ok(space_for_saving(self.pair).await?.keeping_history().estimate_unless_negligible(growth_by(saved)).await)
     }
 
-    /// The values that the resync will replace. Refuses if they are too many to be saved.
-    pub async fn values_to_save<'w>(&self, written: &'w [ChangedKey]) -> Result<Vec<(&'w KeyValue, Reason)>> {
+    /// The objects without a copy that lose their owners, because those wait again or are replaced.
+    pub async fn dependents(&self, written: &[ChangedKey]) -> Result<Vec<KeyValue>> {
+        let HistorySincePromotion { config, pair, encryption, promoted } = *self;
+        let waited = match waiting(&pair.standby, &pair.keys, promoted.get()).await {
+            Err(Error::Compacted { .. }) => return refuse(UndoRefusal::Compacted),
+            waited => waited.context("this cluster cannot be read")?,
+        };
+        let replaced = self.replaced(written).await?.into_iter().map(|kv| kv.key.clone()).collect();
+        let removal = Removal { removed: waited.keys().cloned().collect(), replaced };
+        Dependents { pair, scope: &config.scope, encryption }.without_copy(&removal).await
+    }
+
+    /// The values that the resync will replace.
+    async fn replaced<'w>(&self, written: &'w [ChangedKey]) -> Result<Vec<&'w KeyValue>> {
         let primary = &self.pair.primary;
         let mut replaced = Vec::new();
         let keys_written = written.iter().map(|one| one.kv.key.clone()).collect();
@@ -86,18 +100,26 @@ impl HistorySincePromotion<'_> {
                 ChangeKind::Created => on_primary,
                 ChangeKind::Deleted => false,
             };
-            replaced.extend(is_replaced.then_some((kv, Reason::Discarded)));
-        }
-        space::check(self.estimate_space(written).await?.as_ref(), &Site::standby(self.config))?;
-        if exceeds_limits(replaced.iter().map(|(kv, _)| *kv)) {
-            return refuse(UndoRefusal::TooMany(count(replaced.len() as u64, "key")));
+            replaced.extend(is_replaced.then_some(kv));
         }
         Ok(replaced)
     }
 
+    /// The values that the undo removes. Refuses if they are too many to be saved.
+    pub async fn values_to_save(&self, written: &[ChangedKey]) -> Result<Vec<(KeyValue, Reason)>> {
+        let replaced = self.replaced(written).await?.into_iter().map(|kv| (kv.clone(), Reason::Discarded));
+        let dependents = self.dependents(written).await?.into_iter().map(|kv| (kv, Reason::Dependent));
+        let values = Vec::from_iter(replaced.chain(dependents));
+        space::check(self.estimate_space(written).await?.as_ref(), &Site::standby(self.config))?;
+        if exceeds_limits(values.iter().map(|(kv, _)| kv)) {
+            return refuse(UndoRefusal::TooMany(count(values.len() as u64, "key")));
+        }
+        Ok(values)
+    }
+
     /// Saves those values, for `etcd-sync restore --saved`. Returns their number.
-    pub async fn save(&self, written: &[ChangedKey]) -> Result<usize> {
-        let replaced = self.values_to_save(written).await?;
+    pub async fn save(&self, values: &[(KeyValue, Reason)]) -> Result<usize> {
+        let replaced = Vec::from_iter(values.iter().map(|(kv, reason)| (kv, *reason)));
         let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
         let run = format!("undo-{}-{}", self.config.link, now.replace([':', '-'], ""));
         match save_for_run(self.pair, &is_primary(&self.pair.keys), &run, &replaced).await? {

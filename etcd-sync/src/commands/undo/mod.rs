@@ -25,7 +25,7 @@ use self::steps::UndoSteps;
 use super::change::{self, Change};
 use crate::output::site::Site;
 use crate::output::text::paragraph;
-use crate::output::{CommandOutcome, Ending, Question, show};
+use crate::output::{CommandOutcome, Ending, Question, dependents, show};
 use crate::switch::plan::run_report;
 use crate::switch::{AttemptResult, PreparedRun, space};
 
@@ -101,6 +101,7 @@ impl Change for Undo<'_> {
         let open_run = promoted.as_ref().and_then(|promoted| promoted.record.open_run.as_ref());
         Ok(UndoReport {
             plan: promoted.as_ref().map(|promoted| (promoted.promotion.clone(), promoted.written.clone())),
+            dependents: promoted.as_ref().map(|promoted| promoted.dependents.clone()).unwrap_or_default(),
             abandoned_run: open_run.map(|open| printable(&open.value)).filter(|id| *id != run.id),
             ending: promoted.as_ref().map(|promoted| promoted.ending.clone()).unwrap_or_default(),
             run: Some(run.clone()),
@@ -114,7 +115,7 @@ impl Change for Undo<'_> {
             Some((Promotion { run, at_ms, .. }, written)) => {
                 let when = moment(*at_ms);
                 let title = format!("UNDO the promotion of {when} (run {run}): {cluster} becomes the standby again.");
-                paragraph(&title) + &plan::text(written, SHOWN)
+                paragraph(&title) + &plan::text(written, SHOWN) + &dependents::text(&report.dependents, SHOWN)
             }
             None => "An earlier run made this cluster the standby. Continuing with the remaining steps.\n".to_owned(),
         };
@@ -157,8 +158,11 @@ impl Change for Undo<'_> {
 
 impl Undo<'_> {
     /// The steps up to the role change.
-    fn plan_role_change(&self, Promoted { written, old_role, promotion, .. }: &Promoted) -> Vec<PlannedStep> {
-        let save = match plan::replaced_values(written) {
+    fn plan_role_change(
+        &self,
+        Promoted { written, dependents, old_role, promotion, .. }: &Promoted,
+    ) -> Vec<PlannedStep> {
+        let save = match plan::replaced_values(written) + dependents.len() as u64 {
             0 => SkipReason::NothingToSave.into(),
             values => Action::Save { values, file: format!("the etcd of {}", self.config.standby.label()) },
         };

@@ -19,6 +19,8 @@ use crate::output::{CommandReport, palette, to_json};
 pub(super) struct UndoReport {
     /// The promotion, and the writes since then.
     pub plan: Option<(Promotion, Vec<ChangedKey>)>,
+    /// The keys of the objects without a copy that the garbage collector will delete.
+    pub dependents: Vec<String>,
     /// The unfinished run of another command.
     pub abandoned_run: Option<String>,
     /// The pods that the guards end.
@@ -67,7 +69,7 @@ impl CommandReport for UndoReport {
     fn json(&self) -> Value {
         let undone = self.undone.as_ref();
         to_json(UndoJson {
-            plan: self.plan.as_ref().map(|(promotion, written)| plan_json(&promotion.run, written)),
+            plan: self.plan.as_ref().map(|(promotion, written)| plan_json(&promotion.run, written, &self.dependents)),
             steps: self.steps(),
             undone: undone.and_then(|undone| undone_run(&undone.run.plan)),
             saved: match undone.and_then(|undone| undone.run.outcome(Step::Save)) {

@@ -5,10 +5,12 @@ use std::pin::Pin;
 
 use anyhow::{Context, Result, bail};
 use common_text::count;
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::saved::Reason;
 use etcd_sync_model::journal::{
     Command, Details, Place, Run, SkipReason, State, Step, StepOutcome, StepStatus, VolumePods,
 };
@@ -39,8 +41,8 @@ pub(super) struct UndoSteps<'a> {
     promoted: Option<&'a Promoted>,
     promoting_run: Option<&'a Run>,
     operation: BecomeStandby<'a>,
-    /// The writes since the promotion, as read after the confirmation.
-    written: Vec<ChangedKey>,
+    /// The values that the undo removes, as read after the confirmation.
+    to_save: Vec<(KeyValue, Reason)>,
     /// The snapshot that guards the role change.
     decided: Option<ClusterSnapshot>,
     /// Stops the new standby's programs. It starts with the DNS step, so that neither waits for the other.
@@ -68,7 +70,7 @@ impl<'a> UndoSteps<'a> {
         let stopping: LocalBoxFuture<'a, _> =
             Box::pin(async move { tokio::join!(operation.stop_programs(is_standby(&pair.keys)), wake_old_primary).0 });
         let stopping = maybe_done(stopping);
-        UndoSteps { undo, promoted, promoting_run, operation, written: vec![], decided: None, stopping, tasks: vec![] }
+        UndoSteps { undo, promoted, promoting_run, operation, to_save: vec![], decided: None, stopping, tasks: vec![] }
     }
 
     /// The tasks that remain after the role change of `run`, until the old primary serves the users again.
@@ -94,7 +96,7 @@ impl<'a> UndoSteps<'a> {
 
     async fn save(&mut self, promoted: &Promoted) -> Result<StepOutcome> {
         self.decided = Some(self.operation.prepare(&promoted.record).await?);
-        Ok(match self.undo.history_since(promoted.revision).save(&self.written).await? as u64 {
+        Ok(match self.undo.history_since(promoted.revision).save(&self.to_save).await? as u64 {
             0 => SkipReason::NothingToSave.into(),
             values => {
                 let message = format!("{} saved in etcd", count(values, "value"));
@@ -181,12 +183,12 @@ impl Steps for UndoSteps<'_> {
         if !options.confirm.yes {
             Box::pin(check_data(config)).await?;
         }
-        self.written = self.undo.history_since(promoted.revision).written().await?;
+        let written = self.undo.history_since(promoted.revision).written().await?;
         let is_by_user = |one: &&ChangedKey| !one.is_by_controller();
-        if !self.written.iter().filter(is_by_user).eq(promoted.written.iter().filter(is_by_user)) {
+        if !written.iter().filter(is_by_user).eq(promoted.written.iter().filter(is_by_user)) {
             return refuse(UndoRefusal::WrittenMeanwhile);
         }
-        self.undo.history_since(promoted.revision).values_to_save(&self.written).await?;
+        self.to_save = self.undo.history_since(promoted.revision).values_to_save(&written).await?;
         // Keep an unfinished run of another command from changing the roles later.
         match Journal::open(&pair.standby, &pair.keys, None).await? {
             Some(mut journal) if journal.run().command != Command::Undo => journal.abandon().await,

@@ -7,6 +7,7 @@ use etcd_sync_model::journal::account::{Account, Cause};
 use etcd_sync_model::rewind::RewindPlan;
 use etcd_sync_undo_log::Moment;
 
+use crate::output::dependents;
 use crate::output::text::{paragraph, section};
 
 /// The number of keys that are listed under each heading.
@@ -55,6 +56,7 @@ pub fn text(plan: &RewindPlan, target: Moment) -> String {
     ] {
         text += &section(heading, &keys, limit);
     }
+    text += &dependents::text(&dependents::keys(&plan.dependents), KEYS_SHOWN);
     if plan.changes.is_empty() && plan.kept.is_empty() {
         text += "  Nothing has changed since.\n";
     }

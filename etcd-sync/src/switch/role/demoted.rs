@@ -25,8 +25,8 @@ pub struct DemotedPrimary<'a> {
 }
 
 impl DemotedPrimary<'_> {
-    /// Sets the gate, the pod block and the holds, and voids the copied pods. The writes must have stopped. All these
-    /// keys are out of scope, so none counts as a lost write.
+    /// Sets the gate, the pod block and the holds, and voids the copied pods. A link that is not passive gets only
+    /// the gate. All these keys are out of scope, so none counts as a lost write.
     pub async fn guard(&self, demoted: &ClusterSnapshot, guards: &Guards) -> Result<()> {
         let DemotedPrimary { config, pair, encryption } = *self;
         let operation = BecomeStandby { config, pair: &pair.reversed(), encryption, guards };

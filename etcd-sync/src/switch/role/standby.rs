@@ -68,13 +68,15 @@ impl BecomeStandby<'_> {
         ended.context("the pods of the new standby have not ended")
     }
 
-    /// Like [`BecomeStandby::stop_programs`] on a passive link, for a cluster whose API servers are stopped. It does not
-    /// wait.
+    /// Like [`BecomeStandby::stop_programs`], for a cluster whose objects stay live for now. It does not wait.
     pub(super) async fn guard_stopped(&self, guard: Compare) -> Result<()> {
         let guard = from_ref(&guard);
         let scope = self.guards.apply(&self.config.scope);
         let pods = Pods { etcd: &self.pair.standby, scope: &scope, encryption: self.encryption };
         self.set_gate_and_block(pods, guard).await?;
+        if self.guards.mode.is_acting() {
+            return Ok(());
+        }
         let hold = || async { Box::pin(self.keeper(guard).hold_stopped_primary(&self.pair.primary)).await };
         with_retries(hold).await.context("the controllers cannot be held")?;
         with_retries(|| Box::pin(pods.void(guard))).await.context("the Pods cannot be deleted")

@@ -15,6 +15,8 @@ pub struct FilteredFact {
     pub is_outside_denied: bool,
     /// The other links from the same primary, each with whether it is streaming. A promotion ends them too.
     pub other_links: BTreeMap<String, bool>,
+    /// The names of the unexplained objects in the platform's namespace that the standby lacks, by resource.
+    pub left_behind: BTreeMap<String, Vec<String>>,
 }
 
 impl FilteredFact {

@@ -8,6 +8,7 @@ pub mod adjust;
 pub mod approval;
 pub mod brake;
 pub mod deletions;
+pub mod dependents;
 pub mod families;
 pub mod fields;
 pub mod installers;

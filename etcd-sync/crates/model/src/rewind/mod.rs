@@ -59,6 +59,8 @@ pub struct RewindPlan {
     pub uncertain: Vec<Bytes>,
     /// Namespaces and CRDs that were already being deleted at the target.
     pub terminating: Vec<Bytes>,
+    /// The objects without a copy that the garbage collector deletes after the changes.
+    pub dependents: Vec<KeyValue>,
     /// A kept object that cannot be decrypted. Its owners are not known, so the changes could delete them.
     pub undecryptable: Option<Bytes>,
 }
@@ -97,6 +99,15 @@ impl RewindPlan {
             let drift = || Drift::between(scope, keyring, &change.key, &wanted.value, &present.value);
             (wanted.value != present.value && drift() != Drift::Status).then_some(present)
         })
+    }
+
+    /// The keys whose live objects the rewind deletes, makes wait, or replaces with another object.
+    pub fn removed_objects(&self, scope: &Scope, keyring: &Keyring) -> HashSet<Bytes> {
+        let is_removed = |change: &&Change| {
+            let is_deleted = !change.writes_live() && change.stored.waiting.is_none() && change.stored.copy().is_some();
+            is_deleted || change.replaces_object(scope, keyring)
+        };
+        self.changes.iter().filter(is_removed).map(|change| change.key.clone()).collect()
     }
 
     /// The keys, escaped for display, that have a value after the rewind or must not have one.

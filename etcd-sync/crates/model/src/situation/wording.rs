@@ -141,7 +141,7 @@ impl Installation {
             Situation::LinkNotRejoined(side) => {
                 format!("{} has become the standby on another link, but not on link {}.", name(side), self.link)
             }
-            Situation::SourceDemoted(side) => format!("A switchover has marked {} as demoted.", name(side)),
+            Situation::SourceDemoted(side) => format!("A switch has marked {} as demoted.", name(side)),
             Situation::WrongClusters => {
                 format!("{primary} and {standby} are not a primary and its standby on link {}.", self.link)
             }

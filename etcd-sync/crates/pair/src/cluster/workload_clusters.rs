@@ -15,8 +15,18 @@ const PAGE: i64 = 200;
 /// Reads the primary's objects, and the keys that the standby keeps for itself. Sends no request without
 /// `--workload-clusters`.
 pub async fn read_pair(pair: &Pair, scope: &Scope, encryption: &Encryption) -> Result<PlatformObjects, Error> {
-    let primary = Box::pin(read_cluster(&pair.primary, scope, encryption)).await?;
-    Ok(primary.beside(&Box::pin(read_cluster(&pair.standby, scope, encryption)).await?))
+    read_both(&pair.primary, &pair.standby, scope, encryption).await
+}
+
+/// Like [`read_pair`], with the clients alone.
+pub async fn read_both(
+    primary: &Etcd,
+    standby: &Etcd,
+    scope: &Scope,
+    encryption: &Encryption,
+) -> Result<PlatformObjects, Error> {
+    let objects = Box::pin(read_cluster(primary, scope, encryption)).await?;
+    Ok(objects.beside(&Box::pin(read_cluster(standby, scope, encryption)).await?))
 }
 
 /// Reads one cluster's objects. Sends no request without `--workload-clusters`.
@@ -24,7 +34,7 @@ pub async fn read_cluster(etcd: &Etcd, scope: &Scope, encryption: &Encryption) -
     if !scope.copies_workload_clusters() {
         return Ok(PlatformObjects::default());
     }
-    let ranges = [scope.cluster_api_ranges(), scope.platform_secret_ranges()].concat();
+    let ranges = [scope.cluster_api_ranges(), scope.platform_data_ranges()].concat();
     Ok(PlatformObjects::new(read_ranges(etcd, scope, encryption, ranges).await?))
 }
 

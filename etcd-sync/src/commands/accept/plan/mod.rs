@@ -55,6 +55,8 @@ pub struct AcceptPlan {
     /// Time (Unix milliseconds) and author of an existing valid approval.
     pub approved: Option<(UnixMs, String)>,
     pub now_ms: UnixMs,
+    /// The keys of the other objects without a copy that the garbage collector would delete.
+    pub dependents: Vec<String>,
     total: Count,
     undecided: u64,
     bytes: u64,
@@ -71,6 +73,7 @@ impl AcceptPlan {
             is_first_sync: false,
             approved: None,
             now_ms,
+            dependents: Vec::new(),
             total: Count::default(),
             undecided: 0,
             bytes: 0,

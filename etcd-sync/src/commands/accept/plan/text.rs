@@ -9,6 +9,7 @@ use etcd_sync_model::saved::Location;
 use serde::Serialize;
 
 use super::{AcceptPlan, Count};
+use crate::output::dependents;
 use crate::output::site::Site;
 use crate::output::text::{or_dash, paragraph, remainder};
 
@@ -155,6 +156,7 @@ impl AcceptPlan {
                 text.push_str(&format!("  {verb}  {key}\n"));
             }
             *text += &remainder(self.count(), limit.min(self.first.len()));
+            *text += &dependents::text(&self.dependents, limit);
         }
         text.push('\n');
         *text += &paragraph(&format!(
@@ -210,6 +212,7 @@ impl AcceptPlan {
             bytes: self.bytes,
             groups: groups.collect::<Vec<_>>(),
             keys: keys.collect::<Vec<_>>(),
+            dependents: &self.dependents,
         }
     }
 }
@@ -265,6 +268,7 @@ pub struct PlanJson<'a> {
     bytes: u64,
     groups: Vec<GroupJson>,
     keys: Vec<KeyJson<'a>>,
+    dependents: &'a [String],
 }
 
 #[derive(Serialize)]

@@ -8,6 +8,7 @@ use etcd_sync_model::journal::{Run, Step, StepStatus};
 
 use super::{DiscardPlan, WritesSincePromotion};
 use crate::commands::rejoin::plan::{Change, ListedKey, Note, RejoinResult, StatusWording};
+use crate::output::dependents;
 use crate::output::site::Site;
 use crate::output::text::{labelled, paragraph, promotion_command};
 
@@ -31,6 +32,7 @@ impl DiscardPlan {
             &format_key_list("Written on the discarded cluster since the promotion", &differences.unreplicated, limit);
         text += &format_key_list("Deleted there, and to be copied again", &differences.deleted_here, limit);
         text += &format_key_list("Older keys that the kept cluster no longer has", &differences.only_here, limit);
+        text += &dependents::text(&differences.dependents, limit);
         text += "\nPlan for the discarded cluster's keys:\n";
         text += &differences.counts_text("kept cluster", "local before the promotion, or filtered by content");
         text += "\n";

@@ -95,6 +95,8 @@ pub struct PrunePlan {
     /// Keys given with `--key` that are not surplus.
     pub not_surplus: Vec<String>,
     pub warnings: Vec<Warning>,
+    /// The keys of the other objects without a copy that the garbage collector will delete.
+    pub dependents: Vec<String>,
 }
 
 /// One key to delete.
@@ -158,7 +160,7 @@ impl PrunePlan {
         // order.
         rows.sort_by_key(|(generation, _)| *generation);
         let selected = rows.into_iter().map(|(_, row)| row).collect();
-        PrunePlan { at, selected, age_unknown, not_surplus, warnings }
+        PrunePlan { at, selected, age_unknown, not_surplus, warnings, dependents: Vec::new() }
     }
 
     pub fn count(&self) -> u64 {

@@ -14,6 +14,7 @@ use etcd_sync_model::saved::Location;
 use serde::Serialize;
 
 use super::{Candidate, PrunePlan, PruneResult, Row, Warning, WarningKind};
+use crate::output::dependents;
 use crate::output::text::{or_dash, remainder};
 
 /// The key prefix of PersistentVolumeClaims, relative to the Kubernetes prefix.
@@ -68,10 +69,7 @@ fn owns(with: u64, without: u64) -> String {
     match without {
         0 => format!("owns {with} of the selected keys"),
         _ => {
-            format!(
-                "owns {with} of the selected keys, and {} that will not be saved",
-                count(without, "unselected surplus key")
-            )
+            format!("owns {with} of the selected keys, and {}", count(without, "unselected surplus key"))
         }
     }
 }
@@ -159,7 +157,7 @@ impl PrunePlan {
             keys[..shown].iter().for_each(|(key, detail)| text.push_str(&format!("  {key}  ({detail})\n")));
             text += &remainder(keys.len() as u64, shown);
         }
-        text
+        text + &dependents::text(&self.dependents, limit)
     }
 
     /// Renders the plan with all keys.
@@ -186,6 +184,7 @@ impl PrunePlan {
             not_surplus: &self.not_surplus,
             keys: keys.collect::<Vec<_>>(),
             warnings: warnings.collect::<Vec<_>>(),
+            dependents: &self.dependents,
         }
     }
 }
@@ -287,6 +286,7 @@ pub struct PlanJson<'a> {
     not_surplus: &'a [String],
     keys: Vec<CandidateJson<'a>>,
     warnings: Vec<WarningJson<'a>>,
+    dependents: &'a [String],
 }
 
 #[derive(Serialize)]

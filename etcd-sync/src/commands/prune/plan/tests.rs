@@ -142,7 +142,7 @@ fn plan_shows_keys_and_warnings_but_no_values() {
 local: created on the standby, not by the synchronizer.
 leftover: replicated earlier and since deleted on the primary, or of unknown origin.
 Warning: Owners: after they are deleted, the standby's garbage collector deletes all their dependents, selected or not.
-  /registry/deployments/apps/web  (owns 1 of the selected keys, and 1 unselected surplus key that will not be saved)
+  /registry/deployments/apps/web  (owns 1 of the selected keys, and 1 unselected surplus key)
 Warning: Namespaces: deleting only the Namespace key leaves its contents in etcd forever, including objects that are \
 out of scope. Use `kubectl delete namespace` on the standby to delete both.
   /registry/namespaces/shop  (contains 1 unselected surplus key)

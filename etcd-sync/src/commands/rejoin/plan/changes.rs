@@ -66,6 +66,8 @@ pub struct RejoinPlan {
     pub deleted_here: CappedList<ListedKey>,
     /// Older keys that only the old primary has. They will be deleted.
     pub only_here: CappedList<ListedKey>,
+    /// The keys of the objects without a copy that the garbage collector will delete.
+    pub dependents: Vec<String>,
     /// The number of `unreplicated` keys that will be replaced instead of deleted.
     pub unreplicated_replaced: u64,
     /// Older values that the new primary has replaced since.
@@ -99,6 +101,7 @@ impl RejoinPlan {
             unreplicated: CappedList::default(),
             deleted_here: CappedList::default(),
             only_here: CappedList::default(),
+            dependents: Vec::new(),
             unreplicated_replaced: 0,
             replaced: 0,
             superseded: 0,
@@ -123,6 +126,7 @@ impl RejoinPlan {
             }
             KeyClass::OnlyOld | KeyClass::NeverActivated => self.only_here.add(line(Note::Only { origin })),
             KeyClass::DeletedHere => self.deleted_here.add(line(Note::Deleted)),
+            KeyClass::Dependent => self.dependents.push(printable(key)),
             KeyClass::Replaced => self.replaced += 1,
             KeyClass::New => self.new += 1,
             KeyClass::KeptLocal => self.kept_local += 1,
@@ -145,7 +149,7 @@ impl RejoinPlan {
     }
 
     pub fn to_save(&self) -> u64 {
-        self.deletions() + self.overwrites() - self.superseded
+        self.deletions() + self.overwrites() + self.dependents.len() as u64 - self.superseded
     }
 
     /// The number of keys to create on the old primary, including those that it had deleted.

@@ -6,6 +6,7 @@ use etcd_sync_model::compare::check::CappedList;
 
 use super::text::warning;
 use super::{Change, ListedKey, Note, Origin, RejoinPlan};
+use crate::output::dependents;
 use crate::output::text::{labelled, paragraph, promotion_command};
 
 /// The number of keys that all lists together show without `--limit`.
@@ -36,6 +37,7 @@ impl RejoinPlan {
             room = room.saturating_sub(shown.len());
             text += &list(heading, listed, shown);
         }
+        text += &dependents::text(&self.dependents, limit.unwrap_or(dependents::SHOWN));
         if self.kept_local > 0 {
             text += &format!("Kept, because they are filtered by content: {}\n", self.kept_local);
         }

@@ -66,6 +66,8 @@ pub enum KeyClass {
     OnlyOld,
     /// A waiting object of the old primary that the new primary lacks.
     NeverActivated,
+    /// An object without a copy, whose owners the command deletes or makes wait. Its key may be out of scope.
+    Dependent,
     /// The values differ, and the old primary's is from before the point of divergence.
     Replaced,
     /// Deleted on the old primary after the point of divergence. The key will be copied again.
@@ -83,7 +85,11 @@ impl KeyClass {
     pub fn is_lost(self) -> bool {
         matches!(
             self,
-            KeyClass::Unreplicated { .. } | KeyClass::OnlyOld | KeyClass::NeverActivated | KeyClass::Replaced
+            KeyClass::Unreplicated { .. }
+                | KeyClass::OnlyOld
+                | KeyClass::NeverActivated
+                | KeyClass::Dependent
+                | KeyClass::Replaced
         )
     }
 
@@ -103,6 +109,7 @@ impl KeyClass {
             KeyClass::OnlyOld if origin == Origin::Missed => Reason::NotReplicated,
             KeyClass::Unreplicated { .. } => Reason::NotReplicated,
             KeyClass::NeverActivated => Reason::NeverActivated,
+            KeyClass::Dependent => Reason::Dependent,
             _ => Reason::Unproved,
         }
     }

@@ -28,7 +28,11 @@ impl WritesOfBoth {
             KeyClass::DeletedHere => [Some("deleted"), written],
             KeyClass::OnlyOld => [None, Some("deleted")],
             KeyClass::Replaced | KeyClass::New => [None, written],
-            KeyClass::Same { .. } | KeyClass::NeverActivated | KeyClass::KeptLocal | KeyClass::Ignored => [None, None],
+            KeyClass::Same { .. }
+            | KeyClass::NeverActivated
+            | KeyClass::Dependent
+            | KeyClass::KeptLocal
+            | KeyClass::Ignored => [None, None],
         };
         for (writes, verb) in self.writes.iter_mut().zip(verbs) {
             if let Some(verb) = verb {

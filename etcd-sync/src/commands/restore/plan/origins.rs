@@ -46,6 +46,7 @@ fn reason_text(reason: Reason) -> &'static str {
         Reason::DeletedSince => "never replicated, and deleted on the new primary since",
         Reason::Discarded => "written during a promotion that was taken back",
         Reason::Replaced => "replaced with a saved value",
+        Reason::Dependent => "left without an owner",
         Reason::Unknown => "saved by a newer release",
     }
 }

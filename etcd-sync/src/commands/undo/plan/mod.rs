@@ -192,13 +192,13 @@ pub fn undone_run(plan: &[PlannedStep]) -> Option<&str> {
 }
 
 /// The promoting run and all changed keys, without their values.
-pub fn plan_json<'a>(run: &'a str, written: &'a [ChangedKey]) -> PlanJson<'a> {
+pub fn plan_json<'a>(run: &'a str, written: &'a [ChangedKey], dependents: &'a [String]) -> PlanJson<'a> {
     let written = written.iter().map(|one| ChangedKeyJson {
         key: printable(&one.kv.key),
         change: &one.kind,
         by: one.field_manager.as_deref(),
     });
-    PlanJson { run, written: written.collect::<Vec<_>>() }
+    PlanJson { run, written: written.collect::<Vec<_>>(), dependents }
 }
 
 /// The plan of `undo` in a JSON document.
@@ -206,6 +206,7 @@ pub fn plan_json<'a>(run: &'a str, written: &'a [ChangedKey]) -> PlanJson<'a> {
 pub struct PlanJson<'a> {
     run: &'a str,
     written: Vec<ChangedKeyJson<'a>>,
+    dependents: &'a [String],
 }
 
 #[derive(Serialize)]

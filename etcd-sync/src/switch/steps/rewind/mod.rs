@@ -24,6 +24,7 @@ use etcd_sync_model::rewind::{Change, Facts, RewindPlan, Stored};
 use etcd_sync_model::saved::{Location, SavedBy};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::cluster::space::{growth, growth_by};
+use etcd_sync_pair::dependents::Dependents;
 use etcd_sync_pair::record::ledgers::waiting_keys;
 use etcd_sync_pair::undo_log::{ForeignWatch, LoadedLog};
 use etcd_sync_pair::write_back::{ROUNDS_MAX, SETTLE_TIME};
@@ -108,10 +109,14 @@ impl<'a> RewindSteps<'a> {
             log.resolve(Target::Revision(revision)).or_else(refuse)?;
         }
         let earlier = log.replay(revision).or_else(refuse)?;
-        let plan = self.compare(context, &earlier, |key| recorder.is_local(key)).await?;
+        let mut plan = self.compare(context, &earlier, |key| recorder.is_local(key)).await?;
         if let Some(key) = &plan.undecryptable {
             return refuse(SwitchRefusal::UndecryptableKept { key: printable(key) });
         }
+        let Context { pair, scope, encryption, .. } = context;
+        let removed = plan.removed_objects(scope, &encryption.keyring);
+        let has_copy = |key: &[u8]| scope.in_scope(key) && !recorder.is_local(key);
+        plan.dependents = Dependents { pair, scope, encryption }.without_known_copy(removed, has_copy).await?;
         Ok(Planned { plan, earlier, revision: record.revision, recorder, is_complete })
     }
 
@@ -158,6 +163,7 @@ impl<'a> RewindSteps<'a> {
         let size = |change: &Change| change.key.len() + change.wanted.as_ref().map_or(0, |wanted| wanted.value.len());
         let written = growth(plan.changes.iter().map(size));
         let backup = self.backup(context);
+        let removed = &Vec::from_iter(removed.iter().copied().chain(&plan.dependents));
         backup.check_room(&context.pair, removed, written).await?;
         let saved = if backup.location() == Location::Etcd { growth_by(removed.iter().copied()) } else { 0 };
         let estimate = space::estimate_promotion(&context.pair, written + saved).await?;
@@ -210,14 +216,15 @@ impl<'a> RewindSteps<'a> {
                 run.set_account(account);
             })
             .await?;
-        let outcome = if removed.is_empty() {
+        let dependents = planned.plan.dependents.iter().map(|kv| (kv, Reason::Dependent));
+        let to_save = Vec::from_iter(dependents.chain(removed.iter().map(|kv| (*kv, Reason::Rewound))));
+        let outcome = if to_save.is_empty() {
             SkipReason::NothingToSave.into()
         } else {
             // A live primary may have written more since the first check.
             self.check_room(context, &planned.plan, &removed).await?;
-            let location =
-                backup.save_all(pair, &pair.standby, &removed, Reason::Rewound, &is_standby(&pair.keys)).await?;
-            let values = removed.len() as u64;
+            let location = backup.save_all(pair, &pair.standby, &to_save, &is_standby(&pair.keys)).await?;
+            let values = to_save.len() as u64;
             let message = format!("{} saved in {}", count(values, "value"), location.describe());
             StepOutcome::done(Details::Saved { values, place: Place::from_name(location.name()) }, message)
         };

@@ -29,7 +29,7 @@ pub struct Input {
     copied_global: Vec<Bytes>,
     /// The names of the workload clusters whose Cluster object is not copied.
     uncopied_clusters: Vec<String>,
-    /// The keys that `--workload-clusters` skips, because their cluster is unknown. Most Secrets have none, and are omitted.
+    /// The keys that `--workload-clusters` skips, because their cluster is unknown. ConfigMaps and Secrets are omitted.
     without_cluster: Vec<Bytes>,
     /// The keys that workload clusters need and the standby lacks, because `global` shares them or their owners are local.
     needed_on_standby: Vec<Bytes>,
@@ -86,7 +86,7 @@ async fn read(Clients { primary, standby, scope, encryption, .. }: Clients<'_>) 
     let ranges = if may_copy { scope.cluster_api_ranges() } else { scope.ranges_below(CLUSTERS) };
     let mut objects = read_ranges(primary, scope, encryption, ranges).await?;
     if may_copy && !objects.is_empty() {
-        objects.extend(read_ranges(primary, scope, encryption, scope.platform_secret_ranges()).await?);
+        objects.extend(read_ranges(primary, scope, encryption, scope.platform_data_ranges()).await?);
     }
     let objects = PlatformObjects::new(objects).beside(&read_cluster(standby, scope, encryption).await?);
     let mut input = classify(scope, &Kinds::with_platform(objects));
@@ -115,14 +115,14 @@ fn classify(scope: &Scope, kinds: &Kinds) -> Input {
     let mut input = Input { is_enabled: scope.copies_workload_clusters(), ..Input::default() };
     for (object, membership) in kinds.platform.iter() {
         let key = object.key.clone();
-        let is_of_global = membership == Membership::Global || membership == Membership::Shared && !object.is_secret;
+        let is_of_global = membership == Membership::Global || membership == Membership::Shared && object.is_custom;
         if is_in_scope(object) {
             input.copied_global.extend((is_of_global && has_copied_owner(object)).then_some(key));
         } else if membership == Membership::Workload && object.is_cluster {
             input.uncopied_clusters.push(printable(object.name.as_bytes()));
         } else if input.is_enabled && (membership == Membership::Shared || has_local_owner(scope, kinds, object)) {
             input.needed_on_standby.push(key);
-        } else if membership == Membership::Unknown && !object.is_secret && scope.depends_on_membership(&key) {
+        } else if membership == Membership::Unknown && object.is_custom && scope.depends_on_membership(&key) {
             input.without_cluster.push(key);
         }
     }

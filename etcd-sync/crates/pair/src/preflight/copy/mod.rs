@@ -6,6 +6,7 @@ mod cluster_api;
 mod context;
 mod encryption;
 mod etcd_versions;
+mod ignore_lists;
 mod installers;
 mod links;
 mod networks;
@@ -42,6 +43,7 @@ pub async fn run_checks(context: &CopyContext<'_>) -> Vec<Finding> {
         check(rules::gather(context), rules::decide),
         check(cluster_api::gather(context), cluster_api::decide),
         check(plugins::gather(context), plugins::decide),
+        check(ignore_lists::gather(context), ignore_lists::decide),
         check(installers::gather(context), installers::decide),
         check(api_versions::gather(context), api_versions::decide),
         check(networks::gather(context), networks::decide),

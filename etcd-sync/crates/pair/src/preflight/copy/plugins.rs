@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_core::scope::content::{self, is_global_plugin};
+use etcd_sync_core::scope::content;
+use etcd_sync_core::scope::platform::is_global_plugin;
 use etcd_sync_model::findings::{Check, Finding, WarningId};
 use futures_util::future::try_join;
 

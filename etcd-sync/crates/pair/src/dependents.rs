@@ -1,0 +1,115 @@
+//! Finds the objects that the standby's garbage collector would delete because of a command, and that have no copy.
+
+use std::collections::HashSet;
+use std::slice::from_ref;
+
+use anyhow::{Context, Result};
+use bytes::Bytes;
+use common_etcd::{Error, Etcd};
+use common_kms::Encryption;
+use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_model::recovery::dependents::{ObjectId, Ownership};
+use futures_util::TryStreamExt;
+
+use crate::cluster::read::{Scan, get_existing};
+use crate::pair::Pair;
+
+/// The objects in one request.
+const PAGE: i64 = 500;
+
+/// Large directories whose objects controllers make again.
+const SKIPPED: [&str; 3] = ["events/", "leases/", "pods/"];
+
+const UNREADABLE: &str = "the dependents of the affected objects cannot be read";
+
+/// The keys whose live objects a command takes from the standby.
+#[derive(Debug, Default)]
+pub struct Removal {
+    /// The object is deleted, or begins to wait.
+    pub removed: HashSet<Bytes>,
+    /// The key gets the primary's value. Its object disappears if that has another UID.
+    pub replaced: HashSet<Bytes>,
+}
+
+/// The search in the standby of `pair`.
+#[derive(Clone, Copy)]
+pub struct Dependents<'a> {
+    pub pair: &'a Pair,
+    pub scope: &'a Scope,
+    pub encryption: &'a Encryption,
+}
+
+impl Dependents<'_> {
+    /// The values of the dependents that the primary lacks.
+    pub async fn without_copy(self, removal: &Removal) -> Result<Vec<KeyValue>> {
+        let search = async {
+            let lacking = self.lacking_on_primary(self.collected(removal).await?).await?;
+            read(&self.pair.standby, lacking).await
+        };
+        Box::pin(search).await.context(UNREADABLE)
+    }
+
+    /// Like [`Dependents::without_copy`], for a primary that may be down. `has_copy` decides by the key.
+    pub async fn without_known_copy(
+        self,
+        removed: HashSet<Bytes>,
+        has_copy: impl Fn(&[u8]) -> bool,
+    ) -> Result<Vec<KeyValue>> {
+        let search = async {
+            let mut collected = self.collected(&Removal { removed, ..Removal::default() }).await?;
+            collected.retain(|object| !has_copy(&object.key));
+            read(&self.pair.standby, collected).await
+        };
+        Box::pin(search).await.context(UNREADABLE)
+    }
+
+    /// Reads all objects, also those out of scope. It omits the ones that describe the processes of one cluster.
+    async fn collected(self, removal: &Removal) -> Result<Vec<ObjectId>, Error> {
+        let Dependents { pair, scope, encryption } = self;
+        if !removal.removed.iter().chain(&removal.replaced).any(|key| scope.object_key(key).is_some()) {
+            return Ok(Vec::new());
+        }
+        let skipped = SKIPPED.map(|directory| scope.ranges_below(directory)).concat();
+        let ranges = Vec::from_iter(scope.ranges_below("").iter().flat_map(|range| range.without(&skipped)));
+        let mut ownership = Ownership::default();
+        let mut removed = HashSet::new();
+        let mut replaced = Vec::new();
+        let mut pages = Scan::objects(&pair.standby, encryption, ranges, PAGE);
+        while let Some(page) = pages.next().await? {
+            for kv in page.kvs.iter().filter(|kv| !scope.is_transient(&kv.key)) {
+                let Some(header) = content::header(&encryption.keyring, kv) else { continue };
+                if removal.removed.contains(&kv.key) {
+                    removed.insert(header.uid);
+                } else if content::cluster_specific_reason(scope.profiles(), &header).is_none() {
+                    ownership.add(&kv.key, &header);
+                    replaced.extend(removal.replaced.contains(&kv.key).then(|| ObjectId::new(&kv.key, &header)));
+                }
+            }
+        }
+        removed.extend(self.lacking_on_primary(replaced).await?.into_iter().map(|object| object.uid));
+        Ok(ownership.collected(&removed))
+    }
+
+    /// Keeps the objects whose key the primary lacks, or has with another UID.
+    async fn lacking_on_primary(self, objects: Vec<ObjectId>) -> Result<Vec<ObjectId>, Error> {
+        let keys = Vec::from_iter(objects.iter().map(|object| object.key.clone()));
+        let mut values = self.pair.primary.get_many(keys, 0);
+        let mut lacking = Vec::new();
+        for object in objects {
+            let mut uid = None;
+            if let Some(kv) = values.try_next().await?.flatten() {
+                self.encryption.unwrap_keys(from_ref(&kv)).await;
+                uid = content::header(&self.encryption.keyring, &kv).map(|header| header.uid);
+            }
+            if uid.as_ref() != Some(&object.uid) {
+                lacking.push(object);
+            }
+        }
+        Ok(lacking)
+    }
+}
+
+async fn read(etcd: &Etcd, objects: Vec<ObjectId>) -> Result<Vec<KeyValue>, Error> {
+    get_existing(etcd, objects.into_iter().map(|object| object.key).collect(), 0).await
+}
