@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use super::objects::{crd, owned_by, secret};
+use super::objects::{config_map, crd, owned_by, secret};
 use super::{Api, ControlPlane, path};
 use crate::compare::await_true;
 use crate::exact::WAIT_TIMEOUT;
@@ -20,6 +20,17 @@ pub const GATES: [&str; 2] =
     ["/api/v1/namespaces/kube-public/configmaps/etcd-sync", "/api/v1/namespaces/cpaas-system/configmaps/etcd-sync"];
 
 const GROUP: &str = "cluster.x-k8s.io";
+const PLATFORM_GROUP: &str = "platform.tkestack.io";
+/// The imitated kinds. [`object`] takes the first one of a name.
+const KINDS: [(&str, &str); 7] = [
+    ("Cluster", GROUP),
+    ("Machine", GROUP),
+    ("Template", GROUP),
+    ("ClusterResourceSet", "addons.cluster.x-k8s.io"),
+    ("Connector", "dex.coreos.com"),
+    ("AlertRule", "ait.alauda.io"),
+    ("Machine", PLATFORM_GROUP),
+];
 const MACHINES: &str = "/apis/cluster.x-k8s.io/v1/namespaces/cpaas-system/machines";
 const CLUSTER_LABEL: &str = "cluster.x-k8s.io/cluster-name";
 const INTERVAL: Duration = Duration::from_millis(200);
@@ -42,20 +53,34 @@ struct Cloud {
     passes: HashMap<&'static str, u64>,
 }
 
-/// Creates the CRDs, and the cluster `global` with a Machine that names `site`.
+/// Creates the CRDs, and the cluster `global` with its machines and its credential, which name `site`.
 pub async fn install(api: &Api, site: &str) -> Result<()> {
-    for kind in ["Cluster", "Machine", "Template"] {
-        let mut definition = crd(kind, "Namespaced");
+    for (kind, group) in KINDS {
+        let mut definition = crd(kind, if group == PLATFORM_GROUP { "Cluster" } else { "Namespaced" });
         let plural = format!("{}s", kind.to_lowercase());
-        definition["metadata"]["name"] = json!(format!("{plural}.{GROUP}"));
-        definition["spec"]["group"] = json!(GROUP);
+        definition["metadata"]["name"] = json!(format!("{plural}.{group}"));
+        definition["spec"]["group"] = json!(group);
         api.create(&definition).await?;
-        let list = format!("/apis/{GROUP}/v1/{plural}");
+        let list = format!("/apis/{group}/v1/{plural}");
         await_true(&format!("{list} is served"), WAIT_TIMEOUT, || async { Ok(api.get(&list).await?.is_some()) })
             .await?;
     }
     let global = api.create(&object("Cluster", "global", json!({"site": site}))).await?;
-    api.create(&machine(&global, &format!("host-of-{site}"))).await.map(drop)
+    api.create(&machine(&global, &format!("host-of-{site}"))).await?;
+    for own in objects_of_global(site) {
+        api.create(&own).await?;
+    }
+    Ok(())
+}
+
+/// A worker and the credential of `global`. Both sites have them under the same names.
+fn objects_of_global(site: &str) -> [Value; 2] {
+    let metadata = json!({"name": "worker-1"});
+    let worker = json!({"apiVersion": format!("{PLATFORM_GROUP}/v1"), "kind": "Machine", "metadata": metadata, "spec": {"clusterName": "global"}});
+    [worker, secret(NAMESPACE, "tke-cluster-global", &[])].map(|mut object| {
+        object["metadata"]["labels"] = json!({"site": site});
+        object
+    })
 }
 
 /// Checks that a cluster has only its own objects of `global`.
@@ -64,6 +89,10 @@ pub async fn verify_own_global(api: &Api, site: &str) -> Result<()> {
     ensure!(global["spec"]["site"] == site, "{site} has another cluster global: {global}");
     let hosts = machines(api, |cluster| cluster == "global").await?;
     ensure!(hosts == BTreeSet::from([format!("host-of-{site}")]), "{site} has the hosts {hosts:?}");
+    for own in objects_of_global(site) {
+        let metadata = &api.need(&path(&own)?).await?["metadata"];
+        ensure!(metadata["labels"]["site"] == site, "{site} has the other site's {}", metadata["name"]);
+    }
     Ok(())
 }
 
@@ -104,6 +133,24 @@ impl Provider {
         let owned = api.create(&machine(&cluster, &format!("{name}-1"))).await?;
         self.objects.push(api.create(&secret(NAMESPACE, &format!("boot-{name}"), &[owned_by(&owned)])).await?);
         self.objects.extend([cluster, owned]);
+        let spec = json!({"resources": [{"kind": "ConfigMap", "name": format!("network-of-{name}")}]});
+        let add_ons = api.create(&object("ClusterResourceSet", &format!("{name}-add-ons"), spec)).await?;
+        let manifests = config_map(NAMESPACE, &format!("network-of-{name}"), &[owned_by(&add_ons)]);
+        self.objects.extend([api.create(&manifests).await?, add_ons]);
+        Ok(())
+    }
+
+    /// Creates the objects that belong to no cluster of Cluster API, but that the new primary needs.
+    pub async fn configure_platform(&mut self, api: &Api) -> Result<()> {
+        let metadata = json!({"namespace": NAMESPACE, "name": "baremetal-system-agent"});
+        for needed in [
+            secret(NAMESPACE, "tke-cluster-imported", &[]),
+            object("Connector", "ldap", json!({})),
+            object("AlertRule", "policy", json!({})),
+            json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata}),
+        ] {
+            self.objects.push(api.create(&needed).await?);
+        }
         Ok(())
     }
 
@@ -165,7 +212,8 @@ async fn machines(api: &Api, is_selected: impl Fn(&str) -> bool) -> Result<BTree
 
 fn object(kind: &str, name: &str, spec: Value) -> Value {
     let metadata = json!({"namespace": NAMESPACE, "name": name});
-    json!({"apiVersion": format!("{GROUP}/v1"), "kind": kind, "metadata": metadata, "spec": spec})
+    let (_, group) = KINDS.into_iter().find(|(known, _)| *known == kind).expect("the kind is imitated");
+    json!({"apiVersion": format!("{group}/v1"), "kind": kind, "metadata": metadata, "spec": spec})
 }
 
 fn machine(cluster: &Value, name: &str) -> Value {

@@ -33,6 +33,7 @@ async fn fail_over_by_uninstalling(sites: &mut Sites) -> Result<()> {
     }
     provider.start_controller("a", &a.plane);
     provider.create_cluster(a.plane.api(), "early").await?;
+    provider.configure_platform(a.plane.api()).await?;
     b.install(&helm, &form(sites)?, &[]).await?;
     await_gates(b.plane.api(), true).await?;
     provider.start_controller("b", &b.plane);
@@ -62,6 +63,7 @@ async fn fail_over_by_uninstalling(sites: &mut Sites) -> Result<()> {
     sites.standby.open_etcd(&sites.pair.link.standby).await?;
     sites.prepare().await?;
     a.install(&helm, &form(sites)?, &[]).await?;
+    await_gates(a.plane.api(), true).await.context("the installation guards the old primary")?;
     run_named_rejoin(&a).await?;
     for gate in GATES {
         a.plane.api().need(gate).await?;

@@ -226,7 +226,9 @@ fn form_values_reach_the_chart() -> Result<()> {
     // A minimal ModuleInfo, as written by hand.
     let map = config_file_text(&rendered(&json!({"config": {"active_cluster_vip": "192.0.2.10"}}))?)?;
     ensure!(map.contains("https://192.0.2.10:2379") && map.contains("check-interval: 1m"), "{map}");
-    ensure!(!map.contains("workload-clusters"), "an existing installation changes its scope:\n{map}");
+    ensure!(map.contains("workload-clusters: true"), "{map}");
+    let turned_off = json!({"config": {"active_cluster_vip": "192.0.2.10", "workload_clusters": false}});
+    ensure!(!config_file_text(&rendered(&turned_off)?)?.contains("workload-clusters"));
     Ok(())
 }
 

@@ -14,6 +14,7 @@ mod controllers;
 mod daemon;
 mod dashboard;
 mod definitions;
+mod dependents;
 mod dns;
 mod downtime;
 mod etcd_versions;

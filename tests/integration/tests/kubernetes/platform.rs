@@ -7,8 +7,11 @@ use etcd_sync_core::link::gate::REMOVE_COMMAND;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
+use etcd_sync_harness::kube::objects::owned_by;
+use etcd_sync_harness::kube::path;
 use etcd_sync_harness::kube::platform::{GATES, Provider, await_gates, install, verify_own_global};
 use etcd_sync_pair::Side;
+use serde_json::json;
 
 use crate::fixture::{Fixture, Site, Sites};
 
@@ -30,6 +33,7 @@ async fn switch_and_fail_back(fixture: &Fixture) -> Result<()> {
     }
     provider.start_controller(a.name, &fixture.pair.primary);
     provider.create_cluster(a.plane.api(), "early").await?;
+    provider.configure_platform(a.plane.api()).await?;
     stream(a, b).await?.terminate(WAIT_TIMEOUT).await?;
     remove_gates_by_hand(b)?;
     await_gates(b.plane.api(), false).await?;
@@ -40,6 +44,11 @@ async fn switch_and_fail_back(fixture: &Fixture) -> Result<()> {
     provider.create_cluster(a.plane.api(), "late").await?;
     await_credentials(b, "late").await?;
     provider.verify(a.name, &["late-1"]).await.context("a cluster that is created later")?;
+    // No setting copies this object, so it is lost when its owner begins to wait.
+    let owner = a.plane.api().need("/apis/cluster.x-k8s.io/v1/namespaces/cpaas-system/clusters/early").await?;
+    let metadata = json!({"namespace": "cpaas-system", "name": "dependent", "ownerReferences": [owned_by(&owner)]});
+    let dependent = json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata});
+    a.plane.api().create(&dependent).await?;
     let server = format!("--primary-api-server=https://{}", a.plane.address());
     let authority = format!("--primary-api-cacert={}", a.plane.authority_file().display());
     let output = sites.hand_over(a, b, &[SETTING, "--accept=revisions", &server, &authority]).await?;
@@ -49,6 +58,8 @@ async fn switch_and_fail_back(fixture: &Fixture) -> Result<()> {
 
     let output = sites.command("rejoin", b, a, &[SETTING, "--yes"]).await?;
     ensure!(output.is_complete(), "{output:?}");
+    let named = "They are saved first: 1 /registry/serviceaccounts/cpaas-system/dependent";
+    ensure!(output.contains_text(named), "{output:?}");
     // The old primary starts before any synchronizer, and would destroy this machine.
     provider.create_cluster(b.plane.api(), "last").await?;
     sites.restart_control_plane(a).await?;
@@ -58,6 +69,8 @@ async fn switch_and_fail_back(fixture: &Fixture) -> Result<()> {
     let _daemon = stream(b, a).await?;
     await_credentials(a, "last").await?;
     provider.verify(b.name, &["last-1"]).await.context("the rejoin")?;
+    let is_collected = || async { Ok(a.plane.api().get(&path(&dependent)?).await?.is_none()) };
+    await_true("the garbage collector does what the plan said", WAIT_TIMEOUT, is_collected).await?;
 
     b.plane.kill_controllers()?;
     b.plane.kill_apiserver()?;

@@ -2,6 +2,8 @@
 
 mod gate;
 mod installation;
+mod objects;
+mod old_primary;
 mod rules;
 mod workload_clusters;
 

@@ -1,4 +1,4 @@
-//! The example rules for the platform's bare-metal clusters, and the guard for the cluster `global`.
+//! The platform's bare-metal clusters, and the guard for the cluster `global`.
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::etcd::ClusterOptions;
@@ -8,7 +8,6 @@ use serde_json::json;
 
 use super::{CLUSTERS, INVENTORIES, MACHINES, POOLS, key};
 
-const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples");
 const REFUSAL: &str = "objects of the cluster global would be copied";
 
 async fn start_pair() -> Result<Link> {
@@ -41,10 +40,9 @@ async fn start_pair() -> Result<Link> {
 }
 
 #[tokio::test]
-async fn example_copies_a_workload_cluster_and_defers_its_objects() -> Result<()> {
+async fn setting_copies_a_workload_cluster_and_defers_its_objects() -> Result<()> {
     let link = start_pair().await?;
-    let rules = format!("--rules-file={EXAMPLES}/bare-metal.rules");
-    let flags = [rules.as_str(), "--workload-clusters"];
+    let flags = ["--workload-clusters"];
     link.standby.put(&key(CLUSTERS, "global"), "own").await?;
     let daemon = link.daemon(&flags)?;
     daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
