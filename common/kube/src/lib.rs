@@ -1,5 +1,5 @@
 //! Clients of Kubernetes API servers, with timeouts and errors that say what to do; discovery, paging, Leases, leader election and
-//! the role ConfigMap.
+//! the ConfigMaps that show a cluster's role.
 //!
 //! Operations that only one product needs belong in that product.
 //!
@@ -22,6 +22,7 @@ mod credentials;
 pub mod discovery;
 pub mod election;
 mod error;
+pub mod gate;
 mod kubeconfig;
 pub mod lease;
 pub mod paging;
