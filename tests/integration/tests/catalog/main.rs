@@ -7,6 +7,7 @@ mod decoder;
 mod feed;
 mod page;
 mod postgres;
+mod profiles;
 mod store;
 mod tables;
 mod tls;

@@ -293,6 +293,14 @@
   label: catalog
   why: Registers this cluster's catalog; a copy without a running catalog would block the deletion of namespaces.
   source: https://kubernetes.io/docs/concepts/extend-kubernetes/api-extension/apiserver-aggregation/
+- resources: [clusterimportpolicies.policy.clusterpedia.io, pediaclusterlifecycles.policy.clusterpedia.io]
+  class: passive
+  why: They only create PediaClusters in their own cluster, and the catalog pauses that while the gate kube-public/etcd-sync exists.
+  source: https://github.com/clusterpedia-io/clusterpedia
+- resources: [pediaclusters.cluster.clusterpedia.io, clustersyncresources.cluster.clusterpedia.io]
+  class: passive
+  why: They name the clusters and resources to read, and reading changes nothing in those clusters.
+  source: https://github.com/clusterpedia-io/clusterpedia
 
 # The fleet: each cluster has its own hub and agents
 - keys: [namespaces/clusternet-system*, "*/clusternet-system*/**", "*/*/clusternet-system*/**"]
@@ -310,6 +318,29 @@
   keeps-pods: true
   why: Without the standby's own hub and agents, a link that uses their tunnel would stop.
   source: https://github.com/clusternet/clusternet/blob/19245baa3558/deploy/hub/clusternet_hub_deployment.yaml
+# The next two entries hold only for etcd-sync's hub and agent. Other controllers of these APIs do not obey the gate.
+- resources:
+    - bases.apps.clusternet.io
+    - descriptions.apps.clusternet.io
+    - globalizations.apps.clusternet.io
+    - helmcharts.apps.clusternet.io
+    - helmreleases.apps.clusternet.io
+    - localizations.apps.clusternet.io
+    - manifests.apps.clusternet.io
+    - subscriptions.apps.clusternet.io
+    - clusterregistrationrequests.clusters.clusternet.io
+    - managedclusters.clusters.clusternet.io
+  class: passive
+  why: The hub and the deployer of etcd-sync obey the gate kube-public/etcd-sync, so a standby changes no child for these copies.
+  source: https://github.com/clusternet/clusternet/tree/19245ba
+- resources: [serviceexports.multicluster.x-k8s.io, serviceimports.multicluster.x-k8s.io]
+  class: passive
+  why: The hub of etcd-sync obeys the gate kube-public/etcd-sync, so a standby's hub imports no Service for these copies.
+  source: https://github.com/kubernetes-sigs/mcs-api
+- resources: [links.fleet.etcd-sync.io]
+  class: passive
+  why: A Link only reports the state of a replication, and no controller acts on it.
+  source: https://kubernetes.io/docs/concepts/extend-kubernetes/api-extension/custom-resources/
 
 # OpenShift: the cluster itself, its machines and its networks
 - keys: [config.openshift.io/**]
