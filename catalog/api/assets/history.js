@@ -2,7 +2,7 @@
 
 import { diffBlock, yamlBlock } from "./code.js";
 import { h } from "./dom.js";
-import { content, readVersions, versionOf } from "./objects.js";
+import { content, isMove, readVersions, versionOf } from "./objects.js";
 import { badge, checkbox, empty, warningNotices } from "./parts.js";
 import { dateTime, plural, visible } from "./format.js";
 
@@ -25,7 +25,9 @@ export async function historyTab(reference, signal) {
   const footer = h("div", { class: "bar" }, more);
   const extend = () => {
     const start = list.children.length;
-    const added = versions.slice(start, start + VERSIONS_AT_ONCE).map((version, index) => entry(version, versions[start + index + 1]));
+    const added = versions
+      .slice(start, start + VERSIONS_AT_ONCE)
+      .map((version, index) => entry(version, versions[start + index + 1], versions[start + index - 1]));
     list.append(...added);
     footer.hidden = list.children.length === versions.length;
     return added[0];
@@ -40,15 +42,19 @@ export async function historyTab(reference, signal) {
  * One version. Its changes are computed when it is opened.
  * @param {KubeObject} version
  * @param {KubeObject | undefined} previous
+ * @param {KubeObject | undefined} next
  */
-function entry(version, previous) {
-  const { syncedAt, endedAt, deleted, timeline } = versionOf(version);
+function entry(version, previous, next) {
+  const { syncedAt, endedAt, deleted, timeline, waiting } = versionOf(version);
+  const moved = isMove(previous, version);
   /** @param {string | undefined} time */
   const format = (time) => (Number.isNaN(Date.parse(time ?? "")) ? "at an unknown time" : dateTime(Date.parse(time ?? "")));
   const badges = [
     !endedAt && badge("good", "Latest"),
-    deleted && badge("bad", `Deleted ${format(endedAt)}`),
-    previous && versionOf(previous).deleted && badge("notice", "Created again"),
+    moved && badge("notice", waiting ? "Moved to waiting" : "Moved to live"),
+    waiting && !moved && badge("notice", "Waiting"),
+    deleted && !isMove(version, next) && badge("bad", `Deleted ${format(endedAt)}`),
+    previous && versionOf(previous).deleted && !moved && badge("notice", "Created again"),
     previous && versionOf(previous).timeline !== timeline && badge("warn", "New timeline: etcd may have been restored"),
   ];
   const title = h("strong", {}, `Revision ${visible(version.metadata?.resourceVersion)}`);
@@ -64,9 +70,12 @@ function entry(version, previous) {
  */
 function changes(version, previous) {
   if (!previous) return [h("div", { class: "bar muted" }, "The oldest retained version"), yamlBlock(content(version))];
+  const explanation = isMove(previous, version)
+    ? "The object moved between waiting and live."
+    : "The change may be in a redacted value, or in a field that the catalog omits.";
   const diff =
     diffBlock(content(previous, ["resourceVersion"]), content(version, ["resourceVersion"])) ??
-    empty("No stored field changed.", "The change may be in a redacted value, or in a field that the catalog omits.");
+    empty("No stored field changed.", explanation);
   const body = h("div", {}, diff);
   const whole = checkbox("Show the whole object", (checked) => body.replaceChildren(checked ? yamlBlock(content(version)) : diff));
   const caption = h("p", { class: "muted" }, `Changes since revision ${visible(previous.metadata?.resourceVersion)}`);

@@ -12,7 +12,7 @@ export const WAITING = "search.etcd-sync.io/waiting=true";
 const CLUSTER = "shadow.clusterpedia.io/cluster-name";
 const PREFIX = "catalog.etcd-sync.io/";
 /** The annotations that describe a version in the history. */
-const VERSION_ANNOTATIONS = ["synced-at", "replaced-at", "deleted-at", "timeline"].map((name) => PREFIX + name);
+const VERSION_ANNOTATIONS = ["synced-at", "replaced-at", "deleted-at", "timeline", "waiting"].map((name) => PREFIX + name);
 /** The annotations of objects whose content is missing. */
 const FLAGS = ["undecodable", "cannot-be-decrypted", "cannot-be-stored"];
 /** The annotations of objects with emptied values. API servers refuse the second name. */
@@ -53,11 +53,23 @@ export function clusterOf(object) {
 /**
  * The place of a version in the history. The times are in RFC 3339.
  * @param {KubeObject} object
- * @returns {{syncedAt?: string, endedAt?: string, deleted: boolean, timeline: number}}
+ * @returns {{syncedAt?: string, endedAt?: string, deleted: boolean, timeline: number, waiting: boolean}}
  */
 export function versionOf(object) {
-  const [syncedAt, replacedAt, deletedAt, timeline] = VERSION_ANNOTATIONS.map((name) => object.metadata?.annotations?.[name]);
-  return { syncedAt, endedAt: deletedAt ?? replacedAt, deleted: deletedAt !== undefined, timeline: Number(timeline ?? 0) };
+  const [syncedAt, replacedAt, deletedAt, timeline, waiting] = VERSION_ANNOTATIONS.map((name) => object.metadata?.annotations?.[name]);
+  const deleted = deletedAt !== undefined;
+  return { syncedAt, endedAt: deletedAt ?? replacedAt, deleted, timeline: Number(timeline ?? 0), waiting: waiting === "true" };
+}
+
+/**
+ * Whether an object moved between waiting and live, which deletes one version and creates the next.
+ * @param {KubeObject | undefined} older
+ * @param {KubeObject | undefined} newer
+ */
+export function isMove(older, newer) {
+  if (!older || !newer) return false;
+  const { deleted, waiting } = versionOf(older);
+  return deleted && waiting !== versionOf(newer).waiting && older.metadata?.uid === newer.metadata?.uid;
 }
 
 /**

@@ -49,8 +49,17 @@ struct Event {
     time: String,
     event: &'static str,
     waiting: bool,
+    /// Whether this deletion or creation is one half of a move between waiting and live.
+    moved: bool,
     fields: Vec<String>,
     object: Option<Value>,
+}
+
+/// Whether a version began or ended with a move between waiting and live.
+#[derive(Clone, Copy, Default)]
+struct Moves {
+    at_start: bool,
+    at_end: bool,
 }
 
 /// The versions of one object, newest first.
@@ -89,7 +98,7 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
         Some(at) => print_one(printer, versions, at, horizon).await?,
         None => {
             printer.fields(&HeadJson { complete_since: format_time(horizon.time_ms), feeds: &assessed })?;
-            let found = print_all(&mut printer, versions, args.patch && common.output == Output::Table).await?;
+            let found = print_all(&mut printer, versions, common.output, args.patch).await?;
             printer.finish()?;
             found
         }
@@ -137,18 +146,32 @@ async fn print_one(printer: Printer, mut versions: Versions<'_>, at: At, horizon
     Ok(false)
 }
 
-async fn print_all(printer: &mut Printer, mut versions: Versions<'_>, as_patch: bool) -> Result<bool> {
+async fn print_all(
+    printer: &mut Printer,
+    mut versions: Versions<'_>,
+    output: Output,
+    patch_flag: bool,
+) -> Result<bool> {
+    let is_table = output == Output::Table;
+    let as_patch = patch_flag && is_table;
     let mut newer = versions.next().await?;
     let found = newer.is_some();
+    let mut moves = Moves::default();
     while let Some(version) = newer.filter(|_| !printer.is_closed()) {
         let older = versions.next().await?;
-        let previous = older.as_ref().filter(|older| older.ended.is_some_and(|ended| !ended.deleted));
+        moves =
+            Moves { at_start: older.as_ref().is_some_and(|older| is_move(older, &version)), at_end: moves.at_start };
+        let previous = older.as_ref().filter(|older| moves.at_start || older.ended.is_some_and(|ended| !ended.deleted));
         let old = previous.map(|previous| comparable(&previous.row, Ignore::Nothing));
         let new = comparable(&version.row, Ignore::Nothing);
-        for event in events(&version, old.as_ref(), &new)? {
+        for event in events(&version, moves, old.as_ref(), &new)? {
+            // A table shows a move as one line.
+            if is_table && event.moved && event.object.is_none() {
+                continue;
+            }
             let timeline = event.position.timeline.to_string();
             let revision = event.position.revision.to_string();
-            let name = format!("{}{}", event.event, if event.waiting { " (waiting)" } else { "" });
+            let name = event.label();
             if !as_patch {
                 printer.item(&event, &[&timeline, &revision, &event.time, &name, &summarize(&event.fields)])?;
                 continue;
@@ -163,14 +186,23 @@ async fn print_all(printer: &mut Printer, mut versions: Versions<'_>, as_patch: 
     Ok(found)
 }
 
+/// Whether the object moved between waiting and live, which deletes one key and creates another.
+fn is_move(older: &StoredRow, newer: &StoredRow) -> bool {
+    let Some(deletion) = older.ended.filter(|ended| ended.deleted) else { return false };
+    let is_same_revision = deletion.position == Position { timeline: newer.timeline, revision: newer.row.revision };
+    let is_same_object = !newer.row.uid.is_empty() && older.row.uid == newer.row.uid;
+    older.row.waiting != newer.row.waiting && (is_same_revision || is_same_object)
+}
+
 /// Builds the history entries for a version's write and, if any, its deletion.
-fn events(version: &StoredRow, old: Option<&Value>, new: &Value) -> Result<Vec<Event>> {
+fn events(version: &StoredRow, moves: Moves, old: Option<&Value>, new: &Value) -> Result<Vec<Event>> {
     let row = &version.row;
     let deletion = version.ended.filter(|ended| ended.deleted).map(|ended| Event {
         position: ended.position,
         time: format_time(ended.time_ms),
         event: "deleted",
         waiting: row.waiting,
+        moved: moves.at_end,
         fields: Vec::new(),
         object: None,
     });
@@ -183,10 +215,23 @@ fn events(version: &StoredRow, old: Option<&Value>, new: &Value) -> Result<Vec<E
             None => "oldest known",
         },
         waiting: row.waiting,
+        moved: moves.at_start,
         fields: old.map(|old| changed_fields(old, new)).unwrap_or_default(),
         object: Some(object_of(version)?),
     };
     Ok(deletion.into_iter().chain([write]).collect())
+}
+
+impl Event {
+    /// The event's name in a table or a patch.
+    fn label(&self) -> String {
+        match (self.moved, self.waiting) {
+            (true, true) => "moved to waiting".to_owned(),
+            (true, false) => "moved to live".to_owned(),
+            (false, true) => format!("{} (waiting)", self.event),
+            (false, false) => self.event.to_owned(),
+        }
+    }
 }
 
 impl Versions<'_> {

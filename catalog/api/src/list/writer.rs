@@ -256,5 +256,6 @@ fn history_annotations(stored: &StoredRow) -> Vec<(&'static str, String)> {
         ("catalog.etcd-sync.io/timeline", stored.timeline.to_string()),
         ("catalog.etcd-sync.io/synced-at", time(stored.synced_ms)),
     ];
-    start.into_iter().chain(end).collect()
+    let waiting = stored.row.waiting.then(|| ("catalog.etcd-sync.io/waiting", "true".to_owned()));
+    start.into_iter().chain(end).chain(waiting).collect()
 }

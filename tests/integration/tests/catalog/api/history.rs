@@ -55,6 +55,17 @@ async fn old_object_versions_are_served_only_within_retained_history() -> Result
         [&json!(time(40_000)), &json!(time(30_000))]
     );
 
+    let mut moved = object("v1/ConfigMap", "shop/moved");
+    moved["metadata"]["uid"] = "uid-moved".into();
+    seed.put_with(PRIMARY, std::slice::from_ref(&moved), |row| row.waiting = true).await?;
+    seed.delete(PRIMARY, &moved).await?;
+    seed.put(PRIMARY, &[moved]).await?;
+    let moved = curl.json(&format!("{maps}/moved?versions=true")).await?;
+    let waiting = |item: usize| &moved["items"][item]["metadata"]["annotations"]["catalog.etcd-sync.io/waiting"];
+    assert_eq!([waiting(0), waiting(1)], [&Value::Null, &json!("true")]);
+    let history = seed.database.command(&["history", PRIMARY, "configmaps", "shop/moved"]).await?;
+    assert!(history.contains_text("moved to live") && !history.stdout.contains("deleted"), "{history:?}");
+
     for (parameter, value) in [
         (format!("at=revision:{}", revisions[1] - 1), "a"),
         (format!("at=revision:{}", revisions[1]), "b"),
