@@ -12,19 +12,19 @@ use etcd_sync_catalog_core::feed::{Source, TimelineStart};
 use etcd_sync_catalog_core::fill::{EvidenceTracker, HistoryMatch};
 use etcd_sync_catalog_core::row::Position;
 use etcd_sync_catalog_store::{Error as StoreError, Space, Store};
-use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{error, info, warn};
 
 use crate::connect::{Connection, connect};
 use crate::decryption::Decryption;
 use crate::error::Interruption;
+use crate::lag;
 use crate::mirror::Mirror;
+use crate::roles::Roles;
 use crate::rows::RowBuilder;
 use crate::session::{self, Plan, TICK};
 use crate::site::{ClusterFeedConfig, SILENCE_MAX};
 use crate::writer::{Writer, now};
-use crate::{lag, link};
 
 const RETRY_FIRST: Duration = Duration::from_millis(200);
 const RETRY_MAX: Duration = Duration::from_secs(3);
@@ -38,8 +38,7 @@ pub(crate) struct Follower {
     store: Store,
     rows: RowBuilder,
     mirror: Mirror,
-    /// Whether the local cluster is the primary. The local feed sets it, and both feeds read it.
-    promoted: watch::Sender<bool>,
+    roles: Roles,
     /// The reason why the last session suspected an etcd restore.
     divergence: Option<String>,
     backoff: Backoff,
@@ -48,12 +47,7 @@ pub(crate) struct Follower {
 }
 
 impl Follower {
-    pub fn new(
-        site: ClusterFeedConfig,
-        store: Store,
-        decryption: Decryption,
-        promoted: watch::Sender<bool>,
-    ) -> Follower {
+    pub fn new(site: ClusterFeedConfig, store: Store, decryption: Decryption, roles: Roles) -> Follower {
         let rows = RowBuilder::new(decryption);
         let backoff = Backoff::exponential(RETRY_FIRST, RETRY_MAX);
         Follower {
@@ -61,7 +55,7 @@ impl Follower {
             store,
             rows,
             mirror: Mirror::default(),
-            promoted,
+            roles,
             divergence: None,
             backoff,
             last_logged_error: None,
@@ -104,15 +98,13 @@ impl Follower {
     async fn load(&mut self) -> Result<Writer, Interruption> {
         let site = &self.site;
         let feeds = self.store.feeds().await?;
+        self.roles.restore(&feeds);
         let stored = feeds.into_iter().find(|feed| feed.cluster == site.name);
         if stored.as_ref().is_some_and(|feed| feed.source == Source::Kubernetes) {
             return Err(Interruption::NameTaken(site.name.clone()));
         }
         let mut writer = Writer::new(self.store.clone(), site, stored);
-        if let Some(record) = writer.feed.link.as_ref().filter(|_| site.is_local() && writer.feed.local) {
-            self.promoted.send_replace(link::is_promoted(record));
-        }
-        writer.set_alias(site, *self.promoted.borrow());
+        writer.set_alias(site, &self.roles);
         writer.resume.update_settings(site);
         // Only add to the list here: a resource that is no longer excluded still has no rows until the next fill.
         writer.feed.excluded_resources.extend(site.excluded_resources());
@@ -154,7 +146,7 @@ impl Follower {
                 }
                 _ => {}
             }
-            while_disconnected(&self.site, writer, &self.promoted, sleep(self.backoff.next_pause())).await?;
+            while_disconnected(&self.site, writer, &self.roles, sleep(self.backoff.next_pause())).await?;
         }
     }
 
@@ -165,7 +157,7 @@ impl Follower {
         let feed = writer.feed.clone();
         let resume = writer.resume.clone();
         let connecting = connect(&self.site, &self.store, &feed, &resume, &mut self.rows);
-        let connection = while_disconnected(&self.site, writer, &self.promoted, connecting).await??;
+        let connection = while_disconnected(&self.site, writer, &self.roles, connecting).await??;
         let plan = self.plan(writer, connection);
         if plan.fill {
             info!(cluster = self.site.name, revision = writer.feed.position.revision, "reading all objects");
@@ -175,7 +167,7 @@ impl Follower {
         }
         self.last_logged_error = None;
         metrics::counter!("etcd_sync_catalog_unknown_fields_total", "cluster" => self.site.name.clone()).increment(0);
-        session::run(&self.site, &plan, writer, &mut self.rows, &self.promoted).await
+        session::run(&self.site, &plan, writer, &mut self.rows, &self.roles).await
     }
 
     /// Decides whether to resume the watch, read all objects, or start a new timeline, and updates the feed's state
@@ -260,15 +252,15 @@ impl Follower {
 async fn while_disconnected<T>(
     site: &ClusterFeedConfig,
     writer: &mut Writer,
-    promoted: &watch::Sender<bool>,
+    roles: &Roles,
     work: impl Future<Output = T>,
 ) -> Result<T, StoreError> {
     let mut work = pin!(work);
-    let mut role_changes = promoted.subscribe();
+    let mut role_changes = roles.subscribe();
     let started = Instant::now();
     loop {
         let before = (writer.feed.alias, writer.feed.problem.is_some());
-        writer.set_alias(site, *promoted.borrow());
+        writer.set_alias(site, roles);
         if writer.feed.problem.is_none() && started.elapsed() > SILENCE_MAX {
             writer.set_problem(Some("the catalog is connecting to the cluster's etcd".to_owned()));
         }

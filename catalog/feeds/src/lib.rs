@@ -16,6 +16,7 @@ mod mirror;
 mod page_reader;
 mod pair;
 mod resume;
+mod roles;
 mod rows;
 mod scan;
 mod session;

@@ -7,6 +7,7 @@ use common_etcd_core::request::ReadRange;
 use etcd_sync_catalog_core::feed::LinkRecord;
 use etcd_sync_catalog_core::fill::row_key;
 use etcd_sync_core::link::history::HistoryRecord;
+use etcd_sync_core::link::reclaim::RECLAIM;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::link::too_large::TooLarge;
@@ -18,6 +19,8 @@ use crate::site::ClusterFeedConfig;
 
 /// Size limit for a copied state value. The synchronizer's values are normally a few kilobytes.
 const ENTRY_BYTES_MAX: usize = 256 << 10;
+
+static RECLAIM_KEY: Bytes = Bytes::from_static(RECLAIM);
 
 /// Whether `Feed::link` may hold a copy of a key.
 pub(crate) fn is_copied(keys: &StateKeys, key: &[u8]) -> bool {
@@ -62,7 +65,7 @@ pub(crate) fn update(record: &mut LinkRecord, keys: &StateKeys, key: &[u8], valu
 }
 
 /// Whether the cluster with this record has become the primary.
-pub(crate) fn is_promoted(record: &LinkRecord) -> bool {
+fn is_promoted(record: &LinkRecord) -> bool {
     record.role() == Role::Primary
 }
 
@@ -77,10 +80,11 @@ pub(crate) async fn is_copying(standby: &Etcd, keys: &StateKeys) -> Result<bool,
 }
 
 /// The link's individual state keys. The role comes first, because [`update`] depends on it.
-fn single_keys(keys: &StateKeys) -> [&Bytes; 7] {
+fn single_keys(keys: &StateKeys) -> [&Bytes; 8] {
     [
         &keys.role,
         &keys.promotion,
+        &RECLAIM_KEY,
         &keys.checkpoint,
         &keys.history,
         &keys.approval_request,

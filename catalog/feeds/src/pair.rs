@@ -9,7 +9,6 @@ use etcd_sync_config::Config;
 use etcd_sync_config::reload::on_new_rules;
 use etcd_sync_core::link::side::Side;
 use futures_util::FutureExt;
-use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::{error, warn};
 
@@ -18,8 +17,8 @@ use crate::check::{self, CheckReport};
 use crate::decryption::Decryption;
 use crate::error::Error;
 use crate::follower::Follower;
-use crate::link;
 use crate::resume::Resume;
+use crate::roles::Roles;
 use crate::rows::RowBuilder;
 use crate::site::ClusterFeedConfig;
 use crate::writer::now;
@@ -74,14 +73,14 @@ impl Pair {
             }
             let config = reloaded.as_ref().unwrap_or(&self.config);
             let mut stop = on_new_rules(config, shutdown.clone());
-            let promoted = watch::Sender::new(self.prepare(store).await.unwrap_or_else(|error| {
-                warn!("cannot read the stored role: {error}");
-                false
-            }));
+            if let Err(error) = self.clear_old_aliases(store).await {
+                warn!("cannot clear the aliases of clusters that have left the pair: {error}");
+            }
+            let roles = Roles::new(self.args.name(Side::Standby), self.args.name(Side::Primary));
             let mut feeds = JoinSet::new();
             for site in self.sites(config, options)? {
                 feeds.spawn(
-                    Follower::new(site, store.clone(), self.decryption.clone(), promoted.clone()).run(stop.clone()),
+                    Follower::new(site, store.clone(), self.decryption.clone(), roles.clone()).run(stop.clone()),
                 );
             }
             feeds.join_all().await;
@@ -116,9 +115,8 @@ impl Pair {
             .collect()
     }
 
-    /// Clears the aliases of clusters that are no longer in the pair. Returns whether the stored state shows the local
-    /// cluster as promoted.
-    async fn prepare(&self, store: &Store) -> Result<bool, Error> {
+    /// Clears the aliases of clusters that are no longer in the pair.
+    async fn clear_old_aliases(&self, store: &Store) -> Result<(), Error> {
         let names = self.names();
         let feeds = store.feeds().await?;
         let has_left = |feed: &&Feed| feed.alias.is_some() && names.len() == 2 && !names.contains(&feed.cluster);
@@ -127,8 +125,6 @@ impl Pair {
             let feed = Feed { alias: None, local: false, problem, saved_ms: 0, ..feed.clone() };
             store.apply(Batch { feed: &feed, changes: &[], kinds: &[], now_ms: now() }).await?;
         }
-        let local =
-            feeds.iter().find(|feed| feed.local && Some(feed.cluster.as_str()) == self.args.name(Side::Standby));
-        Ok(local.and_then(|feed| feed.link.as_ref()).is_some_and(link::is_promoted))
+        Ok(())
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use common_runtime::clock::now_ms;
 use etcd_sync_catalog_core::decode::Decoded;
-use etcd_sync_catalog_core::feed::{Alias, CONTACT_INTERVAL_MS, Feed, FillProgress, Source};
+use etcd_sync_catalog_core::feed::{CONTACT_INTERVAL_MS, Feed, FillProgress, Source};
 use etcd_sync_catalog_core::fill::EvidenceTracker;
 use etcd_sync_catalog_core::kind::Kind;
 use etcd_sync_catalog_core::row::{Change, Flag, Position};
@@ -13,6 +13,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::resume::Resume;
+use crate::roles::Roles;
 use crate::site::ClusterFeedConfig;
 
 /// Interval for saving the feed state, slightly shorter than readers require.
@@ -80,10 +81,10 @@ impl Writer {
         }
     }
 
-    /// Sets the alias from the local cluster's role. Does nothing if the stored feed belongs to the other side, because
+    /// Sets the alias from the clusters' roles. Does nothing if the stored feed belongs to the other side, because
     /// `--primary-name` and `--standby-name` may be swapped.
-    pub fn set_alias(&mut self, site: &ClusterFeedConfig, is_promoted: bool) {
-        let alias = Some(if site.is_local() == is_promoted { Alias::Primary } else { Alias::Standby });
+    pub fn set_alias(&mut self, site: &ClusterFeedConfig, roles: &Roles) {
+        let alias = Some(roles.alias(site.side));
         if self.feed.local == site.is_local() && self.feed.alias != alias {
             self.feed.alias = alias;
             self.commit_soon();

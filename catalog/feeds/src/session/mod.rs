@@ -14,7 +14,6 @@ use etcd_sync_catalog_core::fill::Sequencer;
 use etcd_sync_catalog_store::Space;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt};
-use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, sleep, sleep_until};
 use tracing::info;
 
@@ -22,8 +21,8 @@ use self::probes::Probe;
 use self::steps::StepWriter;
 use crate::error::Interruption;
 use crate::lag::{self, Lag};
-use crate::link;
 use crate::page_reader::{PageReader, TimedPage};
+use crate::roles::Roles;
 use crate::rows::RowBuilder;
 use crate::scan::PAGE_BYTES;
 use crate::site::{ClusterFeedConfig, SILENCE_MAX};
@@ -69,13 +68,13 @@ struct Session<'a> {
     lag: Lag,
 }
 
-/// Follows the cluster until something interrupts it. `promoted` shares the local cluster's role between both feeds.
+/// Follows the cluster until something interrupts it.
 pub(crate) async fn run(
     site: &ClusterFeedConfig,
     plan: &Plan,
     writer: &mut Writer,
     rows: &mut RowBuilder,
-    promoted: &watch::Sender<bool>,
+    roles: &Roles,
 ) -> Result<Infallible, Interruption> {
     let layout = site.layout.clone();
     let revision = writer.feed.position.revision;
@@ -98,7 +97,7 @@ pub(crate) async fn run(
         lag: Lag::default(),
     };
     let mut probes = pin!(probes::stream(&plan.etcd));
-    let mut role_changes = promoted.subscribe();
+    let mut role_changes = roles.subscribe();
     let standby = session.standby.clone().or_else(|| site.is_local().then(|| plan.etcd.clone()));
     let mut copies = pin!(probes::copies(standby.filter(|_| site.limits.is_adaptive()), &site.keys));
     let mut activity: Option<BoxFuture<'_, FillEvent>> = None;
@@ -108,7 +107,7 @@ pub(crate) async fn run(
         while let Some(step) = session.sequencer.next_step() {
             session.steps.write(step, session.sequencer.progress()).await?;
         }
-        session.update_state(promoted);
+        session.update_state(roles);
         if activity.is_none() && session.sequencer.wants_page() {
             activity = Some(session.wait_until_read_allowed());
         }
@@ -226,7 +225,7 @@ impl<'a> Session<'a> {
     }
 
     /// Derives the feed's problem and alias.
-    fn update_state(&mut self, promoted: &watch::Sender<bool>) {
+    fn update_state(&mut self, roles: &Roles) {
         let writer = &mut *self.steps.writer;
         let problem = if writer.feed.position.revision < self.plan.head {
             Some("the catalog is reading the changes that it missed")
@@ -238,11 +237,8 @@ impl<'a> Session<'a> {
             None
         };
         writer.set_problem(problem.map(str::to_owned));
-        if let Some(record) = writer.feed.link.as_ref().filter(|_| self.site.is_local()) {
-            let is_promoted = link::is_promoted(record);
-            promoted.send_if_modified(|known| std::mem::replace(known, is_promoted) != is_promoted);
-        }
-        writer.set_alias(self.site, *promoted.borrow());
+        roles.update(&writer.feed);
+        writer.set_alias(self.site, roles);
     }
 }
 

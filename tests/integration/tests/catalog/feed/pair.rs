@@ -1,14 +1,17 @@
 //! The feeds of a pair beside a real synchronizer.
 
 use anyhow::{Context, Result, ensure};
+use common_runtime::clock::now_ms;
 use etcd_sync_catalog_core::feed::{Alias, Feed, Source};
+use etcd_sync_core::link::reclaim::{RECLAIM, Reclaim};
+use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
-use etcd_sync_harness::catalog::{Catalog, PRIMARY, STANDBY, pair_flags};
+use etcd_sync_harness::catalog::{Catalog, Database, PRIMARY, STANDBY, pair_flags};
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::fixture::{CONFIG_MAPS, await_row, ensure_check_passes, ensure_exact, object, put_config_maps, row};
 
@@ -51,6 +54,29 @@ fn checkpoint(feed: &Feed) -> Result<Checkpoint> {
     Ok(Checkpoint::decode(text.context("the feed has no checkpoint")?.as_bytes())?)
 }
 
+/// Waits until `primary` has the alias of the primary, and the other cluster that of the standby.
+async fn await_aliases(catalog: &Catalog, primary: &str) -> Result<()> {
+    for name in [PRIMARY, STANDBY] {
+        let alias = if name == primary { Alias::Primary } else { Alias::Standby };
+        catalog.await_feed(name, &format!("is the {}", alias.name()), |feed| feed.alias == Some(alias)).await?;
+    }
+    Ok(())
+}
+
+/// Checks that the standby's history shows the activation of the volume as a move.
+async fn ensure_volume_moved(catalog: &Catalog) -> Result<()> {
+    let history = ["history", STANDBY, "persistentvolumes", "disk"];
+    let table = catalog.command(&history).await?;
+    ensure!(table.contains_text("moved to live") && table.contains_text("created (waiting)"), "{table:?}");
+    ensure!(!table.stdout.contains("deleted"), "{table:?}");
+    let output = catalog.command(&[&history[..], &["-o", "json"]].concat()).await?;
+    let document: Value = serde_json::from_str(&output.stdout)?;
+    let items = document["items"].as_array().context("no items")?;
+    let events: Value = items.iter().map(|item| json!([item["event"], item["waiting"], item["moved"]])).collect();
+    ensure!(events == json!([["created", false, true], ["deleted", true, true], ["created", true, false]]), "{events}");
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_record_replication_state_and_primary_alias_moves_on_failover() -> Result<()> {
     let (link, folder) = (link_with_objects().await?, tempfile::tempdir()?);
@@ -60,6 +86,13 @@ async fn rows_record_replication_state_and_primary_alias_moves_on_failover() -> 
     link.await_caught_up(WAIT_TIMEOUT).await?;
     catalog.await_pair(&link).await?;
     ensure_check_passes(&catalog, &pair_flags(&link, &[])).await?;
+
+    // The flags of a catalog in the primary describe its own cluster as the standby.
+    let mut reversed = [link.standby.flags(Side::Primary), link.primary.flags(Side::Standby)].concat();
+    reversed.extend([format!("--primary-name={STANDBY}"), format!("--standby-name={PRIMARY}")]);
+    let mut in_primary = Catalog::start(Database::sqlite()?, "run", &reversed, &[])?;
+    in_primary.await_pair(&link).await?;
+    await_aliases(&in_primary, PRIMARY).await?;
 
     let kept = format!("{CONFIG_MAPS}c1");
     for (key, in_scope, reason) in [(&kept[..], true, ""), (POD, false, "one cluster"), (OWNED_BY_POD, false, "owners")]
@@ -96,6 +129,7 @@ async fn rows_record_replication_state_and_primary_alias_moves_on_failover() -> 
     let output = link.run("failover", &["--yes", "--accept-unchecked", &journal]).await?;
     ensure!(output.is_complete(), "{output:?}");
     catalog.await_feed(PRIMARY, "is the standby", |feed| feed.alias == Some(Alias::Standby)).await?;
+    await_aliases(&in_primary, STANDBY).await?;
     link.standby.delete(&link.keys.checkpoint).await?;
     catalog.restart().await?;
     let promoted = catalog.await_current(STANDBY, &link.standby).await?;
@@ -103,7 +137,21 @@ async fn rows_record_replication_state_and_primary_alias_moves_on_failover() -> 
     ensure!(checkpoint(&promoted)?.revision == replicated.revision, "the last checkpoint must stay");
     ensure!(promoted.link.is_some_and(|link| link.entries.contains_key("promotion")));
     ensure!(!row(&catalog, STANDBY, VOLUME).await?.waiting && row(&catalog, PRIMARY, POD).await.is_ok());
-    Ok(())
+    ensure_volume_moved(&catalog).await?;
+
+    // The old primary returns with the role of an earlier promotion, and the promoted cluster goes down.
+    link.primary.restart_all().await?;
+    link.primary.put(&link.keys.role, "primary").await?;
+    link.standby.kill_all()?;
+    in_primary.restart().await?;
+    for catalog in [&catalog, &in_primary] {
+        catalog.await_current(PRIMARY, &link.primary).await?;
+        await_aliases(catalog, STANDBY).await?;
+    }
+
+    link.primary.put(RECLAIM, Reclaim::new("run", "ada", now_ms()).encode()).await?;
+    await_aliases(&catalog, PRIMARY).await?;
+    await_aliases(&in_primary, PRIMARY).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
