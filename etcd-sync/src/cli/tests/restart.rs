@@ -13,7 +13,7 @@ fn restart(args: &[&str]) -> (RestartConfig, ConfirmArgs) {
 #[test]
 fn restart_defaults_to_the_platform_services_and_needs_no_etcd() {
     let (parsed, confirm) = restart(&[]);
-    assert_eq!(parsed.labels.len(), 3);
+    assert_eq!(parsed.labels.len(), 4);
     assert_eq!(parsed.workload_labels, ["service_name=warlock"]);
     assert_eq!(parsed.namespace.as_deref(), Some("cpaas-system"));
     assert_eq!(restart(&["--restart-namespace=all"]).0.namespace, None);

@@ -76,7 +76,10 @@ pub async fn install(api: &Api, site: &str) -> Result<()> {
 /// A worker and the credential of `global`. Both sites have them under the same names.
 fn objects_of_global(site: &str) -> [Value; 2] {
     let metadata = json!({"name": "worker-1"});
-    let worker = json!({"apiVersion": format!("{PLATFORM_GROUP}/v1"), "kind": "Machine", "metadata": metadata, "spec": {"clusterName": "global"}});
+    let worker = json!({
+        "apiVersion": format!("{PLATFORM_GROUP}/v1"), "kind": "Machine", "metadata": metadata,
+        "spec": {"clusterName": "global"}, "status": {"phase": "Running"},
+    });
     [worker, secret(NAMESPACE, "tke-cluster-global", &[])].map(|mut object| {
         object["metadata"]["labels"] = json!({"site": site});
         object

@@ -91,7 +91,8 @@ async fn discard_saves_the_dependents_of_an_owner_that_it_deletes() -> Result<()
     let link = start_promoted_pair().await?;
     put(&link.standby, "/registry/configmaps/shop/new", &[]).await?;
     add_dependents(&link.standby, "/registry/configmaps/shop/new").await?;
-    verify_command(&link, "discard", &["--yes", "--stop-discarded-command=true"]).await
+    let cluster = format!("--cluster={}", link.standby.endpoint(0));
+    verify_command(&link, "discard", &[&cluster, "--yes", "--stop-discarded-command=true"]).await
 }
 
 #[tokio::test]
@@ -99,6 +100,7 @@ async fn undo_saves_the_dependents_of_an_owner_that_waits_again() -> Result<()> 
     let link = start_promoted_pair().await?;
     add_dependents(&link.standby, WAITING).await?;
     verify_named(&link.run("undo", &[RULE, "--yes"]).await?)?;
+    let _daemon = stream(&link, &[RULE]).await?;
     let saved = link.run("restore", &[RULE, "--saved", "--dry-run"]).await?;
     ensure!(DEPENDENTS.iter().all(|key| saved.contains_text(key)), "{saved:?}");
     Ok(())

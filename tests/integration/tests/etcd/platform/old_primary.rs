@@ -11,9 +11,14 @@ use super::{FORCED, key, put, run, start_pair, stream};
 const GUARDS: [&str; 2] =
     ["/registry/configmaps/kube-public/etcd-sync", "/registry/validatingadmissionpolicies/etcd-sync-pod-block"];
 
+/// The flags of an installation on `link.primary`.
+fn installed_flags(link: &Link) -> Vec<String> {
+    reversed_flags(&link.flags(&[])).into_iter().filter(|flag| !flag.starts_with("--follow-roles")).collect()
+}
+
 /// Runs the chart's hook on `link.primary`.
 async fn run_hook(link: &Link) -> Result<Output> {
-    let output = run_command(&[vec!["bootstrap".to_owned()], reversed_flags(&link.flags(&[]))].concat()).await?;
+    let output = run_command(&[vec!["bootstrap".to_owned()], installed_flags(link)].concat()).await?;
     ensure!(output.code == Some(0), "{output:?}");
     Ok(output)
 }
@@ -35,7 +40,7 @@ async fn only_an_installation_guards_the_old_primary_and_its_advice_lifts_the_gu
     let deployment = key("deployments", "etcd-sync");
     put(&link.primary, &deployment, json!({})).await?;
     run_hook(&link).await?;
-    let restarted = Daemon::start(&reversed_flags(&link.flags(&[])), &[])?;
+    let restarted = Daemon::start(&installed_flags(&link), &[])?;
     restarted.wait_line("rejoin", WAIT_TIMEOUT).await?;
     restarted.terminate(WAIT_TIMEOUT).await?;
     verify_guards(&link, false).await?;
@@ -46,7 +51,9 @@ async fn only_an_installation_guards_the_old_primary_and_its_advice_lifts_the_gu
         ensure!(installation.contains_text("run `etcd-sync discard` instead"), "{installation:?}");
         verify_guards(&link, true).await?;
     }
-    let discard = run(&link, "discard", Some("--backup"), &["--yes", "--stop-discarded-command=true"]).await?;
+    let cluster = format!("--cluster={}", link.standby.endpoint(0));
+    let discard =
+        run(&link, "discard", Some("--backup"), &[&cluster, "--yes", "--stop-discarded-command=true"]).await?;
     ensure!(discard.code == Some(0), "{discard:?}");
     verify_guards(&link, false).await?;
     ensure!(link.primary.get(link.keys.role.clone()).await?.is_none());

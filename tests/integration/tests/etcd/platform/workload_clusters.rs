@@ -195,7 +195,8 @@ async fn preflight_names_what_the_setting_does_not_copy_until_its_advice_is_foll
     let before = link.run("preflight", &[SETTING]).await?;
     ensure!(before.contains_text(&unknown) && before.contains_text(&shared), "{before:?}");
     ensure!(before.contains_text(&format!("a workload cluster needs {}", key(SECRETS, "issued"))), "{before:?}");
-    ensure!(!before.contains_text("dex.tls") && !before.contains_text("shop is not copied"), "{before:?}");
+    ensure!(before.contains_text("1 object of secrets in cpaas-system (dex.tls)"), "{before:?}");
+    ensure!(!before.contains_text("shop is not copied"), "{before:?}");
     let explained = link.run("plan", &[SETTING, "--explain", &spare]).await?;
     ensure!(explained.contains_text("not known to belong to a workload cluster"), "{explained:?}");
 
