@@ -1,5 +1,6 @@
 //! The gate: a ConfigMap whose existence tells the controllers of Alauda Container Platform that their cluster is a
-//! standby. They then leave the workload clusters alone. Its content does not matter.
+//! standby. They then leave the workload clusters alone. The fleet and the catalog obey it too, and the fleet's deployer
+//! reads from its data which namespaces are not synchronized.
 //!
 //! Source: pkg/standby/standby.go in github.com/alauda/cluster-api and github.com/alauda/cluster-api-provider-vsphere.
 
@@ -9,6 +10,7 @@ use serde_json::json;
 
 use super::own_object::{encrypt, new_uid};
 use crate::etcd::kv::KeyValue;
+use crate::object::config_map;
 use crate::object::encryption::Keyring;
 use crate::scope::content::{self, NAMESPACES};
 use crate::scope::platform;
@@ -17,6 +19,8 @@ use crate::scope::platform;
 const NAME: &str = "etcd-sync";
 /// The label of a gate that etcd-sync has created.
 const LABEL: &str = "etcd-sync.io/gate";
+/// The key in the data of the gate in `kube-public`. `common_kube::gate` reads it.
+const LOCAL_NAMESPACES: &str = "localNamespaces";
 /// The command that removes the gate without etcd-sync.
 pub const REMOVE_COMMAND: &str = "kubectl delete configmap etcd-sync --namespace kube-public --ignore-not-found && \
                                   kubectl delete configmaps --all-namespaces -l etcd-sync.io/gate";
@@ -68,9 +72,23 @@ impl<'a> Gate<'a> {
         self.place == Place::Public || !is_of_chart()
     }
 
+    /// Whether the stored gate lists other namespaces than `local_namespaces`. One with data of others stays as it is.
+    pub fn is_outdated(&self, keyring: &Keyring, stored: &KeyValue, local_namespaces: &[&str]) -> bool {
+        let Ok(plain) = keyring.decrypt(&stored.key, &stored.value) else { return false };
+        let mut data = config_map::data(&plain);
+        let listed = data.remove(LOCAL_NAMESPACES);
+        self.place == Place::Public && data.is_empty() && listed != Some(local_namespaces.join("\n"))
+    }
+
     /// The stored value, encrypted like `sample`, a ConfigMap that the API server has written. Returns `None` if the key
     /// for that is unknown, because one unreadable ConfigMap would keep the API server from listing the others.
-    pub fn value(&self, keyring: &Keyring, sample: Option<&KeyValue>, now_ms: UnixMs) -> Option<Bytes> {
+    pub fn value(
+        &self,
+        keyring: &Keyring,
+        sample: Option<&KeyValue>,
+        local_namespaces: &[&str],
+        now_ms: UnixMs,
+    ) -> Option<Bytes> {
         let key = self.key();
         let mut metadata = json!({
             "name": NAME,
@@ -85,8 +103,11 @@ impl<'a> Gate<'a> {
             metadata["annotations"] =
                 json!({"meta.helm.sh/release-name": NAME, "meta.helm.sh/release-namespace": self.namespace()});
         }
-        let plain = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}).to_string();
-        encrypt(keyring, ("configmaps", ""), sample, &key, plain.into())
+        let mut object = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata});
+        if self.place == Place::Public {
+            object["data"] = json!({LOCAL_NAMESPACES: local_namespaces.join("\n")});
+        }
+        encrypt(keyring, ("configmaps", ""), sample, &key, object.to_string().into())
     }
 }
 
@@ -104,15 +125,26 @@ mod tests {
         let of_chart = r#"{"kind": "ConfigMap", "metadata": {"labels": {"app.kubernetes.io/name": "etcd-sync"}}}"#;
         for gate in Gate::all(&["/registry/".to_owned()]) {
             let under_gate = |value| stored(gate.key(), value);
-            assert!(gate.is_removable(&keyring, &under_gate(gate.value(&keyring, None, UnixMs(1)).unwrap())));
+            assert!(gate.is_removable(&keyring, &under_gate(gate.value(&keyring, None, &[], UnixMs(1)).unwrap())));
             assert_eq!(gate.is_removable(&keyring, &under_gate(of_chart.into())), gate.place == Place::Public);
         }
+    }
+
+    #[test]
+    fn gate_is_outdated_if_it_lists_other_namespaces_and_has_no_foreign_data() {
+        let keyring = Keyring::none();
+        let gate = Gate { prefix: "/registry/", place: Place::Public };
+        let is_outdated = |value: Bytes| gate.is_outdated(&keyring, &stored(gate.key(), value), &["a", "b*"]);
+        let listing = |namespaces| gate.value(&keyring, None, namespaces, UnixMs(1)).unwrap();
+        assert!(!is_outdated(listing(&["a", "b*"])) && is_outdated(listing(&["a"])));
+        assert!(is_outdated(r#"{"kind": "ConfigMap"}"#.into()));
+        assert!(!is_outdated(r#"{"kind": "ConfigMap", "data": {"owner": "platform"}}"#.into()));
     }
 
     #[test]
     fn no_gate_is_written_beside_values_with_an_unknown_key() {
         let sample = stored("/registry/configmaps/kube-system/a".into(), "k8s:enc:aescbc:v1:key1:secret".into());
         let gate = Gate { prefix: "/registry/", place: Place::Public };
-        assert_eq!(gate.value(&Keyring::none(), Some(&sample), UnixMs(1)), None);
+        assert_eq!(gate.value(&Keyring::none(), Some(&sample), &[], UnixMs(1)), None);
     }
 }

@@ -1,6 +1,6 @@
 //! Settings that include keys which the cluster-local policy filters.
 
-use super::policy::{MatchLevel, Policy};
+use super::policy::{MatchLevel, Policy, glob_matches};
 use super::prefixes::check_key;
 use super::rules::Rule;
 use super::{EXCLUDED_NAMESPACES, Scope, ScopeError, find, sorted};
@@ -39,6 +39,16 @@ impl Scope {
             && (level == MatchLevel::Namespace || (level == MatchLevel::Object && relative.starts_with(b"namespaces/")))
     }
 
+    /// The namespaces that are not synchronized, as names or patterns with `*`. A pattern is omitted if it matches an
+    /// included namespace.
+    pub fn local_namespaces(&self) -> Vec<&str> {
+        let matches_included = |pattern: &str| {
+            self.included_namespaces.iter().any(|name| glob_matches(pattern.as_bytes(), name.as_bytes()))
+        };
+        let filtered = self.policy.namespaces().filter(|pattern| !matches_included(pattern));
+        self.excluded_namespaces.iter().map(String::as_str).chain(filtered).collect()
+    }
+
     /// As [`Scope::rule_of`], but `None` for an include rule that leaves the key filtered.
     pub fn effective_rule_of(&self, key: &[u8], header: Option<&Header>) -> Option<usize> {
         self.rule_of(key, header).filter(|&index| !self.rules[index].includes() || self.in_scope(key))
@@ -65,6 +75,8 @@ mod tests {
             ..ScopeConfig::default()
         })
         .unwrap();
+        let is_local = |pattern| scope.local_namespaces().contains(&pattern);
+        assert!(is_local("kube-system") && is_local("clusternet-system*") && !is_local("openshift-*"));
         for (relative, expected) in [
             ("namespaces/openshift-gitops", true),
             ("secrets/openshift-gitops/repository", true),

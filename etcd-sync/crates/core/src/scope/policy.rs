@@ -109,6 +109,12 @@ impl Policy {
         }
     }
 
+    /// The names, or patterns of names, of the namespaces whose objects are all filtered.
+    pub(crate) fn namespaces(&self) -> impl Iterator<Item = &str> {
+        let names = self.others.iter().filter_map(|it| it.line.pattern.strip_prefix("*/")?.strip_suffix("/**"));
+        names.filter(|name| !name.contains('/'))
+    }
+
     /// The first line that matches a key, given relative to the Kubernetes prefix. Lines for which `overrides` is true
     /// are skipped.
     pub(crate) fn find(&self, relative: &[u8], overrides: impl Fn(MatchLevel) -> bool) -> Option<&Line> {

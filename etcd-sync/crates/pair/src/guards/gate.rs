@@ -30,16 +30,25 @@ pub struct Gates<'a> {
     keys: &'a StateKeys,
     encryption: &'a Encryption,
     prefixes: Vec<String>,
+    /// The namespaces that are not synchronized. Empty for gates that are only removed.
+    local_namespaces: Vec<&'a str>,
 }
 
 impl<'a> Gates<'a> {
-    pub fn new(etcd: &'a Etcd, keys: &'a StateKeys, encryption: &'a Encryption, scope: &Scope) -> Self {
-        Gates { etcd, keys, encryption, prefixes: scope.kubernetes_prefixes().map(str::to_owned).collect() }
+    pub fn new(etcd: &'a Etcd, keys: &'a StateKeys, encryption: &'a Encryption, scope: &'a Scope) -> Self {
+        let prefixes = scope.kubernetes_prefixes().map(str::to_owned).collect();
+        Gates { etcd, keys, encryption, prefixes, local_namespaces: scope.local_namespaces() }
     }
 
     /// The gates of a link that has recorded these prefixes. Links cannot overlap, so they belong to no other link.
     pub fn of_recorded(etcd: &'a Etcd, keys: &'a StateKeys, encryption: &'a Encryption, prefixes: &[String]) -> Self {
-        Gates { etcd, keys, encryption, prefixes: kubernetes_prefixes(prefixes).cloned().collect() }
+        Gates {
+            etcd,
+            keys,
+            encryption,
+            prefixes: kubernetes_prefixes(prefixes).cloned().collect(),
+            local_namespaces: Vec::new(),
+        }
     }
 
     /// Whether the cluster has a gate, whoever has created it.
@@ -54,12 +63,12 @@ impl<'a> Gates<'a> {
 
     /// Creates the missing gates while `guard` is true, also after an uninstall hook. Returns whether any was missing.
     pub async fn set(&self, guard: &[Compare]) -> Result<bool, GuardError> {
-        self.create_missing(guard, Some(Op::Delete { key: self.keys.gate_removed.clone() })).await
+        self.write(guard, Some(Op::Delete { key: self.keys.gate_removed.clone() })).await
     }
 
     /// Like [`Gates::set`] on a standby, but fails with [`GuardError::Fenced`] during an uninstallation.
     pub async fn restore(&self) -> Result<bool, GuardError> {
-        self.create_missing(&[is_standby(self.keys), Compare::absent(self.keys.gate_removed.clone())], None).await
+        self.write(&[is_standby(self.keys), Compare::absent(self.keys.gate_removed.clone())], None).await
     }
 
     /// Deletes the gates while `guard` is true. Returns whether there were any.
@@ -83,39 +92,55 @@ impl<'a> Gates<'a> {
         commit(self.etcd, &[], ops).await.map(|_| had_gate)
     }
 
-    async fn create_missing(&self, guard: &[Compare], also: Option<Op>) -> Result<bool, GuardError> {
-        let mut puts = Vec::new();
-        for gate in self.missing().await? {
+    /// Writes the gates that are missing or outdated. Returns whether any was missing.
+    async fn write(&self, guard: &[Compare], also: Option<Op>) -> Result<bool, GuardError> {
+        let needed = self.needed().await?;
+        let was_missing = needed.iter().any(|(_, revision)| *revision == 0);
+        let mut compares = guard.to_vec();
+        let mut ops = Vec::new();
+        for (gate, revision) in needed {
             let sample = self.sample(gate).await?;
-            let value = gate.value(&self.encryption.keyring, sample.as_ref(), now_ms());
-            puts.push((gate.key(), value.ok_or(GuardError::UnencryptableGate)?));
+            match gate.value(&self.encryption.keyring, sample.as_ref(), &self.local_namespaces, now_ms()) {
+                Some(value) => ops.push(Op::Put { key: gate.key(), value, lease: 0 }),
+                None if revision == 0 => return Err(GuardError::UnencryptableGate),
+                None => {}
+            }
+            compares.push(Compare::ModRevision { key: gate.key(), revision });
         }
-        if puts.is_empty() {
+        if ops.is_empty() {
             return Ok(false);
         }
-        let compares: Vec<Compare> =
-            guard.iter().cloned().chain(puts.iter().map(|(key, _)| Compare::absent(key.clone()))).collect();
-        let ops = puts.into_iter().map(|(key, value)| Op::Put { key, value, lease: 0 }).chain(also);
-        match commit(self.etcd, &compares, ops.collect()).await {
+        ops.extend(also);
+        match commit(self.etcd, &compares, ops).await {
             // Another process was faster.
-            Err(GuardError::Fenced) if self.missing().await?.is_empty() => Ok(false),
-            result => result,
+            Err(GuardError::Fenced) if self.needed().await?.iter().all(|(_, revision)| *revision != 0) => Ok(false),
+            result => result.map(|_| was_missing),
         }
     }
 
-    /// The gates that the cluster needs and lacks. A prefix without the Namespace has no API server that serves a gate.
-    async fn missing(&self) -> Result<Vec<Gate<'_>>, Error> {
+    /// The gates to write, each with the revision of its outdated value, or 0. A prefix without the Namespace has no API
+    /// server that serves a gate.
+    async fn needed(&self) -> Result<Vec<(Gate<'_>, i64)>, Error> {
         let gates = Gate::all(&self.prefixes);
         let found = self.get_all(gates.iter().flat_map(|gate| [gate.key(), gate.namespace_key()]).collect()).await?;
-        let mut missing = Vec::new();
+        let mut needed = Vec::new();
         for (gate, found) in gates.into_iter().zip(found.chunks(2)) {
-            if matches!(found, [None, Some(_)])
-                && (gate.place == Place::Public || platform::is_installed(self.etcd, &[gate.prefix]).await?)
-            {
-                missing.push(gate);
+            match found {
+                [None, Some(_)]
+                    if gate.place == Place::Public || platform::is_installed(self.etcd, &[gate.prefix]).await? =>
+                {
+                    needed.push((gate, 0));
+                }
+                [Some(stored), _] => {
+                    self.encryption.unwrap_keys(std::slice::from_ref(stored)).await;
+                    if gate.is_outdated(&self.encryption.keyring, stored, &self.local_namespaces) {
+                        needed.push((gate, stored.mod_revision));
+                    }
+                }
+                _ => {}
             }
         }
-        Ok(missing)
+        Ok(needed)
     }
 
     async fn removable(&self) -> Result<Vec<KeyValue>, Error> {
