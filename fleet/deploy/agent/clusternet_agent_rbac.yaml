@@ -121,6 +121,22 @@ rules:
   - {apiGroups: [""], resources: [pods], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: etcd-sync-deployer-clusternet-system
+  namespace: "kube-public"
+  labels:
+    app: etcd-sync-deployer
+    app.kubernetes.io/name: etcd-sync
+    app.kubernetes.io/instance: etcd-sync-fleet
+    app.kubernetes.io/component: etcd-sync-deployer
+    app.kubernetes.io/version: "0.7.0"
+rules:
+  # The gate of a standby, and the ledger of deployments. An apply names its object, so it can create only that one.
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [etcd-sync], verbs: [get]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [etcd-sync-deployed], verbs: [get, create, patch]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: etcd-sync-agent
@@ -152,4 +168,21 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "etcd-sync-agen
 subjects:
   - kind: ServiceAccount
     name: etcd-sync-agent
+    namespace: clusternet-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: etcd-sync-deployer-clusternet-system
+  namespace: "kube-public"
+  labels:
+    app: etcd-sync-deployer
+    app.kubernetes.io/name: etcd-sync
+    app.kubernetes.io/instance: etcd-sync-fleet
+    app.kubernetes.io/component: etcd-sync-deployer
+    app.kubernetes.io/version: "0.7.0"
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "etcd-sync-deployer-clusternet-system"}
+subjects:
+  - kind: ServiceAccount
+    name: etcd-sync-deployer
     namespace: clusternet-system

@@ -92,6 +92,7 @@ spec:
                       templateHash: {type: string, maxLength: 64}
                       earliestExpiry: {type: integer, format: int64, description: The Unix time before which the TTL cannot remove the Job.}
                       outcome: {type: string, maxLength: 32, description: "Complete, Failed or Unknown."}
+                acceptedAt: {type: integer, format: int64, description: The Unix time in milliseconds at which the child last accepted a new spec.}
                 isTemporary: {type: boolean, description: Whether the failure may pass without a change of the spec.}
                 replacements:
                   description: The new workloads that must be ready before removed objects are deleted.

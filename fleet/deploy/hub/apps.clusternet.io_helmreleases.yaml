@@ -81,6 +81,7 @@ spec:
                 lastDeployed: {type: string, maxLength: 4096, description: The time of the last upgrade.}
                 notes: {type: string, maxLength: 4096, description: Not used.}
                 observedGeneration: {type: integer, format: int64, description: The generation that this status describes.}
+                acceptedAt: {type: integer, format: int64, description: The Unix time in milliseconds at which the child last accepted a new spec.}
                 isTemporary: {type: boolean, description: Whether the failure may pass without a change of the spec.}
                 replacements:
                   description: The new workloads that must be ready before removed objects are deleted.

@@ -3,13 +3,17 @@
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use common_kube::gate::{self, Gate};
 use common_runtime::pem;
 use common_text::{causes, escape_json};
+use etcd_sync_fleet_api::apps::{Feed, HelmReleaseSpec};
 use etcd_sync_fleet_core::distribution::deploy::redact::redact;
+use etcd_sync_fleet_core::distribution::deploy::standby::{Standby, has_local_labels};
 use etcd_sync_fleet_core::names::FIELD_MANAGER;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
+use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Client, Config};
 use serde_json::{Value, json};
 use tokio::time::timeout;
@@ -47,15 +51,37 @@ pub(crate) struct Child {
     access: Access,
     client: Client,
     relay: Relay,
+    /// The result of reading the gate at the start of the attempt.
+    pub standby: Option<Standby>,
 }
 
 impl Child {
     pub async fn connect(access: Access) -> Result<Child> {
         let client_error = |error| Error::Unavailable(format!("cannot create a client for the child: {error}"));
         let relay = Relay::start(access.dial.clone()).await.map_err(|error| client_error(error.into()))?;
-        let child = Child { client: client(&access, &relay).map_err(client_error)?, access, relay };
+        let mut child = Child { client: client(&access, &relay).map_err(client_error)?, access, relay, standby: None };
         child.get("reach the child", "/version").await.map_err(|error| Error::Unavailable(error.to_string()))?;
+        child.standby = child.read_gate().await.map_err(|error| Error::Unavailable(error.to_string()))?;
         Ok(child)
+    }
+
+    /// Reads the gate again; `None` if the child is no standby.
+    pub async fn read_gate(&self) -> Result<Option<Standby>> {
+        let path = format!("/api/v1/namespaces/{}/configmaps/{}", gate::NAMESPACE, gate::NAME);
+        let Some(found) = self.get("tell whether the child is a standby", &path).await? else { return Ok(None) };
+        let config_map: ConfigMap = serde_json::from_value(found).unwrap_or_default();
+        Ok(Some(Standby::new(Gate::from(config_map).local_namespaces)))
+    }
+
+    /// Whether the deployer manages a listed object, rather than the synchronizer.
+    pub fn manages(&self, listed: &Value) -> bool {
+        let id = Feed::of(listed);
+        self.standby.as_ref().is_none_or(|standby| standby.manages(&id, has_local_labels(&id, listed)))
+    }
+
+    /// Whether the deployer manages a release, rather than the synchronizer.
+    pub fn manages_release(&self, release: &HelmReleaseSpec) -> bool {
+        self.standby.as_ref().is_none_or(|standby| standby.manages_release(release))
     }
 
     /// A kubeconfig that works until this value is dropped.
@@ -99,6 +125,12 @@ impl Child {
     /// Updates an object without server-side apply.
     pub async fn update(&self, what: &str, path: &str, object: &Value) -> Result<()> {
         self.write(what, Method::PUT, path, object).await
+    }
+
+    /// Applies a merge patch.
+    pub async fn merge(&self, what: &str, path: &str, patch: &Value) -> Result<()> {
+        let request = Request::patch(path).header(CONTENT_TYPE, "application/merge-patch+json");
+        self.send(what, request.header(ACCEPT, METADATA), Some(patch)).await.map(drop)
     }
 
     /// Replaces the `managedFields` of an object unless it has changed, and returns the object.

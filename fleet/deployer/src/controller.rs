@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use common_runtime::retry::{Backoff, jitter};
 use etcd_sync_fleet_api::{MetadataOf, StateLog, WatchBackoff};
-use etcd_sync_fleet_core::distribution::names::requested_refresh;
+use etcd_sync_fleet_core::distribution::names::{CONFIRM_OLDER_ANNOTATION, requested_refresh};
 use futures_util::{Stream, StreamExt};
 use kube::runtime::controller::{self, Action};
 use kube::runtime::{Controller, watcher};
@@ -76,7 +76,7 @@ pub(crate) async fn run<K: Kind, R: Reconciler<K>>(
 type Schedule = Mutex<HashMap<(String, String), Attempt>>;
 
 struct Attempt {
-    /// The UID, the generation, the [`Reconciler::state`] and the requested refresh.
+    /// The UID, the generation, the [`Reconciler::state`] and the requested refresh or the confirmation.
     inputs: (Option<String>, Option<i64>, bool, Option<String>),
     due: Instant,
     /// The start of the first attempt after the last success.
@@ -92,8 +92,13 @@ async fn reconcile_if_due<K: Kind, R: Reconciler<K>>(
     let key = (object.namespace().unwrap_or_default(), object.name_any());
     let previous = lock(&schedule).remove(&key);
     let Some(state) = reconciler.state(&key.0) else { return Ok(Action::await_change()) };
-    let refresh = R::REFRESHES.then(|| requested_refresh(object.annotations()));
-    let inputs = (object.uid(), object.metadata.generation, state, refresh);
+    let annotations = object.annotations();
+    let request = if R::REFRESHES {
+        Some(requested_refresh(annotations))
+    } else {
+        annotations.get(CONFIRM_OLDER_ANNOTATION).cloned()
+    };
+    let inputs = (object.uid(), object.metadata.generation, state, request);
     let mut attempt = previous.filter(|previous| previous.inputs == inputs).unwrap_or_else(|| Attempt {
         inputs,
         due: Instant::now(),

@@ -84,7 +84,8 @@ impl Observed for Description {
 
     async fn read(&self, child: &Child) -> Result<Observation> {
         let objects: Option<Vec<Value>> = self.spec.raw.iter().map(|raw| raw.parse()).collect();
-        let objects = objects.ok_or_else(|| Error::Failed("spec.raw is not valid JSON".into()))?;
+        let mut objects = objects.ok_or_else(|| Error::Failed("spec.raw is not valid JSON".into()))?;
+        objects.retain(|object| child.manages(object));
         let jobs = self.status.as_ref().map_or(&[][..], |status| &status.jobs);
         Ok(summarize(read_objects(child, objects, Source::Description(jobs), LastObservation::of(self)).await?))
     }
@@ -105,6 +106,9 @@ impl Observed for HelmRelease {
 
     async fn read(&self, child: &Child) -> Result<Observation> {
         validate_release(&self.spec)?;
+        if !child.manages_release(&self.spec) {
+            return Ok(Observation::default());
+        }
         let storage = Storage::new(child, &self.spec);
         let namespace = &self.spec.options.target_namespace;
         let kind = "Release".to_owned();

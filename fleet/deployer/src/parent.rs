@@ -7,6 +7,7 @@ use common_kube::request;
 use etcd_sync_fleet_api::Tolerant;
 use etcd_sync_fleet_api::apps::HelmChartSpec;
 use etcd_sync_fleet_core::distribution::deploy::redact::printable;
+use etcd_sync_fleet_core::distribution::deploy::standby::LEFT_TO_SYNCHRONIZER;
 use etcd_sync_fleet_core::distribution::names;
 use etcd_sync_fleet_core::names::FIELD_MANAGER;
 use k8s_openapi::NamespaceResourceScope;
@@ -26,7 +27,7 @@ use crate::error::{Error, Result};
 const MAX_OBJECTS_PER_EVENT: usize = 5;
 
 /// The status fields that are written apart from the result of a deployment, even while one runs.
-pub(crate) const INDEPENDENT_FIELDS: [&str; 3] = ["observation", "replacements", "retiredObjects"];
+pub(crate) const INDEPENDENT_FIELDS: [&str; 4] = ["acceptedAt", "observation", "replacements", "retiredObjects"];
 const MAX_STATUS_CONFLICTS: usize = 3;
 
 /// A namespaced kind in the parent.
@@ -97,10 +98,14 @@ impl Parent {
         }
     }
 
-    /// Publishes the outcome of a deployment or an uninstallation. An empty `failure` means success.
-    pub async fn publish_outcome_event<K: Kind>(&self, object: &K, is_uninstall: bool, failure: &str) {
+    /// Publishes the outcome of a deployment or an uninstallation. An empty `reason` means success.
+    pub async fn publish_outcome_event<K: Kind>(&self, object: &K, is_uninstall: bool, reason: &str) {
         let subject = format!("{} {}/{}", K::kind(&()), self.namespace, object.name_any());
-        match (failure, is_uninstall) {
+        match (reason, is_uninstall) {
+            (LEFT_TO_SYNCHRONIZER, _) => {
+                info!("the {subject}: {reason}");
+                self.event(object, "Normal", "LeftToSynchronizer", reason).await;
+            }
             ("", false) => {
                 info!("deployed the {subject}");
                 self.event(object, "Normal", "SuccessfullyDeployed", &format!("Deployed the {subject}")).await;
@@ -111,8 +116,8 @@ impl Parent {
             }
             _ => {
                 warn!("the {subject} failed; see its status");
-                let reason = if is_uninstall { "UninstallFailed" } else { "DeployFailed" };
-                self.event(object, "Warning", reason, failure).await;
+                let outcome = if is_uninstall { "UninstallFailed" } else { "DeployFailed" };
+                self.event(object, "Warning", outcome, reason).await;
             }
         }
     }

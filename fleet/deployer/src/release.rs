@@ -2,8 +2,10 @@
 
 use etcd_sync_fleet_api::apps::{Claims, HelmRelease, HelmReleaseStatus};
 use etcd_sync_fleet_core::distribution::deploy::chart::{digest, validate, validate_release};
-use etcd_sync_fleet_core::distribution::deploy::history::{DEPLOYER_LABEL, Revision, UNINSTALLING};
+use etcd_sync_fleet_core::distribution::deploy::history::{DEPLOYER_LABEL, History, Revision, UNINSTALLING};
+use etcd_sync_fleet_core::distribution::deploy::ledger::UNINSTALLED;
 use etcd_sync_fleet_core::distribution::deploy::redact::printable;
+use etcd_sync_fleet_core::distribution::deploy::standby::LEFT_TO_SYNCHRONIZER;
 use etcd_sync_fleet_core::distribution::planner::is_same_apart_from_pin;
 use kube::ResourceExt;
 use serde_json::{Value, json};
@@ -11,7 +13,9 @@ use serde_json::{Value, json};
 use crate::child::Child;
 use crate::error::{Error, Result};
 use crate::generic;
+use crate::heir::Heir;
 use crate::helm::{Deletions, Helm, Operation};
+use crate::ledger::{self, Request};
 use crate::observer::invalidate_observation;
 use crate::parent::{INDEPENDENT_FIELDS, Parent};
 use crate::slots::Slot;
@@ -19,13 +23,18 @@ use crate::storage::Storage;
 
 /// Installs, upgrades or uninstalls a release, and reports the outcome. The chart's notes are omitted, as they can show values.
 pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, helm: &Helm, name: &str) -> Result<()> {
-    let Some(release) = parent.get::<HelmRelease>(name).await? else { return Ok(()) };
+    let Some(mut release) = parent.get::<HelmRelease>(name).await? else { return Ok(()) };
+    let is_left = child.as_ref().is_ok_and(|child| !child.manages_release(&release.spec));
     let result = match &child {
         _ if release.is_malformed => {
             Err(Error::Failed("the spec is malformed; delete this HelmRelease, and the hub creates it again".into()))
         }
-        Ok(child) if release.spec.uninstall => uninstall(parent, child, helm, &release).await.map(|()| None),
-        Ok(child) => deploy(parent, child, helm, &release).await.map(Some),
+        Ok(child) => match accept(parent, child, &mut release, is_left).await {
+            Err(error) => Err(error),
+            Ok(()) if is_left => Ok(None),
+            Ok(()) if release.spec.uninstall => uninstall(parent, child, helm, &release).await.map(|()| None),
+            Ok(()) => deploy(parent, child, helm, &release).await.map(Some),
+        },
         Err(error) => Err(error.clone()),
     };
 
@@ -35,7 +44,7 @@ pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, helm: &Helm
     new.observed_generation = release.metadata.generation.unwrap_or_default();
     match &result {
         Ok(_) => {
-            new.description = String::new();
+            new.description = if is_left { LEFT_TO_SYNCHRONIZER.to_owned() } else { String::new() };
             new.phase = goal.into();
         }
         Err(Error::Postponed) => return Err(Error::Postponed),
@@ -66,8 +75,42 @@ pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, helm: &Helm
     }
     match result? {
         Some(revision) => Box::pin(delete_retired(parent, &child?, &release, revision.number)).await,
+        // Look again soon, because a promotion hands the release over.
+        None if is_left => Err(Error::Postponed),
         None => Ok(()),
     }
+}
+
+/// Records the spec in the child's ledger, unless it is older than the one there.
+async fn accept(parent: &Parent, child: &Child, release: &mut HelmRelease, is_left: bool) -> Result<()> {
+    let digest = if release.spec.uninstall { UNINSTALLED.to_owned() } else { digest(&release.spec) };
+    let accepted_at = release.status.as_ref().and_then(|status| status.accepted_at);
+    let acceptance = ledger::accept(parent, child, release, Request { digest, accepted_at, is_left }).await?;
+    acceptance.record(parent, child, release).await
+}
+
+/// Reads the release's history, after taking over a release of the other cluster of a pair. It also adds the mark of the
+/// Subscription where that is missing, because the other cluster needs it.
+async fn claimed_history(parent: &Parent, child: &Child, release: &HelmRelease) -> Result<History> {
+    let storage = Storage::new(child, &release.spec);
+    let history = storage.history().await?;
+    let Some(latest) = history.0.last() else { return Ok(history) };
+    let heir = Heir::new(parent, child, release);
+    let needs_marks = if history.is_foreign(&parent.namespace) {
+        heir.inherits(&latest.deployer, latest.subscription.as_deref()).await?
+    } else {
+        // Of several HelmReleases that share a release, only the oldest marks it.
+        latest.subscription != heir.subscription
+            && oldest_claimant(parent, release).await?.is_some_and(|first| first.uid() == release.uid())
+    };
+    if !needs_marks {
+        return Ok(history);
+    }
+    // A rollback copies the labels of an earlier revision. The latest comes last, so that an interrupted attempt is repeated.
+    for revision in &history.0 {
+        storage.mark(revision.number, &parent.namespace, heir.subscription.as_deref()).await?;
+    }
+    storage.history().await
 }
 
 fn status_patch(old: &HelmReleaseStatus, new: &HelmReleaseStatus) -> Value {
@@ -77,7 +120,9 @@ fn status_patch(old: &HelmReleaseStatus, new: &HelmReleaseStatus) -> Value {
     }
     status["description"] = json!(Some(&new.description).filter(|text| !text.is_empty()));
     status["isTemporary"] = json!(new.is_temporary.then_some(true));
-    if new.phase == HelmReleaseStatus::DEPLOYED && (old.phase != new.phase || old.version != new.version) {
+    if new.phase == HelmReleaseStatus::DEPLOYED
+        && (old.phase != new.phase || old.version != new.version || old.description != new.description)
+    {
         invalidate_observation(&mut status, old.observed_generation == new.observed_generation);
     }
     status
@@ -104,7 +149,7 @@ async fn deploy(parent: &Parent, child: &Child, helm: &Helm, release: &HelmRelea
     validate(&spec.options)?;
     validate_release(spec)?;
     let storage = Storage::new(child, spec);
-    let history = storage.history().await?;
+    let history = claimed_history(parent, child, release).await?;
     if history.is_foreign(&parent.namespace) {
         let namespace = &spec.options.target_namespace;
         let name = &spec.release_name;
@@ -135,7 +180,7 @@ async fn deploy(parent: &Parent, child: &Child, helm: &Helm, release: &HelmRelea
         generic::await_namespace(parent, child, &spec.options.target_namespace).await?;
     }
     let login = parent.login(&spec.options).await?;
-    let slot = await_slot(parent, helm, release).await?;
+    let slot = await_slot(parent, child, helm, release).await?;
     Box::pin(Operation::new(helm, parent, child, release)?.deploy(slot, login)).await?;
     let concurrent_change_error = || Error::Failed("another program changed the release during its deployment".into());
     storage.history().await?.deployed_with_digest(&wanted_digest).cloned().ok_or_else(concurrent_change_error)
@@ -146,11 +191,11 @@ async fn uninstall(parent: &Parent, child: &Child, helm: &Helm, release: &HelmRe
     if validate_release(&release.spec).is_err() {
         return Ok(());
     }
-    let history = Storage::new(child, &release.spec).history().await?;
+    let history = claimed_history(parent, child, release).await?;
     if history.0.is_empty() || history.is_foreign(&parent.namespace) || is_wanted(parent, release).await? {
         return Ok(());
     }
-    let _slot = await_slot(parent, helm, release).await?;
+    let _slot = await_slot(parent, child, helm, release).await?;
     // Another HelmRelease may have claimed the release during the wait.
     if is_wanted(parent, release).await? {
         return Ok(());
@@ -174,11 +219,13 @@ async fn is_wanted(parent: &Parent, release: &HelmRelease) -> Result<bool> {
     Ok(is_claimed || oldest_claimant(parent, release).await?.is_some())
 }
 
-/// Waits for a Helm slot. That can take minutes, so the work is postponed if the user has changed the request since.
-async fn await_slot<'a>(parent: &Parent, helm: &'a Helm, release: &HelmRelease) -> Result<Slot<'a>> {
+/// Waits for a Helm slot. That can take minutes, so the work is postponed if the request or the child's role has changed since.
+async fn await_slot<'a>(parent: &Parent, child: &Child, helm: &'a Helm, release: &HelmRelease) -> Result<Slot<'a>> {
     let slot = helm.slot(&release.metadata, &release.spec.options).await?;
     let current = parent.get::<HelmRelease>(&release.name_any()).await?;
-    current.is_some_and(|current| current.spec == release.spec).then_some(slot).ok_or(Error::Postponed)
+    let is_unchanged =
+        current.is_some_and(|current| current.spec == release.spec) && child.read_gate().await? == child.standby;
+    is_unchanged.then_some(slot).ok_or(Error::Postponed)
 }
 
 /// The oldest HelmRelease that wants the same release in the child.

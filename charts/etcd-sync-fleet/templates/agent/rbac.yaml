@@ -47,5 +47,10 @@ rules:
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [get, create, patch, delete]}
   - {apiGroups: [multicluster.x-k8s.io], resources: [serviceexports], verbs: [get, create, patch, delete]}
   {{- end }}
+{{ include "fleet.role" (merge (dict "name" (printf "etcd-sync-deployer-%s" $.Release.Namespace) "namespace" "kube-public") $deployer) }}
+rules:
+  # The gate of a standby, and the ledger of deployments. An apply names its object, so it can create only that one.
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [etcd-sync], verbs: [get]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [etcd-sync-deployed], verbs: [get, create, patch]}
 {{- end }}
 {{- end }}

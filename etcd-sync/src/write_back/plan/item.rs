@@ -19,6 +19,10 @@ use crate::write_back::Selection;
 use crate::write_back::decodable::is_undecodable;
 use crate::write_back::hazard::{self, Hazard};
 
+/// The resources that a fleet's hub derives from Subscriptions. A child would refuse an earlier value as a lost write, whereas it
+/// accepts what the hub derives from the restored Subscription.
+const FLEET_DEPLOYMENTS: [&[u8]; 2] = [b"apps.clusternet.io/descriptions", b"apps.clusternet.io/helmreleases"];
+
 /// A value that a source offers for a key.
 #[derive(Clone, Debug, Default)]
 pub struct Candidate {
@@ -299,6 +303,7 @@ impl Values<'_> {
             Some(current) if current.value == earlier.value => return None,
             _ if !scope.in_scope(key) => State::OutOfScope,
             _ if was_terminating => State::WasTerminating,
+            _ if FLEET_DEPLOYMENTS.contains(&object::directory(scope, key)) => return None,
             _ if self.header.as_ref().is_some_and(|header| paused.covers(scope, key, header)) => State::PausedKind,
             Some(current) => self.state_of_existing(current)?,
             None if self.has_changed_later() => State::ChangedLater,

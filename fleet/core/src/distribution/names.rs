@@ -57,8 +57,12 @@ pub const SKIP_ANNOTATION: &str = "fleet.etcd-sync.io/rollout-skip";
 /// The annotation that asks for a new status of a Subscription, or a new observation of a Description or a HelmRelease. The
 /// answer repeats its value in `observedRefresh`.
 pub const REFRESH_ANNOTATION: &str = "fleet.etcd-sync.io/refresh";
-/// The annotation with the UID of the Subscription that a [`record`] belongs to.
-pub const RECORD_ANNOTATION: &str = "fleet.etcd-sync.io/subscription-uid";
+/// The annotation with the UID of the Subscription that a [`record`] or a deployed object belongs to. On a Helm revision, it is
+/// a label.
+pub const SUBSCRIPTION_UID: &str = "fleet.etcd-sync.io/subscription-uid";
+/// The annotation with which a user lets children apply a state that is older than theirs. Its value is the present Unix time in
+/// seconds, so it does not cover a later loss.
+pub const CONFIRM_OLDER_ANNOTATION: &str = "fleet.etcd-sync.io/confirm-older-state";
 
 /// The header with the original API version of a request to the shadow API, whose paths have no group.
 pub const SHADOW_VERSION_HEADER: &str = "x-shadow-api-version";

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use common_runtime::retry::{self, Retryable};
 use etcd_sync_fleet_api::apps::{Description, DescriptionPhase, Feed};
+use etcd_sync_fleet_core::distribution::deploy::deletion::LiveObject;
 use etcd_sync_fleet_core::distribution::deploy::failures::{MAX_FAILED_OBJECTS, summarize};
 use etcd_sync_fleet_core::distribution::deploy::jobs;
 use etcd_sync_fleet_core::distribution::deploy::objects::{defines, stage};
@@ -16,6 +17,7 @@ use super::item::{Context, Item};
 use super::owners::Owners;
 use crate::child::Child;
 use crate::error::{Error, Result};
+use crate::heir::Heir;
 use crate::parent::Parent;
 use crate::requests::{CONCURRENCY, all};
 use crate::resources::{self, Resources};
@@ -33,7 +35,12 @@ pub(super) struct CheckedObjects {
 
 /// Resolves the API paths of `objects`, which are sorted by stage. A new object that cannot be read is marked as
 /// failed, because tracking it would block its removal.
-pub(super) async fn check(child: &Child, tracked: &[Feed], objects: Vec<Value>) -> Result<CheckedObjects> {
+pub(super) async fn check(
+    child: &Child,
+    heir: &Heir<'_>,
+    tracked: &[Feed],
+    objects: Vec<Value>,
+) -> Result<CheckedObjects> {
     let feeds = Vec::from_iter(objects.iter().map(Feed::of));
     let unanswered = UnansweredRequests::default();
     let mut versions = BTreeMap::new();
@@ -47,7 +54,11 @@ pub(super) async fn check(child: &Child, tracked: &[Feed], objects: Vec<Value>) 
                 unanswered.fail_if_child_unavailable(Resources::discover(child, &same_version_feeds).await)?,
             );
         }
+        let is_left = !child.manages(&listed);
         let path = validate(&feed).and_then(|()| {
+            if is_left {
+                return Ok(None);
+            }
             match versions[&feed.api_version].as_ref().map_err(Error::clone)?.path(&feed) {
                 Ok(path) => Ok(Some(path)),
                 Err(_) if items.iter().any(|earlier| defines(&earlier.listed, &feed)) => Ok(None),
@@ -55,28 +66,50 @@ pub(super) async fn check(child: &Child, tracked: &[Feed], objects: Vec<Value>) 
                 Err(error) => Err(Error::Waiting(error.to_string())),
             }
         });
-        items.push(Item { feed, listed, path: path.clone().ok().flatten(), failure: path.err(), job: None });
+        items.push(Item {
+            feed,
+            listed,
+            path: path.clone().ok().flatten(),
+            failure: path.err(),
+            job: None,
+            is_left,
+            is_inherited: false,
+        });
     }
     let is_tracked = |item: &Item| tracked.iter().any(|old| old.is_same_object(&item.feed));
-    all(Vec::from_iter(items.iter_mut().filter(|item| !is_tracked(item)).map(|item| read(child, item, &unanswered))))
-        .await?;
+    let untracked = items.iter_mut().filter(|item| !is_tracked(item));
+    all(Vec::from_iter(untracked.map(|item| read(child, heir, item, &unanswered)))).await?;
     let tracked_items = items.iter().filter(|item| item.failure.is_none() || is_tracked(item));
     Ok(CheckedObjects { feeds: tracked_items.map(|item| item.feed.clone()).collect(), items, unanswered })
 }
 
 impl CheckedObjects {
+    pub fn has_inherited_objects(&self) -> bool {
+        self.items.iter().any(|item| item.is_inherited)
+    }
+
     /// Applies as many objects as possible, and writes the Description's `status.jobs` and `status.failedObjects`.
-    pub async fn apply(self, parent: &Parent, child: &Child, description: &mut Description) -> Result<()> {
+    pub async fn apply(
+        self,
+        parent: &Parent,
+        child: &Child,
+        heir: &Heir<'_>,
+        description: &mut Description,
+    ) -> Result<()> {
         let CheckedObjects { mut items, unanswered, .. } = self;
         let status = description.status.clone().unwrap_or_default();
         let is_deployed = status.phase == Some(DescriptionPhase::Success)
             && description.metadata.generation == Some(status.observed_generation);
-        items
-            .iter_mut()
-            .for_each(|item| item.job = jobs::find_or_assume_record(&status.jobs, &item.listed, is_deployed));
+        for item in &mut items {
+            item.job = if item.is_left {
+                jobs::record_as_run(&status.jobs, &item.listed)
+            } else {
+                jobs::find_or_assume_record(&status.jobs, &item.listed, is_deployed)
+            };
+        }
         let autoscalers = items.iter().filter(|item| item.feed.kind == "HorizontalPodAutoscaler");
         let autoscalers = autoscalers.map(|item| item.listed.clone()).collect();
-        let owners = Owners::new(parent, description.name_any());
+        let owners = Owners::new(parent, heir, description.name_any());
         let mut context = Context { child, owners, autoscalers, failed: Vec::new() };
 
         let sizes = Vec::from_iter(items.chunk_by(|a, b| stage(&a.feed) == stage(&b.feed)).map(<[Item]>::len));
@@ -116,10 +149,12 @@ impl UnansweredRequests {
     }
 }
 
-async fn read(child: &Child, item: &mut Item, unanswered: &UnansweredRequests) -> Result<()> {
-    if let Some(path) = &item.path {
-        item.failure =
-            unanswered.fail_if_child_unavailable(child.get_metadata(&format!("read {}", item.feed), path).await)?.err();
+async fn read(child: &Child, heir: &Heir<'_>, item: &mut Item, unanswered: &UnansweredRequests) -> Result<()> {
+    let Some(path) = &item.path else { return Ok(()) };
+    match unanswered.fail_if_child_unavailable(child.get_metadata(&format!("read {}", item.feed), path).await)? {
+        Ok(Some(live)) => item.is_inherited = heir.adopt(&mut LiveObject::of(item.feed.clone(), &live)).await?,
+        Ok(None) => {}
+        Err(error) => item.failure = Some(error),
     }
     Ok(())
 }
@@ -135,7 +170,7 @@ async fn apply(context: &Context<'_>, item: &mut Item, unanswered: &UnansweredRe
 /// serve a new kind immediately.
 async fn await_kinds(child: &Child, items: &mut [Item], unanswered: &UnansweredRequests) -> Result<()> {
     let mut kinds = BTreeMap::new();
-    for item in items.iter_mut().filter(|item| item.path.is_none() && item.failure.is_none()) {
+    for item in items.iter_mut().filter(|item| item.path.is_none() && item.failure.is_none() && !item.is_left) {
         let feed = &item.feed;
         let kind = (item.feed.api_version.clone(), item.feed.kind.clone());
         if !kinds.contains_key(&kind) {

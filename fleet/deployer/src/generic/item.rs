@@ -26,6 +26,10 @@ pub(super) struct Item {
     pub path: Option<String>,
     pub failure: Option<Error>,
     pub job: Option<JobRecord>,
+    /// Whether the object is left to the synchronizer. It then has no path.
+    pub is_left: bool,
+    /// Whether the object is not tracked yet, and the other cluster of a pair has created it.
+    pub is_inherited: bool,
 }
 
 /// The state that the objects of one attempt share.

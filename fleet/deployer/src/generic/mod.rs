@@ -9,15 +9,21 @@ mod write;
 use std::time::Duration;
 
 use common_runtime::retry::{self, Retryable};
-use etcd_sync_fleet_api::apps::{Deployer, Description, DescriptionPhase, Feed};
+use etcd_sync_fleet_api::apps::{Deployer, Description, DescriptionPhase, Feed, Raw};
+use etcd_sync_fleet_core::distribution::deploy::jobs;
+use etcd_sync_fleet_core::distribution::deploy::ledger::UNINSTALLED;
 use etcd_sync_fleet_core::distribution::deploy::objects::{MAX_TRACKED, stage};
 use etcd_sync_fleet_core::distribution::deploy::redact::printable;
 use etcd_sync_fleet_core::distribution::deploy::replacement::Change;
+use etcd_sync_fleet_core::distribution::deploy::standby::LEFT_TO_SYNCHRONIZER;
+use etcd_sync_fleet_core::distribution::names::hash;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use crate::child::Child;
 use crate::error::{Error, Result};
+use crate::heir::Heir;
+use crate::ledger::{self, Request};
 use crate::observer::invalidate_observation;
 use crate::parent::Parent;
 use crate::removal::replacements;
@@ -28,6 +34,9 @@ pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, name: &str)
     let generation = description.metadata.generation.unwrap_or_default();
     let is_uninstall = description.spec.uninstall;
     let goal = if is_uninstall { DescriptionPhase::Uninstalled } else { DescriptionPhase::Success };
+    let leaves_objects = child.as_ref().is_ok_and(|child| {
+        child.standby.is_some() && description.spec.raw.iter().filter_map(Raw::parse).any(|it| !child.manages(&it))
+    });
     let result = async { deploy(parent, &child?, &mut description).await }.await;
 
     let old = description.status.clone().unwrap_or_default();
@@ -35,7 +44,7 @@ pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, name: &str)
     new.observed_generation = generation;
     match &result {
         Ok(tracked) => {
-            new.reason = String::new();
+            new.reason = if leaves_objects { LEFT_TO_SYNCHRONIZER.to_owned() } else { String::new() };
             new.phase = Some(goal);
             new.manifest_statuses = tracked.clone();
         }
@@ -61,13 +70,13 @@ pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, name: &str)
             "manifestStatuses": new.manifest_statuses, "observedGeneration": generation,
             "isTemporary": new.is_temporary.then_some(true),
         });
-        if new.phase != old.phase && result.is_ok() {
+        if (new.phase != old.phase || new.reason != old.reason) && result.is_ok() {
             invalidate_observation(&mut status, old.observed_generation == generation);
         }
         parent.write_status(&description, status).await?;
     }
-    // Objects of the old version remain, so look again soon.
-    if result?.len() > description.spec.raw.len() { Err(Error::Postponed) } else { Ok(()) }
+    // Look again soon if objects of the old version remain, or if a promotion would hand objects over.
+    if result?.len() > description.spec.raw.len() || leaves_objects { Err(Error::Postponed) } else { Ok(()) }
 }
 
 /// Waits briefly until a Namespace that a Description lists exists. If Helm created the Namespace first, the
@@ -101,34 +110,40 @@ async fn deploy(parent: &Parent, child: &Child, description: &mut Description) -
             "the spec is malformed; delete this Description, and the hub creates it again".into(),
         ));
     }
+    let objects = if description.spec.uninstall { Vec::new() } else { parse(description)? };
+    accept(parent, child, description, &objects).await?;
+    let heir = Heir::new(parent, child, description);
     let tracked = description.status.as_ref().map_or(&[][..], |status| &status.manifest_statuses);
     if tracked.len() > MAX_TRACKED {
         return Err(too_many_objects_error());
     }
-    let objects = if description.spec.uninstall { Vec::new() } else { parse(description)? };
     let listed = Vec::from_iter(objects.iter().map(Feed::of));
     let mut removed = tracked.to_vec();
     removed.retain(|old| !listed.iter().any(|new| new.is_same_object(old)));
     if description.spec.uninstall {
         let untracked = Vec::from_iter(references(description).filter(|object| !tracked.contains(object)));
-        removed.extend(prune::find_owned_untracked_objects(parent, child, &untracked).await?);
+        removed.extend(prune::find_owned_untracked_objects(parent, child, &heir, &untracked).await?);
     }
     let known = description.status.as_ref().map_or(&[][..], |status| &status.replacements);
-    let workloads = replacements::workloads(objects.iter().cloned(), "");
+    let workloads = replacements::workloads(objects.iter().filter(|object| child.manages(object)).cloned(), "");
     let replacements =
         replacements::find(child, Change { wanted: &workloads, deployed: tracked, removed: &removed, known }).await?;
     let has_new_replacements = replacements != known;
-    let checked = apply::check(child, tracked, objects).await?;
+    let checked = apply::check(child, &heir, tracked, objects).await?;
     // Objects are tracked before they exist, so none is forgotten if this process is killed.
     if has_new_replacements || checked.feeds.iter().any(|object| !tracked.contains(object)) {
         let all = [&checked.feeds[..], &removed].concat();
         if all.len() > MAX_TRACKED {
             return Err(too_many_objects_error());
         }
-        let status = json!({"manifestStatuses": all, "replacements": Some(&replacements).filter(|it| !it.is_empty())});
+        let mut status =
+            json!({"manifestStatuses": all, "replacements": Some(&replacements).filter(|it| !it.is_empty())});
+        if tracked.is_empty() && checked.has_inherited_objects() {
+            status["jobs"] = jobs_as_run(description);
+        }
         *description = parent.write_status(description, status).await?;
     }
-    checked.apply(parent, child, description).await?;
+    checked.apply(parent, child, &heir, description).await?;
     let count = removed.len();
     let result = Box::pin(prune::prune(parent, child, description, &mut removed)).await;
     if result.is_err() && removed.len() < count {
@@ -141,6 +156,29 @@ async fn deploy(parent: &Parent, child: &Child, description: &mut Description) -
         *description = parent.write_status(description, json!({"replacements": null})).await?;
     }
     result.map(|()| [listed, removed].concat())
+}
+
+/// Records the spec in the child's ledger, unless it is older than the one there.
+async fn accept(parent: &Parent, child: &Child, description: &mut Description, objects: &[Value]) -> Result<()> {
+    let spec = &description.spec;
+    let request = Request {
+        digest: if spec.uninstall { UNINSTALLED.to_owned() } else { hash(json!(spec.raw).to_string()) },
+        accepted_at: description.status.as_ref().and_then(|status| status.accepted_at),
+        is_left: !objects.is_empty() && !objects.iter().any(|object| child.manages(object)),
+    };
+    let acceptance = ledger::accept(parent, child, description, request).await?;
+    if acceptance.is_forgotten {
+        *description = parent.write_status(description, json!({"jobs": jobs_as_run(description)})).await?;
+    }
+    acceptance.record(parent, child, description).await
+}
+
+/// The value of `status.jobs` for a spec that was deployed without this status. Its Jobs may have run and expired.
+fn jobs_as_run(description: &Description) -> Value {
+    let records = description.status.as_ref().map_or(&[][..], |status| &status.jobs);
+    let objects = description.spec.raw.iter().filter_map(Raw::parse);
+    let jobs = Vec::from_iter(objects.filter_map(|object| jobs::record_as_run(records, &object)));
+    json!(Some(jobs).filter(|jobs| !jobs.is_empty()))
 }
 
 fn is_generic(description: &Description) -> bool {

@@ -4,12 +4,13 @@ use std::collections::HashMap;
 
 use common_text::names::NameRule;
 use etcd_sync_fleet_api::apps::{Description, Feed};
-use etcd_sync_fleet_core::distribution::deploy::objects::{owner, owner_in};
-use etcd_sync_fleet_core::distribution::names::OWNED_BY_ANNOTATION;
+use etcd_sync_fleet_core::distribution::deploy::deletion::LiveObject;
+use etcd_sync_fleet_core::distribution::names::{OWNED_BY_ANNOTATION, SUBSCRIPTION_UID};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
 use crate::error::{Error, Result};
+use crate::heir::Heir;
 use crate::parent::Parent;
 
 /// The longest owner annotation: a namespace, a dot and a name.
@@ -18,34 +19,46 @@ const MAX_OWNER_BYTES: usize = 63 + 1 + 253;
 /// Resolves object ownership for one attempt to deploy a Description.
 pub(super) struct Owners<'a> {
     parent: &'a Parent,
+    heir: &'a Heir<'a>,
     name: String,
     /// The objects of the other Descriptions that were read.
     others: Mutex<HashMap<String, Vec<Value>>>,
 }
 
 impl<'a> Owners<'a> {
-    pub fn new(parent: &'a Parent, name: String) -> Owners<'a> {
-        Owners { parent, name, others: Mutex::default() }
+    pub fn new(parent: &'a Parent, heir: &'a Heir<'a>, name: String) -> Owners<'a> {
+        Owners { parent, heir, name, others: Mutex::default() }
     }
 
-    /// Sets the owner annotation on `object`, which is about to be applied. `listed` is its version in the Description,
+    /// Sets the ownership marks on `object`, which is about to be applied. `listed` is its version in the Description,
     /// and `live` its version in the child, or null.
     pub async fn annotate(&self, object: &mut Value, listed: &Value, live: &Value) -> Result<()> {
-        let current = owner(live).filter(|owner| owner.len() <= MAX_OWNER_BYTES);
-        let should_own = match current.and(owner_in(&self.parent.namespace, live)) {
-            None => live.is_null(),
-            Some(other) => other == self.name || !self.is_shared(other, listed).await?,
+        let mut marks = LiveObject::of(Feed::of(listed), live);
+        marks.description.take_if(|owner| owner.len() > MAX_OWNER_BYTES);
+        marks.subscription.take_if(|uid| uid.len() > MAX_OWNER_BYTES);
+        self.heir.adopt(&mut marks).await?;
+        let should_own = match marks.description.as_ref().and_then(|owner| owner.split_once('.')) {
+            Some((namespace, other)) if namespace == self.parent.namespace => {
+                other == self.name || !self.is_shared(other, listed).await?
+            }
+            _ => live.is_null(),
         };
+        if should_own {
+            marks.description = Some(format!("{}.{}", self.parent.namespace, self.name));
+            marks.subscription.clone_from(&self.heir.subscription);
+        }
         let annotations = &mut object["metadata"]["annotations"];
         if annotations.is_null() {
             *annotations = json!({});
         }
         // Leave malformed annotations for the API server to reject.
         let Some(annotations) = annotations.as_object_mut() else { return Ok(()) };
-        match should_own.then(|| format!("{}.{}", self.parent.namespace, self.name)).or(current.map(str::to_owned)) {
-            Some(owner) => annotations.insert(OWNED_BY_ANNOTATION.to_owned(), owner.into()),
-            None => annotations.remove(OWNED_BY_ANNOTATION),
-        };
+        for (key, mark) in [(OWNED_BY_ANNOTATION, marks.description), (SUBSCRIPTION_UID, marks.subscription)] {
+            match mark {
+                Some(mark) => annotations.insert(key.to_owned(), mark.into()),
+                None => annotations.remove(key),
+            };
+        }
         Ok(())
     }
 

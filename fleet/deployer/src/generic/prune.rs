@@ -6,6 +6,7 @@ use etcd_sync_fleet_core::distribution::deploy::objects::stage;
 
 use crate::child::Child;
 use crate::error::{Error, Result};
+use crate::heir::Heir;
 use crate::parent::Parent;
 use crate::removal::{self, Forbidden, Remover, holders, replacements};
 
@@ -52,11 +53,18 @@ pub(super) async fn prune(
 pub(super) async fn find_owned_untracked_objects(
     parent: &Parent,
     child: &Child,
+    heir: &Heir<'_>,
     untracked: &[Feed],
 ) -> Result<Vec<Feed>> {
     let found = match removal::find(child, untracked, Forbidden::Skip).await {
         Err(error @ Error::Unavailable(_)) => return Err(error),
         found => found.unwrap_or_default().into_iter().map(|found| found.live),
     };
-    Ok(Vec::from_iter(found.filter(|live| live.is_created_by(&parent.namespace)).map(|live| live.id)))
+    let mut owned = Vec::new();
+    for mut live in found {
+        if heir.adopt(&mut live).await? || live.is_created_by(&parent.namespace) {
+            owned.push(live.id);
+        }
+    }
+    Ok(owned)
 }

@@ -7,6 +7,8 @@ use etcd_sync_fleet_core::distribution::deploy::history::{
     DEPLOYER_LABEL, DIGEST_LABEL, History, MAX_REVISIONS, crd_labels,
 };
 use etcd_sync_fleet_core::distribution::deploy::manifest::Summary;
+use etcd_sync_fleet_core::distribution::names::SUBSCRIPTION_UID;
+use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::crds::Crds;
@@ -15,6 +17,7 @@ use super::dry_run;
 use super::process::{ARCHIVE, Helm, Workspace};
 use crate::child::Child;
 use crate::error::{Error, Result};
+use crate::heir::subscription_uid;
 use crate::parent::{Login, Parent};
 use crate::removal::{self, Forbidden};
 use crate::slots::Slot;
@@ -238,12 +241,13 @@ impl<'a> Operation<'a> {
         let mut flags = self.flags();
         flags.extend(self.force_flags());
         flags.push("--values=.values".into());
-        let labels =
-            [format!("{DEPLOYER_LABEL}={}", self.parent.namespace), format!("{DIGEST_LABEL}={}", digest(self.spec))];
-        flags.push(format!(
-            "--labels={}",
-            Vec::from_iter(labels.into_iter().chain(crd_labels(&prepared.crds))).join(",")
-        ));
+        let mut labels = vec![
+            format!("{DEPLOYER_LABEL}={}", self.parent.namespace),
+            format!("{DIGEST_LABEL}={}", digest(self.spec)),
+        ];
+        labels.extend(subscription_uid(self.release.annotations()).map(|uid| format!("{SUBSCRIPTION_UID}={uid}")));
+        labels.extend(crd_labels(&prepared.crds));
+        flags.push(format!("--labels={}", labels.join(",")));
         flags.extend(enabled([
             ("--wait", options.wait),
             ("--wait-for-jobs", options.wait_for_job),

@@ -20,6 +20,7 @@ use holders::Holders;
 
 use crate::child::Child;
 use crate::error::{Error, Result};
+use crate::heir::Heir;
 use crate::parent::{Kind, Parent};
 
 /// Decides which objects of one Description or HelmRelease may be deleted.
@@ -47,7 +48,16 @@ impl<'a, K: Kind> Remover<'a, K> {
     pub async fn review(&mut self, step: Step, remover: Holder, objects: &[Feed]) -> Result<DeletionDecisions> {
         // Unreadable objects must not block an upgrade or a rollback. Helm skips them too.
         let forbidden = if matches!(step, Step::Prune | Step::Uninstall) { Forbidden::Fail } else { Forbidden::Skip };
-        let found = find(self.child, objects, forbidden).await?;
+        let mut found = find(self.child, objects, forbidden).await?;
+        if step == Step::Prune {
+            if let Some(standby) = &self.child.standby {
+                found.retain(|FoundObject { live, .. }| standby.manages(&live.id, live.has_local_labels));
+            }
+            let heir = Heir::new(self.parent, self.child, self.object);
+            for object in &mut found {
+                heir.adopt(&mut object.live).await?;
+            }
+        }
         if found.is_empty() {
             return Ok(DeletionDecisions::default());
         }

@@ -9,11 +9,12 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 pub(crate) use contents::Contents;
 use etcd_sync_fleet_api::apps::{HelmReleaseSpec, Reference};
 use etcd_sync_fleet_core::distribution::deploy::history::{DEPLOYER_LABEL, DIGEST_LABEL, History, Repair, Revision};
+use etcd_sync_fleet_core::distribution::names::SUBSCRIPTION_UID;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
+use serde_json::{Value, json};
 
 use crate::child::Child;
 use crate::error::{Error, Result};
@@ -77,6 +78,12 @@ impl<'a> Storage<'a> {
         self.child.replace(what, &path, &secret.ok_or_else(|| self.unreadable_revision_error(number))?).await
     }
 
+    /// Sets the ownership marks of a revision.
+    pub async fn mark(&self, number: u32, namespace: &str, subscription: Option<&str>) -> Result<()> {
+        let patch = json!({"metadata": {"labels": {DEPLOYER_LABEL: namespace, SUBSCRIPTION_UID: subscription}}});
+        self.child.merge("label a revision", &self.path(number), &patch).await
+    }
+
     /// Deletes all revisions, the latest one last.
     pub async fn purge(&self) -> Result<()> {
         for revision in self.history().await?.0 {
@@ -107,6 +114,7 @@ fn revision(secret: &Value) -> Option<Revision> {
         number: label("version").parse().ok()?,
         status: label("status"),
         deployer: label(DEPLOYER_LABEL),
+        subscription: Some(label(SUBSCRIPTION_UID)).filter(|uid| !uid.is_empty()),
         digest: label(DIGEST_LABEL),
         created: text(&secret["metadata"]["creationTimestamp"]),
     })

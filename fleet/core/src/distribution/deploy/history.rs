@@ -29,6 +29,8 @@ pub struct Revision {
     pub status: String,
     /// The value of [`DEPLOYER_LABEL`].
     pub deployer: String,
+    /// The UID of the Subscription that has installed it. Releases before 0.7.0 did not record it.
+    pub subscription: Option<String>,
     /// The value of [`DIGEST_LABEL`].
     pub digest: String,
     /// The creation time.

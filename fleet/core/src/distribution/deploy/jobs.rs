@@ -43,8 +43,13 @@ pub fn record(listed: &Value, live: &Value, now: Timestamp) -> Option<JobRecord>
 /// Returns the stored record of a Job. Older deployers and CRDs stored none, so a record is synthesized if the current
 /// spec is already deployed (`is_deployed`).
 pub fn find_or_assume_record(records: &[JobRecord], listed: &Value, is_deployed: bool) -> Option<JobRecord> {
-    let assumed_record = || record(listed, &Value::Null, Timestamp::UNIX_EPOCH).filter(|_| is_deployed);
-    find(records, listed).cloned().or_else(assumed_record)
+    find(records, listed).cloned().or_else(|| record_as_run(records, listed).filter(|_| is_deployed))
+}
+
+/// The record of a Job that counts as run with its present template, for example because the other cluster of a pair runs it.
+pub fn record_as_run(records: &[JobRecord], listed: &Value) -> Option<JobRecord> {
+    let stored = find(records, listed).filter(|record| record.template_hash == template_hash(listed));
+    stored.cloned().or_else(|| record(listed, &Value::Null, Timestamp::UNIX_EPOCH))
 }
 
 fn find<'a>(records: &'a [JobRecord], listed: &Value) -> Option<&'a JobRecord> {

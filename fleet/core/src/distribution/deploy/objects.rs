@@ -114,11 +114,6 @@ pub fn owner(live: &Value) -> Option<&str> {
     live["metadata"]["annotations"][OWNED_BY_ANNOTATION].as_str()
 }
 
-/// The name of the Description that owns an object, if it is in this dedicated namespace.
-pub fn owner_in<'a>(namespace: &str, live: &'a Value) -> Option<&'a str> {
-    owner(live)?.strip_prefix(namespace)?.strip_prefix('.')
-}
-
 /// Whether `crd` is the CRD of `object`.
 pub fn defines(crd: &Value, object: &Feed) -> bool {
     crd["kind"] == "CustomResourceDefinition"

@@ -57,6 +57,9 @@ pub struct DescriptionStatus {
     pub jobs: Vec<JobRecord>,
     /// The generation that the phase describes. Clusternet does not have this field.
     pub observed_generation: i64,
+    /// The Unix time in milliseconds at which the child last accepted a new spec. Clusternet does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub accepted_at: Option<i64>,
     /// Whether the failure may pass without a change of the spec. Clusternet does not have this field.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_temporary: bool,

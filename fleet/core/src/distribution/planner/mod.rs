@@ -6,6 +6,7 @@ mod action;
 mod brake;
 mod chart_versions;
 mod claims;
+mod confirmation;
 mod division;
 mod feeds;
 mod input;

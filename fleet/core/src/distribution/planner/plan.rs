@@ -16,7 +16,7 @@ use super::report::Report;
 use super::schedule::{Schedule, schedule};
 use super::state::State;
 use super::timers::TimerUpdate;
-use super::{record, settle, uninstall};
+use super::{confirmation, record, settle, uninstall};
 use crate::distribution::model::Reference;
 use crate::distribution::names::FINALIZER;
 
@@ -89,8 +89,11 @@ pub fn plan(input: &Input) -> Plan {
             None => plan.outcome(input, namespace, intent, &mut schedule),
         };
         plan.add_cluster(input, namespace, input.installed_in(namespace), outcome);
+        plan.add_annotations(namespace, confirmation::copy(input, input.installed_in(namespace)));
     }
-    plan.add_refreshes(schedule.refreshes);
+    for (namespace, requests) in schedule.refreshes {
+        plan.add_annotations(namespace, requests);
+    }
     let is_finished = matches!(request, Request::Delete { .. } | Request::Orphan) && !is_uninstalling;
     plan.finalizer = input.subscription.as_ref().and_then(|stored| finalizer(&stored.metadata, is_finished));
     if is_finished || input.subscription.is_none() {
@@ -188,13 +191,14 @@ impl Plan {
         problems
     }
 
-    /// Adds the requests for observations. Another write to the same objects would conflict, and causes a new plan.
-    fn add_refreshes(&mut self, refreshes: BTreeMap<&str, Vec<Action>>) {
-        for (namespace, requests) in refreshes.into_iter().filter(|(_, requests)| !requests.is_empty()) {
-            let actions = self.clusters.entry(namespace.to_owned()).or_default();
-            if actions.iter().all(|action| matches!(action.change, Change::Status(_))) {
-                actions.extend(requests);
-            }
+    /// Adds patches of annotations. Another write to the same objects would conflict, and causes a new plan.
+    fn add_annotations(&mut self, namespace: &str, patches: Vec<Action>) {
+        if patches.is_empty() {
+            return;
+        }
+        let actions = self.clusters.entry(namespace.to_owned()).or_default();
+        if actions.iter().all(|action| matches!(action.change, Change::Status(_))) {
+            actions.extend(patches);
         }
     }
 

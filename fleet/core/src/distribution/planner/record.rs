@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::action::{Action, Change, Content, Kind};
 use super::input::{Input, Metadata, Stored};
 use crate::distribution::model::Reference;
-use crate::distribution::names::{self, API_VERSION, FINALIZER, RECORD_ANNOTATION};
+use crate::distribution::names::{self, API_VERSION, FINALIZER, SUBSCRIPTION_UID};
 use crate::names::CLUSTER_LOCAL_LABEL;
 
 /// Whether a deleted Subscription must leave its objects installed.
@@ -34,7 +34,7 @@ pub fn put(input: &Input, subscription: &Metadata, data: Value) -> Option<Action
     let uid = &subscription.uid;
     metadata.owner_references =
         vec![json!({"apiVersion": API_VERSION, "kind": "Subscription", "name": name, "uid": uid})];
-    metadata.annotations.insert(RECORD_ANNOTATION.to_owned(), uid.clone());
+    metadata.annotations.insert(SUBSCRIPTION_UID.to_owned(), uid.clone());
     match subscription.labels.get(CLUSTER_LOCAL_LABEL) {
         Some(value) => metadata.labels.insert(CLUSTER_LOCAL_LABEL.to_owned(), value.clone()),
         None => metadata.labels.remove(CLUSTER_LOCAL_LABEL),
@@ -49,5 +49,5 @@ pub fn delete(input: &Input) -> Option<Action> {
 }
 
 fn matching_record<'a>(input: &'a Input, subscription: &Metadata) -> Option<&'a Stored<Value>> {
-    input.record.as_ref().filter(|record| record.metadata.annotations.get(RECORD_ANNOTATION) == Some(&subscription.uid))
+    input.record.as_ref().filter(|record| record.metadata.annotations.get(SUBSCRIPTION_UID) == Some(&subscription.uid))
 }

@@ -3,7 +3,9 @@
 use serde_json::Value;
 
 use crate::distribution::deploy::objects::{is_core, is_custom, items, owner};
+use crate::distribution::deploy::standby::has_local_labels;
 use crate::distribution::model::{Feed, Reference};
+use crate::distribution::names::SUBSCRIPTION_UID;
 
 /// The ConfigMaps that Kubernetes, OpenShift and Istio publish in every namespace.
 const PUBLISHED_CONFIG_MAPS: [&str; 3] = ["kube-root-ca.crt", "openshift-service-ca.crt", "istio-ca-root-cert"];
@@ -23,6 +25,10 @@ pub struct LiveObject {
     pub owners: Vec<(Feed, String)>,
     /// The value of the annotation `owned-by-description`.
     pub description: Option<String>,
+    /// The UID of that Description's Subscription.
+    pub subscription: Option<String>,
+    /// Whether its labels keep it from being synchronized.
+    pub has_local_labels: bool,
     /// The release that Helm's annotations name.
     pub release: Option<Reference>,
     /// If this object is a Secret in which Helm stores a revision: the release that the revision belongs to.
@@ -77,6 +83,8 @@ impl LiveObject {
             finalizers: Vec::from_iter(items(&metadata["finalizers"]).map(text)),
             owners: Vec::from_iter(owners),
             description: owner(object).map(str::to_owned),
+            subscription: annotation(SUBSCRIPTION_UID),
+            has_local_labels: has_local_labels(&id, object),
             release: release.map(|(namespace, name)| Reference { namespace, name }),
             revision_of: is_revision
                 .then(|| Reference { namespace: id.namespace.clone(), name: text(&metadata["labels"]["name"]) }),
