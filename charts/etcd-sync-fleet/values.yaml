@@ -13,8 +13,8 @@ hub:
   # Let anonymous clients read this cluster's CA certificate. Agents that pin a hash need it, unless kube-public/cluster-info exists.
   publishCA: true
   pair:
-    # The namespace of the catalog and the synchronizer. Set it if this cluster is a primary or a standby. Otherwise the hub
-    # writes, even to a standby, until a catalog in clusterpedia-system or cpaas-system publishes the role.
+    # The namespace of the synchronizer. Required with peerClusterID. If a catalog runs there, the hub also obeys the role that it
+    # publishes. A hub on a standby needs neither value, because it obeys the gate kube-public/etcd-sync.
     namespace: ""
     # The cluster ID of the pair's other cluster, if this hub carries the tunnel to it.
     peerClusterID: ""

@@ -59,7 +59,8 @@ pub async fn measure(section: &mut Section, clusters: usize) -> Result<()> {
     address.close(port).await;
     address.open(port, new.plane.address().parse()?).await?;
     let moved = Instant::now();
-    let _hub = new.hub(&[TUNNEL_GATE]).await?;
+    // The standby is not promoted, so it still has the gate.
+    let _hub = new.hub(&[TUNNEL_GATE, "--role-from=none"]).await?;
     let mut seconds = await_connected(&new, &agents, moved).await?;
     let note = format!("the last agent; half of them within {:.1}s", percentile(&mut seconds, 50.0));
     let description = format!("Reconnection of {clusters} agents after the domain moves");

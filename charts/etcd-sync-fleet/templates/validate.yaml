@@ -8,7 +8,7 @@
 {{- fail "the namespace's name must start with clusternet-system, so that the installation is not copied to a standby. Use --namespace clusternet-system" }}
 {{- end }}
 {{- if and $hub.pair.peerClusterID (not $hub.pair.namespace) }}
-{{- fail "hub.pair.peerClusterID needs hub.pair.namespace: set it to the namespace of the catalog and the synchronizer" }}
+{{- fail "hub.pair.peerClusterID needs hub.pair.namespace: set it to the namespace of the synchronizer" }}
 {{- end }}
 {{- if and $hub.tls.selfSigned (or $hub.tls.existingSecret $hub.connect.enabled) }}
 {{- fail "hub.tls.selfSigned cannot be used with hub.tls.existingSecret or hub.connect.enabled: set it to false" }}

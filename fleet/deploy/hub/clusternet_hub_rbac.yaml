@@ -97,6 +97,21 @@ rules:
   - {apiGroups: [""], resources: [configmaps], resourceNames: [extension-apiserver-authentication], verbs: [get, list, watch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: etcd-sync-hub
+  namespace: "kube-public"
+  labels:
+    app: etcd-sync-hub
+    app.kubernetes.io/name: etcd-sync
+    app.kubernetes.io/instance: etcd-sync-fleet
+    app.kubernetes.io/component: etcd-sync-hub
+    app.kubernetes.io/version: "0.7.0"
+rules:
+  # The gate, which marks a standby.
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [etcd-sync], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: etcd-sync-hub
@@ -118,6 +133,23 @@ kind: RoleBinding
 metadata:
   name: etcd-sync-hub
   namespace: "kube-system"
+  labels:
+    app: etcd-sync-hub
+    app.kubernetes.io/name: etcd-sync
+    app.kubernetes.io/instance: etcd-sync-fleet
+    app.kubernetes.io/component: etcd-sync-hub
+    app.kubernetes.io/version: "0.7.0"
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "etcd-sync-hub"}
+subjects:
+  - kind: ServiceAccount
+    name: etcd-sync-hub
+    namespace: clusternet-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: etcd-sync-hub
+  namespace: "kube-public"
   labels:
     app: etcd-sync-hub
     app.kubernetes.io/name: etcd-sync

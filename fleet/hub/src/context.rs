@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 const LEADER: (&str, &str) = ("etcd_sync_fleet_leader", "1 if this replica is the leader");
 const WRITES: (&str, &str) = ("etcd_sync_fleet_writes_allowed", "1 if the cluster's role lets the hub write");
-const ROLE_KNOWN: (&str, &str) = ("etcd_sync_fleet_role_known", "0 if the role of a hub in a pair is missing or stale");
+const ROLE_KNOWN: (&str, &str) = ("etcd_sync_fleet_role_known", "0 if the hub cannot tell its cluster's role");
 const CLUSTERS: (&str, &str) = ("etcd_sync_fleet_clusters", "Registered clusters");
 
 /// A handle to the hub's state. Every replica keeps it current, whether or not it leads.

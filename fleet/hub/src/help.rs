@@ -19,10 +19,7 @@ pub const HELP: Help = Help {
             own_headings: &[],
             examples: [
                 ("Accept tunnels", "etcd-sync-hub --feature-gates SocketConnection=true"),
-                (
-                    "Run in a pair, and approve clusters by hand",
-                    "etcd-sync-hub --role-from configmap --approval manual",
-                ),
+                ("Approve clusters by hand", "etcd-sync-hub --approval manual"),
             ],
             exit_codes: &[(0, "Stopped by a signal."), (2, "Invalid settings or another error.")],
         },
@@ -31,7 +28,7 @@ pub const HELP: Help = Help {
             own_headings: &[],
             examples: [
                 ("Check kubectl's current cluster", "etcd-sync-hub check"),
-                ("Check a hub in a pair", "etcd-sync-hub check --role-namespace clusterpedia-system"),
+                ("Print the results as JSON", "etcd-sync-hub check -o json"),
             ],
             exit_codes: &[(0, "Nothing is missing."), (1, "A prerequisite is missing."), (2, "A check could not run.")],
         },

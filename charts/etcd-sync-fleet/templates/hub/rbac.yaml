@@ -11,6 +11,10 @@ rules:
 rules:
   # The CAs of client certificates and of the API server's proxy.
   - {apiGroups: [""], resources: [configmaps], resourceNames: [extension-apiserver-authentication], verbs: [get, list, watch]}
+{{ include "fleet.role" (merge (dict "namespace" "kube-public") $hub) }}
+rules:
+  # The gate, which marks a standby.
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [etcd-sync], verbs: [get]}
 {{ include "fleet.role" (merge (dict "namespace" "") $hub) }}
 rules:
   - {apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}

@@ -72,6 +72,18 @@ fn the_defaults_have_no_token_and_no_access_to_the_proxy() -> Result<()> {
 }
 
 #[test]
+fn a_hub_in_a_pair_needs_the_catalog_only_on_request() -> Result<()> {
+    for (more, expected) in [("", "--role-from=gate"), (",hub.config.role-from=configmap", "--role-from=configmap")] {
+        let objects = helm()?.render(NAMESPACE, &[BOTH, &format!("--set=hub.pair.namespace=sync{more}")])?;
+        let container = &template(object(&objects, "Deployment", "etcd-sync-hub")?)["spec"]["containers"][0];
+        let mut args: Vec<String> = serde_json::from_value(container["args"].clone())?;
+        args.retain(|arg| arg.starts_with("--role-"));
+        ensure!(args == [expected, "--role-namespace=sync"], "{args:?}");
+    }
+    Ok(())
+}
+
+#[test]
 fn two_agents_in_one_cluster_share_no_object() -> Result<()> {
     let render = |namespace| helm()?.render(namespace, &[&values_flag("agent")]);
     let name = |object: &Value| {

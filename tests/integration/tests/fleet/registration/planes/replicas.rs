@@ -1,5 +1,7 @@
 //! Elections, and the role of the parent.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result};
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
@@ -44,7 +46,40 @@ pub async fn only_the_peer_is_served_without_a_primary_role(parent: &mut Parent)
     assert!(parent.api().need(&known).await? == before && parent.api().need(&new).await?["status"].is_null());
     publish("primary", Timestamp::now()).await?;
     parent.await_status(&new, |status| status["result"] == "Approved").await?;
-    parent.await_status(&known, |status| status["token"] != before["status"]["token"]).await.map(drop)
+    parent.await_status(&known, |status| status["token"] != before["status"]["token"]).await?;
+
+    // With the chart's flags for a pair, the last role of a dead catalog stops the hub only until it is stale.
+    publish("standby", Timestamp::now()).await?;
+    parent.restart(&["--role-from=gate", "--role-namespace=default", "--peer-cluster-id", &peer.id]).await?;
+    parent.hub.process.wait_line("\"standby\"; writing only cluster-local objects", WAIT_TIMEOUT).await?;
+    parent.api().patch(&config_map, &json!({"data": {"observedAt": Timestamp::UNIX_EPOCH}})).await?;
+    parent.hub.process.wait_line("writing all objects", WAIT_TIMEOUT).await.map(drop)
+}
+
+/// The hub has no role flags, and no catalog runs.
+pub async fn a_present_or_unreadable_gate_stops_writes(parent: &Parent) -> Result<()> {
+    const BINDING: &str = "/apis/rbac.authorization.k8s.io/v1/namespaces/kube-public/rolebindings/etcd-sync-hub";
+    let (api, log) = (parent.api(), &parent.hub.process);
+    let mark = log.mark();
+    let gate = path(&api.create(&objects::config_map("kube-public", "etcd-sync", &[])).await?)?;
+    log.wait_line_from(mark, "has the gate kube-public/etcd-sync; writing only cluster-local", WAIT_TIMEOUT).await?;
+    let request = path(&api.create(&Applicant::new()?.request).await?)?;
+    let standby = parent.site.hub_command(&["check"]).await?;
+    assert!(standby.contains_text("the cluster is a standby"), "{standby:?}");
+    let ignored = parent.site.hub_command(&["check", "--role-from=none"]).await?;
+    assert!(ignored.contains_text("remove --role-from=none"), "{ignored:?}");
+
+    let subjects = api.need(BINDING).await?["subjects"].take();
+    api.patch(BINDING, &json!({"subjects": []})).await?;
+    log.wait_line_from(mark, "cannot read the gate", WAIT_TIMEOUT).await?;
+    api.delete(&gate).await?;
+    log.wait_line_from(mark, "cannot be read; writing only cluster-local", WAIT_TIMEOUT).await?;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert!(api.need(&request).await?["status"].is_null());
+    assert!(log.http("/metrics").await?.1.contains("\netcd_sync_fleet_role_known 0\n"));
+
+    api.patch(BINDING, &json!({"subjects": subjects})).await?;
+    parent.await_status(&request, |status| status["result"] == "Approved").await.map(drop)
 }
 
 /// Starts with two pods labelled as leader, of which only the first runs a hub.
@@ -87,11 +122,14 @@ async fn a_pair_is_detected_without_flags(parent: &Parent) -> Result<()> {
     let current = parent.site.hub_command(&["check"]).await?;
     assert!(current.contains_text("role is \"standby\""), "{current:?}");
 
+    // Only a stale role remains, as after the loss of the catalog.
     let mark = log.mark();
-    parent.api().delete(&path(&config_map)?).await?;
+    parent.api().patch(&path(&config_map)?, &json!({"data": {"observedAt": Timestamp::UNIX_EPOCH}})).await?;
+    log.wait_line_from(mark, "writing all objects", WAIT_TIMEOUT).await?;
     let stale = parent.site.hub_command(&["check"]).await?;
-    assert!(stale.code == Some(1) && stale.contains_text("is stale"), "{stale:?}");
-    parent.api().delete(&path(&leftover)?).await?;
-    assert!(log.wait_line_from(mark, "is missing", WAIT_TIMEOUT).await?.contains("only cluster-local objects"));
-    Ok(())
+    assert!(stale.contains_text("is not a standby"), "{stale:?}");
+    let required = parent.site.hub_command(&["check", "--role-namespace=cpaas-system"]).await?;
+    assert!(required.code == Some(1) && required.contains_text("is stale"), "{required:?}");
+    parent.api().delete(&path(&config_map)?).await?;
+    parent.api().delete(&path(&leftover)?).await.map(drop)
 }
