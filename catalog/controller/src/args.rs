@@ -75,7 +75,10 @@ pub struct LeaseArgs {
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Role")]
 pub struct RoleArgs {
-    /// Where to read the local cluster's role. Default: etcd if there are endpoints, otherwise none
+    /// Where to read the local cluster's role.
+    ///
+    /// Default: etcd if there are endpoints. Unless this flag is none, import policies also obey the gate
+    /// kube-public/etcd-sync.
     #[arg(long, value_name = "SOURCE")]
     pub role_from: Option<RoleFrom>,
     /// Endpoints of the local cluster's etcd. Default: the standby's, with its credentials

@@ -10,7 +10,7 @@ use etcd_sync_catalog_store::Store;
 use futures_util::future::{OptionFuture, join, try_join};
 use tracing::{info, warn};
 
-use crate::args::{ControllerArgs, Gates, ReplicaArgs};
+use crate::args::{ControllerArgs, Gates, ReplicaArgs, RoleArgs};
 use crate::role::{self, Permission};
 use crate::{cluster, feed, finalizers, manager};
 
@@ -66,7 +66,8 @@ pub async fn run<E: std::error::Error + Send + Sync + 'static>(
     let control = async |term| {
         let feeds =
             run_while_role_allows("the PediaCluster controller", &permission, &shutdown, |stop| manage(&shared, stop));
-        let imports = OptionFuture::from(imports_clusters.then(|| import(&shared.local, &permission, &shutdown)));
+        let imports =
+            OptionFuture::from(imports_clusters.then(|| import(&shared.local, &args.role, &permission, &shutdown)));
         // A replica that lost the Lease must not write a last status, which could replace that of the new leader.
         tokio::select! {
             biased;
@@ -98,7 +99,7 @@ pub async fn run_policies(mut args: ReplicaArgs, local: kube::Client, shutdown: 
     let election = election_settings(&args)?.map(|settings| Election::new(local.clone(), settings));
     let (permission, follow_role) = role::follow(source, local.clone(), args.namespace());
     let work = async |term| {
-        import(&local, &permission, &term).await;
+        import(&local, &args.role, &permission, &term).await;
         Ok(())
     };
     tokio::select! {
@@ -136,7 +137,9 @@ async fn manage(shared: &Arc<cluster::Shared>, stop: Shutdown) {
     }
 }
 
-async fn import(local: &kube::Client, permission: &Permission, stop: &Shutdown) {
+/// Runs the policy controllers while the role allows it and the gate is absent. A promotion changes the role before the
+/// activation. In between, a policy would see no sources, and delete their PediaClusters.
+async fn import(local: &kube::Client, args: &RoleArgs, permission: &Permission, stop: &Shutdown) {
     let run = |mut stop: Shutdown| async move {
         tokio::select! {
             () = stop.requested() => {}
@@ -144,7 +147,11 @@ async fn import(local: &kube::Client, permission: &Permission, stop: &Shutdown) 
             never = finalizers::remove_from_policies(local) => match never {},
         }
     };
-    run_while_role_allows("the policy controllers", permission, stop, run).await;
+    let (permission, follow_gate) = permission.with_gate(args, local);
+    tokio::select! {
+        () = run_while_role_allows("the policy controllers", &permission, stop, run) => {}
+        never = follow_gate => match never {},
+    }
 }
 
 /// Runs a controller whenever the role allows it. A role change cancels it at once, without a last status update.

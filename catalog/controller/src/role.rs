@@ -1,4 +1,4 @@
-//! Reads the local cluster's role from etcd, and publishes it in the role ConfigMap.
+//! Reads the local cluster's role from etcd, and publishes it in the role ConfigMap. Also follows the gate.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use common_etcd::{Auth, Etcd, Labels, Options, TlsFiles, labels};
+use common_kube::gate;
 use common_kube::role::{self, Observation};
 use common_runtime::retry;
 use common_text::causes;
@@ -21,6 +22,7 @@ use crate::args::{RoleArgs, RoleFrom};
 
 /// Polling interval for the role. Unlike a watch, a linearizable read cannot miss a change on an isolated member.
 const READ_INTERVAL: Duration = Duration::from_millis(250);
+const GATE_INTERVAL: Duration = Duration::from_millis(500);
 /// The role is unknown after this time without a successful read.
 const UNKNOWN_AFTER: Duration = Duration::from_secs(10);
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(30);
@@ -31,7 +33,12 @@ const LABELS: Labels =
 
 /// Tracks whether the role allows writes to replicated objects. An unknown role does not.
 #[derive(Clone)]
-pub struct Permission(Option<watch::Receiver<Option<Observation>>>);
+pub struct Permission {
+    /// The latest role; `None` if the role has no source.
+    role: Option<watch::Receiver<Option<Observation>>>,
+    /// Whether the gate is known to be absent; `None` if the gate does not matter.
+    gate_is_absent: Option<watch::Receiver<bool>>,
+}
 
 /// The origin of the role.
 pub enum Source {
@@ -88,7 +95,7 @@ pub fn follow(
     namespace: String,
 ) -> (Permission, impl Future<Output = Infallible>) {
     let (sender, receiver) = watch::channel(None);
-    let permission = Permission(source.is_some().then(|| receiver.clone()));
+    let permission = Permission { role: source.is_some().then(|| receiver.clone()), gate_is_absent: None };
     (permission, async move {
         match source {
             Some(Source::Etcd(etcd)) => {
@@ -101,6 +108,15 @@ pub fn follow(
 }
 
 impl Permission {
+    /// Returns a permission that also needs the gate's absence, and a future that keeps it current. With
+    /// `--role-from=none`, the gate is not read.
+    pub fn with_gate(&self, args: &RoleArgs, local: &kube::Client) -> (Permission, impl Future<Output = Infallible>) {
+        let obeys_gate = args.role_from != Some(RoleFrom::None);
+        let (sender, receiver) = watch::channel(false);
+        let permission = Permission { role: self.role.clone(), gate_is_absent: obeys_gate.then_some(receiver) };
+        (permission, async move { if obeys_gate { follow_gate(local, &sender).await } else { pending().await } })
+    }
+
     /// Waits until writes are allowed.
     pub async fn wait_until_granted(&mut self) {
         self.wait_for(true).await;
@@ -112,16 +128,51 @@ impl Permission {
     }
 
     async fn wait_for(&mut self, wanted: bool) {
-        let allows =
-            |seen: &Option<Observation>| seen.as_ref().is_some_and(|seen| seen.allows_writes(Timestamp::now()));
-        let reached = match &mut self.0 {
-            Some(receiver) => receiver.wait_for(|seen| allows(seen) == wanted).await.is_ok(),
-            None => wanted,
-        };
-        if !reached {
-            pending().await
+        while self.is_granted() != wanted {
+            tokio::select! {
+                () = changed(&mut self.role) => {}
+                () = changed(&mut self.gate_is_absent) => {}
+            }
         }
     }
+
+    fn is_granted(&self) -> bool {
+        let now = Timestamp::now();
+        let role_allows =
+            self.role.as_ref().is_none_or(|role| role.borrow().as_ref().is_some_and(|seen| seen.allows_writes(now)));
+        role_allows && self.gate_is_absent.as_ref().is_none_or(|is_absent| *is_absent.borrow())
+    }
+}
+
+/// Waits for a new value. Never completes without a sender.
+async fn changed<T>(receiver: &mut Option<watch::Receiver<T>>) {
+    let Some(receiver) = receiver else { return pending().await };
+    if receiver.changed().await.is_err() {
+        pending().await
+    }
+}
+
+/// Keeps `is_absent` current. An unreadable gate counts as present.
+async fn follow_gate(local: &kube::Client, is_absent: &watch::Sender<bool>) -> Infallible {
+    let name = format!("{}/{}", gate::NAMESPACE, gate::NAME);
+    let mut last_state = None;
+    let mut last_error = None;
+    let read = || gate::read(local.clone());
+    role::follow(read, GATE_INTERVAL, UNKNOWN_AFTER, |result| {
+        let Ok(found) = result.transpose().map_err(|error| last_error = Some(causes(&error))) else { return };
+        let problem = last_error.take().unwrap_or_else(|| "no answer".to_owned());
+        let exists = found.map(|gate| gate.is_some());
+        if last_state.replace(exists) == Some(exists) {
+            return;
+        }
+        match exists {
+            Some(true) => info!("the cluster has the gate {name} of a standby, so the policy controllers do not run"),
+            Some(false) => {}
+            None => warn!("cannot read the gate {name}, so the policy controllers do not run: {problem}"),
+        }
+        is_absent.send_replace(exists == Some(false));
+    })
+    .await
 }
 
 async fn from_etcd(etcd: &Etcd) -> Result<Observation, common_etcd::Error> {

@@ -58,6 +58,7 @@ impl Site {
             rule("coordination.k8s.io", "leases", &["get", "update"], &["etcd-sync-catalog"]),
             rule("", "configmaps", &["create"], &[]),
             rule("", "configmaps", &["get", "update"], &["etcd-sync-role"]),
+            rule("", "configmaps", &["get"], &["etcd-sync"]),
             rule("", "secrets", &["get"], &["login"]),
         ]);
         let token = site.account("catalog", rules).await?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::kube::path;
+use etcd_sync_harness::kube::{objects, path};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -32,6 +32,7 @@ async fn import_policy_syncs_pediaclusters_with_sources_and_reports_errors() -> 
     names(&f).await.context("names")?;
     shared_watch(&f).await.context("shared watch")?;
     deleted_policy(&f).await.context("deleted policy")?;
+    gate(&f).await.context("gate")?;
     f.catalog.stop().await?;
     f.catalog.restart_with(&["--role-from=configmap"]).await?;
     role(&f).await.context("role")?;
@@ -191,6 +192,31 @@ async fn deleted_policy(f: &Fixture) -> Result<()> {
     f.await_object(LIFECYCLES, "third-lab", "is adopted", |it| it["metadata"]["ownerReferences"].is_array()).await?;
     assert_eq!(f.cluster("third-lab").await?["metadata"]["uid"], before["metadata"]["uid"]);
     Ok(())
+}
+
+/// The source is absent while the gate exists, as between a promotion and the activation.
+async fn gate(f: &Fixture) -> Result<()> {
+    let binding =
+        format!("/apis/rbac.authorization.k8s.io/v1/namespaces/kube-public/rolebindings/etcd-sync-catalog-{NAMESPACE}");
+    let (log, gate) = (&f.catalog.process, objects::config_map("kube-public", "etcd-sync", &[]));
+    let source = custom("waiting", URL, "True");
+    f.put(&source).await?;
+    f.await_condition(LIFECYCLES, "example-waiting", "Created=True").await?;
+    let mark = log.mark();
+    f.put(&gate).await?;
+    log.wait_line_from(mark, "stopped the policy controllers", WAIT_TIMEOUT).await?;
+    let before = f.cluster("example-waiting").await?;
+    f.api().delete(&path(&source)?).await?;
+
+    let subjects = f.api().need(&binding).await?["subjects"].take();
+    f.api().patch(&binding, &json!({"subjects": []})).await?;
+    log.wait_line_from(mark, "cannot read the gate", WAIT_TIMEOUT).await?;
+    f.api().delete(&path(&gate)?).await?;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(f.cluster("example-waiting").await?["metadata"], before["metadata"]);
+
+    f.api().patch(&binding, &json!({"subjects": subjects})).await?;
+    f.await_deleted("example-waiting").await
 }
 
 async fn role(f: &Fixture) -> Result<()> {
