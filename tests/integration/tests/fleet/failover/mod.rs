@@ -3,5 +3,6 @@
 mod address;
 mod applications;
 mod children;
+mod deployer;
 mod parent;
 mod planes;

@@ -27,10 +27,15 @@ pub struct Parent {
     installed: BTreeMap<String, Value>,
 }
 
+/// Starts a control plane without a controller manager. Its claims get no finalizer, because nothing would remove it.
+pub async fn start_site(name: &str) -> Result<Site> {
+    let apiserver_args = vec!["--disable-admission-plugins=StorageObjectInUseProtection".to_owned()];
+    Site::start(name, PlaneOptions { controllers: false, apiserver_args, ..PlaneOptions::default() }).await
+}
+
 /// Starts a control plane with the manifests of both programs.
 pub async fn install(name: &str) -> Result<Site> {
-    let options = PlaneOptions { controllers: false, ..PlaneOptions::default() };
-    let site = Site::start(name, options).await?;
+    let site = start_site(name).await?;
     site.api().create(&objects::namespace("cpaas-system")).await?;
     site.install_hub().await?;
     site.install_agent(NAMESPACE, &site.url(), BOOTSTRAP_TOKEN).await?;
@@ -45,8 +50,8 @@ pub async fn synchronize(primary: &Site, standby: &Site) -> Result<Daemon> {
 }
 
 /// Runs a command of `etcd-sync`, which must complete.
-pub async fn command(primary: &Parent, standby: &Parent, args: &[&str]) -> Result<Output> {
-    let args = args.iter().map(|&arg| arg.to_owned()).chain(link_flags(&primary.site, &standby.site));
+pub async fn command(primary: &Site, standby: &Site, args: &[&str]) -> Result<Output> {
+    let args = args.iter().map(|&arg| arg.to_owned()).chain(link_flags(primary, standby));
     let output = run_command(&args.collect::<Vec<_>>()).await?;
     ensure!(output.is_complete(), "{}{}", output.stdout, output.stderr);
     Ok(output)
@@ -143,7 +148,7 @@ impl Parent {
     }
 }
 
-fn etcd(site: &Site) -> &Cluster {
+pub fn etcd(site: &Site) -> &Cluster {
     site.etcd.as_ref().expect("the site has started its own etcd")
 }
 

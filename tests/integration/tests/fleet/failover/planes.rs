@@ -121,7 +121,7 @@ impl Fleet {
                 for cluster in &self.clusters {
                     ensure!(self.standby.site.api().need(&cluster.path).await?["status"].is_object(), "no status yet");
                 }
-                let output = command(&self.primary, &self.standby, &["check", "-o", "json"]).await?;
+                let output = command(&self.primary.site, &self.standby.site, &["check", "-o", "json"]).await?;
                 let report: Value = serde_json::from_str(&output.stdout)?;
                 Ok((report["missed"] != 0 || report["surplus"] != 0).then_some(output.stdout))
             });
@@ -209,7 +209,7 @@ impl Fleet {
 
     async fn switch(&self, args: &[&str]) -> Result<()> {
         let journal = format!("--journal-folder={}", self.folder.path().display());
-        command(&self.primary, &self.standby, &[args, &["--yes", &journal]].concat()).await.map(drop)
+        command(&self.primary.site, &self.standby.site, &[args, &["--yes", &journal]].concat()).await.map(drop)
     }
 
     /// Sends the agents to the promoted cluster. They must keep their identities, and get new tokens.

@@ -1,0 +1,8 @@
+//! The deployer with a pair as the parent. Both clusters of the pair are also children.
+
+mod application;
+mod charts;
+mod child;
+mod pair;
+mod planes;
+mod twins;
