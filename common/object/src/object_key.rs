@@ -54,11 +54,7 @@ impl ObjectKey<'_> {
 /// The namespace of a key relative to the Kubernetes prefix. A Namespace belongs to itself. Accepts invalid UTF-8, so
 /// that such names still count as part of their namespace.
 pub fn namespace_of(relative: &[u8]) -> Option<&[u8]> {
-    let parts = Parts::of(relative)?;
-    if parts.group.is_none() && parts.resource == b"namespaces" && parts.namespace.is_none() {
-        return Some(parts.name);
-    }
-    parts.namespace
+    Parts::of(relative)?.own_namespace()
 }
 
 /// The resource directory of a key relative to the Kubernetes prefix, such as `secrets`, `services/specs` or
@@ -128,6 +124,16 @@ impl<'a> Parts<'a> {
             _ => return None,
         };
         Some(Parts { group, resource, namespace, name })
+    }
+
+    /// Whether the key is that of a Namespace.
+    pub fn is_namespace(&self) -> bool {
+        self.group.is_none() && self.namespace.is_none() && self.resource == b"namespaces"
+    }
+
+    /// The object's namespace. A Namespace belongs to itself.
+    pub fn own_namespace(&self) -> Option<&'a [u8]> {
+        if self.is_namespace() { Some(self.name) } else { self.namespace }
     }
 }
 

@@ -57,9 +57,8 @@ impl Scope {
     /// A copy of this scope with an additional first rule, to preview its effect. `None` if the rule is invalid.
     pub fn with_first_rule(&self, text: &str) -> Option<Scope> {
         let rule = Rule::parse(text).ok().filter(|rule| check_key(rule, &self.prefixes).is_ok())?;
-        let mut scope = self.clone();
-        scope.rules.insert(0, rule);
-        Some(scope)
+        let rules = std::iter::once(rule).chain(self.rules.iter().cloned()).collect();
+        Some(Scope { rules, ..self.clone() })
     }
 }
 

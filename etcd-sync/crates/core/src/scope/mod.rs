@@ -1,6 +1,7 @@
 //! The scope: which keys are synchronized. It checks the prefixes, the operator's rules, the excluded namespaces and
 //! the cluster-local policy, in this order.
 
+mod by_resource;
 mod config;
 pub mod content;
 pub mod controllers;
@@ -34,14 +35,14 @@ use self::upgrade::Upgrade;
 use crate::etcd::kv::{KeyRange, KeyValue};
 use crate::object::Header;
 use crate::object::object_key::ObjectKey;
-use crate::object::object_key::{Parts, namespace_of, resource_of};
+use crate::object::object_key::{Parts, resource_of};
 use crate::scope::controllers::ControllerSettings;
 use crate::scope::directory::directory_of;
 use crate::scope::pods::PodRules;
 use crate::scope::policy::{Line, MatchLevel, Policy, lines_with};
 use crate::scope::prefixes::{Prefix, check_key, prefixes};
 use crate::scope::profiles::{Profiles, local_lines};
-use crate::scope::rules::{RULES_MAX, Rule, SYSTEM_NAMESPACES, first_match};
+use crate::scope::rules::{RULES_MAX, Rule, Rules, SYSTEM_NAMESPACES};
 
 /// The beginnings of the names of the objects in the synchronizer's installation.
 const OWN_NAMES: [&str; 3] = ["etcd-sync", "remote-etcd-", "sh.helm.release.v1.etcd-sync"];
@@ -62,7 +63,7 @@ pub struct Scope {
     excluded_namespaces: Vec<String>,
     /// Sorted: the namespaces that are included although a profile filters them.
     included_namespaces: Vec<String>,
-    rules: Vec<Rule>,
+    rules: Rules,
     policy: Policy,
     profiles: Profiles,
     live_volumes: bool,
@@ -157,7 +158,7 @@ impl Scope {
             ranges,
             excluded_namespaces,
             included_namespaces: sorted(config.included_namespaces.iter().filter(|name| !is_default(name))),
-            rules,
+            rules: rules.into_iter().collect(),
             policy,
             profiles: Profiles::new(&config.profiles, config.live_volumes),
             wider_fingerprints,
@@ -181,15 +182,18 @@ impl Scope {
         let Some(prefix) = self.prefixes.iter().find(|prefix| prefix.contains(key)) else {
             return Decision::Out(Reason::OutsidePrefixes);
         };
-        let rule = self.rule_of(key, None).map(|index| &self.rules[index]);
+        let relative = if prefix.plain { &[] } else { &key[prefix.text.len()..] };
+        let object = Parts::of(relative);
+        let rule = self.rules.first_match(key, relative, object.as_ref(), None).map(|index| &self.rules[index]);
         if let Some(rule) = rule.filter(|rule| !rule.includes()) {
             return Decision::Out(if rule.is_literal() { Reason::ExcludedKey } else { Reason::Rule(rule.text()) });
         }
         if prefix.plain {
             return Decision::InScope;
         }
-        let relative = &key[prefix.text.len()..];
-        if let Some(name) = namespace_of(relative).and_then(|name| find(&self.excluded_namespaces, name)) {
+        if let Some(name) =
+            object.and_then(|object| object.own_namespace()).and_then(|name| find(&self.excluded_namespaces, name))
+        {
             match rule {
                 None if self.workload_clusters && platform::is_selected(relative) => {}
                 None => return Decision::Out(Reason::ExcludedNamespace(name)),
@@ -219,13 +223,12 @@ impl Scope {
             return None;
         }
         let relative = self.split(key).map_or(&b""[..], |(_, relative)| relative);
-        first_match(&self.rules, key, relative, header)
+        self.rules.first_match(key, relative, Parts::of(relative).as_ref(), header)
     }
 
     /// The rule that excludes an object by its labels or owners.
     fn excluded_by_content(&self, key: &[u8], header: &Header) -> Option<&Rule> {
-        let has_content_rules = self.rules.iter().any(Rule::needs_content);
-        let index = has_content_rules.then(|| self.rule_of(key, Some(header))).flatten()?;
+        let index = self.rules.need_content().then(|| self.rule_of(key, Some(header))).flatten()?;
         Some(&self.rules[index]).filter(|rule| rule.needs_content())
     }
 
@@ -306,8 +309,7 @@ impl Scope {
 
     /// Whether the key's resource waits for the promotion, because of `--defer`, its profile or the link's mode.
     pub fn is_deferred(&self, key: &[u8]) -> bool {
-        let waits =
-            |directory| self.profiles.waits(directory) || self.is_passive && self.profiles.waits_if_passive(directory);
+        let waits = |directory| self.profiles.is_waiting(directory, self.is_passive);
         self.split(key).is_some_and(|(_, relative)| self.defers(relative) || resource_of(relative).is_some_and(waits))
     }
 
@@ -407,7 +409,8 @@ fn sorted<'a>(list: impl IntoIterator<Item = &'a String>) -> Vec<String> {
 }
 
 fn find<'a>(sorted: &'a [String], text: &[u8]) -> Option<&'a str> {
-    let at = sorted.binary_search_by(|entry| entry.as_bytes().cmp(text)).ok()?;
+    // The iterators compare inline, and most names differ in their first byte. `memcmp` of musl is a slow call.
+    let at = sorted.binary_search_by(|entry| entry.as_bytes().iter().cmp(text)).ok()?;
     Some(&sorted[at])
 }
 

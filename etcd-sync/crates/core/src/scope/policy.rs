@@ -1,11 +1,12 @@
 //! Pattern matching for the cluster-local policy, which lists the keys that must not be copied to another cluster. Its
 //! lines come from the local [profiles](super::profiles).
 
-use foldhash::HashMap;
 use memchr::memmem::Finder;
+use memchr::memrchr;
 use thiserror::Error;
 
 use super::ScopeError;
+use super::by_resource::ByResource;
 use crate::object::object_key::split_first;
 
 /// The [`Line::reason`] of lines from add-on profiles and from the operator's profiles.
@@ -67,8 +68,9 @@ pub(crate) enum MatchLevel {
 /// Compiled lines, indexed by their first segment and tried in the given order.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Policy {
-    by_first_segment: HashMap<Box<[u8]>, Vec<Compiled>>,
-    /// Lines whose first segment holds a `*`; tried after those above.
+    /// Lines whose first segment is literal, or has the form `*.GROUP`.
+    by_first_segment: ByResource<Vec<Compiled>>,
+    /// Lines with another `*` in the first segment; tried after those above.
     others: Vec<Compiled>,
     /// Prefilter for `others`: a required substring of each pattern. Most keys contain none, and skip those lines.
     required_substrings: Vec<Finder<'static>>,
@@ -84,7 +86,12 @@ impl Policy {
         let pattern = Pattern::compile(&line.pattern)?;
         match pattern.segments.first() {
             Some(Segment::Literal(first)) => {
-                self.by_first_segment.entry(first.clone()).or_default().push(Compiled { line, pattern });
+                self.by_first_segment.of_directory(first).push(Compiled { line, pattern });
+            }
+            Some(Segment::Glob(glob))
+                if let Some(group) = glob.strip_prefix(b"*.").filter(|group| !group.contains(&b'*')) =>
+            {
+                self.by_first_segment.of_group(group).push(Compiled { line, pattern });
             }
             _ => {
                 let text = line
@@ -119,9 +126,11 @@ impl Policy {
     /// are skipped.
     pub(crate) fn find(&self, relative: &[u8], overrides: impl Fn(MatchLevel) -> bool) -> Option<&Line> {
         let (first, _) = split_first(relative);
-        let indexed = self.by_first_segment.get(first).into_iter().flatten();
-        let is_effective_match =
-            |compiled: &&Compiled| compiled.pattern.matches(relative) && !overrides(compiled.pattern.level());
+        let indexed = self.by_first_segment.matching(first).flatten();
+        let name = memrchr(b'/', relative).map_or(relative, |slash| &relative[slash + 1..]);
+        let is_effective_match = |Compiled { pattern, .. }: &&Compiled| {
+            pattern.allows_name(name) && pattern.matches(relative) && !overrides(pattern.level())
+        };
         let others = if self.required_substrings.iter().any(|text| text.find(relative).is_some()) {
             &self.others[..]
         } else {
@@ -175,6 +184,11 @@ impl Pattern {
             Some(Segment::Any) => MatchLevel::Namespace,
             _ => MatchLevel::Resource,
         }
+    }
+
+    /// A quick test of a key's last segment, which rules out most patterns of single objects.
+    fn allows_name(&self, name: &[u8]) -> bool {
+        self.rest || self.segments.last().is_some_and(|last| last.matches(name))
     }
 
     fn matches(&self, key: &[u8]) -> bool {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::object::{Header, LOCK_KINDS};
+use crate::scope::by_resource::ByResource;
 use crate::scope::directory::directory_of;
 use crate::scope::policy::{ADD_ON, Line};
 use crate::scope::profile::{BUILT_IN, Class, Profile};
@@ -30,19 +31,13 @@ pub(super) const UNHASHED_PATTERNS: &[&str] = &[
 /// Profiles indexed by resource directory, which is relative to the Kubernetes prefix and has no trailing slash.
 #[derive(Clone, Debug, Default)]
 pub struct Profiles {
-    /// The first matching selector applies.
-    classes: Vec<(Selector, Class)>,
-    /// The resources that wait on a passive standby, each with the position of its entry in `classes`.
-    acting: Vec<(Selector, usize)>,
+    resources: ByResource<Facts>,
     /// Patterns of the Leases that are not held.
     controllers: Vec<String>,
     /// Patterns of the namespaces whose pods run on a passive standby.
     running_namespaces: Vec<String>,
     /// The patterns of `running_namespaces` whose pods are never ended.
     namespaces_keeping_pods: Vec<String>,
-    turnover: Vec<Selector>,
-    expected_surplus: Vec<Selector>,
-    granting_access: Vec<Selector>,
     /// The names of the resources that wait, by directory.
     waiting: BTreeMap<Vec<u8>, String>,
     /// Directories of the waiting resources whose live copies may be removed.
@@ -52,28 +47,26 @@ pub struct Profiles {
     locks: Vec<Vec<String>>,
 }
 
-#[derive(Clone, Debug)]
-struct Selector {
-    /// The resource name as written in the profile.
-    name: String,
-    /// `None` if the name selects a whole API group.
-    directory: Option<String>,
+/// What the profiles say about one resource or API group.
+#[derive(Clone, Debug, Default)]
+struct Facts {
+    /// The first entry that gives it a class.
+    class: Option<ClassEntry>,
+    /// The name in that entry, unless this is a group.
+    name: Option<String>,
+    /// Whether the resource is in [`Profiles::waiting`].
+    waits: bool,
+    turnover: bool,
+    expected_surplus: bool,
+    grants_access: bool,
 }
 
-impl Selector {
-    fn new(name: &str) -> Self {
-        let directory = directory_of(name).map(|directory| directory.trim_end_matches('/').to_owned());
-        Selector { name: name.to_owned(), directory }
-    }
-
-    fn matches(&self, directory: &[u8]) -> bool {
-        if let Some(own) = &self.directory {
-            return own.as_bytes() == directory;
-        }
-        let group = directory.split(|&byte| byte == b'/').next().unwrap_or_default();
-        let name = self.name.as_bytes();
-        group == &name["*.".len()..] || group.ends_with(&name["*".len()..])
-    }
+#[derive(Clone, Copy, Debug)]
+struct ClassEntry {
+    /// The entry's position. The first one that matches a resource applies.
+    position: usize,
+    class: Class,
+    waits_if_passive: bool,
 }
 
 impl Profiles {
@@ -88,20 +81,9 @@ impl Profiles {
                 }
                 class => class,
             };
-            for selector in profile.resources.iter().map(|name| Selector::new(name)) {
-                if let (Some(Class::Wait), Some(directory)) = (class, &selector.directory)
-                    && table.class(directory.as_bytes()).is_none()
-                {
-                    table.waiting.insert(directory.clone().into_bytes(), selector.name.clone());
-                    table.removable.extend(profile.removable.then(|| directory.clone()));
-                }
-                if profile.class == Some(Class::ActsOutside) && profile.stays_live.is_none() {
-                    table.acting.push((selector.clone(), table.classes.len()));
-                }
-                table.turnover.extend(profile.turnover.then(|| selector.clone()));
-                table.expected_surplus.extend(profile.expected_surplus.then(|| selector.clone()));
-                table.granting_access.extend(profile.grants_access.then(|| selector.clone()));
-                table.classes.extend(class.map(|class| (selector, class)));
+            let waits_if_passive = profile.class == Some(Class::ActsOutside) && profile.stays_live.is_none();
+            for name in &profile.resources {
+                table.add(name, profile, class.map(|class| ClassEntry { position: index, class, waits_if_passive }));
             }
             table.controllers.extend(profile.controllers.iter().cloned());
             table.running_namespaces.extend(profile.run_namespaces.iter().cloned());
@@ -114,41 +96,71 @@ impl Profiles {
         table
     }
 
+    /// Adds one of a profile's resources, which is a name for kubectl, or `*.GROUP`.
+    fn add(&mut self, name: &str, profile: &Profile, entry: Option<ClassEntry>) {
+        let directory = directory_of(name).map(|directory| directory.trim_end_matches('/').to_owned());
+        let facts = match &directory {
+            Some(directory) => {
+                let waits =
+                    entry.is_some_and(|entry| entry.class == Class::Wait) && self.class(directory.as_bytes()).is_none();
+                if waits {
+                    self.waiting.insert(directory.clone().into_bytes(), name.to_owned());
+                    self.removable.extend(profile.removable.then(|| directory.clone()));
+                }
+                let facts = self.resources.of_directory(directory.as_bytes());
+                facts.waits |= waits;
+                facts
+            }
+            None => self.resources.of_group(name.trim_start_matches("*.").as_bytes()),
+        };
+        if facts.class.is_none() && entry.is_some() {
+            facts.class = entry;
+            facts.name = directory.is_some().then(|| name.to_owned());
+        }
+        facts.turnover |= profile.turnover;
+        facts.expected_surplus |= profile.expected_surplus;
+        facts.grants_access |= profile.grants_access;
+    }
+
+    fn class_entry(&self, directory: &[u8]) -> Option<ClassEntry> {
+        self.resources.matching(directory).filter_map(|facts| facts.class).min_by_key(|entry| entry.position)
+    }
+
     /// The class of a resource, or `None` if it has no profile.
     pub fn class(&self, directory: &[u8]) -> Option<Class> {
-        self.classes.iter().find(|(selector, _)| selector.matches(directory)).map(|(_, class)| *class)
+        self.class_entry(directory).map(|entry| entry.class)
     }
 
     /// The resource's name in its profile, such as `cronjobs.batch`. The directory of a built-in resource does not show
     /// the group.
     pub fn name(&self, directory: &[u8]) -> Option<&str> {
-        let mut exact =
-            self.classes.iter().map(|(selector, _)| selector).filter(|selector| selector.directory.is_some());
-        exact.find(|selector| selector.matches(directory)).map(|selector| selector.name.as_str())
+        self.resources.matching(directory).find_map(|facts| facts.name.as_deref())
     }
 
     /// Whether all objects of a resource are routinely deleted.
     pub fn has_turnover(&self, directory: &[u8]) -> bool {
-        self.turnover.iter().chain(&self.expected_surplus).any(|selector| selector.matches(directory))
+        self.resources.matching(directory).any(|facts| facts.turnover || facts.expected_surplus)
     }
 
     pub(super) fn expects_surplus(&self, directory: &[u8]) -> bool {
-        self.expected_surplus.iter().any(|selector| selector.matches(directory))
+        self.resources.matching(directory).any(|facts| facts.expected_surplus)
     }
 
     /// Whether the objects of a resource are credentials or bindings.
     pub fn grants_access(&self, directory: &[u8]) -> bool {
-        self.granting_access.iter().any(|selector| selector.matches(directory))
-    }
-
-    pub fn waits(&self, directory: &[u8]) -> bool {
-        self.waiting.contains_key(directory)
+        self.resources.matching(directory).any(|facts| facts.grants_access)
     }
 
     /// Whether a resource waits on a passive standby, because it acts outside the cluster.
     pub fn waits_if_passive(&self, directory: &[u8]) -> bool {
-        let is_first = |position: usize| !self.classes[..position].iter().any(|(other, _)| other.matches(directory));
-        self.acting.iter().any(|(selector, position)| selector.matches(directory) && is_first(*position))
+        self.class_entry(directory).is_some_and(|entry| entry.waits_if_passive)
+    }
+
+    /// Whether a resource waits, because of its class or the standby's mode.
+    pub(super) fn is_waiting(&self, directory: &[u8], is_passive: bool) -> bool {
+        let with_class = self.resources.matching(directory).filter_map(|facts| Some((facts, facts.class?)));
+        let first = with_class.min_by_key(|(_, entry)| entry.position);
+        first.is_some_and(|(facts, entry)| facts.waits || (is_passive && entry.waits_if_passive))
     }
 
     pub(super) fn controllers(&self) -> &[String] {
@@ -187,7 +199,9 @@ impl Profiles {
 
     /// Keeps the objects of these resources live, whatever their profile says.
     pub(super) fn keep_live(&mut self, resources: &[String]) {
-        self.waiting.retain(|_, name| !resources.contains(name));
+        for (directory, _) in self.waiting.extract_if(.., |_, name| resources.contains(name)) {
+            self.resources.of_directory(&directory).waits = false;
+        }
     }
 
     /// The profiles that list cluster-specific fields for the object's kind.
@@ -350,11 +364,13 @@ mod tests {
     fn autoscalers_are_deferred_despite_live_volumes_unless_overridden() {
         let table = Profiles::new(&[], true);
         for directory in [&b"horizontalpodautoscalers"[..], b"keda.sh/scaledobjects"] {
-            assert!(table.waits(directory) && table.is_removable(directory));
+            assert!(table.is_waiting(directory, false) && table.is_removable(directory));
         }
         let own = parse("- {resources: [horizontalpodautoscalers], class: passive}").unwrap();
         let table = Profiles::new(&own, false);
-        assert!(!table.waits(b"horizontalpodautoscalers") && !table.is_removable(b"horizontalpodautoscalers"));
+        assert!(
+            !table.is_waiting(b"horizontalpodautoscalers", false) && !table.is_removable(b"horizontalpodautoscalers")
+        );
     }
 
     #[test]
@@ -381,8 +397,8 @@ mod tests {
         )
         .unwrap();
         let table = Profiles::new(&own, false);
-        assert!(table.waits(b"velero.io/schedules") && table.waits(b"longhorn.io/engines"));
-        assert!(!table.waits(b"longhorn.io/volumes"));
+        assert!(table.is_waiting(b"velero.io/schedules", false) && table.is_waiting(b"longhorn.io/engines", false));
+        assert!(!table.is_waiting(b"longhorn.io/volumes", false));
         let is_local = |own| local_lines(own).iter().any(|line| line.pattern == "cilium.io/ciliumnodes/**");
         assert!(is_local(&[]) && !is_local(&own));
         assert_eq!(Profiles::new(&own, true).waiting().collect::<Vec<_>>(), ["schedules.velero.io"]);

@@ -24,7 +24,7 @@ impl Scope {
     /// a standby are in scope, and transient ones are not.
     pub fn for_own_snapshot(&self, prefixes: &[String], namespaces: &[String]) -> Scope {
         let mut scope = self.clone();
-        scope.rules.retain(Rule::includes);
+        scope.rules = self.rules.iter().filter(|rule| rule.includes()).cloned().collect();
         scope.policy.keep_reasons(&TRANSIENT);
         scope.includes_global = true;
         scope.for_snapshot(prefixes, namespaces)
@@ -43,8 +43,9 @@ impl Scope {
         for name in scope.excluded_namespaces.extract_if(.., |name| namespaces.contains(name)) {
             exclusions.extend(OWN_NAMES.map(|own| format!("exclude * namespace={name} name={own}*")));
         }
-        scope.rules.retain(|rule| !namespaces.iter().any(|name| excludes_namespace(rule, name)));
-        scope.rules.splice(..0, exclusions.iter().map(|text| Rule::parse(text).expect("the namespaces are validated")));
+        let exclusions = exclusions.iter().map(|text| Rule::parse(text).expect("the namespaces are validated"));
+        let kept = self.rules.iter().filter(|rule| !namespaces.iter().any(|name| excludes_namespace(rule, name)));
+        scope.rules = exclusions.chain(kept.cloned()).collect();
         let filtered_by_profiles = namespaces.iter().filter(|name| !EXCLUDED_NAMESPACES.contains(&name.as_str()));
         scope.included_namespaces = sorted(self.included_namespaces.iter().chain(filtered_by_profiles));
         scope

@@ -2,10 +2,11 @@
 //! excluded namespaces and the cluster-local policy.
 
 mod error;
+mod list;
 mod namespaces;
 
 pub use self::error::RuleError;
-pub(super) use self::namespaces::first_match;
+pub(super) use self::list::Rules;
 use crate::object::Header;
 use crate::object::object_key::Parts;
 use crate::scope::directory::{directory_of, keys_omit_group};
@@ -14,7 +15,7 @@ use crate::scope::policy::{MatchLevel, glob_matches};
 /// Namespaces that are local to each cluster. A rule can include only named objects from them.
 pub const SYSTEM_NAMESPACES: [&str; 3] = ["kube-node-lease", "kube-public", "kube-system"];
 
-/// The number of rules is limited because every key is matched against each.
+/// The number of rules is limited because every key is matched against each that names no resource and no namespace.
 pub const RULES_MAX: usize = 1_000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,23 +4,14 @@
 //! its deletion on the primary would destroy the standby's own objects in it.
 
 use super::{Resource, Rule, Subject, is_any};
-use crate::object::Header;
-use crate::object::object_key::Parts;
 use crate::scope::policy::glob_matches;
 
-/// The index of the rule that decides a key. `header` is given if the value was read.
-pub fn first_match(rules: &[Rule], key: &[u8], relative: &[u8], header: Option<&Header>) -> Option<usize> {
-    let object = Parts::of(relative);
-    let namespace_name = object.as_ref().filter(|_| relative.starts_with(b"namespaces/")).map(|object| object.name);
-    rules.iter().enumerate().position(|(index, rule)| {
-        let is_needed = |name| rules[..index].iter().any(|earlier| earlier.includes_objects_in(name));
-        let excludes_namespace =
-            namespace_name.is_some_and(|name| rule.excludes_other_namespaces() && !is_needed(name));
-        excludes_namespace || rule.matches(key, relative, object.as_ref(), header)
-    })
-}
-
 impl Rule {
+    /// Whether the rule excludes the Namespace object of this name, because no `earlier` rule includes anything in it.
+    pub(super) fn excludes_namespace_object(&self, earlier: &[Rule], name: &[u8]) -> bool {
+        self.excludes_other_namespaces() && !earlier.iter().any(|rule| rule.includes_objects_in(name))
+    }
+
     /// Whether this is `exclude * namespace=*`.
     pub(super) fn excludes_other_namespaces(&self) -> bool {
         let Subject::Objects { resource: Resource::Any, namespace, name, .. } = &self.subject else { return false };
