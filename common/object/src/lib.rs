@@ -182,22 +182,23 @@ pub enum DecodeError {
 
 /// Decodes the header of a decrypted object. Fields that [`Header`] does not need are skipped without validation.
 pub fn header(plain: &[u8]) -> Result<Header, DecodeError> {
-    let header = match Encoding::of(plain) {
+    let mut header = match Encoding::of(plain) {
         Some(Encoding::Protobuf) => protobuf::header(&plain[PROTOBUF.len()..]),
         Some(Encoding::Json) => json::header(plain),
         Some(Encoding::Cbor) => cbor_header::header(&plain[CBOR.len()..]),
         None => Err(DecodeError::UnknownEncoding),
     }?;
-    let manager = (header.kind == "Endpoints").then(|| managers::last_manager(plain)).flatten().unwrap_or_default();
-    Ok(Header {
-        bound_to: bound::bound_to(&header, plain),
-        backend_namespaces: bound::backend_namespaces(&header, plain),
-        annotation_names: usage::annotation_names(&header, plain),
-        targets_pods: usage::targets_pods(&header, plain),
-        installs: gitops::installs(&header, plain),
-        manager,
-        ..header
-    })
+    if header.kind == "Endpoints" {
+        header.manager = managers::last_manager(plain).unwrap_or_default();
+    }
+    if LOCK_KINDS.contains(&header.kind.as_str()) && !plain.starts_with(PROTOBUF) {
+        header.annotation_names = usage::annotation_names(plain);
+    }
+    header.bound_to = bound::bound_to(&header, plain);
+    header.backend_namespaces = bound::backend_namespaces(&header, plain);
+    header.targets_pods = usage::targets_pods(&header, plain);
+    header.installs = gitops::installs(&header, plain);
+    Ok(header)
 }
 
 const PROTOBUF: &[u8] = b"k8s\0";

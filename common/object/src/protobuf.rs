@@ -3,7 +3,7 @@
 //! Tags are those of apimachinery's `runtime/generated.proto` and `meta/v1/generated.proto`. As protobuf specifies,
 //! duplicate messages are merged, and the last duplicate of a scalar field wins.
 
-use super::{DecodeError, Encoding, Header, Owner, is_kept};
+use super::{DecodeError, Encoding, Header, LOCK_KINDS, Owner, is_kept};
 use crate::wire::{Field, WireError, fields, lossy};
 
 /// Decodes the bytes after the magic prefix.
@@ -73,6 +73,9 @@ fn metadata(header: &mut Header, message: &[u8]) -> Result<(), WireError> {
             }
             (12, entry) => {
                 let (key, value) = pair(entry)?;
+                if LOCK_KINDS.contains(&header.kind.as_str()) {
+                    header.annotation_names.push(lossy(key));
+                }
                 if is_kept(key) {
                     header.annotations.push((lossy(key), lossy(value)));
                 }

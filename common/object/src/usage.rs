@@ -6,27 +6,15 @@ use serde_json::Value;
 
 use super::{Encoding, Header, PROTOBUF};
 use crate::document;
-use crate::wire::{fields, lossy};
+use crate::wire::fields;
 
 /// The kinds that programs use as locks, apart from Leases. Only their headers have [`Header::annotation_names`].
 pub const LOCK_KINDS: [&str; 2] = ["ConfigMap", "Endpoints"];
 
-/// See [`Header::annotation_names`].
-pub(super) fn annotation_names(header: &Header, plain: &[u8]) -> Vec<String> {
-    if !LOCK_KINDS.contains(&header.kind.as_str()) {
-        return Vec::new();
-    }
-    match Encoding::of(plain) {
-        // Protobuf tag path: object.metadata.annotations.key.
-        Some(Encoding::Protobuf) => {
-            fields_at_path(&plain[PROTOBUF.len()..], &[2, 1, 12, 1]).into_iter().map(lossy).collect()
-        }
-        Some(Encoding::Json | Encoding::Cbor) => {
-            let object = document::parse(plain).unwrap_or_default();
-            object["metadata"]["annotations"].as_object().into_iter().flat_map(|map| map.keys().cloned()).collect()
-        }
-        None => Vec::new(),
-    }
+/// The [`Header::annotation_names`] of an object in JSON or CBOR. The decoder of protobuf collects them itself.
+pub(super) fn annotation_names(plain: &[u8]) -> Vec<String> {
+    let object = document::parse(plain).unwrap_or_default();
+    object["metadata"]["annotations"].as_object().into_iter().flat_map(|map| map.keys().cloned()).collect()
 }
 
 /// See [`Header::targets_pods`].

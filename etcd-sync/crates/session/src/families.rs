@@ -151,8 +151,11 @@ impl Families {
         let member = self.members.remove(&number)?;
         self.bytes -= member.size_bytes();
         self.by_key.remove(&member.key);
-        if self.by_uid.get(&member.uid) == Some(&number) {
-            self.by_uid.remove(&member.uid);
+        // The entry can be that of a later object with the same UID.
+        if let Some((uid, other)) = self.by_uid.remove_entry(&member.uid)
+            && other != number
+        {
+            self.by_uid.insert(uid, other);
         }
         for owner in &member.owners {
             if let Some(dependents) = self.dependents.get_mut(&owner.uid) {

@@ -24,6 +24,14 @@ impl PendingCommit {
         }
     }
 
+    /// The size of the writes.
+    pub(super) fn bytes(&self) -> usize {
+        match self {
+            PendingCommit::Puts(puts) => puts.bytes,
+            PendingCommit::Batch(batch) => batch.writes.iter().map(Write::size_bytes).sum(),
+        }
+    }
+
     /// Whether the transaction stores a waiting value for the key.
     pub(super) fn waits(&self, key: &Bytes) -> bool {
         self.writes().iter().any(|write| matches!(write, Write::Wait { key: waiting, .. } if waiting == key))
@@ -34,6 +42,8 @@ impl PendingCommit {
 #[derive(Debug, Default)]
 pub(super) struct Puts {
     pub(super) writes: Vec<Write>,
+    /// The size of `writes`.
+    pub(super) bytes: usize,
     /// Keys and old values that the transaction saves before it overwrites them.
     pub(super) saves: Vec<(Bytes, Bytes)>,
     pub(super) sent_ms: u64,

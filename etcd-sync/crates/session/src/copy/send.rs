@@ -132,6 +132,7 @@ impl Outbox {
             for write in next.drain(..) {
                 bytes += write.size_bytes() + losses.save_cost(write.key()).1;
                 self.bytes -= write.size_bytes();
+                puts.bytes += write.size_bytes();
                 if let Some(value) = losses.take_save(write.key()) {
                     ops.push(save_op(ctx, write.key(), value.clone()));
                     puts.saves.push((write.key().clone(), value));
@@ -193,8 +194,7 @@ impl Copying {
                 || self.complete
                 || is_full;
             let in_flight = &shared.pipeline.in_flight;
-            let bytes_in_flight =
-                || in_flight.values().flat_map(PendingCommit::writes).map(Write::size_bytes).sum::<usize>();
+            let bytes_in_flight = || in_flight.values().map(PendingCommit::bytes).sum::<usize>();
             let is_busy = || in_flight.len() >= shared.pacing.window.size() || bytes_in_flight() >= IN_FLIGHT_BYTES_MAX;
             if self.outbox.is_empty() || !due || is_busy() || !shared.pacing.writes.allows(shared.ctx.now.ms) {
                 return;

@@ -172,8 +172,8 @@ impl StandbyState {
                 }
             }
             Write::Put { key, .. } | Write::Delete { key } | Write::DeleteWaiting { key } => {
-                let may_own = self.waiting.contains(key) || kind_of(scope, key).is_some();
-                if matches!(write, Write::Put { .. }) && may_own {
+                let may_own = || self.waiting.contains(key) || kind_of(scope, key).is_some();
+                if matches!(write, Write::Put { .. }) && !self.waiting_dependents.is_empty() && may_own() {
                     let owned = self.waiting_dependents.iter().filter(|key| !self.finished.contains_key(*key));
                     self.dependents_to_recheck.extend(owned.cloned());
                 }
