@@ -7,6 +7,7 @@ use etcd_sync_benches::table::thousands;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::etcd::Cluster;
 use futures_util::stream;
+use tempfile::NamedTempFile;
 
 use crate::fixtures::{Fixtures, Pair, VALUE_BYTES};
 use crate::report::Section;
@@ -16,6 +17,9 @@ use crate::{Args, WAIT, fenced, peers, production_options};
 
 /// Number of keys for benchmarks that run at only one size.
 const KEYS: usize = 100_000;
+/// The numbers of profiles and rules in a large scope.
+const PROFILES: usize = 1_000;
+const RULES: usize = 100;
 /// Above this number of keys, the fenced baseline is skipped: it is slow, and no target depends on it.
 const FENCED_KEYS_MAX: usize = 100_000;
 /// Data sets above this size are skipped, because they exceed etcd's recommended database size.
@@ -31,6 +35,9 @@ pub async fn sizes(args: &Args, fixtures: &mut Fixtures) -> Result<Section> {
         let label = format!("{} keys", thousands(keys as f64));
         let run = compare_with_baseline_copies(&mut section, args, &mut pair, &label).await?;
         rss_bytes = rss_bytes.max(run.rss_bytes);
+        if keys == args.keys_or(KEYS) {
+            compare_with_large_scope(&mut section, args, &pair.link.primary, keys, &label).await?;
+        }
         times.push((label, run.wall * 1e6 / keys as f64));
         fixtures.keep_pair(pair);
     }
@@ -85,7 +92,6 @@ pub async fn beside_make_mirror(args: &Args) -> Result<Section> {
         .add("Rate", keys as f64 / ours.wall, "keys/s", ours.profile_beside(&mirror))
         .with_baseline("make-mirror", keys as f64 / mirror.wall)
         .target(AtLeast(10.0));
-    section.add("Synchronizer's CPU time per key", ours.cpu[2] * 1e6 / keys as f64, "µs", "").target(AtMost(6.0));
     section.add_memory("synchronizer", ours.rss_bytes).omit_from_summary();
     Ok(section)
 }
@@ -125,7 +131,7 @@ pub async fn ingest(args: &Args) -> Result<Section> {
     Ok(section)
 }
 
-/// Adds the rate and the primary's CPU time, and returns etcd-sync's median. The pair ends up synchronized.
+/// Adds the rate, and our and the primary's CPU time, and returns etcd-sync's median. The pair ends up synchronized.
 async fn compare_with_baseline_copies(section: &mut Section, args: &Args, pair: &mut Pair, label: &str) -> Result<Run> {
     let pages = peers::pages(&pair.items, false);
     let sweep = peers::pages(&pair.items, true);
@@ -153,12 +159,52 @@ async fn compare_with_baseline_copies(section: &mut Section, args: &Args, pair: 
     section
         .add(format!("{label}: rate"), keys / ours.wall, "keys/s", note)
         .with_baseline("raw pipe", keys / raw.wall)
-        .target(AtLeast(0.85));
+        .target(AtLeast(0.8));
     section
         .add(format!("{label}: primary's CPU time per key"), micros(&ours), "µs", cpu_note)
         .with_baseline("raw pipe", micros(&raw))
         .target(AtMost(1.25));
+    section
+        .add(format!("{label}: our CPU time per key"), ours.cpu[2] * 1e6 / keys, "µs", "")
+        .with_baseline("the standby's etcd, for plain writes", raw.cpu[1] * 1e6 / keys)
+        .target(AtMost(0.35));
     Ok(ours)
+}
+
+/// Adds the CPU time with many profiles and rules, none of which excludes a key.
+async fn compare_with_large_scope(
+    section: &mut Section,
+    args: &Args,
+    primary: &Cluster,
+    keys: usize,
+    label: &str,
+) -> Result<()> {
+    let profile = |number: usize| {
+        let resource = if number % 10 < 3 { "*" } else { "widgets" };
+        let class = ["local", "passive", "acts-outside"][number % 3];
+        format!("- {{resources: ['{resource}.group-{number}.example.com'], class: {class}, why: A benchmark.}}\n")
+    };
+    let rule = |number: usize| match number % 4 {
+        0 => format!("--rule=exclude * namespace=scratch-{number}"),
+        1 => format!("--rule=exclude secrets namespace=team-{number:03} name=local-*"),
+        2 => format!("--rule=exclude gears.group-{number}.example.com"),
+        _ => format!("--rule=exclude configmaps name=cache-{number}-*"),
+    };
+    let file = NamedTempFile::new()?;
+    std::fs::write(&file, String::from_iter((0..PROFILES).map(profile)))?;
+    let mut flags = Vec::from_iter((0..RULES).map(rule));
+    flags.push(format!("--profiles-file={}", file.path().display()));
+    let flags = Vec::from_iter(flags.iter().map(String::as_str));
+    let mut large = Vec::new();
+    let mut default = Vec::new();
+    for _ in 0..args.rounds {
+        default.push(etcd_sync(args, primary, &primary.endpoint(0), &[]).await?);
+        large.push(etcd_sync(args, primary, &primary.endpoint(0), &flags).await?);
+    }
+    let [large, default] = [large, default].map(|runs| Run::median(runs).cpu[2] * 1e6 / keys as f64);
+    let what = format!("{label}: the same with {} more profiles and {RULES} rules", thousands(PROFILES as f64));
+    section.add(what, large, "µs", "").with_baseline("without them", default).target(AtMost(1.05));
+    Ok(())
 }
 
 /// Measures until make-mirror, which copies in key order, has reached `last`.

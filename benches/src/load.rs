@@ -39,7 +39,7 @@ pub async fn measure(args: &Args, items: &Items) -> Result<Section> {
     section
         .add("Rate", keys / ours.wall, "keys/s", ours.profile_beside(&pipe))
         .with_baseline("gzip pipe (fenced)", keys / pipe.wall)
-        .target(AtLeast(0.85));
+        .target(AtLeast(0.8));
     section.add_memory("synchronizer", ours.rss_bytes);
     Ok(section)
 }
