@@ -1,56 +1,169 @@
 //! Records the primary's plain keys that have a lease, so that a failover can name the locks that it ends.
+//!
+//! A listing makes etcd read all values. So the keys are listed once, and then follow the session's watch.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use common_etcd::Error;
-use etcd_sync_core::etcd::kv::Revision;
+use bytes::Bytes;
+use common_etcd::{Error, WatchMessage};
+use etcd_sync_core::etcd::kv::{Event, Revision};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_pair::cluster::listing::leased_keys;
+use etcd_sync_pair::cluster::listing::{LEASED_KEYS_MAX, leased_keys};
+use etcd_sync_pair::cluster::read::get_existing;
 use etcd_sync_pair::pair::Pair;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
-/// The pause between two listings is this long, or this multiple of a listing's time if that is longer.
-const INTERVAL_MIN: Duration = Duration::from_secs(3);
-const INTERVAL_FACTOR: u32 = 50;
-const INTERVAL_MAX: Duration = Duration::from_secs(3_600);
+/// Minimum time between two writes of the record.
+const INTERVAL: Duration = Duration::from_secs(3);
+/// The pause between two looks at whether the session has begun to watch.
+const START_POLL: Duration = Duration::from_millis(100);
+/// The pause after a failed attempt is this multiple of its time, within the limits.
+const RETRY_FACTOR: u32 = 50;
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(3_600);
+/// The number of listed keys that are read again at once.
+const REREAD_KEYS: usize = 100;
 
-/// Runs until it is dropped. Returns at once if the scope has no plain keys.
-pub(super) async fn record_leased_keys(pair: Pair, fence: Fence, scope: Arc<Scope>) {
-    let mut listed_revision = 0;
-    while scope.plain_prefixes().next().is_some() {
-        let began = Instant::now();
-        match update(&pair, &fence, &scope, listed_revision).await {
-            Ok(revision) if revision != listed_revision => {
-                listed_revision = revision;
-                sleep((INTERVAL_FACTOR * began.elapsed()).clamp(INTERVAL_MIN, INTERVAL_MAX)).await;
-            }
-            Ok(_) => sleep(INTERVAL_MIN).await,
-            Err(error) => {
-                debug!(%error, "cannot record the primary's leased keys");
-                sleep(INTERVAL_MIN).await;
+/// The leased keys of one session. Clones share their state.
+#[derive(Clone)]
+pub(super) struct LeasedKeyTracker {
+    scope: Arc<Scope>,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Default)]
+struct State {
+    keys: BTreeMap<Bytes, Origin>,
+    /// The revision up to which the watch has no gap. `None` until it is opened.
+    watched: Option<Revision>,
+    needs_listing: bool,
+    /// Some keys are missing because of [`LEASED_KEYS_MAX`].
+    is_truncated: bool,
+}
+
+/// The source that last showed a key with a lease.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    Listing,
+    Watch,
+}
+
+impl LeasedKeyTracker {
+    pub(super) fn new(scope: Arc<Scope>) -> Self {
+        LeasedKeyTracker { scope, state: Arc::default() }
+    }
+
+    /// Notes a new watch of the primary. The keys are listed if it does not continue an earlier one.
+    pub(super) fn on_watch(&self, from: Revision) {
+        let mut state = self.lock();
+        state.needs_listing |= state.watched.is_none_or(|watched| from > watched + 1);
+        state.watched = Some(from - 1);
+    }
+
+    /// Applies a message of the primary's watch.
+    pub(super) fn on_message(&self, message: &WatchMessage) {
+        let mut state = self.lock();
+        let events = match message {
+            WatchMessage::Progress { revision } => return state.watched = state.watched.max(Some(*revision)),
+            WatchMessage::Events { events, .. } => events,
+        };
+        for event in events {
+            match event {
+                Event::Put(kv) if self.scope.is_leased_plain_key(kv) => state.insert(&kv.key, Origin::Watch),
+                _ => drop(state.keys.remove(event.key())),
             }
         }
+        state.watched = state.watched.max(events.last().map(Event::revision));
+    }
+
+    /// Keeps the record up to date until it is dropped. Returns at once if the scope has no plain keys.
+    pub(super) async fn record(self, pair: Pair, fence: Fence) {
+        if self.scope.plain_prefixes().next().is_none() {
+            return;
+        }
+        while self.lock().watched.is_none() {
+            sleep(START_POLL).await;
+        }
+        let mut recorded = LeasedKeys::default();
+        loop {
+            let began = Instant::now();
+            if self.lock().begin_listing()
+                && let Err(error) = self.list(&pair).await
+            {
+                debug!(%error, "cannot list the primary's leased keys");
+                self.lock().needs_listing = true;
+                sleep((RETRY_FACTOR * began.elapsed()).clamp(INTERVAL, RETRY_DELAY_MAX)).await;
+                continue;
+            }
+            let found = LeasedKeys::of(self.lock().keys.keys());
+            // The last keys stay when their leases expire. An application that has lost its etcd may still act as their
+            // holder.
+            if !found.is_empty() && found != recorded {
+                match store(&pair, &fence, &found).await {
+                    Ok(()) => recorded = found,
+                    Err(error) => debug!(%error, "cannot record the primary's leased keys"),
+                }
+            }
+            sleep(INTERVAL).await;
+        }
+    }
+
+    /// Adds the keys that got their lease before the watch began.
+    async fn list(&self, pair: &Pair) -> Result<(), Error> {
+        let listed = leased_keys(&pair.primary, &self.scope, self.scope.plain_ranges()).await?;
+        self.lock().is_truncated |= listed.len() >= LEASED_KEYS_MAX;
+        listed.iter().for_each(|key| self.lock().insert(key, Origin::Listing));
+        // The watch may have shown the end of a key before the key was added, so read each one again.
+        for keys in listed.chunks(REREAD_KEYS) {
+            let mut current = get_existing(&pair.primary, keys.to_vec(), 0).await?;
+            current.retain(|kv| self.scope.is_leased_plain_key(kv));
+            let mut state = self.lock();
+            for key in keys.iter().filter(|key| current.iter().all(|kv| kv.key != **key)) {
+                if state.keys.get(key) == Some(&Origin::Listing) {
+                    state.keys.remove(key);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Lists the keys, unless the primary is still at the revision `listed`. Returns the primary's revision.
-async fn update(pair: &Pair, fence: &Fence, scope: &Scope, listed: Revision) -> Result<Revision, Error> {
-    let Pair { primary, standby, keys } = pair;
-    let revision = primary.identity().await?.revision;
-    if revision == listed {
-        return Ok(revision);
+impl State {
+    fn insert(&mut self, key: &[u8], origin: Origin) {
+        if let Some(known) = self.keys.get_mut(key) {
+            *known = origin;
+        } else if self.keys.len() < LEASED_KEYS_MAX {
+            // Copy the key, because it is a slice of a whole response.
+            self.keys.insert(Bytes::copy_from_slice(key), origin);
+        } else {
+            self.is_truncated = true;
+        }
     }
-    let found = LeasedKeys::of(&leased_keys(primary, scope, scope.plain_ranges()).await?);
-    // The last keys stay when their leases expire. An application that has lost its etcd may still act as their holder.
-    if !found.is_empty() && standby.get(&keys.leased_keys).await?.0.is_none_or(|kv| kv.value != found.encode()) {
+
+    /// Forgets the keys if a listing is due, and returns whether it is.
+    fn begin_listing(&mut self) -> bool {
+        let is_due = self.needs_listing || (self.is_truncated && self.keys.len() < LEASED_KEYS_MAX / 2);
+        if is_due {
+            *self = State { watched: self.watched, ..State::default() };
+        }
+        is_due
+    }
+}
+
+async fn store(Pair { standby, keys, .. }: &Pair, fence: &Fence, found: &LeasedKeys) -> Result<(), Error> {
+    if standby.get(&keys.leased_keys).await?.0.is_none_or(|kv| kv.value != found.encode()) {
         let put = Op::Put { key: keys.leased_keys.clone(), value: found.encode(), lease: 0 };
         let txn = Txn { compares: fence.leads_standby(), success: vec![put], failure: vec![] };
         standby.txn(txn).await.map_err(|failure| failure.error().clone())?;
     }
-    Ok(revision)
+    Ok(())
 }

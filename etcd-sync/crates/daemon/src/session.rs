@@ -33,7 +33,7 @@ use tracing::info;
 use super::condition::ConditionKey;
 use super::drive::{Driver, SessionOutcome};
 use super::holds::Upcoming;
-use super::leased_keys::record_leased_keys;
+use super::leased_keys::LeasedKeyTracker;
 use super::probes::treats_kubernetes_as_plain_keys;
 use super::read_back::Reader;
 use super::repair::{InheritedWatch, Repair};
@@ -64,6 +64,7 @@ impl Daemon {
         };
         repair.shutdown().await;
         self.health.begin_session();
+        let leased_keys = LeasedKeyTracker::new(Arc::clone(&self.scope));
         let driver = Driver {
             pair: &self.pair(),
             leadership,
@@ -75,6 +76,7 @@ impl Daemon {
             notes: &self.notes,
             quota: &self.quota,
             undo_feed: self.session.undo_log.then_some(&self.undo_feed),
+            leased_keys: &leased_keys,
         };
         let reader = Reader {
             standby: self.standby.clone(),
@@ -87,7 +89,7 @@ impl Daemon {
         // These tasks stop with the session.
         let mut tasks = JoinSet::new();
         tasks.spawn(reader.run(session.checkpoint().phase != Phase::Streaming));
-        tasks.spawn(record_leased_keys(self.pair(), fence.clone(), Arc::clone(&self.scope)));
+        tasks.spawn(leased_keys.clone().record(self.pair(), fence.clone()));
         let (outcome, phase, carried, inherited) = driver.run(session, &mut self.stop).await;
         self.carry_over = carried;
         if inherited.is_some() {

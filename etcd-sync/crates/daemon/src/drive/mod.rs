@@ -27,6 +27,7 @@ use self::timers::{Reading, Schedule};
 use self::watches::{WatchEvent, on_watch_event};
 use crate::condition::ConditionKey;
 use crate::health::Health;
+use crate::leased_keys::LeasedKeyTracker;
 use crate::notes::NoteLimit;
 use crate::quota::QuotaGuard;
 use crate::repair::InheritedWatch;
@@ -76,6 +77,7 @@ pub struct Driver<'a> {
     pub(super) quota: &'a QuotaGuard,
     /// `None` if the link has no undo log.
     pub(super) undo_feed: Option<&'a Feed>,
+    pub(super) leased_keys: &'a LeasedKeyTracker,
 }
 
 /// The state that the handlers of all events change.

@@ -26,8 +26,9 @@ impl Driver<'_> {
     /// Replaces the watch of one side.
     pub(super) fn open_watch(&self, side: Side, range: KeyRange, from: Revision, state: &mut LoopState<'_>) {
         let LoopState { tasks, watches, .. } = state;
-        if side == Side::Standby {
-            watches.assembler = Some(Assembler::new(StandbyRevision(from)));
+        match side {
+            Side::Primary => self.leased_keys.on_watch(from),
+            Side::Standby => watches.assembler = Some(Assembler::new(StandbyRevision(from))),
         }
         watches.generation += 1;
         let number = watches.generation;
@@ -53,6 +54,9 @@ impl Driver<'_> {
             (side, &message, self.undo_feed, &mut watches.assembler)
         {
             feed.on_session_message(assembler, message);
+        }
+        if let (Side::Primary, Ok(message)) = (side, &message) {
+            self.leased_keys.on_message(message);
         }
         if let (Side::Standby, Ok(WatchMessage::Events { complete, .. })) = (side, &message) {
             watches.is_within_revision = !complete;

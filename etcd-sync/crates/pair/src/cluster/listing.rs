@@ -13,7 +13,7 @@ use super::read::Scan;
 const KEYS_PAGE: i64 = 5_000;
 
 /// The most keys that [`leased_keys`] returns.
-const LEASED_KEYS_MAX: usize = 10_000;
+pub const LEASED_KEYS_MAX: usize = 10_000;
 
 /// The keys whose names are in scope, in ascending order and without their values.
 pub struct Listing<'a> {

@@ -1,5 +1,6 @@
 //! A key with a live lease is a running application.
 
+use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_harness::terminal::Terminal;
 use tokio::time::{Duration, sleep};
 
@@ -97,14 +98,54 @@ async fn unattended_switchover_ends_and_names_a_renewed_lease() -> Result<()> {
     Ok(())
 }
 
+async fn await_recorded(link: &Link, keys: &[&str]) -> Result<()> {
+    await_true(&format!("the recorded keys are {keys:?}"), WAIT_TIMEOUT, || async {
+        let stored = link.standby.get(&link.keys.leased_keys).await?;
+        Ok(stored.and_then(|stored| LeasedKeys::decode(&stored.value)).is_some_and(|found| found.first == keys))
+    })
+    .await
+}
+
+#[tokio::test]
+async fn leased_keys_are_followed_without_reading_values_again() -> Result<()> {
+    const MEMBER: &str = "/shop/db/members/a";
+    const VALUES: usize = 20;
+    const VALUE_BYTES: usize = 1 << 20;
+    let link = link(ClusterOptions::default()).await?;
+    let primary = &link.primary;
+    for number in 0..VALUES {
+        primary.put(format!("/shop/large/{number}"), vec![b'x'; VALUE_BYTES]).await?;
+    }
+    let lock = put_leased(primary, LOCK, 600).await?;
+    let daemon = link.daemon(&SHOP)?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    await_recorded(&link, &[LOCK]).await?;
+
+    let allocated = || primary.metric("go_memstats_alloc_bytes_total");
+    let before = allocated().await?;
+    put_leased(primary, MEMBER, 600).await?;
+    await_recorded(&link, &[LOCK, MEMBER]).await?;
+    primary.put(MEMBER, "without a lease").await?;
+    await_recorded(&link, &[LOCK]).await?;
+    put_leased(primary, MEMBER, 600).await?;
+    primary.etcdctl(&["lease", "revoke", &lock]).await?;
+    await_recorded(&link, &[MEMBER]).await?;
+    let bytes = allocated().await? - before;
+    ensure!(bytes < (VALUES * VALUE_BYTES) as f64, "the primary has allocated {bytes} bytes");
+
+    // The next watch does not show the older key.
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    daemon.terminate(WAIT_TIMEOUT).await?;
+    put_leased(primary, LOCK, 600).await?;
+    let _daemon = link.daemon(&SHOP)?;
+    await_recorded(&link, &[LOCK, MEMBER]).await
+}
+
 #[tokio::test]
 async fn failover_names_the_locks_that_it_ends() -> Result<()> {
     let (link, _daemon) = synchronized_link().await?;
     put_leased(&link.primary, LOCK, 600).await?;
-    await_true("the leased keys are recorded", WAIT_TIMEOUT, || async {
-        Ok(link.standby.get(&link.keys.leased_keys).await?.is_some())
-    })
-    .await?;
+    await_recorded(&link, &[LOCK]).await?;
     link.primary.kill_all()?;
     for (flag, code) in [("--dry-run", 0), ("--yes", 3)] {
         let output = link.run("failover", &[SHOP[0], SHOP[1], "--accept-unchecked", flag]).await?;
