@@ -1,7 +1,7 @@
 //! The synchronizer sets, renews, restores and ends the holds.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
@@ -9,6 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::link::holds::is_hold;
 use etcd_sync_core::object::encryption::{EncryptionConfig, Keyring};
+use etcd_sync_core::object::lease::Lease;
 use etcd_sync_harness::compare::{await_true, dump};
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
@@ -16,7 +17,8 @@ use etcd_sync_harness::link::await_ready;
 use serde_json::{Value, json};
 
 use super::{
-    API_SERVER, LEASE, MACHINE, NAMESPACE, await_hold, is_held, is_passive, leader, object, start_pair, status, stream,
+    API_SERVER, LEASE, MACHINE, NAMESPACE, POD, await_hold, is_blocked, is_held, is_passive, leader, object, pod,
+    start_pair, status, stream,
 };
 use crate::rotated_key::{encrypt, secret};
 
@@ -27,8 +29,60 @@ async fn last_write(cluster: &Cluster, key: &str) -> Result<Revision> {
 /// Waits for the next renewal of the operator's hold, and so for a whole pass over all holds.
 async fn await_renewal(cluster: &Cluster) -> Result<()> {
     cluster.put(API_SERVER, "").await?;
-    let before = last_write(cluster, LEASE).await?;
-    await_true("the hold is renewed", WAIT_TIMEOUT, || async { Ok(last_write(cluster, LEASE).await? > before) }).await
+    cluster.put(POD, pod("DaemonSet")).await?;
+    await_renewals(cluster, LEASE, 1).await
+}
+
+/// Each renewal must come before a controller with the usual Lease duration would take the hold.
+async fn await_renewals(cluster: &Cluster, key: &str, count: usize) -> Result<()> {
+    for _ in 0..count {
+        let before = last_write(cluster, key).await?;
+        let is_renewed = || async { Ok(last_write(cluster, key).await? > before) };
+        await_true(&format!("{key} is renewed"), Duration::from_secs(15), is_renewed).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn hold_is_renewed_often_only_if_a_controller_may_read_it() -> Result<()> {
+    const RUNNING: &str = "/registry/leases/monitoring/operator";
+    const TAKEN: &str = "/registry/leases/shop-locks/operator";
+    let link = start_pair().await?;
+    let standby = &link.standby;
+    link.primary.put(RUNNING, leader(1)).await?;
+    link.primary.put(TAKEN, leader(1)).await?;
+    standby.put(API_SERVER, "").await?;
+    let daemon = stream(&link, &["--run-namespace=monitoring"]).await?;
+    let ensure_at_rest = async |key| {
+        await_renewals(standby, RUNNING, 2).await?;
+        let before = last_write(standby, key).await?;
+        await_renewals(standby, RUNNING, 2).await?;
+        ensure!(last_write(standby, key).await? == before, "{key} is renewed although its namespace has no pod");
+        Ok(())
+    };
+    ensure_at_rest(LEASE).await?;
+    ensure!(status(&link).await?["holds"] == 3);
+    // Some clients compare the renewal time with their clock when they first read a Lease.
+    let hold = standby.get(LEASE).await?.and_then(|stored| Lease::decode(&stored.value)).context("no hold")?;
+    ensure!(hold.renewed > Some(UNIX_EPOCH.elapsed()?.as_secs() + 600), "{hold:?}");
+
+    // The block allows the pods of DaemonSets.
+    standby.put(POD, pod("DaemonSet")).await?;
+    await_renewals(standby, LEASE, 2).await?;
+    standby.delete(POD).await?;
+
+    // A controller in another namespace takes its hold. The next leader must remember that.
+    standby.put(TAKEN, leader(1)).await?;
+    await_hold(standby, TAKEN, true).await?;
+    daemon.terminate(WAIT_TIMEOUT).await?;
+    let daemon = stream(&link, &[]).await?;
+    ensure_at_rest(LEASE).await?;
+    await_renewals(standby, TAKEN, 2).await?;
+
+    daemon.terminate(WAIT_TIMEOUT).await?;
+    let _daemon = link.daemon(&["--run-namespace=monitoring,shop"])?;
+    await_true("the namespace runs", WAIT_TIMEOUT, || async { Ok(!is_blocked(standby, "shop").await?) }).await?;
+    await_renewals(standby, LEASE, 3).await
 }
 
 #[tokio::test]
@@ -106,7 +160,7 @@ async fn renewals_are_no_differences_changes_or_losses_and_share_transactions() 
     for lease in &leases {
         link.primary.put(lease, leader(1)).await?;
     }
-    let _daemon = stream(&link, &["--brake-keys=1", "--brake-percent=0"]).await?;
+    let _daemon = stream(&link, &["--brake-keys=1", "--brake-percent=0", "--run-namespace=absent"]).await?;
     for lease in &leases {
         link.primary.put(lease, leader(2)).await?;
     }

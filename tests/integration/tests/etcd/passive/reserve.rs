@@ -18,7 +18,7 @@ const TWO_RENEWALS: Duration = Duration::from_millis(2 * RENEWAL_INTERVAL_MS);
 #[tokio::test]
 async fn nothing_is_renewed_without_an_api_server_or_written_inside_the_reserve() -> Result<()> {
     let link = start_pair_with(ClusterOptions { quota_bytes: Some(QUOTA_BYTES), ..Default::default() }).await?;
-    let daemon = stream(&link, &["--standby-quota-reserve=50"]).await?;
+    let daemon = stream(&link, &["--standby-quota-reserve=50", "--run-namespace=shop"]).await?;
     let last_renewal = async || anyhow::Ok(link.standby.get(LEASE).await?.context("there is no hold")?.mod_revision);
     let first = last_renewal().await?;
     tokio::time::sleep(TWO_RENEWALS).await;

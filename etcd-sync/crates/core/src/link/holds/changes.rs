@@ -20,6 +20,9 @@ const STEP_DOWN_SECONDS_DEFAULT: u64 = 15;
 const STEP_DOWN_SECONDS_MAX: u64 = 600;
 /// A Lease counts as abandoned this long after its end. The margin covers the difference between two clocks.
 const CLOCK_MARGIN_SECONDS: u64 = 300;
+/// A hold's `renewTime` is this far in the future. The fabric8 client adds its own Lease duration to that time, so it
+/// would take a rarely renewed hold at its first read.
+const RENEW_TIME_AHEAD_SECONDS: u64 = 3_600;
 
 /// The writes for one hold or pod, which belong in one transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -96,6 +99,7 @@ impl Planner {
                 }
                 change.ops.push(put_hold(key, slot, renewal)?);
                 record.step_down_seconds = step_down.max(record.step_down_seconds);
+                record.was_taken |= slot.record.is_some() && step_down.is_some();
             }
             self.longest_step_down = self.longest_step_down.max(record.step_down_seconds);
             if slot.record != Some(record) {
@@ -166,7 +170,7 @@ fn put_hold(key: &Bytes, slot: &Slot, renewal: Renewal<'_>) -> Result<Op, Unencr
         labels: vec![(LABEL.to_owned(), "true".to_owned())],
         holder: HOLDER.to_owned(),
         duration_seconds: Some(DURATION_SECONDS),
-        renewed: Some(now_ms.seconds()),
+        renewed: Some(now_ms.seconds() + RENEW_TIME_AHEAD_SECONDS),
     };
     let value = encrypt(keyring, ("leases", "coordination.k8s.io"), sample, key, hold.encode().into());
     Ok(Op::Put { key: key.clone(), value: value.ok_or(Unencryptable)?, lease: 0 })

@@ -35,6 +35,9 @@ pub const DURATION_SECONDS: u64 = 2_000_000_000;
 /// Time between renewals. client-go before 0.27 takes a Lease that has not changed for the program's own Lease
 /// duration, usually 15 s.
 pub const RENEWAL_INTERVAL_MS: u64 = 3_000;
+/// Time between renewals of a hold that no controller reads. They keep its `renewTime` ahead, and its encryption key
+/// current.
+pub const IDLE_RENEWAL_INTERVAL_MS: u64 = 120_000;
 
 /// The stored state of one hold.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +50,9 @@ pub struct HoldRecord {
     /// the whole time, so that no clocks of different machines are compared.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub step_down_seconds: Option<u64>,
+    /// A controller has taken the hold once, so it has a reader even if its namespace has no pod.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub was_taken: bool,
 }
 
 /// A Lease and its record on the standby, at one revision.

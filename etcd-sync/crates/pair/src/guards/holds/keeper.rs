@@ -9,18 +9,21 @@ use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::request::Compare;
-use etcd_sync_core::link::holds::{self, Change, HOLDS_MAX, Planner, Selection, Slots, Source, name, select};
+use etcd_sync_core::link::holds::{
+    self, Change, HOLDS_MAX, IDLE_RENEWAL_INTERVAL_MS, Planner, Renewal, Selection, Slots, Source, name, select,
+};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::{Scope, content};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
-use super::{GuardError, Holds, RENEWAL_INTERVAL, Stored, TRIES, commit_changes, leases};
+use super::{GuardError, Holds, RENEWAL_INTERVAL, Stored, TRIES, commit_changes, leases, readers};
 use crate::cluster::api_servers;
 
 /// The pause between two passes while leaders step down.
 const STEP_DOWN_POLL: Duration = Duration::from_millis(500);
+const IDLE_RENEWAL_INTERVAL: Duration = Duration::from_millis(IDLE_RENEWAL_INTERVAL_MS);
 
 /// Brings the standby's holds in line with the primary's Leases. Several processes may do so at once.
 pub struct Keeper {
@@ -33,6 +36,8 @@ pub struct Keeper {
     planner: Planner,
     began: Instant,
     renewal_due: Instant,
+    /// When the renewal next includes the holds that no controller reads.
+    idle_renewal_due: Instant,
     may_renew: bool,
     /// The number of Leases beyond the limit at the last pass, so that it is logged only when it changes.
     beyond_limit: usize,
@@ -62,6 +67,7 @@ impl Keeper {
             planner,
             began: now,
             renewal_due: now,
+            idle_renewal_due: now,
             may_renew: true,
             beyond_limit: 0,
         }
@@ -172,15 +178,8 @@ impl Keeper {
         }
         let began = Instant::now();
         if began >= self.renewal_due {
-            // Without an API server, no controller can take a hold, and nobody compacts the history of the renewals.
-            let is_needed = self.may_renew
-                && !selection.holds.is_empty()
-                && api_servers::is_running(&self.standby, &self.scope, &self.encryption).await?;
-            let kept = stored.slots.iter().filter(|(key, _)| is_needed && selection.holds.contains_key(*key));
-            let renewals = kept.filter_map(|(key, slot)| holds::renew(key, slot, renewal).transpose());
-            if !commit_changes(&self.standby, &self.guard, &renewals.collect::<Result<Vec<_>, _>>()?).await? {
-                // Another process may have renewed them. If not, the next pass does.
-                debug!("a renewal of holds has conflicted with another write");
+            if self.renew(&stored.slots, &selection, renewal, began >= self.idle_renewal_due).await? {
+                self.idle_renewal_due = began + IDLE_RENEWAL_INTERVAL;
             }
             self.renewal_due = began + RENEWAL_INTERVAL;
         }
@@ -190,6 +189,33 @@ impl Keeper {
             revision: StandbyRevision(stored.revision),
             step_down,
         }))
+    }
+
+    /// Renews the holds that a controller may read, or with `includes_idle` all holds. Returns whether it renewed all.
+    async fn renew(
+        &self,
+        slots: &Slots,
+        selection: &Selection,
+        renewal: Renewal<'_>,
+        includes_idle: bool,
+    ) -> Result<bool, GuardError> {
+        // Without an API server, no controller can take a hold, and nobody compacts the history of the renewals.
+        let is_needed = self.may_renew
+            && !selection.holds.is_empty()
+            && api_servers::is_running(&self.standby, &self.scope, &self.encryption).await?;
+        if !is_needed {
+            return Ok(false);
+        }
+        let store = Holds { etcd: &self.standby, keys: &self.keys, encryption: &self.encryption };
+        let idle = if includes_idle { BTreeSet::new() } else { readers::unread(store, &self.scope, selection).await? };
+        let due = slots.iter().filter(|(key, _)| selection.holds.contains_key(*key) && !idle.contains(*key));
+        let renewals = due.filter_map(|(key, slot)| holds::renew(key, slot, renewal).transpose());
+        let is_complete = commit_changes(&self.standby, &self.guard, &renewals.collect::<Result<Vec<_>, _>>()?).await?;
+        if !is_complete {
+            // Another process may have renewed them. If not, the next pass does.
+            debug!("a renewal of holds has conflicted with another write");
+        }
+        Ok(is_complete && includes_idle)
     }
 
     /// See [`Source::without_namespace`]. Only holds whose Lease is gone from the primary are examined.

@@ -1,6 +1,7 @@
 //! Reads, renews and releases the [holds](etcd_sync_core::link::holds) of a link. The [`Keeper`] sets them.
 
 mod keeper;
+mod readers;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
