@@ -130,7 +130,7 @@ impl Checks {
         let workers = [CheckMode::Incremental, CheckMode::Keys, CheckMode::Values].map(worker);
         let checks = Checks { workers };
         tokio::spawn(checks.clone().compare_keys(config.args.check_interval));
-        tokio::spawn(checks.clone().compare_all_keys());
+        tokio::spawn(checks.clone().compare_all_keys(config.deep_check_interval()));
         tokio::spawn(checks.clone().compare_values(config, board));
         checks
     }
@@ -161,9 +161,20 @@ impl Checks {
         }
     }
 
-    async fn compare_all_keys(self) {
+    /// Finds changes that the incremental comparison has missed. Before 3.7, etcd reads all values to list the keys, so
+    /// deep comparisons take over this task if they are frequent enough.
+    async fn compare_all_keys(self, deep_interval: Option<Duration>) {
+        let relies_on_deep = deep_interval.is_some_and(|every| every <= FULL_INTERVAL);
+        let mut deep_results = self.workers[CheckMode::Values as usize].ended.clone();
         loop {
             tokio::time::sleep(FULL_INTERVAL).await;
+            while relies_on_deep && deep_results.changed().await.is_ok() {
+                let (_, deep) = deep_results.borrow_and_update().clone();
+                let incremental = self.outcome(CheckMode::Incremental, false).await;
+                if !have_same_key_differences(deep, incremental) {
+                    break;
+                }
+            }
             self.check_on_schedule(CheckMode::Keys).await;
         }
     }
@@ -200,6 +211,12 @@ impl Checks {
             tokio::time::sleep(pause).await;
         }
     }
+}
+
+/// Whether both comparisons have succeeded, and count the same numbers of missed and surplus keys.
+fn have_same_key_differences(one: Option<CompletedCheck>, other: Option<CompletedCheck>) -> bool {
+    let [one, other] = [one, other].map(|check| check?.report.ok().map(|it| (it.missed.count, it.surplus.count)));
+    one.is_some() && one == other
 }
 
 impl WorkerHandle {
