@@ -69,6 +69,7 @@ pub enum Part {
     Links,
     RangeStream,
     Steady,
+    Idle,
     Backlog,
     Rewind,
     Snapshot,

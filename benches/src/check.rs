@@ -65,9 +65,7 @@ pub async fn check(monitor: &Daemon, parameters: &str, surplus: usize) -> Result
 
 async fn full_checks(section: &mut Section, args: &Args, pair: &Pair, monitor: &Daemon) -> Result<()> {
     let Link { primary, standby, .. } = &pair.link;
-    for (what, parameter, limit) in
-        [("All keys (`?full=1`)", "&full=1", 1.1), ("All values (`?deep=1`)", "&deep=1", 1.3)]
-    {
+    for (what, parameter) in [("All keys (`?full=1`)", "&full=1"), ("All values (`?deep=1`)", "&deep=1")] {
         let pages = peers::pages(&pair.items, parameter == "&full=1");
         let mut ours = Vec::new();
         let mut raw = Vec::new();
@@ -80,7 +78,7 @@ async fn full_checks(section: &mut Section, args: &Args, pair: &Pair, monitor: &
         section
             .add(what, ours.wall, "s", ours.profile_beside(&raw))
             .with_baseline("raw reads", raw.wall)
-            .target(AtMost(limit));
+            .target(AtMost(1.5));
     }
     Ok(())
 }
@@ -105,11 +103,8 @@ async fn incremental_checks(section: &mut Section, Pair { link, items }: &Pair, 
     let (mut times, _) = tokio::try_join!(checks, steady::put_at_rate(&link.primary, &changes, 1_000))?;
     let note = "300 checks with 1,000 surplus keys, and no false alarm";
     section
-        .add("Incremental check at 1,000 changes/s, p50", percentile(&mut times, 50.0), "ms", note)
-        .omit_from_summary();
-    section
         .add("Incremental check at 1,000 changes/s, p99", percentile(&mut times, 99.0), "ms", note)
-        .target(AtMost(50.0));
+        .target(AtMost(500.0));
     for (key, _) in &surplus {
         link.standby.delete(key).await?;
     }

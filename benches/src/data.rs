@@ -62,6 +62,13 @@ pub fn bytes(items: &[(Bytes, Bytes)]) -> usize {
     items.iter().map(|(key, value)| key.len() + value.len()).sum()
 }
 
+/// A ConfigMap that an API server can read, with one entry of `data_bytes`.
+pub fn config_map(random: &mut Random, namespace: &str, name: &str, data_bytes: usize) -> Bytes {
+    let metadata = message(&[(1, name.as_bytes()), (3, namespace.as_bytes()), (5, random.uid().as_bytes())]);
+    let entry = message(&[(1, b"text"), (2, random.text(data_bytes).as_bytes())]);
+    object("ConfigMap", &[(1, &metadata), (2, &entry)])
+}
+
 fn namespace_name(number: usize) -> String {
     format!("team-{number:03}")
 }

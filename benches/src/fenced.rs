@@ -3,16 +3,12 @@
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
-use common_etcd::Etcd;
-use etcd_sync_core::etcd::kv::{Event, KeyRange};
 use etcd_sync_core::etcd::request::{Op, Page, ReadRange};
 use etcd_sync_core::link::fence::{Fence, mark};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_harness::client::Client;
 use etcd_sync_harness::etcd::Cluster;
-use etcd_sync_harness::link::registry;
-use etcd_sync_pair::Side;
 use etcd_sync_session::init_role;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 
@@ -57,30 +53,6 @@ pub async fn gzip_pipe(primary: &str, standby: &Cluster, pages: &[ReadRange], sw
     copy(async |page| Ok(from.read(page).await?), SLOW_LINK_PAGES_AT_ONCE, &standby.client(), pages, sweep).await
 }
 
-/// Replicates with a fence and a checkpoint, one commit at a time. Also watches the standby, as repair does. Returns
-/// only on an error.
-pub async fn mirror(primary: Client, standby_url: String) -> Result<()> {
-    let standby = Client::new(vec![standby_url.clone()], None);
-    let fenced = Standby::new(&standby).await?;
-    let checkpoint = put(fenced.fence.keys.checkpoint.clone(), CHECKPOINT);
-    // Use the product's client, because the harness's client cannot request previous values.
-    let watched = Etcd::new(etcd_sync_pair::options(Side::Standby, vec![standby_url]))?;
-    let mut others = watched.watch_ranges_with_previous(&[KeyRange::prefix(b"/")], 0).await?;
-    let answers =
-        stream::unfold(primary.watch(registry(), 1).await?, async |mut watch| Some((watch.next().await, watch)));
-    let mut waiting = answers.boxed().ready_chunks(TXN_PUTS);
-    loop {
-        let answers = tokio::select! {
-            biased;
-            seen = others.next() => { seen?; continue }
-            Some(answers) = waiting.next() => answers.into_iter().collect::<Result<Vec<_>>>()?.concat(),
-        };
-        for events in answers.chunks(TXN_PUTS) {
-            fenced.commit(events.iter().cloned().map(op).collect(), checkpoint.clone()).await?;
-        }
-    }
-}
-
 async fn copy(
     read_primary: impl AsyncFn(ReadRange) -> Result<Page>,
     pages_at_once: usize,
@@ -96,13 +68,6 @@ async fn copy(
     txns.try_for_each_concurrent(IN_FLIGHT, |ops| fenced.commit(ops, mark(&fenced.fence.keys))).await?;
     let read_keys = async |page: &ReadRange| standby.read(page.clone()).await.map(drop);
     stream::iter(sweep).map(Ok).try_for_each_concurrent(PAGES_AT_ONCE, read_keys).await
-}
-
-fn op(event: Event) -> Op {
-    match event {
-        Event::Put(kv) => put(kv.key, kv.value),
-        Event::Delete { key, .. } => Op::Delete { key },
-    }
 }
 
 fn put(key: Bytes, value: Bytes) -> Op {

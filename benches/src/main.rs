@@ -12,6 +12,7 @@ mod first_sync;
 mod fixtures;
 mod fleet;
 mod history;
+mod idle;
 mod load;
 mod objects;
 mod peers;
@@ -106,6 +107,7 @@ async fn measure_part(part: Part, args: &Args, fixtures: &mut Fixtures) -> Resul
         Part::Links => distance::measure(args, fixtures.real_objects(args).await?).await,
         Part::RangeStream => range_stream::measure(args, fixtures.real_objects(args).await?).await,
         Part::Steady => steady::measure(args).await,
+        Part::Idle => Box::pin(idle::measure(args)).await,
         Part::Backlog => backlog::measure(args).await,
         Part::Rewind => rewind::measure(args).await,
         Part::Snapshot => snapshot::measure(args).await,

@@ -1,4 +1,4 @@
-//! The longest write of another client during each recovery command, on a cluster with a large history.
+//! The longest write of another client during the recovery commands, on a cluster with a large history.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use bytes::Bytes;
 use etcd_sync_benches::data::{self, Layout};
-use etcd_sync_benches::measure::median;
+use etcd_sync_benches::measure::{maximum, median};
 use etcd_sync_harness::daemon::{Output, run_command};
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::link::Link;
@@ -34,29 +34,28 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(10);
 /// The wait until the leader has stored its position after a burst of writes.
 const SETTLE_TIME: Duration = Duration::from_secs(6);
 
-/// A command's longest write and that of its baseline, in milliseconds.
+/// etcd logs a request as slow after this time. An API server allows seconds.
+const WRITE_MS_MAX: f64 = 100.0;
+
+/// The longest write during a command.
 struct Stall {
     command: &'static str,
-    during: f64,
-    baseline: f64,
+    milliseconds: f64,
 }
 
 pub async fn measure(args: &Args) -> Result<Section> {
+    let mut section = Section::new(format!("Another client's longest write, with {HISTORY_MEGABYTES} MB of history"));
     let mut rounds = Vec::new();
     for _ in 0..args.rounds {
         rounds.push(round(args).await?);
     }
-    let mut section = Section::new(format!("Another client's longest write, with {HISTORY_MEGABYTES} MB of history"));
-    for (index, Stall { command, .. }) in rounds[0].iter().enumerate() {
-        let (during, baseline): (Vec<f64>, Vec<f64>) =
-            rounds.iter().map(|round| (round[index].during, round[index].baseline)).unzip();
-        let note = format!("rounds: {during:.1?}; baseline: {baseline:.1?}");
-        let [during, baseline] = [during, baseline].map(|times| median(times.into_iter()).unwrap_or_default());
-        section
-            .add(format!("During `{command}`"), during, "ms", note)
-            .with_baseline("no command", baseline)
-            .target(AtMost(2.0));
-    }
+    let median_of = |index: usize| median(rounds.iter().map(|round| round[index].milliseconds)).unwrap_or_default();
+    let commands = Vec::from_iter(rounds[0].iter().enumerate().map(|(index, stall)| (stall.command, median_of(index))));
+    let longest = maximum(commands.iter().map(|(_, milliseconds)| *milliseconds)).unwrap_or_default();
+    let note = Vec::from_iter(commands.iter().map(|(command, milliseconds)| format!("`{command}` {milliseconds:.1}")));
+    section
+        .add(format!("During any of {} recovery commands", commands.len()), longest, "ms", note.join(", "))
+        .target(AtMost(WRITE_MS_MAX));
     Ok(section)
 }
 
@@ -202,16 +201,8 @@ async fn write_history(cluster: &Cluster) -> Result<()> {
     collect_garbage(cluster).await
 }
 
-/// Measures during the command, and then for the same time without it.
 async fn stall(command: &'static str, cluster: &Cluster, run: impl Future<Output = Result<()>>) -> Result<Stall> {
-    let began = Instant::now();
-    let during = longest_write(cluster, run).await?;
-    let duration = began.elapsed();
-    let idle = async {
-        sleep(duration).await;
-        Ok(())
-    };
-    Ok(Stall { command, during, baseline: longest_write(cluster, idle).await? })
+    Ok(Stall { command, milliseconds: longest_write(cluster, run).await? })
 }
 
 /// Writes one small key again and again until `work` ends. A write that is under way then is still completed.

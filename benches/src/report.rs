@@ -9,6 +9,8 @@ pub const MIB: f64 = 1_048_576.0;
 /// Targets for the peak memory of the synchronizer and of the monitor, in MiB.
 pub const MEMORY_TARGET: Target = Target::AtMost(96.0);
 pub const MONITOR_MEMORY_TARGET: Target = Target::AtMost(64.0);
+/// Target for the replication lag, in milliseconds. A failover loses the writes of this time.
+pub const LAG_TARGET: Target = Target::AtMost(100.0);
 
 /// A result that is within this factor of its baseline counts as the same.
 const SAME_WITHIN: f64 = 1.05;

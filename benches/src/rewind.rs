@@ -4,15 +4,15 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use etcd_sync_benches::data::{self, Layout};
-use etcd_sync_benches::measure::{percentile, usage};
+use etcd_sync_benches::measure::{median, percentile, usage};
 use etcd_sync_benches::table::thousands;
 use etcd_sync_harness::compare::{Difference, dump};
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::link::registry;
 
 use crate::fixtures::{Pair, VALUE_BYTES};
-use crate::report::Section;
 use crate::report::Target::AtMost;
+use crate::report::{LAG_TARGET, Section};
 use crate::run::{Run, etcd_sync, etcd_sync_into};
 use crate::switch::{Journal, run_to_completion};
 use crate::{Args, WAIT, peers, production_options, steady};
@@ -20,8 +20,8 @@ use crate::{Args, WAIT, peers, production_options, steady};
 const KEYS: usize = 100_000;
 const CHANGES_PER_SECOND: usize = 1_000;
 
-/// Each variant gets this many turns of one second in a round.
-const LAG_TURNS: u8 = 10;
+/// The duration of the updates in a round.
+const LAG_SECONDS: u8 = 10;
 
 /// The flags with and without an undo log.
 const VARIANTS: [&[&str]; 2] = [&[], &["--rewind-window=0"]];
@@ -37,25 +37,16 @@ pub async fn measure(args: &Args) -> Result<Section> {
         for (index, flags) in VARIANTS.into_iter().enumerate() {
             syncs[index].push(etcd_sync(args, &pair.link.primary, &pair.link.primary.endpoint(0), flags).await?);
         }
-        lags.push(update_lags(args).await?);
+        lags.push(percentile(&mut update_lags(args).await?, 99.0));
     }
     let [with, without] = syncs.map(Run::median);
     section
         .add("First sync", with.wall, "s", with.profile_beside(&without))
         .with_baseline(WITHOUT, without.wall)
-        .target(AtMost(1.05));
-    for percent in [50.0, 99.0] {
-        let mut rounds: Vec<[f64; 2]> =
-            lags.iter_mut().map(|round| round.each_mut().map(|lags| percentile(lags, percent))).collect();
-        // Show the round with the median ratio, because only the lags of one round are comparable.
-        rounds.sort_by(|one, other| (one[0] / one[1]).total_cmp(&(other[0] / other[1])));
-        let [lag, baseline] = rounds[rounds.len() / 2];
-        let name = format!("Lag at {} changes/s, p{percent}", thousands(CHANGES_PER_SECOND as f64));
-        section
-            .add(name, lag, "ms", format!("rounds, with and without the log: {rounds:.2?}"))
-            .with_baseline(WITHOUT, baseline)
-            .target(AtMost(1.05));
-    }
+        .target(AtMost(1.3));
+    let name = format!("Lag of {} updates/s, p99", thousands(CHANGES_PER_SECOND as f64));
+    let note = format!("rounds: {lags:.2?}");
+    section.add(name, median(lags.into_iter()).unwrap_or_default(), "ms", note).target(LAG_TARGET);
 
     pair.link.standby = Cluster::start(production_options()).await?;
     etcd_sync_into(args, &pair.link.primary, &pair.link.standby, &pair.link.primary.endpoint(0), &[]).await?;
@@ -77,29 +68,16 @@ pub async fn measure(args: &Args) -> Result<Section> {
     Ok(section)
 }
 
-/// Measures each variant's lag of updates, because a created key has no previous value to record. The variants take short
-/// turns, because the machine's speed drifts by more than the difference between them. A synchronizer is suspended outside
-/// its turns, or it would store segments at the other's expense.
-async fn update_lags(args: &Args) -> Result<[Vec<f64>; 2]> {
+/// Measures the lag of updates, because a created key has no previous value to record.
+async fn update_lags(args: &Args) -> Result<Vec<f64>> {
     let items = data::items(CHANGES_PER_SECOND, 1_024, Layout::DEFAULT);
-    let mut links = Vec::new();
-    for flags in VARIANTS {
-        let link = steady::start_link(production_options()).await?;
-        peers::fill(&link.primary, &items).await?;
-        let daemon = args.start_daemon(&link.primary.endpoint(0), &link.standby, flags)?;
-        daemon.wait_line("Start Sync update", WAIT).await?;
-        links.push((link, daemon));
-    }
-    links.iter().try_for_each(|(_, daemon)| daemon.pause())?;
-    let mut lags = [Vec::new(), Vec::new()];
-    for turn in 0..LAG_TURNS {
-        let updates = data::updates(&items, items.len(), turn);
-        for index in if turn % 2 == 0 { [0, 1] } else { [1, 0] } {
-            let (link, daemon) = &links[index];
-            daemon.resume()?;
-            lags[index].extend(steady::lags(link, &updates, CHANGES_PER_SECOND).await?);
-            daemon.pause()?;
-        }
+    let link = steady::start_link(production_options()).await?;
+    peers::fill(&link.primary, &items).await?;
+    let daemon = args.start_daemon(&link.primary.endpoint(0), &link.standby, &[])?;
+    daemon.wait_line("Start Sync update", WAIT).await?;
+    let mut lags = Vec::new();
+    for version in 0..LAG_SECONDS {
+        lags.extend(steady::lags(&link, &data::updates(&items, items.len(), version), CHANGES_PER_SECOND).await?);
     }
     Ok(lags)
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
-use etcd_sync_benches::data::{message, object};
+use etcd_sync_benches::data;
 use etcd_sync_benches::measure::{median, usage};
 use etcd_sync_benches::table::thousands;
 use etcd_sync_harness::data::Random;
@@ -28,56 +28,43 @@ const PUTS: usize = 128;
 pub async fn measure(args: &Args) -> Result<Section> {
     let keys = args.keys_or(KEYS);
     let folder = tempfile::tempdir()?;
-    let small = folder.path().join("small.db");
-    let large = folder.path().join("large.db");
-    write_snapshots([(&small, keys / 10), (&large, keys)]).await?;
+    let file = folder.path().join("snapshot.db");
+    write_snapshot(&file, keys).await?;
 
-    let mut seconds = [Vec::new(), Vec::new(), Vec::new()];
+    let mut seconds = [Vec::new(), Vec::new()];
     let mut rss_bytes = 0;
     for _ in 0..args.rounds {
-        seconds[0].push(show(&small, keys / 10)?.0);
-        let (time, memory) = show(&large, keys)?;
-        seconds[1].push(time);
+        let (time, memory) = show(&file, keys)?;
+        seconds[0].push(time);
         rss_bytes = rss_bytes.max(memory);
-        seconds[2].push(restore_and_get(&large, keys).await?);
+        seconds[1].push(restore_and_get(&file, keys).await?);
     }
-    let note = format!("rounds: {:.2?}; baseline: {:.2?}", seconds[1], seconds[2]);
-    let [tenth, ours, peer] = seconds.map(|times| median(times.into_iter()).unwrap_or_default());
-    let mebibytes = (large.metadata()?.len() >> 20) as f64;
+    let note = format!("rounds: {:.2?}; baseline: {:.2?}", seconds[0], seconds[1]);
+    let [ours, peer] = seconds.map(|times| median(times.into_iter()).unwrap_or_default());
+    let mebibytes = (file.metadata()?.len() >> 20) as f64;
     let mut section =
         Section::new(format!("A snapshot of {} MiB, with {} keys", thousands(mebibytes), thousands(keys as f64)));
     section
         .add("`rewind show` of one namespace, with the checksum", mebibytes / ours, "MiB/s", note)
         .with_baseline("`etcdutl snapshot restore`, etcd and `etcdctl get`", mebibytes / peer)
         .target(AtLeast(3.0));
-    section
-        .add("Time of `rewind show`", ours, "s", "")
-        .with_baseline("A tenth of the keys", tenth)
-        .target(AtMost(12.0));
     section.add("Peak memory of `rewind show`", (rss_bytes >> 20) as f64, "MiB", "").value_target(AtMost(128.0));
     Ok(section)
 }
 
-/// Fills one etcd, and saves it whenever it has reached a number of keys.
-async fn write_snapshots(files: [(&Path, usize); 2]) -> Result<()> {
+async fn write_snapshot(file: &Path, keys: usize) -> Result<()> {
     let etcd = Cluster::start(ClusterOptions { no_fsync: true, ..production_options() }).await?;
     let mut random = Random::new(1);
-    let mut written = 0;
-    for (file, keys) in files {
-        let items = (written..keys).map(|number| Ok(config_map(&mut random, number)));
-        peers::write(&etcd.client(), stream::iter(items), PUTS, peers::IN_FLIGHT).await?;
-        etcd.snapshot_save(file).await?;
-        written = keys;
-    }
-    Ok(())
+    let items = (0..keys).map(|number| Ok(config_map(&mut random, number)));
+    peers::write(&etcd.client(), stream::iter(items), PUTS, peers::IN_FLIGHT).await?;
+    etcd.snapshot_save(file).await
 }
 
 fn config_map(random: &mut Random, number: usize) -> (Bytes, Bytes) {
     let namespace = format!("team-{}", number % NAMESPACES);
     let name = format!("settings-{number}");
-    let metadata = message(&[(1, name.as_bytes()), (3, namespace.as_bytes()), (5, random.uid().as_bytes())]);
-    let entry = message(&[(1, b"text"), (2, random.text(DATA_BYTES).as_bytes())]);
-    (format!("/registry/configmaps/{namespace}/{name}").into(), object("ConfigMap", &[(1, &metadata), (2, &entry)]))
+    let value = data::config_map(random, &namespace, &name, DATA_BYTES);
+    (format!("/registry/configmaps/{namespace}/{name}").into(), value)
 }
 
 /// Returns the seconds and the peak memory.

@@ -1,26 +1,21 @@
-//! Steady state: replication lag, and the writes of an idle link.
+//! Steady state: replication lag.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use bytes::Bytes;
 use etcd_sync_benches::data::{self, Layout};
 use etcd_sync_benches::measure::{median, percentile, usage};
 use etcd_sync_benches::table::thousands;
 use etcd_sync_harness::compare::await_true;
-use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::link::{Link, registry};
-use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
-use etcd_sync_pair::Side;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use tokio::task::JoinSet;
 use tokio::time::{sleep_until, timeout};
 
-use crate::report::Section;
-use crate::report::Target::AtMost;
-use crate::{Args, WAIT, fenced, peers, production_options};
+use crate::report::{LAG_TARGET, Section};
+use crate::{Args, WAIT, peers, production_options};
 
 /// Duration of each round.
 const SECONDS: usize = 4;
@@ -29,7 +24,6 @@ const SECONDS: usize = 4;
 enum Mirror {
     EtcdSync,
     Etcdctl,
-    Fenced,
 }
 
 /// Compares with make-mirror, for one and three members. The lower rate is one that make-mirror sustains on any
@@ -40,9 +34,8 @@ pub async fn measure(args: &Args) -> Result<Section> {
     // Three-member clusters get only one round, because they start slowly.
     for (members, rate, times) in [(1, 1_000, args.rounds), (3, 1_000, 1), (1, 200, args.rounds)] {
         let items = data::items(SECONDS * rate, 1_024, Layout::DEFAULT);
-        let mut rounds = [Vec::new(), Vec::new(), Vec::new()];
-        // The fenced mirror appears only in the notes, so it has one round.
-        for mirror in (0..times).flat_map(|_| [Mirror::EtcdSync, Mirror::Etcdctl]).chain([Mirror::Fenced]) {
+        let mut rounds = [Vec::new(), Vec::new()];
+        for mirror in (0..times).flat_map(|_| [Mirror::EtcdSync, Mirror::Etcdctl]) {
             let link = start_link(ClusterOptions { members, ..production_options() }).await?;
             let url = link.primary.endpoint(0);
             let daemon =
@@ -52,48 +45,23 @@ pub async fn measure(args: &Args) -> Result<Section> {
             if let Some(daemon) = &daemon {
                 daemon.wait_line("Start Sync update", WAIT).await?;
             }
-            let mut task = JoinSet::new();
-            if mirror == Mirror::Fenced {
-                task.spawn(fenced::mirror(link.primary.client(), link.standby.endpoint(0)));
-            }
-            tokio::select! {
-                lags = lags(&link, &items, rate) => rounds[mirror as usize].push(lags?),
-                Some(ended) = task.join_next() => bail!("the fenced mirror has ended: {ended:?}"),
-            }
+            rounds[mirror as usize].push(lags(&link, &items, rate).await?);
             rss_bytes =
                 rss_bytes.max(daemon.map(|daemon| usage(daemon.id())).transpose()?.map_or(0, |used| used.rss_bytes));
         }
         let cluster = if members == 1 { String::new() } else { format!(" with {members} members") };
         for percent in [50.0, 99.0] {
-            let [ours, mirror, fenced] = rounds
+            let [ours, mirror] = rounds
                 .each_mut()
                 .map(|all| median(all.iter_mut().map(|lags| percentile(lags, percent))).unwrap_or_default());
-            let figure = section.add(
-                format!("{} changes/s{cluster}, p{percent}", thousands(rate as f64)),
-                ours,
-                "ms",
-                format!("the fenced mirror takes {fenced:.2} ms"),
-            );
-            figure.with_baseline("make-mirror", mirror).target(AtMost(1.0));
+            let figure =
+                section.add(format!("{} changes/s{cluster}, p{percent}", thousands(rate as f64)), ours, "ms", "");
+            figure.with_baseline("make-mirror", mirror).value_target(LAG_TARGET);
             if members > 1 {
                 figure.omit_from_summary();
             }
         }
     }
-    let pipelined = median_lag_with_slow_standby(&[]).await?;
-    let single = median_lag_with_slow_standby(&["--transactions-in-flight=1"]).await?;
-    section
-        .add("200 changes/s with a 10 ms round trip to the standby, p50", pipelined, "ms", "")
-        .with_baseline("one commit at a time", single)
-        .omit_from_summary();
-    section
-        .add(
-            "Writes to the standby while only Leases change",
-            idle_writes(args).await?,
-            "per minute",
-            "set by `--checkpoint-interval`",
-        )
-        .omit_from_summary();
     section.add_memory("synchronizer", rss_bytes).omit_from_summary();
     Ok(section)
 }
@@ -135,28 +103,4 @@ pub async fn lags(link: &Link, items: &[(Bytes, Bytes)], rate: usize) -> Result<
     };
     let (sent, seen) = tokio::try_join!(put_at_rate(&link.primary, items, rate), observe_changes)?;
     Ok(seen.iter().map(|(key, at)| (*at - sent[key]).as_secs_f64() * 1e3).collect())
-}
-
-async fn median_lag_with_slow_standby(flags: &[&str]) -> Result<f64> {
-    let link = start_link(production_options()).await?;
-    let proxy = Toxiproxy::in_front_of(
-        &link.standby,
-        NetworkProfile { round_trip: Duration::from_millis(10), ..NetworkProfile::NEAR },
-    )
-    .await?;
-    let _daemon = Daemon::start(&link.flags_over(&[(Side::Standby, &proxy)], flags), &[])?;
-    Ok(percentile(&mut lags(&link, &data::items(SECONDS * 200, 1_024, Layout::DEFAULT), 200).await?, 50.0))
-}
-
-async fn idle_writes(args: &Args) -> Result<f64> {
-    let link = start_link(production_options()).await?;
-    let daemon = args.start_daemon(&link.primary.endpoint(0), &link.standby, &[])?;
-    daemon.wait_line("Start Sync update", WAIT).await?;
-    let before = link.standby.revision().await?;
-    let began = Instant::now();
-    for number in 1..=30 {
-        link.primary.put("/registry/leases/kube-system/holder", "renewed").await?;
-        sleep_until((began + Duration::from_millis(667) * number).into()).await;
-    }
-    Ok((link.standby.revision().await? - before) as f64 * 60.0 / began.elapsed().as_secs_f64())
 }

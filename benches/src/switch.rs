@@ -54,22 +54,13 @@ pub async fn measure(args: &Args, fixtures: &mut Fixtures) -> Result<Section> {
         }
     }
 
-    let steps = |first, last, units_per_second: f64| {
-        let time = |journal: &Journal| Ok(journal.seconds(first, last)? * units_per_second);
-        let [large, small] = switchovers.each_ref().map(|rounds| rounds.iter().map(time).collect::<Result<Vec<_>>>());
-        anyhow::Ok([large?, small?])
-    };
-    add(&mut section, "Switchover: the step `compare`", "ms", small, steps("compare", "compare", 1e3)?)
-        .value_target(AtMost(2_000.0))
-        .target(AtMost(2.0));
-    add(&mut section, "Switchover: the write pause with default flags", "s", small, default_pauses);
-    let pauses = steps("stop-writers", "promote", 1.0)?;
-    add(&mut section, "Switchover: the write pause with `--stop-writers-command`", "s", small, pauses);
-    for step in ["stop-writers", "drain", "promote"] {
-        add(&mut section, &format!("Switchover: the step `{step}`"), "ms", small, steps(step, step, 1e3)?)
-            .omit_from_summary();
-    }
-    add(&mut section, "Failover after an outage of 45 s, up to the promotion", "s", small, failovers)
+    let pause = |journal: &Journal| journal.seconds("stop-writers", "promote");
+    let [of_large, of_small] = switchovers.map(|rounds| rounds.iter().map(pause).collect::<Result<Vec<_>>>());
+    add(&mut section, "Switchover: the write pause with default flags", small, default_pauses)
+        .value_target(AtMost(20.0));
+    add(&mut section, "Switchover: the write pause with `--stop-writers-command`", small, [of_large?, of_small?])
+        .value_target(AtMost(5.0));
+    add(&mut section, "Failover after an outage of 45 s, up to the promotion", small, failovers)
         .value_target(AtMost(5.0));
     Ok(section)
 }
@@ -106,16 +97,10 @@ impl Journal {
 }
 
 /// Adds the median of the large pair's rounds beside that of the small pair's.
-fn add<'a>(
-    section: &'a mut Section,
-    what: &str,
-    unit: &str,
-    small_keys: usize,
-    rounds: [Vec<f64>; 2],
-) -> &'a mut Figure {
+fn add<'a>(section: &'a mut Section, what: &str, small_keys: usize, rounds: [Vec<f64>; 2]) -> &'a mut Figure {
     let note = format!("rounds: {:.2?}; baseline: {:.2?}", rounds[0], rounds[1]);
     let [large, small] = rounds.map(|times| median(times.into_iter()).unwrap_or_default());
-    section.add(what, large, unit, note).with_baseline(format!("{} keys", thousands(small_keys as f64)), small)
+    section.add(what, large, "s", note).with_baseline(format!("{} keys", thousands(small_keys as f64)), small)
 }
 
 async fn switchover(args: &Args, pair: &Pair, round: u8) -> Result<Journal> {
