@@ -23,14 +23,14 @@ fn scope_docs_list_the_policy_and_every_conflict_kind() {
 
 #[test]
 fn the_scope_page_names_the_excluded_namespaces() {
-    let page = std::fs::read_to_string(scope_page()).unwrap();
+    let page = std::fs::read_to_string(scope_page().with_file_name("../scope.md")).unwrap();
     for namespace in EXCLUDED_NAMESPACES {
         assert!(page.contains(&format!("`{namespace}`")), "docs/scope.md does not name {namespace}");
     }
 }
 
 fn scope_page() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../docs/scope.md")
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/scope.md")
 }
 
 /// Compares the generated block below `heading` with `table`, or replaces it.
@@ -44,7 +44,7 @@ fn assert_shows(heading: &str, source: &str, table: &str) {
     }
     assert!(
         shown == table,
-        "docs/scope.md does not show {source}. Write it again with: \
+        "docs/reference/scope.md does not show {source}. Write it again with: \
          {UPDATE}=1 cargo test -p etcd-sync-model --test pages\nIt should be:\n{table}"
     );
 }

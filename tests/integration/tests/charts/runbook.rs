@@ -38,13 +38,13 @@ pub async fn fail_over_in_console(sites: &Sites) -> Result<String> {
 pub async fn run_kubectl_blocks(sites: &Sites) -> Result<()> {
     let shell = shell_with_contexts(&[("primary", &sites.pair.primary), ("standby", &sites.pair.standby)]).await?;
     create_machines_crd(sites, &shell).await?;
-    shell.run_block(&page("prepare.md"), "create-reader-token").await?;
+    shell.run_block(&page("preflight.md"), "create-reader-token").await?;
     let can_list =
         format!("kubectl auth can-i list {MACHINES} -A --as=system:serviceaccount:kube-system:etcd-sync-reader");
     shell.run_until(&can_list, "yes").await?;
 
     shell.run("kubectl config use-context standby").await?;
-    shell.run_block(&page("prepare.md"), "store-reader-token").await?;
+    shell.run_block(&page("preflight.md"), "store-reader-token").await?;
     let original = sites.pair.primary.api().need("/api/v1/namespaces/kube-system/secrets/etcd-sync-reader").await?;
     let copy =
         sites.pair.standby.api().need("/api/v1/namespaces/cpaas-system/secrets/etcd-sync-active-cluster-token").await?;
