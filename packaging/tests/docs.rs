@@ -354,9 +354,9 @@ const RECOVERY_PAGES: [&str; 9] = [
     "docs/dns.md",
     "docs/manual-steps.md",
     "docs/prepare.md",
+    "docs/reference/recovery.md",
     "docs/rewind.md",
     "docs/runbook.md",
-    "docs/snapshots.md",
     "docs/switchover.md",
     "docs/way-back.md",
 ];

@@ -290,7 +290,7 @@ fn dashboard_queries_only_documented_metrics() -> Result<()> {
     let map = object(&objects, "ConfigMap", "etcd-sync-dashboard")?;
     let text = map["data"]["etcd-sync.json"].as_str().context("no dashboard")?;
     let dashboard: Value = serde_json::from_str(text)?;
-    let page = std::fs::read_to_string(file("docs/metrics.md"))?;
+    let page = std::fs::read_to_string(file("docs/reference/metrics.md"))?;
     let panels = dashboard["panels"].as_array().context("no panels")?;
     let targets = panels.iter().flat_map(|panel| panel["targets"].as_array().into_iter().flatten());
     let mut names = BTreeSet::new();
@@ -300,7 +300,7 @@ fn dashboard_queries_only_documented_metrics() -> Result<()> {
     }
     ensure!(names.len() > 10, "{names:?}");
     let unknown: Vec<&&str> = names.iter().filter(|name| !page.contains(&format!("| `{name}` |"))).collect();
-    ensure!(unknown.is_empty(), "docs/metrics.md knows no {unknown:?}");
+    ensure!(unknown.is_empty(), "docs/reference/metrics.md knows no {unknown:?}");
     Ok(())
 }
 

@@ -289,7 +289,7 @@ async fn saved_values_can_be_piped_to_stdout() -> Result<()> {
     ensure!(document["refused"].is_string() && document["plan"].is_object(), "{document:#}");
     ensure!(stored_approval(link).await?.is_none());
 
-    let [documented] = commands(&page("troubleshooting.md"), "accept-to-stdout")?;
+    let [documented] = commands(&page("rewind.md"), "accept-to-stdout")?;
     let output = run(&arguments(&documented, "etcd-sync accept")?).await?;
     ensure!(output.code == Some(0), "{output:?}");
     ensure!(output.stderr.contains("20 keys (deleted)") && output.stderr.contains("Approved"), "{}", output.stderr);

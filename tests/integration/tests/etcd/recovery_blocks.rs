@@ -35,7 +35,7 @@ async fn documented_commands_restore_what_accept_and_prune_removed() -> Result<(
     link.await_equal(WAIT_TIMEOUT).await.with_context(|| daemon.tail())?;
     ensure!(link.standby.get(&key).await?.is_none(), "the approval did not remove the key");
 
-    let [from_file, list, from_etcd, discard] = commands(&manual, "restore-saved-values")?;
+    let [from_file, list, from_etcd, discard] = commands(&page("rewind.md"), "restore-saved-values")?;
     shell.run("mv etcd-sync-accept-*.jsonl saved.jsonl").await?;
     let output = shell.run(&from_file).await?;
     ensure!(link.standby.get(&key).await?.is_some(), "{output}");
@@ -73,7 +73,7 @@ async fn documented_commands_restore_from_a_snapshot_with_kubeadm_certificates()
     cluster.snapshot_save(&shell.home().join("snapshot.db")).await?;
     cluster.delete(&key).await?;
 
-    let [restore] = commands(&page("snapshots.md"), "restore-from-snapshot")?;
+    let [restore] = commands(&page("rewind.md"), "restore-from-snapshot")?;
     shell.run(&restore.replace("https://127.0.0.1:2379", &cluster.endpoint(0))).await?;
     ensure!(cluster.get(&key).await?.is_some(), "the key was not restored");
     Ok(())

@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::bind::{Bind, Key, Zone};
-use etcd_sync_harness::docs::{Shell, commands, page, runbook};
+use etcd_sync_harness::docs::{Shell, commands, page};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
 use serde_json::{Value, json};
@@ -50,7 +50,7 @@ async fn runbook_commands_abandon_a_run_switch_over_and_rejoin() -> Result<()> {
     shell.run_expecting("etcd-sync switchover --stop-writers-command=false", &[1, 2]).await?;
     let role = link.primary.get(&link.keys.role).await?.context("the failed run did not demote the primary")?;
     let run = std::str::from_utf8(&role.value)?.trim_start_matches("demoted:");
-    let [list, show, abandon] = commands(&runbook(), "journal-commands")?;
+    let [list, show, abandon] = commands(&page("reference/recovery.md"), "journal-commands")?;
     shell.run_until(&list, run).await?;
     shell.run_until(&show.replace("RUN", run), "stop-writers").await?;
     shell.run(&abandon).await?;
@@ -118,7 +118,7 @@ async fn runbook_commands_restore_keys_and_fail_over_to_an_earlier_moment() -> R
         link.primary.delete(KEY).await?;
         link.await_caught_up(WAIT_TIMEOUT).await.map(|()| moment)
     };
-    let [list, restore, failover] = commands(&runbook(), "rewind")?;
+    let [list, restore, failover] = commands(&page("rewind.md"), "rewind")?;
 
     let moment = delete().await?;
     ensure!(shell.run(&list).await?.contains(KEY));

@@ -1,4 +1,4 @@
-//! The tables in docs/metrics.md match the exported metrics and the alert rules.
+//! The manual matches the exported metrics and the alert rules.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,10 @@ use etcd_sync_harness::exposition::{Exposition, Metric};
 use super::rules::alerts;
 use super::{exported, file};
 
-const PAGE: &str = "docs/metrics.md";
+const PAGE: &str = "docs/reference/metrics.md";
+
+/// Released alerts link to the headings of this page.
+const ALERTS_PAGE: &str = "docs/metrics.md";
 
 /// Set this variable to rewrite the tables. The last two columns are maintained manually, and are kept.
 const UPDATE: &str = "UPDATE_DOCS";
@@ -28,11 +31,14 @@ async fn metrics_documentation_lists_every_metric_and_alert() -> Result<()> {
     for (section, exposition) in [("monitor", &exported.monitor), ("daemon", &exported.daemon)] {
         now = replace_generated_section(&now, section, &metrics_table(exposition, &kept))?;
     }
-    now = replace_generated_section(&now, "alerts", &alerts_text()?)?;
-    if std::env::var_os(UPDATE).is_some() {
-        std::fs::write(file(PAGE), &now)?;
-    } else {
-        ensure!(now == page, "{PAGE} is out of date. Write it again with: {UPDATE}=1 scripts/suite alerts::");
+    let alerts_page = std::fs::read_to_string(file(ALERTS_PAGE)).context(ALERTS_PAGE)?;
+    let alerts_now = replace_generated_section(&alerts_page, "alerts", &alerts_text()?)?;
+    for (path, stored, generated) in [(PAGE, &page, &now), (ALERTS_PAGE, &alerts_page, &alerts_now)] {
+        if std::env::var_os(UPDATE).is_some() {
+            std::fs::write(file(path), generated)?;
+        } else {
+            ensure!(generated == stored, "{path} is out of date. Write it with: {UPDATE}=1 scripts/suite alerts::");
+        }
     }
     for (name, metric) in exported.monitor.metrics.iter().chain(&exported.daemon.metrics).filter(is_current) {
         let (unit, nan) = kept.get(name).with_context(|| format!("{PAGE} has no row of {name}"))?;
@@ -50,8 +56,8 @@ fn is_current((_, metric): &(&String, &Metric)) -> bool {
 /// Replaces the text between the markers of a generated section.
 fn replace_generated_section(page: &str, section: &str, text: &str) -> Result<String> {
     let (begin, end) = (format!("<!-- generated: {section} -->\n"), format!("<!-- end of {section} -->\n"));
-    let (before, rest) = page.split_once(&begin).with_context(|| format!("{PAGE} has no {begin}"))?;
-    let (_, after) = rest.split_once(&end).with_context(|| format!("{PAGE} has no {end}"))?;
+    let (before, rest) = page.split_once(&begin).with_context(|| format!("the page has no {begin}"))?;
+    let (_, after) = rest.split_once(&end).with_context(|| format!("the page has no {end}"))?;
     Ok(format!("{before}{begin}{text}{end}{after}"))
 }
 

@@ -25,7 +25,7 @@ async fn recover_lost_writes(file: Option<&str>) -> Result<()> {
     let rejoined = run_in_pod(&link, &[&["rejoin"], &backup[..]].concat()).await?;
     ensure!(rejoined.is_complete() && rejoined.contains_text("rewind restore --from"), "{rejoined:?}");
 
-    let [from_file, from_etcd] = commands(&page("troubleshooting.md"), "restore-lost-writes")?;
+    let [from_file, from_etcd] = commands(&page("rewind.md"), "restore-lost-writes")?;
     let documented = file.map_or(from_etcd, |file| from_file.replace("saved.jsonl", file));
     let command = arguments(&documented, "etcd-sync")?;
     for _repeated in [false, true] {

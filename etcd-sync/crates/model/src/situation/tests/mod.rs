@@ -52,7 +52,7 @@ fn following_any_advice_from_any_state_ends_in_healthy_replication() {
 #[test]
 fn all_advice_is_readable_and_says_whose_data_it_discards() {
     let installation = installation();
-    let runbook = include_str!("../../../../../../docs/runbook.md");
+    let runbook = include_str!("../../../../../../docs/reference/recovery.md");
     for advice in all_advice() {
         let name = advice.situation.name();
         assert!(runbook.contains(&format!("`{name}`")), "the runbook does not list {name}");
