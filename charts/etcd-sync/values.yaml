@@ -65,7 +65,7 @@ image:
   # Do not set this. After `helm upgrade --reuse-values`, it shows that the tag is only the default of an earlier chart.
   defaultTag: 0.7.0
 
-# Name of the link, 1 to 40 lower-case letters, digits and dashes. Its state is stored in the standby's etcd below
+# Name of the pair, 1 to 40 lower-case letters, digits and dashes. Its state is stored in the standby's etcd below
 # /etcd-sync/<link>/. Use the same name in each installation, or everything is copied again.
 link: default
 

@@ -65,6 +65,6 @@ function why(observed, fallback) {
   if (!observed) return "not read yet";
   if (!observed.primary.reachable) return `the primary ${otherwise(observed.primary)}`;
   if (!observed.standby.reachable) return `the standby ${otherwise(observed.standby)}`;
-  if (observed.standby.role === "primary") return "promoted: the link has ended";
+  if (observed.standby.role === "primary") return "promoted: the pair has ended";
   return ["first-sync", "resync"].includes(observed.standby.phase) ? "a copy is in progress" : fallback;
 }

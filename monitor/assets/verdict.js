@@ -258,7 +258,7 @@ function meaning(told, tone, sites) {
     lines.push("Keys or values seem to differ, and not all could be checked. See “Report as text” at the bottom of this page.");
   } else if (told.missed > 0) {
     lines.push(promotion
-      ? `These keys were missing on ${sites.standby} at that time. If an owner is missing, the garbage collector deletes its dependents.`
+      ? `These keys were missed on ${sites.standby} at that time. If an owner is missing, the garbage collector deletes its dependents.`
       : "Missed keys block a failover. If an owner is missing, the garbage collector would delete its dependents.");
   } else if (tone === "good") {
     const same = `the same keys in scope as ${sites.primary} at revision ${count(told.primaryRevision)}`;

@@ -23,7 +23,7 @@ groups:
             The pair is not protected, so a disaster now could lose data or leave no cluster to take over.
           description: >-
             The summary begins with the state, such as two-primaries or promoted. Run etcd-sync status, which explains
-            it and prints the next command. The other alerts of this link give the details of some states.
+            it and prints the next command. The other alerts of this pair give the details of some states.
 
   - name: etcd-sync-differences
     rules:
@@ -36,11 +36,11 @@ groups:
           summary: >-
             {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
             [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
-            Keys of the primary have been missing on the standby for over 5 minutes.
+            Keys of the primary have been missed on the standby for over 5 minutes.
           description: >-
             Do NOT fail over while this alert fires. If an owner is missing, the standby deletes its dependents,
             including virtual machines. The monitor's /check and its dashboard list the keys. The synchronizer normally
-            repairs missing keys within seconds. If it does not, check the other alerts of this link, then its log
+            repairs missed keys within seconds. If it does not, check the other alerts of this pair, then its log
             (kubectl logs -n cpaas-system -l app=etcd-sync). To force a full comparison and repair, restart its pods
             (kubectl delete pod -n cpaas-system -l app=etcd-sync). A value that is too large for the standby's etcd is
             never copied; /check names it and the fix. If this cluster was already promoted, the keys were never copied.
@@ -176,7 +176,7 @@ groups:
             [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
             The standby is {{ $value | humanizeDuration }} behind the primary.
           description: >-
-            A failover now would lose the newest writes. Check the other alerts of this link first. If there are none,
+            A failover now would lose the newest writes. Check the other alerts of this pair first. If there are none,
             check whether the primary writes more than usual, the network between the clusters is slower than 100
             Mbit/s, or the standby's etcd has a slow disk or no space. etcd-sync status shows whether the standby is
             catching up.
@@ -362,7 +362,7 @@ groups:
           summary: >-
             {{ range printf "topk(1, etcd_sync_monitor_pair_info{namespace=%q})" $labels.namespace | query -}}
             [{{ .Labels.state }}: {{ .Labels.source }} to {{ .Labels.target }}] {{ end -}}
-            Prometheus gets no metrics from etcd-sync-monitor, so the other alerts of this link do not work.
+            Prometheus gets no metrics from etcd-sync-monitor, so the other alerts of this pair do not work.
           description: >-
             Check that the Deployment etcd-sync-monitor is running (kubectl get pods -n cpaas-system) and that its
             /metrics answers. If the monitor uses --token-file, Prometheus needs the token too. If you removed the

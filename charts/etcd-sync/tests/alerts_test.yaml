@@ -554,4 +554,4 @@ tests:
                 cluster to take over.
               description: >-
                 The summary begins with the state, such as two-primaries or promoted. Run etcd-sync status, which explains
-                it and prints the next command. The other alerts of this link give the details of some states.
+                it and prints the next command. The other alerts of this pair give the details of some states.

@@ -62,7 +62,7 @@ mod tests {
     fn each_warning_is_shown_whole_with_its_remedy() {
         let long = "the Machines of the standby cannot be checked, because the address of its API server is not set";
         let findings = [
-            finding(Check::Comparison, Level::Pass, "no key is missing"),
+            finding(Check::Comparison, Level::Pass, "no key is missed"),
             Finding { is_expected_in_failover: true, ..finding(Check::Lag, Level::Warn, "the primary is down") },
             finding(Check::Role, Level::Pass, "standby"),
             finding(Check::Revisions, Level::Warn, "the standby's revision is lower"),

@@ -8,7 +8,7 @@ use etcd_sync_model::verdict::is_old;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UncheckedReason {
     #[error(
-        "it is not known whether keys are missing on this standby (pass --monitor URL to use the last check of the \
+        "it is not known whether keys are missed on this standby (pass --monitor URL to use the last check of the \
          monitor)"
     )]
     NoComparison,

@@ -129,7 +129,7 @@ pub enum CommandArgs {
     /// Drop a promoted cluster's data and make it the standby.
     ///
     /// Use it when users stayed on the original primary and `undo` is no longer possible, as after a test. Keep the
-    /// link's configuration: the promoted cluster is --standby-endpoints. The command waits until that cluster's writers
+    /// pair's configuration: the promoted cluster is --standby-endpoints. The command waits until that cluster's writers
     /// are stopped, saves its differences, returns its volumes to waiting, and copies the primary's data. If it is
     /// interrupted, run it again to continue. Its default --log-level is warn.
     Discard(discard::flags::DiscardArgs),

@@ -83,7 +83,7 @@ const PAGES: &[Page] = &[
             ("Show the last half hour", "etcd-sync rewind list --since 30m"),
             ("Show every change of one object", "etcd-sync rewind list --kind Deployment --name web --limit 0"),
         ],
-        exit_codes: &[(0, "Success."), (1, "The link has no usable undo log, or the time is invalid."), ERROR],
+        exit_codes: &[(0, "Success."), (1, "The pair has no usable undo log, or the time is invalid."), ERROR],
     },
     Page {
         command: "etcd-sync rewind show",

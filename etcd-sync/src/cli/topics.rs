@@ -3,7 +3,7 @@
 use common_runtime::help::Topic;
 
 pub const TOPICS: &[Topic] = &[
-    Topic { name: "settings", summary: "The configuration file, variables and the link", headings: &["", "Journal"] },
+    Topic { name: "settings", summary: "The configuration file, variables and the pair", headings: &["", "Journal"] },
     Topic {
         name: "connection",
         summary: "Names, endpoints and credentials of both clusters",

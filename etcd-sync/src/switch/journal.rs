@@ -162,7 +162,7 @@ impl Journal {
         // An earlier attempt may have been applied after all.
         let Some(found) = reply.gets.into_iter().flatten().next().filter(|found| found.value == value) else {
             bail!(
-                "stopped because another command continued run {} of this link, or started a new run. See `etcd-sync \
+                "stopped because another command continued run {} of this pair, or started a new run. See `etcd-sync \
                  journal`",
                 self.run.id
             );

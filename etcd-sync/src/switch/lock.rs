@@ -72,7 +72,7 @@ impl RunLock {
             Some(lock) => Ok(lock),
             None => {
                 let lock_holder = RunLock::holder(etcd, keys).await?.unwrap_or_else(|| "another command".to_owned());
-                bail!("{lock_holder} is executing a run of this link. Wait for that command, or stop it first")
+                bail!("{lock_holder} is executing a run of this pair. Wait for that command, or stop it first")
             }
         }
     }

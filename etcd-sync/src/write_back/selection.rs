@@ -73,7 +73,7 @@ impl Selection {
         let mut sentences: Vec<String> = samples.into_iter().filter_map(sentence).collect();
         sentences.dedup();
         if scope.kubernetes_prefixes().next().is_none() && self.below.is_empty() && !self.is_empty() {
-            sentences.push("This link has only plain keys. Select them with --below.".to_owned());
+            sentences.push("This pair has only plain keys. Select them with --below.".to_owned());
         }
         sentences
     }

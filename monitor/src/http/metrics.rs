@@ -155,7 +155,7 @@ pub async fn metrics(State(server): State<Arc<Server>>) -> Response {
     let state = server.board.last_observed().and_then(|observed| observed.state).unwrap_or("unknown");
     let pair = info_metric(
         "etcd_sync_monitor_pair_info",
-        "1, with the state of the pair, and the name or endpoint of the link's source and target",
+        "1, with the state of the pair, and the name or endpoint of its source and target",
         &[("state", state), ("source", &primary), ("target", &standby)],
     );
     let page = server.metrics.render(&server.board, certificates) + &pair;

@@ -37,9 +37,9 @@ pub struct RunArgs {
     #[arg(long, value_name = "NAME", value_parser = non_empty_text)]
     pub lease: Option<String>,
 
-    /// Newest format of the link's record to write.
+    /// Newest format of the pair's record to write.
     ///
-    /// An older format keeps a rollback possible (docs/upgrades.md). Below 6, a new link has no pod block.
+    /// An older format keeps a rollback possible (docs/upgrades.md). Below 6, a new pair has no pod block.
     /// Below 5, it has no passive standby.
     #[arg(long, value_name = "NUMBER", default_value_t = format::NEWEST, value_parser = clap::value_parser!(u32).range(1..=i64::from(format::NEWEST)))]
     pub state_format: u32,

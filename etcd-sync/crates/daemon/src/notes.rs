@@ -141,11 +141,11 @@ fn log(note: &Note) {
             "overwrote an object of the same name that the standby's controllers created. Pods of the old object may \
              keep running without an owner until the standby's kube-controller-manager restarts"
         ),
-        Note::Audited { compared, missed: 0 } => info!(compared, "compared all keys: none is missing"),
+        Note::Audited { compared, missed: 0 } => info!(compared, "compared all keys: none is missed"),
         Note::Audited { compared, missed } => info!(
             compared,
             absent = missed,
-            "compared all keys; repairing the missing ones, except those filtered by content"
+            "compared all keys; repairing the missed ones, except those filtered by content"
         ),
         Note::KeptLocal { key } => warn!(
             key = printable(key),

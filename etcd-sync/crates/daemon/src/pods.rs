@@ -113,7 +113,7 @@ impl BlockTask {
                     let Some(checkpoint) = record.checkpoint.known().filter(|_| is_standby) else { return };
                     return self.run(Guards::of(&checkpoint), false).await;
                 }
-                Err(error) => debug!(%error, "cannot read whether the link has a pod block"),
+                Err(error) => debug!(%error, "cannot read whether the pair has a pod block"),
             }
             sleep(INTERVAL).await;
         }

@@ -143,7 +143,7 @@ pub struct RewindConfig {
     /// How long to keep replaced and deleted values.
     ///
     /// The standby keeps them in an undo log, for `etcd-sync rewind` and `etcd-sync failover --to`. From 1s to 7d; 0
-    /// deletes the log. Default: 1h. A link that an earlier release began has no log until this flag is set.
+    /// deletes the log. Default: 1h. A pair that an earlier release began has no log until this flag is set.
     #[arg(long = "rewind-window", id = "rewind_window", value_name = "DURATION", value_parser = duration_or_never("1s", "7d"), help_heading = "Undo log")]
     pub window: Option<Duration>,
 

@@ -81,7 +81,7 @@ pub fn former_primary_text(role: &Role) -> String {
         _ => "it has become a standby".to_owned(),
     };
     format!(
-        "the source of this link is no longer the primary: {cause}. Set --primary-endpoints to the new primary, unless \
+        "the source of this pair is no longer the primary: {cause}. Set --primary-endpoints to the new primary, unless \
          you are switching to this cluster manually"
     )
 }

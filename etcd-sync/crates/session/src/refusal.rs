@@ -80,7 +80,7 @@ pub enum SessionRefusal {
     )]
     PrimaryIsStandby { links: String },
     #[error(
-        "the primary is cluster {found}, but this link was made with cluster {recorded}. The endpoints are wrong, or \
+        "the primary is cluster {found}, but this pair was made with cluster {recorded}. The endpoints are wrong, or \
          the primary was rebuilt or restored. If it is the right cluster, run `etcd-sync accept` to see and approve \
          what this standby would lose. If the standby has the newer data, `etcd-sync status` shows how to keep it"
     )]
@@ -98,7 +98,7 @@ pub enum SessionRefusal {
     )]
     HistoryInDoubt { side: Side, contradiction: Contradiction },
     #[error(
-        "the standby's etcd was restored from a backup: {contradiction}. This link's record was restored with it and is \
+        "the standby's etcd was restored from a backup: {contradiction}. This pair's record was restored with it and is \
          from {from}. If this cluster was promoted since then, do not replicate into it: uninstall this synchronizer. \
          Otherwise run `etcd-sync accept`"
     )]

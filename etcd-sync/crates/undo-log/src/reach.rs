@@ -62,7 +62,7 @@ impl fmt::Display for Reach {
             kinds => format!(", except for the paused {}", kinds.join(", ")),
         };
         match (self.earliest, self.oldest, self.gap) {
-            _ if !self.enabled => write!(f, "off: this link has no undo log. Set --rewind-window to start one"),
+            _ if !self.enabled => write!(f, "off: this pair has no undo log. Set --rewind-window to start one"),
             (Some(earliest), Some(oldest), _) => {
                 write!(f, "back to {earliest}{except}; for `rewind restore`, back to {oldest}")
             }

@@ -40,15 +40,15 @@ pub fn decide(facts: &Facts) -> Vec<Finding> {
             let why = if is_gone { String::new() } else { format!(" ({why})") };
             let fix = match last {
                 LastComparison::NoMonitor if is_gone => {
-                    "pass --monitor URL to see the keys that were missing at the last comparison"
+                    "pass --monitor URL to see the keys that were missed at the last comparison"
                 }
                 LastComparison::NoMonitor => {
-                    "fix the cause. If the primary is down, pass --monitor URL to see the keys that were missing at \
+                    "fix the cause. If the primary is down, pass --monitor URL to see the keys that were missed at \
                      the last comparison"
                 }
                 _ => "fix the cause, then run the command again",
             };
-            let evidence = format!("it is not known whether keys are missing{why}{monitor}");
+            let evidence = format!("it is not known whether keys are missed{why}{monitor}");
             let warning = WarningId::NotCompared.about(&[&error, &monitor_error]);
             vec![facts.fail_unless_failover(Check::Comparison, warning, evidence, fix)]
         }
@@ -61,7 +61,7 @@ fn findings_of(comparison: &Comparison, prefix: &str, facts: &Facts) -> Vec<Find
         let keys = first(&comparison.missed_keys, comparison.missed, NAMED_MAX);
         let is_or_are = if comparison.missed == 1 { "is" } else { "are" };
         let evidence = format!(
-            "{prefix}{} of the primary {is_or_are} missing on the standby: {keys}",
+            "{prefix}{} of the primary {is_or_are} missed on the standby: {keys}",
             count(comparison.missed, "key")
         );
         findings.push(Finding::fail(Check::Comparison, evidence, missed_keys_remedy(comparison, facts)));
@@ -104,14 +104,14 @@ fn findings_of(comparison: &Comparison, prefix: &str, facts: &Facts) -> Vec<Find
 fn summary(comparison: &Comparison) -> String {
     let Comparison { keys, revision, missed, .. } = comparison;
     match missed {
-        0 => format!("no key is missing ({} compared at the primary's revision {revision})", count(*keys, "key")),
-        _ => format!("{} missing at the primary's revision {revision}", count(*missed, "key")),
+        0 => format!("no key is missed ({} compared at the primary's revision {revision})", count(*keys, "key")),
+        _ => format!("{} missed at the primary's revision {revision}", count(*missed, "key")),
     }
 }
 
 fn missed_keys_remedy(comparison: &Comparison, facts: &Facts) -> String {
     let mut fix =
-        String::from("do not switch: the garbage collector would delete the dependents of the missing objects. ");
+        String::from("do not switch: the garbage collector would delete the dependents of the missed objects. ");
     if comparison.missed_keys.iter().any(|key| key.contains(MACHINES)) {
         fix.push_str("MACHINES ARE AMONG THEM: their virtual machines would be destroyed. ");
     }

@@ -91,7 +91,7 @@ pub fn decide(facts: &Facts, failover: Option<FailoverFact>) -> Vec<Finding> {
         ));
     }
     if findings.is_empty() {
-        findings.push(Finding::pass(Check::Failover, "a recent result of the monitor shows that no key is missing"));
+        findings.push(Finding::pass(Check::Failover, "a recent result of the monitor shows that no key is missed"));
     }
     findings
 }
@@ -100,7 +100,7 @@ pub fn decide(facts: &Facts, failover: Option<FailoverFact>) -> Vec<Finding> {
 fn comparison_warning(facts: &Facts, last: &LastComparison) -> Option<Finding> {
     let is_up = facts.primary.is_ok();
     let contact_ms = facts.contact_ms().max(is_up.then_some(facts.now_ms));
-    let no_result = "no monitor has recorded whether keys are missing";
+    let no_result = "no monitor has recorded whether keys are missed";
     let (cause, fix) = match last {
         LastComparison::NoMonitor => (no_result.to_owned(), START_MONITOR),
         LastComparison::Unavailable(why) => {
@@ -114,7 +114,7 @@ fn comparison_warning(facts: &Facts, last: &LastComparison) -> Option<Finding> {
             "give `etcd-sync-monitor` a longer --check-timeout, and wait for its next comparison",
         ),
         LastComparison::Available(result) if result.missed > 0 => {
-            let keys = count(result.missed, "missing key");
+            let keys = count(result.missed, "missed key");
             let is_repaired = matches!(&facts.compared, Compared::Now(now) if now.missed == 0);
             let fix = if is_repaired { AWAIT_MONITOR } else { "see the check `check`" };
             let warning = WarningId::MissingKeys.about(&[]);

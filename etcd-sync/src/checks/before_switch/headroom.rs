@@ -60,7 +60,7 @@ pub fn decide(facts: &Facts, history: Option<HistoryFact>) -> Vec<Finding> {
         let reason_text = match (&facts.standby, &facts.primary) {
             (Err(_), _) => "the standby does not answer",
             (_, Err(_)) => "the primary does not answer",
-            _ => "the primary did not answer in time, or the link is not streaming",
+            _ => "the primary did not answer in time, or the pair is not streaming",
         };
         let warning = WarningId::HeadroomUnknown.about(&[&reason_text]);
         let evidence = format!("the primary's remaining history cannot be measured: {reason_text}");

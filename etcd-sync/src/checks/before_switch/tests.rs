@@ -260,7 +260,7 @@ fn healthy_pair_passes_every_check() {
     let findings = decide_all(&healthy_scenario());
     assert_eq!(worst(&findings), Level::Pass, "{findings:#?}");
     let expected = "\
-pass  check          no key is missing (18204 keys compared at the primary's
+pass  check          no key is missed (18204 keys compared at the primary's
                      revision 48211)
 pass  values         all values match the primary's, apart from status fields
 pass  synchronizer   etcd-sync-7d9f-x2k8p is the leader (epoch 51002) and is
@@ -303,7 +303,7 @@ fn comparison_check_fails_on_missing_keys_and_points_out_machine_objects() {
         &case,
         Check::Comparison,
         Level::Fail,
-        &["1 key of the primary is missing", "apps/c7", "Do not switch", "app=etcd-sync"],
+        &["1 key of the primary is missed", "apps/c7", "Do not switch", "app=etcd-sync"],
     );
     assert!(!worst_finding(&case, Check::Comparison).1.contains("MACHINES"));
     let machine = "/registry/platform.tkestack.io/machines/m1";
@@ -351,15 +351,10 @@ fn failed_comparison_falls_back_to_the_monitors_result() {
             &known,
             Check::Comparison,
             level,
-            &["comparison, 20.0 s before the last contact with the primary: no key is missing (100"],
+            &["comparison, 20.0 s before the last contact with the primary: no key is missed (100"],
         );
         let known = case(LastComparison::Available(comparison_with_missing_keys(&["/lost"], ended)));
-        assert_found(
-            &known,
-            Check::Comparison,
-            Level::Fail,
-            &["1 key of the primary is missing on the standby: /lost"],
-        );
+        assert_found(&known, Check::Comparison, Level::Fail, &["1 key of the primary is missed on the standby: /lost"]);
     }
 }
 
@@ -688,7 +683,7 @@ fn preflight_warns_about_conditions_that_would_block_a_later_failover() {
     let ready = || FailoverFact { last: LastComparison::Available(fresh()), has_history: Ok(true), proxy: None };
     let last = |last| FailoverFact { last, ..ready() };
     let case = |fact| with(|case| case.failover = Some(fact));
-    assert_found(&case(ready()), Check::Failover, Level::Pass, &["no key is missing"]);
+    assert_found(&case(ready()), Check::Failover, Level::Pass, &["no key is missed"]);
     for (fact, parts) in [
         (last(LastComparison::NoMonitor), ["no monitor has recorded", "etcd-sync-monitor"]),
         (last(LastComparison::Unavailable("refused".into())), ["no result (refused)", "etcd-sync-monitor"]),
@@ -699,7 +694,7 @@ fn preflight_warns_about_conditions_that_would_block_a_later_failover() {
         (last(LastComparison::Available(Comparison { unproved: 2, ..fresh() })), ["2 differences", "--check-timeout"]),
         (
             last(LastComparison::Available(Comparison { missed: 1, ..fresh() })),
-            ["lists 1 missing key", "next comparison"],
+            ["lists 1 missed key", "next comparison"],
         ),
         (FailoverFact { has_history: Ok(false), ..ready() }, ["compacted history", "--accept-unchecked"]),
         (FailoverFact { has_history: Err(FactError::Failed("denied".into())), ..ready() }, ["not known", "denied"]),

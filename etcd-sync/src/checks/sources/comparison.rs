@@ -129,7 +129,7 @@ pub async fn last_comparison(
         && let Err(error) =
             read_fact(context.check_timeout(), remove_arrived(&pair.standby, &pair.keys, comparison)).await
     {
-        warn!(%error, "cannot check whether the missing keys have arrived since the last comparison");
+        warn!(%error, "cannot check whether the missed keys have arrived since the last comparison");
     }
     last
 }

@@ -158,7 +158,7 @@ impl<'a> Change for Accept<'a> {
     fn plan_text(&self, report: &AcceptReport) -> String {
         match &report.plan {
             Some(plan) => plan.text(self.options.limit, &Site::standby(self.config)),
-            None => "No approval is pending for this link.\n".to_owned(),
+            None => "No approval is pending for this pair.\n".to_owned(),
         }
     }
 

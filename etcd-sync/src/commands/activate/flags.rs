@@ -10,7 +10,7 @@ use crate::flags::output::OutputArgs;
 pub struct ActivateArgs {
     /// Continue although the primary responds.
     ///
-    /// WORDS is "it serves nothing". It is needed only if no switch of this link has promoted this cluster.
+    /// WORDS is "it serves nothing". It is needed only if no switch of this pair has promoted this cluster.
     #[arg(long, value_name = "WORDS", value_parser = [SERVES_NOTHING], hide_possible_values = true)]
     pub despite_live_primary: Option<String>,
 

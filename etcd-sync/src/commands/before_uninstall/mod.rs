@@ -203,7 +203,7 @@ async fn promote(
                 LastCheckSummary { report: &verdict.report(), ended_ms: verdict.ended_ms, contact_ms, advice: None }
                     .headline()
             }
-            None => "No comparison is recorded, so it is unknown whether keys are missing.".into(),
+            None => "No comparison is recorded, so it is unknown whether keys are missed.".into(),
         };
         ensure_down(probe.recheck(&contacts, record, false).await)?;
         let open_run = record.open_run.as_ref().map(|run| printable(&run.value));
@@ -242,7 +242,7 @@ async fn estimate_data_loss(config: &Config, pair: &Pair, position: Loss) -> Res
     {
         warn!(
             error = format!("{error:#}"),
-            "cannot check whether the missing keys have arrived since the last comparison"
+            "cannot check whether the missed keys have arrived since the last comparison"
         );
     }
     account.add_last_comparison(last.as_ref(), &state);

@@ -32,7 +32,7 @@ use crate::output::findings::text;
 use crate::output::{CommandOutcome, palette, print, refuse};
 
 /// Printed after a preflight failure that matters only before a copy.
-const NOT_PAUSED_NOTE: &str = "This does not pause replication: the link continues from its checkpoint, or this cluster is no \
+const NOT_PAUSED_NOTE: &str = "This does not pause replication: the pair continues from its checkpoint, or this cluster is no \
     longer a standby.\n";
 
 /// Runs all checks, and only then writes the Secrets. Exits with code 1 if a check or a renewal is refused.

@@ -91,7 +91,7 @@ impl<'a> DiscardSteps<'a> {
         }
         ensure!(
             plan.objects_to_defer == to_wait.len() as u64,
-            "more than {WAITING_KEYS_MAX} objects would wait. Delete volumes or deferred objects, or narrow the scope"
+            "more than {WAITING_KEYS_MAX} objects would wait. Delete some of them, or narrow the scope"
         );
         self.prepared = Some(Prepared { saved, deletions: plan.differences.deletions(), to_wait });
         Ok(done.save_outcome())
@@ -107,9 +107,7 @@ impl<'a> DiscardSteps<'a> {
         // Record the local keys first, because moving them makes them look like a synchronizer's writes.
         self.shared.prepare_ledger(role, &saved.kept_local_keys).await?;
         Ok(match move_to_waiting(&self.shared.pair, role, to_wait).await? {
-            0 => {
-                StepOutcome::skipped(Details::ReturnedToWaiting { objects: 0 }, "no volume or deferred object is live")
-            }
+            0 => StepOutcome::skipped(Details::ReturnedToWaiting { objects: 0 }, "no live object must wait"),
             moved => {
                 let message = format!("{} waiting again", count(moved, "object"));
                 StepOutcome::done(Details::ReturnedToWaiting { objects: moved }, message)

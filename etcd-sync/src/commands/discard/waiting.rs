@@ -16,7 +16,7 @@ use super::plan::return_to_waiting;
 /// Objects read at once.
 const READS_AT_ONCE: usize = 128;
 
-const UNREADABLE: &str = "the volumes and deferred objects cannot be read";
+const UNREADABLE: &str = "the objects that must wait cannot be read";
 const NOT_MOVED: &str = "the objects cannot be moved (none are lost; run this command again)";
 
 /// The most that the database grows by [`move_to_waiting`].

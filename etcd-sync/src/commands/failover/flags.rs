@@ -57,7 +57,7 @@ pub struct RewindFlags {
 /// The flags that only `failover` has.
 #[derive(Clone, Debug, Args)]
 pub struct FailoverFlags {
-    /// Continue although this many keys are missing.
+    /// Continue although this many keys are missed.
     ///
     /// The number is that of the last check. The standby's garbage collector deletes everything that the missed objects
     /// own. If that includes Machine objects, their virtual machines are destroyed.
@@ -70,7 +70,7 @@ pub struct FailoverFlags {
     #[arg(long, value_name = "KEYS", value_parser = number(1, u64::MAX), help_heading = "Guards")]
     pub accept_mismatched: Option<u64>,
 
-    /// Continue without knowing if keys are missing
+    /// Continue without knowing if keys are missed
     #[arg(long, switch = false, help_heading = "Guards")]
     pub accept_unchecked: bool,
 

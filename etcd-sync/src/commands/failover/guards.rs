@@ -279,7 +279,7 @@ impl Guards<'_> {
             return Ok(());
         }
         show(&format!("\n{}\n", missing.text(palette())));
-        let prompt = format!("Type the number of missing keys ({missed}) to continue WITHOUT them, or Enter to stop: ");
+        let prompt = format!("Type the number of missed keys ({missed}) to continue WITHOUT them, or Enter to stop: ");
         match confirm(&prompt, &missed.to_string(), false)? {
             Confirmation::Yes => Ok(()),
             Confirmation::No(why) => refuse(SwitchRefusal::Missed {

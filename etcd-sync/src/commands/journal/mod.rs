@@ -131,7 +131,7 @@ async fn abandon(config: &Config, options: &JournalArgs) -> Result<Ending> {
 enum JournalRefusal {
     #[error("every run is finished, so there is nothing to abandon")]
     AllFinished,
-    #[error("{holder} is executing a run of this link. Wait for that command, or stop it first")]
+    #[error("{holder} is executing a run of this pair. Wait for that command, or stop it first")]
     Running { holder: String },
     #[error(
         "every run is finished, so there is nothing to abandon. The primary keeps the demotion mark of run {run}, \

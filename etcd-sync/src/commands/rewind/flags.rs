@@ -203,7 +203,7 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "ACTION", help_heading = "Guards")]
     pub other_values: Option<SectionAction>,
 
-    /// Restore or skip objects in an unproved version.
+    /// Restore or skip objects of unchecked versions.
     ///
     /// No live object and no CRD shows that the API servers can decode them. --yes does not cover them. Default: ask.
     #[arg(long, value_name = "ACTION", help_heading = "Guards", hide_short_help = true)]

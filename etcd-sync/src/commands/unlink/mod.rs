@@ -69,7 +69,7 @@ impl Change for Unlink {
     async fn read(&self) -> Result<Facts> {
         let Unlink { standby, keys, link, .. } = self;
         let known = links(standby).await.context("the links of this cluster cannot be read")?;
-        let record = read_snapshot(standby, keys).await.context("the record of this link cannot be read")?;
+        let record = read_snapshot(standby, keys).await.context("the record of this pair cannot be read")?;
         let own = known.iter().find(|found| found.name == *link);
         let prefixes = own.and_then(Link::prefix_list);
         let (all_keys, _) = standby.count(&KeyRange::prefix(&keys.root)).await?;
@@ -105,7 +105,7 @@ impl Change for Unlink {
     async fn question(&self, _: &mut Self::Facts, _: &mut UnlinkReport) -> Result<Option<Question>> {
         let prompt = format!("Type {} to remove this record, anything else to cancel: ", self.link);
         let question = Question { prompt, expected: self.link.clone() };
-        Ok(Some(question.changing(&self.label, "It loses the record of the link, and keeps the synchronized keys.")))
+        Ok(Some(question.changing(&self.label, "It loses the record of the pair, and keeps the synchronized keys.")))
     }
 
     async fn execute(&self, facts: Facts, report: &mut UnlinkReport) -> Result<CommandOutcome> {

@@ -281,14 +281,9 @@ mod tests {
         assert_eq!(confirm_missing(&missing(3), Some(3), &[], true), Ok(Confirmation::NotNeeded));
         assert_eq!(confirm_missing(&missing(3), None, &[], false), Ok(Confirmation::Needed));
         for (accepted, checks, yes, expected) in [
-            (Some(2), &[][..], false, "keys missing: 3, but --accept-missing is 2"),
-            (
-                None,
-                &accept[..],
-                false,
-                "keys missing: 3. --accept does not cover missing keys; pass --accept-missing 3",
-            ),
-            (None, &[][..], true, "keys missing: 3"),
+            (Some(2), &[][..], false, "keys missed: 3, but --accept-missing is 2"),
+            (None, &accept[..], false, "keys missed: 3. --accept does not cover missed keys; pass --accept-missing 3"),
+            (None, &[][..], true, "keys missed: 3"),
         ] {
             assert_eq!(confirm_missing(&missing(3), accepted, checks, yes).unwrap_err().to_string(), expected);
         }

@@ -88,7 +88,7 @@ impl MissingKeys {
             let message = "These include Machine objects. A failover DESTROYS VIRTUAL MACHINES.";
             text += &wrap(message, &(palette.paint(Tone::Warning, "WARNING") + ": "), "         ");
         }
-        let advice = "Run `etcd-sync repair` first: it recovers missing keys from the standby's own history. Keys that \
+        let advice = "Run `etcd-sync repair` first: it recovers missed keys from the standby's own history. Keys that \
                      it does not list exist only on the primary. If you cannot recover them and accept the loss, run:";
         text += &paragraph(advice);
         text + &format!("  etcd-sync failover … --accept-missing {}\n", self.missed)

@@ -57,7 +57,7 @@ pub enum SwitchRefusal {
     FirstSync,
     #[error(
         "a resync was in progress, so the standby is not consistent with any single revision of the primary, and \
-         keys may be missing. If you have no other option, pass --accept-unchecked"
+         keys may be missed. If you have no other option, pass --accept-unchecked"
     )]
     Resync,
     #[error(
@@ -87,7 +87,7 @@ pub enum SwitchRefusal {
     /// The operator did not confirm a failover without a comparison.
     #[error("{unknown}; {why}")]
     UncheckedDeclined { unknown: UncheckedReason, why: String },
-    #[error("keys missing: {}{why}", missing.missed)]
+    #[error("keys missed: {}{why}", missing.missed)]
     Missed { missing: Box<MissingKeys>, why: MissingKeysRefusal },
     #[error("--accept names an unknown check, {name}. The checks are {known}")]
     UnknownCheck { name: String, known: String },
@@ -168,7 +168,7 @@ pub enum MissingKeysRefusal {
     #[error(", but --accept-missing is {0}")]
     OtherNumber(u64),
     /// `--accept check` does not cover missing keys.
-    #[error(". --accept does not cover missing keys; pass --accept-missing {0}")]
+    #[error(". --accept does not cover missed keys; pass --accept-missing {0}")]
     NotCovered(u64),
     /// The operator declined at the prompt.
     #[error("; {0}")]

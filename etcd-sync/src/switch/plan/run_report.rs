@@ -209,8 +209,8 @@ pub fn recovery_point(run: &Run) -> String {
             (true, false) => format!("nothing in scope was lost: {}", compared.message()),
             (false, _) => compared.message().to_owned(),
         },
-        (Some(StepOutcome { status: StepStatus::Warned, message, .. }), _) => format!("not verified: {message}"),
-        _ => "not verified".into(),
+        (Some(StepOutcome { status: StepStatus::Warned, message, .. }), _) => format!("unchecked: {message}"),
+        _ => "unchecked".into(),
     };
     // Omit causes that the headline already states.
     account.entries.retain(|entry| !matches!(entry.cause, Cause::NotCompared | Cause::LateWrites));

@@ -142,7 +142,7 @@ impl<'a> BecomePrimary<'a> {
     /// do not keep the guards, because the cluster could not serve with them. [`BecomePrimary::waking`] must follow.
     pub async fn activate(&self) -> Result<Activated> {
         let BecomePrimary { config, etcd, keys, encryption } = *self;
-        let scope = &applied_scope(etcd, keys, &config.scope).await.context("cannot read the link's record")?;
+        let scope = &applied_scope(etcd, keys, &config.scope).await.context("cannot read the pair's record")?;
         let holds = Holds { etcd, keys, encryption };
         let guard = [is_primary(keys)];
         let activation = Activation { etcd, keys, scope, encryption, space: SpaceGuard::for_promotion(etcd) };

@@ -26,7 +26,7 @@ pub async fn compare(
     journal: &mut Journal,
 ) -> Result<StepOutcome> {
     let Context { pair, scope, encryption, procedure, .. } = context;
-    let error_context = "cannot check whether keys are missing";
+    let error_context = "cannot check whether keys are missed";
     let (report, method) = match incremental.finish().await {
         Ok(report) => {
             (report, "incremental comparison, because all changes since the preflight were watched".to_owned())
@@ -99,7 +99,7 @@ fn comparison_outcome(
     let different = Details::Different { revision, missed: report.missed.count, mismatched: report.mismatched.count };
     if report.missed.count > 0 {
         let message = format!(
-            "{} {} missing ({}); {method}. Restart a synchronizer pod{} to start a repair",
+            "{} {} missed ({}); {method}. Restart a synchronizer pod{} to start a repair",
             count(report.missed.count, "key"),
             is_or_are(report.missed.count),
             key_list(&report.missed.first, report.missed.count),

@@ -81,7 +81,7 @@ async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<StepOutc
             }
             Role::Standby => {
                 let message =
-                    "the primary is itself a standby of this link. Check --primary-endpoints and --standby-endpoints";
+                    "the primary is itself a standby of this pair. Check --primary-endpoints and --standby-endpoints";
                 return Ok(StepOutcome::failed(Details::UnexpectedRole, message));
             }
             Role::Other(other) => {

@@ -77,7 +77,7 @@ async fn warn_of_late_writes(
         Ok(Some(lost)) => {
             *late_writes = LateWrites::Found;
             format!(
-                "The old primary accepted writes after the comparison ({lost}). They are missing here; \
+                "The old primary accepted writes after the comparison ({lost}). They are missed here; \
                  `etcd-sync rejoin` finds and saves them"
             )
         }

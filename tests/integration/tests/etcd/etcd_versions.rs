@@ -72,5 +72,5 @@ async fn oldest_3_6_standby_has_the_default_quota() -> Result<()> {
 #[tokio::test]
 #[ignore = "runs in make soak"]
 async fn oldest_3_5_standby_takes_over() -> Result<()> {
-    switch_over(EtcdVersion::V3_6_5, EtcdVersion::V3_5_21, "no key is missing").await
+    switch_over(EtcdVersion::V3_6_5, EtcdVersion::V3_5_21, "no key is missed").await
 }

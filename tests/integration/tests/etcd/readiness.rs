@@ -148,13 +148,13 @@ async fn healthy_pair_passes_all_checks() -> Result<()> {
     let certs = link.primary.certs().context("TLS is in use")?.ca.display().to_string();
     let text = normalized(&output.stdout).replace(&normalized(&certs), "CA");
     let expected = "\
-pass check no key is missing (N keys compared at the primary's revision N) \
+pass check no key is missed (N keys compared at the primary's revision N) \
 pass values all values match the primary's, apart from status fields \
 pass synchronizer leader is the leader (epoch N) and is streaming; second is ready to take over \
 pass lag the standby LAG \
 pass headroom the primary keeps N revisions before the checkpoint \
 pass role role: standby (link default), synchronized from this primary \
-pass failover a recent result of the monitor shows that no key is missing \
+pass failover a recent result of the monitor shows that no key is missed \
 pass encryption none of N sampled values is encrypted \
 pass prefix the primary holds no Kubernetes data below the configured prefixes \
 pass filtered no user data is filtered by its key, its lease or your rules \
@@ -199,7 +199,7 @@ async fn readiness_check_fails_and_names_missing_key() -> Result<()> {
     found.assert(
         "check",
         "fail",
-        &["1 key of the primary is missing", "team-a/settings-0007", "do not switch", "start the synchronizer"],
+        &["1 key of the primary is missed", "team-a/settings-0007", "do not switch", "start the synchronizer"],
     );
     found.assert("synchronizer", "fail", &["no synchronizer is running"]);
     found.assert_fails(&["check", "synchronizer"]);
@@ -323,7 +323,7 @@ async fn preflight_promptly_falls_back_to_monitor_result_when_primary_hangs() ->
     found.assert(
         "check",
         "warn",
-        &["the primary does not answer", "in the monitor's last comparison, ", "no key is missing"],
+        &["the primary does not answer", "in the monitor's last comparison, ", "no key is missed"],
     );
     for check in ["lag", "headroom", "role", "prefix"] {
         found.assert(check, "warn", &["the primary does not answer"]);
@@ -335,10 +335,10 @@ async fn preflight_promptly_falls_back_to_monitor_result_when_primary_hangs() ->
     // For a switchover, the check fails because the primary is required. The last comparison's result for missing keys
     // is still reported.
     let found = preflight(&link, &[&url]).await?;
-    found.assert("check", "fail", &["the primary does not answer", "no key is missing"]);
+    found.assert("check", "fail", &["the primary does not answer", "no key is missed"]);
     // Without the monitor, its stored result is used.
     let found = preflight(&link, &["--for=failover"]).await?;
-    found.assert("check", "warn", &["in the monitor's last comparison, ", "no key is missing"]);
+    found.assert("check", "warn", &["in the monitor's last comparison, ", "no key is missed"]);
     if soak::is_enabled() {
         assert_eq!(reversed_preflight(&link, &["--for=failover"]).await?.problems(), found.problems());
     }

@@ -143,7 +143,7 @@ async fn monitor_exits_when_cluster_is_rebuilt_and_works_after_restart() -> Resu
     link.primary.restore_in_place_with(&snapshot, OTHER_ID).await?;
     await_exit_for_replaced_cluster(&monitor, "primary").await?;
     // After approval, the daemon and a newly started monitor use the new primary.
-    await_ready(&daemon, 503, "but this link was made with cluster", WAIT_TIMEOUT).await?;
+    await_ready(&daemon, 503, "but this pair was made with cluster", WAIT_TIMEOUT).await?;
     let monitor = link.monitor(&[])?;
     let file = folder.path().join("saved.jsonl");
     let output = link.run("accept", &[&format!("--backup={}", file.display()), "--yes"]).await?;

@@ -65,7 +65,7 @@ async fn keys_replicated_during_comparison_are_not_reported_missing() -> Result<
         "the compaction did not interrupt it: {}",
         report["primaryRevision"]
     );
-    ensure!(report["missed"] == 0 && report["consistent"] == true, "{} keys are missing", report["missed"]);
+    ensure!(report["missed"] == 0 && report["consistent"] == true, "{} keys are missed", report["missed"]);
     ensure!(report["keysCompared"] == MISSING + 2, "{report:#}");
     Ok(())
 }
@@ -83,6 +83,6 @@ async fn unreplicated_key_written_during_comparison_is_reported_missing() -> Res
         report["primaryRevision"]
     );
     let missed = report["localMissedKeys"].as_array().context("the report lists keys")?;
-    ensure!(missed.len() == MISSING + 1 && missed.contains(&key.into()), "{} keys are missing", missed.len());
+    ensure!(missed.len() == MISSING + 1 && missed.contains(&key.into()), "{} keys are missed", missed.len());
     Ok(())
 }

@@ -228,7 +228,7 @@ async fn different_primary_needs_approval() -> Result<()> {
     link.primary = other;
     let before = link.synchronized_state().await?;
     let daemon = link.daemon(&[])?;
-    let line = await_refusal(&link, &daemon, "other_primary", "but this link was made with cluster").await?;
+    let line = await_refusal(&link, &daemon, "other_primary", "but this pair was made with cluster").await?;
     ensure_refusal_persists(&daemon, "other_primary").await?;
     assert_eq!(link.synchronized_state().await?, before);
     assert!(line.contains("run `etcd-sync accept`"), "{line}");
@@ -248,7 +248,7 @@ async fn approval_for_one_primary_does_not_apply_to_another() -> Result<()> {
     fill(&first, &config_keys(5), "other").await?;
     link.primary = first;
     let daemon = link.daemon(&[])?;
-    await_refusal(&link, &daemon, "other_primary", "but this link was made with cluster").await?;
+    await_refusal(&link, &daemon, "other_primary", "but this pair was made with cluster").await?;
     assert!(daemon.terminate(WAIT_TIMEOUT).await?.success());
     let saved = accept(&link, &daemon, Topic::OtherPrimary).await?;
     assert_eq!(saved.len(), 5);
@@ -257,7 +257,7 @@ async fn approval_for_one_primary_does_not_apply_to_another() -> Result<()> {
     fill(&link.primary, &config_keys(5), "third").await?;
     let before = link.synchronized_state().await?;
     let daemon = link.daemon(&[])?;
-    await_refusal(&link, &daemon, "other_primary", "but this link was made with cluster").await?;
+    await_refusal(&link, &daemon, "other_primary", "but this pair was made with cluster").await?;
     assert_eq!(link.synchronized_state().await?, before);
     Ok(())
 }
@@ -271,7 +271,7 @@ async fn interrupted_copy_needs_new_approval_after_expiry() -> Result<()> {
     link.primary = Cluster::start(ClusterOptions::default()).await?;
     fill(&link.primary, &keys, "other").await?;
     let daemon = link.daemon(&["--copy-writes-per-second=20"])?;
-    await_refusal(&link, &daemon, "other_primary", "but this link was made with cluster").await?;
+    await_refusal(&link, &daemon, "other_primary", "but this pair was made with cluster").await?;
     accept(&link, &daemon, Topic::OtherPrimary).await?;
     let value = async |key: &Bytes| anyhow::Ok(link.standby.get(key).await?.context("it is there")?.value);
     await_until("some are overwritten", WAIT_TIMEOUT, || async {
@@ -400,6 +400,6 @@ async fn clone_of_standby_is_refused_as_primary() -> Result<()> {
     assert!(plan.code == Some(2) && plan.stderr.contains("a copy of this standby"), "{plan:?}");
     // Without the identity key, the cluster is a different primary, which needs approval.
     link.primary.delete("/etcd-sync/identity").await?;
-    await_refusal(&link, &daemon, "other_primary", "but this link was made with cluster").await?;
+    await_refusal(&link, &daemon, "other_primary", "but this pair was made with cluster").await?;
     Ok(())
 }

@@ -28,13 +28,13 @@ pub struct GlobalArgs {
     #[arg(long, global = true, value_name = "FILE")]
     pub config: Option<PathBuf>,
 
-    /// Name of this link (1 to 40 lower-case letters, digits and dashes).
+    /// Name of this pair (1 to 40 lower-case letters, digits and dashes).
     ///
-    /// The link's state is stored in the standby's etcd under `/etcd-sync/<link>/`.
+    /// The pair's state is stored in the standby's etcd under `/etcd-sync/<link>/`.
     #[arg(long, global = true, value_name = "NAME", default_value = "default", value_parser = link)]
     pub link: String,
 
-    /// Take the direction of the link from the roles of the two clusters.
+    /// Take the direction of the pair from the roles of the two clusters.
     ///
     /// The --primary-… and --standby-… settings then only describe two clusters, and one configuration stays valid
     /// after a switch. A running synchronizer and monitor follow a change of direction. They never change a role, and

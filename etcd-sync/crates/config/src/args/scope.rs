@@ -92,14 +92,14 @@ pub struct ScopeArgs {
     /// Keep the standby from acting until it is promoted.
     ///
     /// Copied workloads get no pods, controllers are held by their Leases, and resources that act outside the cluster
-    /// wait. The link records the choice. Default: the recorded choice, which is true for a new link and false for one from 0.5.0 or earlier.
+    /// wait. The pair records the choice. Default: the recorded choice, which is true for a new pair and false for one from 0.5.0 or earlier.
     #[arg(long, global = true, switch = false, default_value = None)]
     pub passive_standby: Option<bool>,
 
     /// Namespaces whose pods run on a passive standby.
     ///
-    /// `*` matches any characters, and `none` is the empty list. The link records the list. Default: the recorded list.
-    /// For a new link, that has the namespaces in which the standby has pods of its own. On a link from 0.6.0, all
+    /// `*` matches any characters, and `none` is the empty list. The pair records the list. Default: the recorded list.
+    /// For a new pair, that has the namespaces in which the standby has pods of its own. On a pair from 0.6.0, all
     /// namespaces run. Comma-separated or repeated.
     #[arg(long, global = true, value_name = "NAMESPACE,...", value_delimiter = ',', value_parser = list_entry)]
     pub run_namespace: Vec<String>,

@@ -327,7 +327,7 @@ pub enum BadRecord {
          it"
     )]
     OtherFormat { what: &'static str, found: u32, known: u32 },
-    #[error("the {what} cannot be read ({problem}): something else wrote to the link's state directory")]
+    #[error("the {what} cannot be read ({problem}): something else wrote to the pair's state directory")]
     Unreadable { what: &'static str, problem: String },
 }
 

@@ -48,7 +48,7 @@ impl HoldTask {
         let found = loop {
             match standby.get_all([keys.role.clone(), keys.checkpoint.clone()]).await {
                 Ok(reply) => break reply.gets,
-                Err(error) => debug!(%error, "cannot read whether the link has holds"),
+                Err(error) => debug!(%error, "cannot read whether the pair has holds"),
             }
             sleep(retry::jitter(RETRY_DELAY)).await;
         };

@@ -72,7 +72,7 @@ impl Daemon {
                 match self.primary.get(&LogKeys::new(&self.keys).head).await {
                     // A user that may not read this key must still be able to replicate.
                     Err(error @ Error::PermissionDenied { .. }) => {
-                        warn!(%error, "cannot tell whether this link had an undo log; set --rewind-window to keep one");
+                        warn!(%error, "cannot tell whether this pair had an undo log; set --rewind-window to keep one");
                         Ok(false)
                     }
                     head => Ok(head?.0.is_some()),

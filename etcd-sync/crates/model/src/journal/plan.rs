@@ -140,7 +140,7 @@ impl fmt::Display for Action {
             Self::StopWriters { .. } => write!(f, "ask you to stop the primary's writers, and wait until writes stop"),
             Self::Drain => write!(f, "wait until the standby has caught up"),
             Self::Compare => write!(f, "compare all keys and values"),
-            Self::StopReplication => write!(f, "block the synchronizers of this link"),
+            Self::StopReplication => write!(f, "block the synchronizers of this pair"),
             Self::SaveNewer => write!(f, "save the values that the rewind removes"),
             Self::Rewind(target) => write!(f, "return the standby to {}", target.moment),
             Self::Promote { endpoints } => write!(f, "make the standby ({}) primary", endpoints.join(", ")),
@@ -186,7 +186,7 @@ impl fmt::Display for Action {
             Self::SaveDiscarded { values, file } => write!(f, "save the dropped values ({values} now) in {file}"),
             Self::ReturnToWaiting { objects } => {
                 let number = objects.map(|objects| format!(" ({objects} now)")).unwrap_or_default();
-                write!(f, "make volumes and deferred objects wait again{number}")
+                write!(f, "make volumes and other objects wait again{number}")
             }
             Self::ReversePromotion { discarded, kept } => write!(f, "make {discarded} the standby of {kept}"),
             Self::ClearDemotion { endpoints: Some(endpoints) } => write!(f, "clear the demotion mark of {endpoints}"),

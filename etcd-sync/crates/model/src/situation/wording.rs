@@ -66,7 +66,7 @@ impl Installation {
             Situation::TwoPrimaries(_) => "two primaries",
             Situation::OtherSource(_) => "the standby belongs to another primary",
             Situation::TwoStandbys => "two standbys",
-            Situation::LinkNotRejoined(_) => "this link has not rejoined",
+            Situation::LinkNotRejoined(_) => "this pair has not rejoined",
             Situation::SourceDemoted(side) => return format!("{} is demoted", name(side)),
             Situation::WrongClusters => "these clusters are not a pair",
             Situation::InvalidRole(_) => "a role was changed by hand",
@@ -85,12 +85,12 @@ impl Installation {
             }
             Situation::Replicating if advice.is_protected => format!("{standby} follows {primary}."),
             Situation::Replicating => format!(
-                "{standby} follows {primary}, but the last check found missing keys or different values. `etcd-sync check \
+                "{standby} follows {primary}, but the last check found missed keys or different values. `etcd-sync check \
                  --deep` lists them."
             ),
             Situation::Unmonitored => format!(
                 "{standby} follows {primary}, but no monitor has recorded a recent check. A failover could not tell \
-                 whether keys are missing."
+                 whether keys are missed."
             ),
             Situation::Reversed => format!(
                 "{standby} is the primary, and {primary} is its standby. This configuration names them the other way \
@@ -179,7 +179,7 @@ impl Installation {
         let text = match step.action {
             Action::Failover { despite_live_primary, during_resync, last_check } => {
                 let caveat = match last_check {
-                    _ if during_resync => " A resync was running, so keys may be missing.",
+                    _ if during_resync => " A resync was running, so keys may be missed.",
                     _ if despite_live_primary => "",
                     LastCheck::Unusable => " There is no recent check, so the command asks how to continue.",
                     LastCheck::KeysMissing => " Keys are missed, so the command first lists the objects at risk.",
@@ -220,7 +220,7 @@ impl Installation {
             Action::Abandon => {
                 format!("Abandon the run on {this}. A promotion stays; a demotion mark without one is cleared.")
             }
-            Action::Unlink => format!("Remove the record of the link from {this}. Its data stays."),
+            Action::Unlink => format!("Remove the record of the pair from {this}. Its data stays."),
             Action::Status => "Run the commands for the current direction.".into(),
             Action::StartSynchronizer if self.in_pod => {
                 return format!("Start the Deployment etcd-sync in the cluster of {this}, or install the chart there.");

@@ -20,6 +20,9 @@ pub fn released_text(warning: &Warning) -> Option<String> {
             text.extend([subjects.next()?.as_str(), literal]);
         }
     }
+    if warning.id == WarningId::LastComparisonUsed {
+        text = text.replace("no key is missed", "no key is missing").replace(" missed at the ", " missing at the ");
+    }
     Some(text.replace("(timed out after ", "(no answer within ").replace(": timed out after ", ": no answer within "))
 }
 
@@ -150,6 +153,17 @@ fn template(id: WarningId) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn legacy_warning_text_calls_missed_keys_missing() {
+        for (summary, released) in [
+            ("no key is missed (3 keys compared)", "no key is missing (3 keys compared)"),
+            ("1 key missed at the primary's revision 7", "1 key missing at the primary's revision 7"),
+        ] {
+            let text = released_text(&WarningId::LastComparisonUsed.about(&[&"refused", &"", &summary])).unwrap();
+            assert!(text.ends_with(released), "{text}");
+        }
+    }
 
     #[test]
     fn legacy_warning_text_omits_sections_with_empty_arguments() {

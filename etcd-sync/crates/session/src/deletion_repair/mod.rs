@@ -109,7 +109,7 @@ impl DeletionRepair {
     /// Queues a key that is missing on the standby.
     pub(super) fn add_lost(&mut self, key: &Bytes, now_ms: u64) -> Result<(), Ended> {
         if self.lost.len() >= LOST_MAX {
-            return Err(Ended::resync("too many keys are missing to repair them individually"));
+            return Err(Ended::resync("too many keys are missed to repair them individually"));
         }
         self.first_loss_ms.get_or_insert(now_ms);
         self.last_loss_ms = now_ms;

@@ -42,7 +42,7 @@ pub fn meaning(topic: Topic) -> &'static str {
             "the primary's history has diverged from the history that this standby copied; the primary was probably \
              restored from a backup"
         }
-        Topic::StandbyRestored => "this standby's etcd, including the record of this link, was restored from a backup",
+        Topic::StandbyRestored => "this standby's etcd, including the record of this pair, was restored from a backup",
         Topic::EmptyPrimary => "the primary has no keys in scope, or far fewer than this standby",
         Topic::Deletions => "a copy would remove more data from this standby than the limit allows",
         Topic::Unproved => {
@@ -112,7 +112,7 @@ impl AcceptPlan {
         if self.is_first_sync && self.total.replaced > 0 {
             text.push('\n');
             text += &paragraph(
-                "This is the link's first sync, and the standby already has data. The endpoints may be swapped: do not \
+                "This is the pair's first sync, and the standby already has data. The endpoints may be swapped: do not \
                  approve if --standby-endpoints names the cluster that serves users.",
             );
         }
@@ -227,7 +227,7 @@ impl AcceptResult {
             None => "Not approved.".to_owned(),
             Some(AfterApproval::Continues) => "Approved. Replication continues: see `etcd-sync status`.".to_owned(),
             Some(AfterApproval::NeedsApproval(topic)) => format!(
-                "Approved. The link is paused again, because {}. Run `etcd-sync accept` again.",
+                "Approved. The pair is paused again, because {}. Run `etcd-sync accept` again.",
                 meaning(*topic)
             ),
             Some(AfterApproval::NoSynchronizer) => format!(

@@ -12,7 +12,7 @@ pub enum DiscardRefusal {
     )]
     NotNamed,
     #[error(
-        "--cluster {name} does not identify exactly one cluster of this link. Pass an endpoint or the ID of {} or {}",
+        "--cluster {name} does not identify exactly one cluster of this pair. Pass an endpoint or the ID of {} or {}",
         clusters[0], clusters[1]
     )]
     UnknownName {
@@ -53,7 +53,7 @@ pub enum DiscardRefusal {
     UnknownRole { kept: String, role: String },
     /// The promoted cluster has no checkpoint of this link.
     #[error(
-        "the promoted cluster has no record of this link. Pass the --link that its synchronizer used (`etcd-sync \
+        "the promoted cluster has no record of this pair. Pass the --link that its synchronizer used (`etcd-sync \
          status` lists all links)"
     )]
     OtherLink,

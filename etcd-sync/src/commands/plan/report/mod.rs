@@ -147,8 +147,8 @@ fn preflight_table(findings: &[Finding], is_verbose: bool) -> String {
 fn first_line(paused: bool, phase: Option<&str>) -> String {
     match (paused, phase) {
         (true, _) => "Replication is paused. This plan shows what a copy would do otherwise.\n".to_owned(),
-        (false, None) => "This link has never run. This plan shows its first sync.\n".to_owned(),
-        (false, Some(phase)) => format!("Link phase: {phase}. This plan shows what a full resync would do now.\n"),
+        (false, None) => "This pair has never run. This plan shows its first sync.\n".to_owned(),
+        (false, Some(phase)) => format!("Phase: {phase}. This plan shows what a full resync would do now.\n"),
     }
 }
 

@@ -152,7 +152,7 @@ pub enum RejoinRefusal {
     )]
     NoPromotion { key: String },
     #[error(
-        "the new primary has no record of this link. Pass the --link that its synchronizer used (`etcd-sync status` \
+        "the new primary has no record of this pair. Pass the --link that its synchronizer used (`etcd-sync status` \
          on the new primary lists all links)"
     )]
     OtherLink,

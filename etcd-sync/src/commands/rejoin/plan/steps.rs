@@ -120,7 +120,7 @@ impl FinalComparison {
             }
             FinalComparison::Differs { revision, missed, mismatched } => {
                 let message = format!(
-                    "{} missing and {} different at revision {revision} of the {source}; `etcd-sync check --deep` \
+                    "{} missed and {} different at revision {revision} of the {source}; `etcd-sync check --deep` \
                      lists them",
                     count(*missed, "key"),
                     count(*mismatched, "value")

@@ -389,6 +389,6 @@ fn compaction_and_differences_are_journaled_as_warnings() {
     let differs = FinalComparison::Differs { revision: PrimaryRevision(7), missed: 1, mismatched: 2 };
     let compared = differs.step_outcome(DisplayNames::REJOIN);
     assert_eq!(compared.status, StepStatus::Warned);
-    assert!(compared.message.contains("1 key missing and 2 values different"));
+    assert!(compared.message.contains("1 key missed and 2 values different"));
     assert_eq!(compared.details, Details::Different { revision: PrimaryRevision(7), missed: 1, mismatched: 2 });
 }

@@ -180,7 +180,7 @@ impl RejoinResult {
             }
             Some(FinalComparison::Differs { missed, mismatched, .. }) if !failed => {
                 let status = format!(
-                    "The {command} ended with differences{id}. {cluster} {role}, with {} missing and {} different.",
+                    "The {command} ended with differences{id}. {cluster} {role}, with {} missed and {} different.",
                     count(*missed, "key"),
                     count(*mismatched, "value")
                 );

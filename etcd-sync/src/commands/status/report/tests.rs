@@ -80,7 +80,7 @@ Role          standby
 Phase         streaming
 Leader        pod-a
 Standing by   pod-b
-Rewind        off: this link has no undo log. Set --rewind-window to start one
+Rewind        off: this pair has no undo log. Set --rewind-window to start one
 ";
     assert_eq!(text::table(&status.details()), expected);
     let expected = "\

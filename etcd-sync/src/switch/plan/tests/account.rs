@@ -141,7 +141,7 @@ fn data_loss_is_reported_for_journals_of_older_and_newer_releases() {
     earlier.accepted.missed = 2;
     earlier.accepted.missed_keys = vec!["/a".into()];
     let text = run_report::recovery_point(&earlier);
-    assert!(text.contains("2 missing keys") && !text.contains("None are known"), "{text}");
+    assert!(text.contains("2 missed keys") && !text.contains("None are known"), "{text}");
 
     let mut newer = json!(completed(Command::Switchover, None));
     newer["account"] = json!({"entries": [{"cause": "from-the-future", "count": 1}]});

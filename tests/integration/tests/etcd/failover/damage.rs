@@ -52,7 +52,7 @@ async fn standby_deletions_are_reported_and_repairable() -> Result<()> {
     link.standby.delete("/registry/configmaps/apps/mine").await?;
     link.standby.put(edited, object("Widget", "u-2", "").replace("\"size\":1", "\"size\":2")).await?;
     let refused = run(&link, "failover", folder.path(), &["--yes", "--accept-unchecked"]).await?;
-    ensure!(refused.code == Some(1) && refused.stderr.contains("keys missing: 2"), "{refused:?}");
+    ensure!(refused.code == Some(1) && refused.stderr.contains("keys missed: 2"), "{refused:?}");
     for part in [
         format!("{namespace}: marked for deletion"),
         format!("{owner}: deleted"),
@@ -138,7 +138,7 @@ async fn key_deleted_on_standby_during_confirmation_prompt_blocks_promotion() ->
     ensure!(role(&link.standby, &link).await? == "standby", "{printed}");
     // A second attempt reports the deletion.
     let refused = run(&link, "failover", folder.path(), &["--yes", "--accept-unchecked"]).await?;
-    ensure!(refused.code == Some(1) && refused.stderr.contains("keys missing: 1"), "{refused:?}");
+    ensure!(refused.code == Some(1) && refused.stderr.contains("keys missed: 1"), "{refused:?}");
     Ok(())
 }
 

@@ -98,7 +98,7 @@ async fn missed_keys_block_failover_and_dependents_are_listed() -> Result<()> {
     let monitor = format!("--monitor=http://127.0.0.1:{}", monitor.port());
 
     let output = run(&link, "failover", folder.path(), &["--yes", &monitor]).await?;
-    ensure!(output.code == Some(1) && output.stderr.contains("keys missing: 1"), "{output:?}");
+    ensure!(output.code == Some(1) && output.stderr.contains("keys missed: 1"), "{output:?}");
     assert_fits(&output.stdout)?;
     // Only the monitor saw the writes made after the synchronizer died.
     let printed = output.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -109,7 +109,7 @@ async fn missed_keys_block_failover_and_dependents_are_listed() -> Result<()> {
         ensure!(output.stdout.contains(part), "no {part:?} in {}", output.stdout);
     }
     let output = run(&link, "failover", folder.path(), &["--yes", &monitor, "--accept=check"]).await?;
-    let reported = "--accept does not cover missing keys; pass --accept-missing 1";
+    let reported = "--accept does not cover missed keys; pass --accept-missing 1";
     ensure!(output.code == Some(1) && output.stderr.contains(reported), "{output:?}");
     let output =
         run(&link, "failover", folder.path(), &["--yes", &monitor, "--accept-missing=2", "-o", "json"]).await?;

@@ -108,7 +108,7 @@ async fn second_operator_starts_no_run_after_concurrent_promotion() -> Result<()
     // On a slow machine, the second command may stop waiting before the first has finished, and then exits with code 2.
     let refused = ended.iter().any(|output| match output.code {
         Some(1) => output.stderr.contains("nothing was changed: this cluster is already the primary"),
-        Some(2) => output.stderr.contains("is executing a run of this link"),
+        Some(2) => output.stderr.contains("is executing a run of this pair"),
         _ => false,
     });
     ensure!(done == 1 && refused, "{ended:?}");

@@ -98,7 +98,7 @@ async fn runbook_matches_dns_switch_and_rejoin_output() -> Result<()> {
 
     transcript::assert_one_screen(&asked.stdout)?;
     ensure!(!asked.contains_text("the primary's API server"), "a warning repeats the outage: {}", asked.stdout);
-    let remedy = "whether keys are missing -> pass --monitor URL";
+    let remedy = "whether keys are missed -> pass --monitor URL";
     ensure!(asked.contains_text(remedy), "a warning lacks its remedy: {}", asked.stdout);
     let failover = fixture.run("failover", &["--yes", "--accept-unchecked"]).await?;
     ensure!(failover.is_complete(), "{failover:?}");

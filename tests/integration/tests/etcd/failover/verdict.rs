@@ -76,7 +76,7 @@ async fn failover_without_monitor_uses_stored_result() -> Result<()> {
     let status = link.run("status", &["-o", "json"]).await?;
     ensure!(json(&status)?["lastVerdict"]["missed"]["count"] == json!(1), "{status:?}");
     let refused = run(&link, "failover", folder.path(), &["--yes"]).await?;
-    ensure!(refused.code == Some(1) && refused.stderr.contains("keys missing: 1"), "{refused:?}");
+    ensure!(refused.code == Some(1) && refused.stderr.contains("keys missed: 1"), "{refused:?}");
 
     // Simulate a switch there and back.
     link.standby.put(&link.keys.role, ROLE_STANDBY).await?;

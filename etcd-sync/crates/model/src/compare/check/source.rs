@@ -28,7 +28,7 @@ impl SourceRole {
         match self {
             SourceRole::NotDemoted => None,
             SourceRole::Demoted => Some(
-                "the source of this link is no longer the primary, because it was demoted. Set --primary-endpoints \
+                "the source of this pair is no longer the primary, because it was demoted. Set --primary-endpoints \
                  to the new primary, unless you are switching to this cluster manually."
                     .to_owned(),
             ),

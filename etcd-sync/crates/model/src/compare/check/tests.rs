@@ -105,7 +105,7 @@ fn report_warns_if_the_source_is_demoted_or_its_role_is_unknown() {
     let text = |source| report.text_with_source(9, "", Some(&source), common_text::style::Palette::PLAIN);
     assert_eq!(text(SourceRole::NotDemoted), report.text(9, ""));
     for (source, start) in [
-        (SourceRole::Demoted, "DEMOTED SOURCE: the source of this link is no longer the primary"),
+        (SourceRole::Demoted, "DEMOTED SOURCE: the source of this pair is no longer the primary"),
         (SourceRole::Unknown("denied".into()), "WARN: it is unknown whether the source is still the primary"),
     ] {
         let text = text(source);

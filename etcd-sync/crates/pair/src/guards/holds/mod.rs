@@ -66,7 +66,7 @@ pub enum GuardError {
     )]
     UnreadablePod(String),
     /// The guard has failed.
-    #[error("the role of this cluster or the leader of the link has changed")]
+    #[error("the role of this cluster or the leader of the pair has changed")]
     Fenced,
     #[error("other clients keep changing the Leases")]
     Contended,

@@ -12,7 +12,7 @@ pub fn decide(members: &Members) -> Vec<Finding> {
             let warning = member.version_warning.as_ref()?;
             let evidence = format!("{side} member {}: {warning}", member.endpoint);
             let warning = WarningId::VersionProblem.about(&[&side, &member.endpoint, &warning]);
-            let fix = "upgrade that etcd before you rely on this link";
+            let fix = "upgrade that etcd before you rely on this pair";
             Some(Finding::warn(Check::EtcdVersions, warning, evidence, fix))
         })
         .collect();

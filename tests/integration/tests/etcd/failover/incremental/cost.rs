@@ -53,7 +53,7 @@ async fn incremental_comparison_reads_only_changed_deferred_objects() -> Result<
     let stopped = sent_bytes(&link).await?;
     link.standby.delete(link.keys.waiting_entry(volume.as_bytes())).await?;
     skip_changes(&link).await?;
-    switchover.finish("standby", &[&format!("missing ({volume})"), INCREMENTAL]).await?;
+    switchover.finish("standby", &[&format!("missed ({volume})"), INCREMENTAL]).await?;
     ensure_only_preflight_scanned_all_keys(started, stopped, sent_bytes(&link).await?)
 }
 

@@ -32,7 +32,7 @@ async fn incremental_comparison_detects_keys_missing_on_standby() -> Result<()> 
     put_with_lease(&link.primary, "/app/session").await?;
     link.standby.put(restored, "first").await?;
     skip_changes(&link).await?;
-    let missing = format!("5 keys are missing ({deleted}, {created}, {unleased}, {leased}, {VOLUME})");
+    let missing = format!("5 keys are missed ({deleted}, {created}, {unleased}, {leased}, {VOLUME})");
     switchover.finish("standby", &[&missing, INCREMENTAL]).await
 }
 
@@ -66,7 +66,7 @@ async fn absent_job_is_reported_missing_once_its_completion_record_is_removed() 
     let switchover = Switchover::start(&link, &SCOPE).await?;
     link.standby.delete(&entry).await?;
     skip_changes(&link).await?;
-    switchover.finish("standby", &[&format!("missing ({job})"), INCREMENTAL]).await
+    switchover.finish("standby", &[&format!("missed ({job})"), INCREMENTAL]).await
 }
 
 /// The owner's kind is Mouse. Only its CRD maps that kind to the excluded resource `mice`.

@@ -35,7 +35,7 @@ async fn compaction_forces_full_comparison() -> Result<()> {
 
 #[tokio::test]
 async fn resync_forces_full_comparison() -> Result<()> {
-    ensure_fallback("a copy has begun", "1 key is missing", async |link, _| {
+    ensure_fallback("a copy has begun", "1 key is missed", async |link, _| {
         edit_checkpoint(link, |checkpoint| checkpoint.phase = Phase::Resync).await?;
         link.standby.delete(&config_keys(1)[0]).await?;
         edit_checkpoint(link, |checkpoint| checkpoint.phase = Phase::Streaming).await
@@ -90,7 +90,7 @@ async fn long_history_of_the_primary_is_not_read() -> Result<()> {
 
 #[tokio::test]
 async fn missing_synchronizer_forces_full_comparison() -> Result<()> {
-    ensure_fallback("no synchronizer was streaming", "1 key is missing", async |link, _| {
+    ensure_fallback("no synchronizer was streaming", "1 key is missed", async |link, _| {
         link.expire_leader().await?;
         link.standby.delete(&config_keys(1)[0]).await.map(drop)
     })
@@ -108,7 +108,7 @@ async fn switchover_reopens_watch_broken_during_prompt_before_stopping_writers()
     let switchover = switchover.confirm().await?;
     link.standby.delete(&config_keys(1)[0]).await?;
     skip_changes(&link).await?;
-    switchover.finish("standby", &["1 key is missing", INCREMENTAL]).await
+    switchover.finish("standby", &["1 key is missed", INCREMENTAL]).await
 }
 
 #[tokio::test]
@@ -120,7 +120,7 @@ async fn key_lost_during_watch_outage_aborts_switchover_before_writers_are_stopp
     switchover.await_fallback().await?;
     link.standby.delete(&config_keys(1)[0]).await?;
     link.primary.restart_all().await?;
-    switchover.confirm_and_fail_preflight("1 key is missing").await
+    switchover.confirm_and_fail_preflight("1 key is missed").await
 }
 
 /// Checks that `event` causes a full comparison for this `reason`, whose `result` prevents the promotion.
