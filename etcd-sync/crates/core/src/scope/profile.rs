@@ -26,6 +26,9 @@ pub enum Class {
     /// The controllers of the objects change resources outside the cluster. On a passive standby, the objects wait.
     ActsOutside,
     /// The objects are live, and have no effect outside the cluster.
+    ///
+    /// Profiles call this class `inert`. Releases up to 0.6.0 know only `passive`, so that name is still read and written.
+    #[serde(rename(serialize = "passive", deserialize = "inert"), alias = "passive")]
     Passive,
 }
 
@@ -235,6 +238,15 @@ mod tests {
         for pattern in ["", "-a", "a-", "A", "a.b", "a/b", "a|b", "a'", "a\\", "a b", "a\n", "ä", &"a".repeat(64)] {
             assert!(!is_namespace_pattern(pattern), "{pattern:?}");
         }
+    }
+
+    #[test]
+    fn inert_class_keeps_its_released_name_in_files_and_json() {
+        for name in ["inert", "passive"] {
+            let profiles = parse(&format!("- {{resources: [widgets.example.com], class: {name}}}")).unwrap();
+            assert_eq!(profiles[0].class, Some(Class::Passive), "{name}");
+        }
+        assert_eq!(serde_json::to_string(&Class::Passive).unwrap(), r#""passive""#);
     }
 
     #[test]

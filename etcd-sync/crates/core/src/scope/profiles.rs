@@ -366,7 +366,7 @@ mod tests {
         for directory in [&b"horizontalpodautoscalers"[..], b"keda.sh/scaledobjects"] {
             assert!(table.is_waiting(directory, false) && table.is_removable(directory));
         }
-        let own = parse("- {resources: [horizontalpodautoscalers], class: passive}").unwrap();
+        let own = parse("- {resources: [horizontalpodautoscalers], class: inert}").unwrap();
         let table = Profiles::new(&own, false);
         assert!(
             !table.is_waiting(b"horizontalpodautoscalers", false) && !table.is_removable(b"horizontalpodautoscalers")
@@ -376,7 +376,7 @@ mod tests {
     #[test]
     fn acting_resources_wait_unless_a_profile_or_live_volumes_keep_them_live() {
         let own = parse(
-            "- {resources: [jobs.batch], class: passive}\n\
+            "- {resources: [jobs.batch], class: inert}\n\
              - {resources: [backups.velero.io], class: acts-outside, stays-live: Each site has its own.}",
         )
         .unwrap();
@@ -392,7 +392,7 @@ mod tests {
     #[test]
     fn custom_profiles_override_built_in_ones() {
         let own = parse(
-            "- {resources: [volumes.longhorn.io, ciliumnodes.cilium.io], class: passive}\n\
+            "- {resources: [volumes.longhorn.io, ciliumnodes.cilium.io], class: inert}\n\
              - {resources: [schedules.velero.io], class: wait}",
         )
         .unwrap();

@@ -294,11 +294,11 @@
   why: Registers this cluster's catalog; a copy without a running catalog would block the deletion of namespaces.
   source: https://kubernetes.io/docs/concepts/extend-kubernetes/api-extension/apiserver-aggregation/
 - resources: [clusterimportpolicies.policy.clusterpedia.io, pediaclusterlifecycles.policy.clusterpedia.io]
-  class: passive
+  class: inert
   why: They only create PediaClusters in their own cluster, and the catalog pauses that while the gate kube-public/etcd-sync exists.
   source: https://github.com/clusterpedia-io/clusterpedia
 - resources: [pediaclusters.cluster.clusterpedia.io, clustersyncresources.cluster.clusterpedia.io]
-  class: passive
+  class: inert
   why: They name the clusters and resources to read, and reading changes nothing in those clusters.
   source: https://github.com/clusterpedia-io/clusterpedia
 
@@ -330,15 +330,15 @@
     - subscriptions.apps.clusternet.io
     - clusterregistrationrequests.clusters.clusternet.io
     - managedclusters.clusters.clusternet.io
-  class: passive
+  class: inert
   why: The hub and the deployer of etcd-sync obey the gate kube-public/etcd-sync, so a standby changes no child for these copies.
   source: https://github.com/clusternet/clusternet/tree/19245ba
 - resources: [serviceexports.multicluster.x-k8s.io, serviceimports.multicluster.x-k8s.io]
-  class: passive
+  class: inert
   why: The hub of etcd-sync obeys the gate kube-public/etcd-sync, so a standby's hub imports no Service for these copies.
   source: https://github.com/kubernetes-sigs/mcs-api
 - resources: [links.fleet.etcd-sync.io]
-  class: passive
+  class: inert
   why: A Link only reports the state of a replication, and no controller acts on it.
   source: https://kubernetes.io/docs/concepts/extend-kubernetes/api-extension/custom-resources/
 
@@ -507,16 +507,16 @@
   why: Both management clusters would send plans to the same hosts, and register new ones.
   source: https://github.com/alauda/immutable-infra-docs/blob/fd4d43f/docs/en/global/disaster_recovery.mdx
 - resources: [disabletokens.auth.alauda.io, inspections.ait.alauda.io, inspectiondetails.ait.alauda.io]
-  class: passive
+  class: inert
   expected-surplus: true
   why: The platform records logouts and inspections on each cluster, and removes the old records.
   source: https://github.com/alauda/knowledge
 - resources: [alertrules.ait.alauda.io, connectors.dex.coreos.com]
-  class: passive
+  class: inert
   why: They only tell each cluster which rules to evaluate, and through which providers users log in.
   source: https://github.com/alauda/acp-docs/tree/f5a958d5/docs/shared/crds
 - resources: [alaudafeaturegates.alauda.io, clusteralaudafeaturegates.alauda.io]
-  class: passive
+  class: inert
   why: They switch features of the platform on and off, and name no node or address of one cluster.
   source: https://github.com/alauda/acp-docs/tree/f5a958d5/docs/shared/crds
 
@@ -613,7 +613,7 @@
     - globalnetworkpolicies.crd.projectcalico.org
     - networksets.crd.projectcalico.org
     - globalnetworksets.crd.projectcalico.org
-  class: passive
+  class: inert
   why: The node agents only read these policies and address sets, and enforce them in their own cluster.
   source: https://github.com/projectcalico/calico/blob/03bfd2d3bda4/charts/calico/templates/calico-node-rbac.yaml
 - run-namespaces: [calico-system]
@@ -670,7 +670,7 @@
   why: Nodes of both clusters would answer ARP requests for the same Service addresses.
   source: https://github.com/cilium/cilium/blob/0e64331b9cda/Documentation/network/l2-announcements.rst
 - resources: [ciliumnetworkpolicies.cilium.io, ciliumclusterwidenetworkpolicies.cilium.io]
-  class: passive
+  class: inert
   why: Each cluster enforces these policies only on its own pods and nodes.
   source: https://github.com/cilium/cilium/blob/18cde1cf406b/Documentation/internals/cilium_operator.rst
 - controllers: ["*/cilium-operator-resource-lock"]
@@ -688,7 +688,7 @@
   why: The gateways of both clusters would use the same addresses on the physical network.
   source: https://github.com/kubeovn/docs/blob/05d347307af9/docs/vpc/vpc.en.md
 - resources: [switch-lb-rules.kubeovn.io]
-  class: passive
+  class: inert
   why: Each defines a load balancer address that exists only inside a virtual network of the cluster.
   source: https://github.com/kubeovn/docs/blob/05d347307af9/docs/vpc/vpc.en.md
 - controllers: ["*/kube-ovn-controller"]
@@ -715,7 +715,7 @@
   why: Each cluster would assign the same external source address to one of its nodes.
   source: https://github.com/ovn-org/ovn-kubernetes/blob/484b1fe4461b/go-controller/pkg/crd/egressip/v1/types.go
 - resources: [egressfirewalls.k8s.ovn.org]
-  class: passive
+  class: inert
   why: The rules only restrict outgoing traffic of the cluster's own pods.
   source: https://github.com/ovn-org/ovn-kubernetes/blob/192500eb0e37/docs/features/network-security-controls/egress-firewall.md
 - controllers: ["*/ovn-kubernetes-master", "*/ovn-kubernetes-master-*"]
@@ -747,7 +747,7 @@
   why: Each divides an address range among the nodes of one cluster.
   source: https://github.com/k8snetworkplumbingwg/whereabouts/blob/a2e731214fc2/doc/crds/whereabouts.cni.cncf.io_nodeslicepools.yaml
 - resources: [network-attachment-definitions.k8s.cni.cncf.io]
-  class: passive
+  class: inert
   why: Each is a CNI configuration that takes effect only when a pod asks for that network.
   source: https://github.com/k8snetworkplumbingwg/multus-cni/blob/0029828181fd/deployments/multus-daemonset.yml
 - controllers: ["*/whereabouts"]
@@ -764,7 +764,7 @@
   why: Each reports whether one controller or speaker accepted its configuration.
   source: https://github.com/metallb/metallb/blob/1a02394abd83/api/v1beta1/configurationstate_types.go
 - resources: [ipaddresspools.metallb.io]
-  class: passive
+  class: inert
   why: A pool announces nothing by itself, and without it the controller would clear the addresses of the copied Services.
   source: https://github.com/metallb/metallb/blob/7938d3f89b8b/controller/service.go
 - resources: [l2advertisements.metallb.io, bgpadvertisements.metallb.io]
@@ -777,7 +777,7 @@
   why: The speakers of both clusters connect to the same routers.
   source: https://github.com/metallb/metallb/blob/7938d3f89b8b/speaker/bgp_controller.go
 - resources: [bfdprofiles.metallb.io, communities.metallb.io]
-  class: passive
+  class: inert
   why: These timer settings and aliases do nothing until a peer or an advertisement refers to them.
   source: https://github.com/metallb/metallb/blob/00038331ee27/website/content/apis/_index.md
 - run-namespaces: [metallb-system]
@@ -806,11 +806,11 @@
   why: The standby's driver could take a second group snapshot, or delete the real one when a copy is deleted.
   source: https://github.com/kubernetes-csi/docs/blob/7ad793557eac/book/src/group-snapshot-restore-feature.md
 - resources: [volumesnapshotclasses.snapshot.storage.k8s.io]
-  class: passive
+  class: inert
   why: A class only holds parameters for future snapshots.
   source: https://github.com/kubernetes/website/blob/02c43d28cfcf/content/en/docs/concepts/storage/volume-snapshots.md
 - resources: [volumegroupsnapshotclasses.groupsnapshot.storage.k8s.io]
-  class: passive
+  class: inert
   why: A class only holds parameters for future group snapshots.
   source: https://github.com/kubernetes-csi/docs/blob/7ad793557eac/book/src/group-snapshot-restore-feature.md
 
@@ -1012,11 +1012,11 @@
   why: It has an empty spec and only lists the components of an operator in one cluster.
   source: https://github.com/operator-framework/api/blob/0389ef78fe27/pkg/operators/v1/operator_types.go
 - resources: [catalogsources.operators.coreos.com, operatorgroups.operators.coreos.com]
-  class: passive
+  class: inert
   why: They offer a catalog and select namespaces inside the cluster, and install no operator by themselves.
   source: https://github.com/operator-framework/operator-lifecycle-manager/blob/086134119d57/doc/design/architecture.md
 - resources: [subscriptions.operators.coreos.com, installplans.operators.coreos.com, clusterserviceversions.operators.coreos.com]
-  class: passive
+  class: inert
   why: They install an operator inside the cluster, which its copied resources need, and whose Lease is held like any other.
   source: https://github.com/operator-framework/operator-lifecycle-manager/blob/086134119d57/doc/design/architecture.md
 
@@ -1046,7 +1046,7 @@
   why: Each is a one-time request to restore one cluster, and the standby's operator would run a copy too.
   source: https://github.com/rancher/backup-restore-operator/blob/0fc349a69a51/README.md
 - resources: [resourcesets.resources.cattle.io]
-  class: passive
+  class: inert
   why: Each only lists what a backup contains.
   source: https://github.com/rancher/backup-restore-operator/blob/0fc349a69a51/README.md
 
@@ -1090,11 +1090,11 @@
   why: With replayDeletion, the end of a Usage deletes the resource that it has protected.
   source: https://github.com/crossplane/crossplane/blob/1864c0124c39/cluster/crds/protection.crossplane.io_usages.yaml
 - resources: ["*.apiextensions.crossplane.io"]
-  class: passive
+  class: inert
   why: Definitions and Compositions create no cloud resource until a composite resource uses them.
   source: https://github.com/crossplane/docs/blob/01e3f3ce3759/content/master/whats-new/_index.md
 - resources: ["*.pkg.crossplane.io"]
-  class: passive
+  class: inert
   why: A package installs CRDs and a Deployment inside the cluster, and those would have to wait with it.
   source: https://github.com/crossplane/docs/blob/5eec23306fa0/content/master/packages/providers.md
 - resources: ["*.ops.crossplane.io"]
@@ -1120,7 +1120,7 @@
   why: The standby's controller would create and delete Applications of its own, which deploy to other clusters.
   source: https://github.com/argoproj/argo-cd/blob/265307da1cbc/docs/operator-manual/applicationset/Argo-CD-Integration.md
 - resources: [appprojects.argoproj.io]
-  class: passive
+  class: inert
   why: A project only limits the sources, destinations and users of Applications.
   source: https://github.com/argoproj/argo-cd/blob/017621727155/docs/operator-manual/declarative-setup.md
 
@@ -1138,7 +1138,7 @@
   why: Both clusters would commit image updates to the same Git repository.
   source: https://github.com/fluxcd/image-automation-controller/blob/041a33e928fc/README.md
 - resources: [imagepolicies.image.toolkit.fluxcd.io]
-  class: passive
+  class: inert
   why: It only reflects image metadata that was read from a registry.
   source: https://github.com/fluxcd/image-automation-controller/blob/041a33e928fc/README.md
 - resources: [alerts.notification.toolkit.fluxcd.io, providers.notification.toolkit.fluxcd.io]
@@ -1146,7 +1146,7 @@
   why: Both clusters would send their events to the same external service.
   source: https://github.com/fluxcd/notification-controller/blob/78f5509fe7fd/docs/spec/v1beta3/alerts.md
 - resources: ["*.source.toolkit.fluxcd.io"]
-  class: passive
+  class: inert
   why: A source only downloads content and serves it inside its own cluster.
   source: https://github.com/fluxcd/source-controller/blob/0a7f66b0e318/README.md
 
@@ -1211,7 +1211,7 @@
     - probes.monitoring.coreos.com
     - scrapeconfigs.monitoring.coreos.com
     - prometheusrules.monitoring.coreos.com
-  class: passive
+  class: inert
   why: They only tell each cluster's Prometheus what to scrape and which rules to evaluate.
   source: https://github.com/prometheus-operator/prometheus-operator/blob/01e58b4830ad/Documentation/getting-started/design.md
 
@@ -1233,7 +1233,7 @@
   why: Both clusters would write the same entries in the external secret store.
   source: https://github.com/external-secrets/external-secrets/blob/03e06d234b5e/docs/api/pushsecret.md
 - resources: [secretstores.external-secrets.io, clustersecretstores.external-secrets.io]
-  class: passive
+  class: inert
   why: A store only describes how to reach an external secret service.
   source: https://github.com/external-secrets/external-secrets/blob/287051a7e1b5/docs/introduction/overview.md
 
