@@ -26,6 +26,9 @@ pub struct Controllers {
     pub in_excluded_namespaces: Vec<String>,
     /// `None` unless the standby is passive.
     pub pods: Option<Running>,
+    /// Whether the lists describe the state after the next copy, and not the holds in place.
+    #[serde(skip)]
+    pub is_forecast: bool,
 }
 
 impl Controllers {
@@ -37,7 +40,8 @@ impl Controllers {
         leases: &BTreeSet<Bytes>,
         holds: Option<&BTreeSet<Bytes>>,
     ) -> Controllers {
-        let mut found = Controllers { passive_standby: scope.is_passive(), ..Controllers::default() };
+        let mut found =
+            Controllers { passive_standby: scope.is_passive(), is_forecast: holds.is_none(), ..Controllers::default() };
         for key in leases {
             let has_room = found.with_hold.len() < HOLDS_MAX;
             let has_hold = scope.is_passive() && holds.map_or(has_room, |holds| holds.contains(key));
@@ -87,7 +91,8 @@ impl Controllers {
             Finding::warn(Check::Outside, WarningId::MissingHold.about(&[]), evidence, fix)
         });
         let held = count(self.with_hold.len() as u64, "controller");
-        let summary = Finding::pass(Check::Outside, format!("the standby holds {held}"));
+        let verb = if self.is_forecast { "will hold" } else { "holds" };
+        let summary = Finding::pass(Check::Outside, format!("the standby {verb} {held}"));
         let pods = self.pods.iter().map(Running::finding);
         pods.chain(missing).chain([summary]).collect()
     }
@@ -112,4 +117,19 @@ impl Controllers {
 fn running(names: &[String], why: &str) -> Option<Finding> {
     let text = || format!("these controllers are not held, {why}: {}", listed(names));
     (!names.is_empty()).then(|| Finding::pass(Check::Outside, text()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn planned_holds_are_not_reported_as_in_place() {
+        for (is_forecast, expected) in [(true, "will hold 1 controller"), (false, "holds 1 controller")] {
+            let with_hold = vec!["shop/operator".to_owned()];
+            let controllers = Controllers { passive_standby: true, with_hold, is_forecast, ..Controllers::default() };
+            let text = controllers.text(false);
+            assert!(text.contains(expected), "{text}");
+        }
+    }
 }

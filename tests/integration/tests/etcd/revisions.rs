@@ -60,10 +60,12 @@ async fn await_resumed(link: &Link, mut daemon: Daemon) -> Result<Daemon> {
     }
 }
 
-/// Raises the standby's revision, and expects replication to resume automatically.
+/// Raises the standby's revision, and expects replication to resume without an approval.
 async fn bump_standby_revision(link: &Link, daemon: Daemon) -> Result<Daemon> {
     let (reported, code) = revisions(link, &[]).await?;
     ensure!(code == Some(1) && reported["clientsSurvive"] == false, "{reported:#}");
+    let output = link.run("revisions", &[]).await?;
+    ensure!(output.contains_text("Start them again, unless Kubernetes or systemd does"), "{output:?}");
     let (reported, code) = revisions(link, &["--prepare"]).await?;
     ensure!(code == Some(0) && reported["marked"] == true, "{reported:#}");
     link.standby.run_host_steps(&reported["steps"]).await?;

@@ -46,9 +46,10 @@ impl Revisions {
         let standby = site.or("the standby");
         text += &paragraph(&format!(
             "Raise {standby}'s revision once, on its etcd hosts. The steps below restore its own data with higher \
-             revisions. The standby is down during these steps. Users of the primary are not affected, and the \
-             synchronizer resumes automatically. The data directory and the service name in these commands are \
-             assumed from --layout: check them first."
+             revisions. The standby is down during these steps. Users of the primary are not affected. The \
+             synchronizer and the monitor exit if the restore changes the cluster ID. Start them again, unless \
+             Kubernetes or systemd does. The data directory and the service name in these commands are assumed from \
+             --layout: check them first."
         ));
         if marked {
             text += "The synchronizer expects this restore within the next hour.\n";

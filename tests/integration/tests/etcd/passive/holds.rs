@@ -217,6 +217,8 @@ async fn settings_and_profiles_select_the_holds_and_the_reports_name_the_rest() 
         "pods": {"run": "only", "namespaces": []},
     });
     ensure!(plan["controllers"] == controllers, "{}", plan["controllers"]);
+    let plan = link.run("plan", &[flags[0], flags[1]]).await?;
+    ensure!(plan.contains_text("the standby will hold 2 controllers"), "{plan:?}");
     let preflight = link.run("preflight", &[&flags[..], &["--verbose"]].concat()).await?;
     for text in
         ["holds 2 controllers", "start at the promotion", "--hold-controller holds them): cpaas-system/platform"]

@@ -247,7 +247,7 @@ impl CheckReport {
         }
         if self.waiting.count > 0 {
             text.push_str(&list_text("waiting keys", &self.waiting, limit, more, |key| key.to_string()));
-            text.push_str("  # The standby has these volumes and unbound claims. The promotion activates them.\n");
+            text.push_str("  # The standby has these objects. The promotion activates them.\n");
         }
         text
     }

@@ -313,6 +313,7 @@ fn deferred_keys_are_listed_separately_from_differences() {
     assert_eq!((deep.waiting.count, deep.resources[0].standby), (1, 3));
     let text = deep.text(9, "");
     assert!(text.contains("LOCAL ETCD waiting keys: 1\n  /registry/persistentvolumes/equal\n"), "{text}");
+    assert!(text.contains("  # The standby has these objects. The promotion activates them.\n"), "{text}");
     let keys = compare(false);
     assert_eq!((keys.waiting.count, keys.mismatched.count), (2, 0));
     assert_eq!(json(&keys, 9)["waitingKeys"].as_array().unwrap().len(), 2);
