@@ -60,8 +60,9 @@ async fn start_counting_proxy(to: u16) -> Result<(u16, Arc<AtomicU64>)> {
 /// Reads a flag's default from the generated reference.
 fn default_of(flag: &str) -> Result<f64> {
     let parameters = std::fs::read_to_string(page("reference/parameters.md"))?;
-    let (_, row) = parameters.split_once(&format!("| `--{flag}` | `")).context("the flag is there")?;
-    let value = row.split_once('`').context("it has a default")?.0;
+    let start = format!("| `--{flag}` | ");
+    let row = parameters.lines().find(|line| line.starts_with(&start)).context("the flag is there")?;
+    let value = row.rsplit_once("Default: `").context("it has a default")?.1.trim_end_matches("`. |");
     let number: f64 = value.trim_end_matches('M').parse()?;
     Ok(if value.ends_with('M') { number * f64::from(1 << 20) } else { number })
 }
