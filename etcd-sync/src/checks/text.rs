@@ -20,7 +20,7 @@ pub fn readiness_text(command: Command, findings: &[Finding], accepted: &[String
 }
 
 /// Renders the comparison and the failures, and then the warnings, each with its remedy. A failover omits a comparison
-/// that passed, because READY already means that no key is missing. It also omits the warning about revisions, which
+/// that passed, because READY already means that no key is missed. It also omits the warning about revisions, which
 /// becomes a task at the end of the run.
 ///
 /// A failure of a check in `accepted` counts as a warning. Findings that only say that the primary is down are omitted.

@@ -27,7 +27,7 @@ pub enum Class {
     ActsOutside,
     /// The objects are live, and have no effect outside the cluster.
     ///
-    /// Profiles call this class `inert`. Releases up to 0.6.0 know only `passive`, so that name is still read and written.
+    /// Profiles call this class `inert`. Earlier releases know only `passive`, so that is still read and written.
     #[serde(rename(serialize = "passive", deserialize = "inert"), alias = "passive")]
     Passive,
 }
