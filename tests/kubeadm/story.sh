@@ -50,7 +50,7 @@ upgrade() {
 # The next installation has neither this setting nor `config.defer`, so the rest of the story runs with the defaults.
 block_pods() {
   prints web on site-b kubectl -n shop get pods
-  manual_block docs/passive-standby.md "helm upgrade" | run_on admin
+  manual_block docs/reference/scope.md "helm upgrade" | run_on admin
   await_rollouts site-b
   await prints '"pods":{"run_namespaces":[]}' read_key site-b /etcd-sync/default/checkpoint
   await_replication site-b
@@ -175,8 +175,8 @@ rejoin_after_failover() {
 # Removes the primary's installation by the manual. Then follows the platform's failover: with a dead primary, uninstalling promotes.
 uninstall() {
   name_roles site-a site-b
-  manual_block docs/install.md "helm uninstall" | grep -v 'only with cert-manager\|prepared node' | run_on admin
-  manual_block docs/install.md "helm uninstall" | grep 'prepared node' | run_on site-b
+  manual_block docs/upgrades.md "helm uninstall" | grep -v 'only with cert-manager\|prepared node' | run_on admin
+  manual_block docs/upgrades.md "helm uninstall" | grep 'prepared node' | run_on site-b
   await prints "No resources" on site-b kubectl -n cpaas-system get all,secrets,leases
   serves site-b
 

@@ -58,15 +58,15 @@ download_release() {
   on_machine sha256sum --check --quiet SHA256SUMS
 }
 
-# Runs the first shell block below a heading of docs/install.md on the machine.
+# Runs the first shell block below a heading of docs/install-hosts.md on the machine.
 # Usage: follow_instructions HEADING [DIRECTORY]
 follow_instructions() {
   local commands
   commands="$(awk -v heading="### $1" '$0 == heading { found = 1 } inside && /^```/ { exit } inside; found && /^```sh/ { inside = 1 }' \
-    "$repository/docs/install.md")"
-  [ -n "$commands" ] || fail "docs/install.md has no commands below '### $1'"
+    "$repository/docs/install-hosts.md")"
+  [ -n "$commands" ] || fail "docs/install-hosts.md has no commands below '### $1'"
   on_machine env --chdir="${2:-.}" sh -ec "$commands" >"$work/instructions.log" 2>&1 ||
-    fail "the commands of '$1' in docs/install.md failed: $(tail -20 "$work/instructions.log")"
+    fail "the commands of '$1' in docs/install-hosts.md failed: $(tail -20 "$work/instructions.log")"
 }
 
 # Checks that the shell finds each program in this directory, and that it has the workspace's version.

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Synchronizes two real etcds with the programs on the test's machine, configured as docs/install.md says: with its addresses, which
+# Synchronizes two real etcds with the programs on the test's machine, configured as docs/install-hosts.md says: with its addresses, which
 # exist only on the test's loopback interface, and with client certificates.
 
 # shellcheck source=tests/packages/machine.sh

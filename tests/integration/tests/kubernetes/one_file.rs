@@ -51,7 +51,7 @@ async fn configure(shell: &Shell, sites: &Sites<'_>) -> Result<()> {
     ];
     fs::write(shell.home().join("config.yaml"), settings.join("\n") + "\n")?;
     shell.run("install -D config.yaml /etc/etcd-sync/config.yaml").await?;
-    for command in commands::<4>(&page("install.md"), "api-servers-and-dns")? {
+    for command in commands::<4>(&page("install-hosts.md"), "api-servers-and-dns")? {
         let command = command
             .replace("10.0.0.10:6443", &a.plane.address())
             .replace("10.1.0.10:6443", &b.plane.address())
