@@ -3,6 +3,7 @@ use proptest::prelude::*;
 
 use super::prefixes::FORBIDDEN;
 use super::*;
+use crate::object::object_key::namespace_of;
 
 fn scope() -> Scope {
     Scope::new(&ScopeConfig::default()).unwrap()
