@@ -1,4 +1,4 @@
-# On a tag vX.Y.Z. CONTRIBUTING.md says what it makes, and which settings of the repository it needs.
+# On a tag vX.Y.Z. docs/development/releasing.md says what it makes, and which settings of the repository it needs.
 name: release
 on:
   push:
