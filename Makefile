@@ -190,7 +190,7 @@ SOAK_SEED := $(or $(ETCD_SYNC_SEED),$(shell echo $$((RANDOM << 15 | RANDOM))))
 $(SOAK_TESTS): export ETCD_SYNC_SOAK = 1
 $(SOAK_TESTS): export ETCD_SYNC_SEED = $(SOAK_SEED)
 
-soak: soak-packages soak-hosts soak-git soak-checkout $(SOAK_TESTS) ## All long tests, with one random seed. CONTRIBUTING.md lists the parts (hours, as root)
+soak: soak-packages soak-hosts soak-git soak-checkout $(SOAK_TESTS) ## All long tests, with one random seed. docs/development/testing.md lists the parts (hours, as root)
 	if tests/kubeadm/run --check-host; then $(MAKE) test-kubeadm; fi
 
 soak-suite: $(SOAK_SUITE) ## The Rust tests in their long forms, with more Kubernetes and etcd versions, and earlier releases (as root)
@@ -251,7 +251,7 @@ bench: etcd-3.6 etcd-3.7 toxiproxy kubernetes-1.34 core ## Measure beside etcdct
 # Without the advisories: their database is on GitHub, which not every build machine can reach. If yours can,
 # run `make advisories`.
 .PHONY: lint
-lint: require-rust words structure workflows lint-files ## Formatting, linters, words, structure, workflows, licences and banned crates
+lint: require-rust words structure workflows lint-files docs ## Formatting, linters, words, structure, workflows, the book, licences and banned crates
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 	$(call tool,cargo-deny) --locked --log-level error check --hide-inclusion-graph licenses bans sources
@@ -261,6 +261,10 @@ lint-files: tools/lint/node_modules/.package-lock.json ## Lint shell, JavaScript
 	@scripts/require shellcheck go git
 	tests/lint-files
 	scripts/lint-files
+
+.PHONY: docs
+docs: ## Build the manual as a book with search: target/book/index.html
+	scripts/book $(call tool,mdbook) target/book
 
 .PHONY: advisories
 advisories: require-rust ## Known vulnerabilities of the crates in use (needs GitHub)

@@ -11,7 +11,7 @@ tools=(etcd-3.6 etcd-3.5 etcd-3.7 etcd-3.5.21 etcd-3.6.5 demo-etcd-3.6
   kubernetes-1.34 kubernetes-1.31 kubernetes-1.36 kubernetes-1.37 kubeadm-1.34 coredns-1
   kwok-0.8 informer-0.36 pool-operator-0.36 cert-manager-1.21 helm-4.3 helm-3.22 prometheus-0.315 go-template-1
   kubeconform-0.8 crds-1 testdata-1 schema-1 toxiproxy-2.12 cluster-api-1.14 flux-1.9 argocd-3.4
-  crane-0.22 actionlint-1.7 cargo-nextest-0.9.132 cargo-deny-0.19.0)
+  crane-0.22 actionlint-1.7 cargo-nextest-0.9.132 cargo-deny-0.19.0 mdbook-0.5.2)
 
 cache="${ETCD_SYNC_TOOLS_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/etcd-sync/tools}"
 
@@ -324,8 +324,8 @@ build_argocd() {
   echo "argocd-$1 $dir/bin"
 }
 
-# Takes conda-forge's build of a Cargo subcommand if micromamba can get it, which saves minutes. Otherwise builds it from source.
-build_cargo_command() {
+# Takes conda-forge's build of a Rust program if micromamba can get it, which saves minutes. Otherwise builds it from source.
+build_rust_program() {
   local name="$1" version="$2" dir="$cache/$1-$2"
   if [ ! -x "$dir/bin/$name" ]; then
     echo "installing $name (once, into $dir)" >&2
@@ -340,12 +340,12 @@ build_cargo_command() {
 
 build() {
   local name="${1%-*}" line="${1##*-}"
-  [[ "$name" == cargo-* ]] || command -v go >/dev/null ||
+  [[ "$name" == cargo-* || "$name" == mdbook ]] || command -v go >/dev/null ||
     { echo "tools/build.sh: Go is missing; install it (go.dev/dl or apt-get install golang) and run again" >&2; exit 2; }
   case "$name" in
     crane) build_command crane "$line" github.com/google/go-containerregistry ;;
     actionlint) build_command actionlint "$line" github.com/rhysd/actionlint ;;
-    cargo-*) build_cargo_command "$name" "$line" ;;
+    cargo-* | mdbook) build_rust_program "$name" "$line" ;;
     *) "build_${name//-/_}" "$line" ;;
   esac
 }
