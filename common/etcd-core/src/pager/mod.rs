@@ -48,6 +48,8 @@ pub struct PagerOptions {
     pub prefetch: bool,
     /// Maximum full pages in flight. With more than one, pages do not arrive in key order.
     pub lanes: usize,
+    /// Maximum lanes that are added for a long round trip. Each also raises `backlog_max` by one.
+    pub extra_lanes_max: usize,
     /// The number of leading ranges that are read first, sequentially and in key order.
     pub ordered_ranges: usize,
     /// The initial page size and concurrency.
@@ -70,6 +72,7 @@ impl Default for PagerOptions {
             revision: 0,
             prefetch: false,
             lanes: 1,
+            extra_lanes_max: 0,
             ordered_ranges: 0,
             budget: PageBudget::FULL,
             start_full: false,
@@ -171,7 +174,7 @@ impl Pager {
         let mut parts = Parts::default();
         // Count the other ranges while they wait for the ordered ones.
         ranges.for_each(|part| parts.add(if ordered.is_empty() { part } else { part.probed() }));
-        let lanes_max = LaneLimit::new(options.lanes, options.budget.lanes);
+        let lanes_max = LaneLimit::new(options.lanes, options.budget.lanes, options.extra_lanes_max);
         Pager {
             options,
             ordered,
@@ -198,6 +201,10 @@ impl Pager {
 
     /// Takes a response that arrived after `took_ms`. Returns `None` if the request only counted keys, or is outdated.
     pub fn on_response(&mut self, read: ReadId, page: Page, took_ms: u64) -> Option<RangePage> {
+        // A chunk may have arrived before it was requested.
+        if !page.is_chunk() {
+            self.lanes_max.record_round_trip(took_ms);
+        }
         if let Some(part) = self.parts.take_probed(read.id) {
             let keys = page.count.unsigned_abs();
             self.expected_keys += if part.is_new { keys } else { 0 };
@@ -209,7 +216,9 @@ impl Pager {
             return None;
         }
         self.lanes_max.record_latency(took_ms);
-        self.lanes_max.record_size(page.size_bytes());
+        let bytes = page.size_bytes();
+        self.lanes_max.record_size(bytes);
+        self.lanes_max.record_transfer(bytes, took_ms);
         let index = self.lanes.iter().position(|lane| lane.id == read.id && lane.is_reading)?;
         self.sizer.record_page(&page, took_ms, self.options.page_bytes_max);
         let Lane { id, rest: part, is_ordered, .. } = self.lanes.remove(index);
@@ -325,8 +334,8 @@ impl Pager {
         let in_flight = load.div_ceil(LOAD_FULL);
         let lanes_max = self.lanes_max.limit_for(self.options.page_bytes_max);
         let pages_max = lanes_max + usize::from(self.options.prefetch);
-        if in_flight >= lanes_max || backlog.pages + in_flight >= pages_max || backlog.pages > self.options.backlog_max
-        {
+        let backlog_max = self.options.backlog_max.saturating_add(self.lanes_max.extra());
+        if in_flight >= lanes_max || backlog.pages + in_flight >= pages_max || backlog.pages > backlog_max {
             return None;
         }
         // The caller may want to pause after the last page of an ordered range, before anything else is read.
@@ -341,7 +350,10 @@ impl Pager {
         let is_streamed = lane.rest.is_streamed;
         // Estimate the page's load from its key count only if the value sizes are known and similar. Otherwise assume a
         // full page.
-        let keys = lane.rest.keys().filter(|_| limit > PageSizer::INITIAL_LIMIT && lanes_max == self.options.lanes);
+        let keys = lane
+            .rest
+            .keys()
+            .filter(|_| limit > PageSizer::INITIAL_LIMIT && lanes_max == self.options.lanes + self.lanes_max.extra());
         let load = keys.map_or(LOAD_FULL, |keys| keys as usize * LOAD_FULL / limit as usize);
         lane.is_reading = true;
         lane.load_percent = load.clamp(LOAD_MIN, LOAD_FULL);

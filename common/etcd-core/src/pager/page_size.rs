@@ -14,6 +14,9 @@ const PAGE_BYTES_MIN: usize = 64 * 1024;
 /// Number of consecutive timely pages after which a lane is added.
 const GOOD_PAGES: u32 = 16;
 
+/// Part of a round trip that one extra lane covers: about the time that etcd takes to write a page.
+const EXTRA_LANE_MS: u64 = 14;
+
 /// The page size and concurrency that earlier reads have shown to work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PageBudget {
@@ -141,18 +144,32 @@ fn directory(key: &[u8]) -> &[u8] {
 }
 
 /// The limit on pages in flight. It halves after a timeout, and grows by one after [`GOOD_PAGES`] timely pages.
+///
+/// A distant server gets extra lanes, so that the caller has work while a request travels. They grow by one with each fast
+/// page and halve after a slow one, because more requests would only queue on a link that is full.
 #[derive(Debug)]
 pub(super) struct LaneLimit {
     current: usize,
     max: usize,
+    extra: usize,
+    extra_max: usize,
+    /// The time of the fastest response.
+    round_trip_ms: u64,
     timely_pages: u32,
     /// Size of the largest recent page, in bytes.
     largest_page_bytes: usize,
 }
 
 impl LaneLimit {
-    pub(super) fn new(most: usize, begin: usize) -> Self {
-        LaneLimit { current: begin.clamp(1, most.max(1)), max: most.max(1), timely_pages: 0, largest_page_bytes: 0 }
+    pub(super) fn new(most: usize, begin: usize, extra_max: usize) -> Self {
+        let max = most.max(1);
+        let current = begin.clamp(1, max);
+        LaneLimit { current, max, extra: 0, extra_max, round_trip_ms: u64::MAX, timely_pages: 0, largest_page_bytes: 0 }
+    }
+
+    /// The lanes that cover the round trip.
+    pub(super) fn extra(&self) -> usize {
+        self.extra.min((self.round_trip_ms / EXTRA_LANE_MS) as usize)
     }
 
     pub(super) fn current(&self) -> usize {
@@ -162,7 +179,12 @@ impl LaneLimit {
     /// The current limit, reduced while recent pages far exceed `page_bytes`, because all pages in flight may be that
     /// large.
     pub(super) fn limit_for(&self, page_bytes: usize) -> usize {
-        (self.max * (page_bytes + page_bytes / 4) / self.largest_page_bytes.max(1)).clamp(1, self.current)
+        let window_bytes = (self.max + self.extra()) * (page_bytes + page_bytes / 4);
+        (window_bytes / self.largest_page_bytes.max(1)).clamp(1, self.current + self.extra())
+    }
+
+    pub(super) fn record_round_trip(&mut self, took_ms: u64) {
+        self.round_trip_ms = self.round_trip_ms.min(took_ms);
     }
 
     pub(super) fn record_size(&mut self, bytes: usize) {
@@ -177,8 +199,75 @@ impl LaneLimit {
         }
     }
 
+    /// Adapts the extra lanes. A small page adds none, because it does not show that the link is fast.
+    pub(super) fn record_transfer(&mut self, bytes: usize, took_ms: u64) {
+        if took_ms >= PAGE_MS / 2 {
+            self.extra /= 2;
+        } else if bytes >= PAGE_BYTES_MIN && self.current == self.max {
+            self.extra = (self.extra + 1).min(self.extra_max);
+        }
+    }
+
     pub(super) fn timed_out(&mut self) {
         self.current = (self.current / 2).max(1);
+        self.extra = 0;
         self.timely_pages = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A limit of 9 lanes and up to 7 extra ones, after many pages that took one round trip each.
+    fn limit_at(round_trip_ms: u64) -> LaneLimit {
+        let mut limit = LaneLimit::new(9, 9, 7);
+        limit.record_round_trip(round_trip_ms);
+        (0..20).for_each(|_| limit.record_transfer(PAGE_BYTES, round_trip_ms));
+        limit
+    }
+
+    #[test]
+    fn lanes_grow_with_the_round_trip() {
+        let lanes = [1, 30, 100, 600].map(|round_trip_ms| limit_at(round_trip_ms).limit_for(PAGE_BYTES));
+        assert_eq!(lanes, [9, 11, 16, 16]);
+    }
+
+    #[test]
+    fn busy_server_nearby_gets_no_extra_lanes() {
+        let mut limit = limit_at(300);
+        limit.record_round_trip(2);
+        limit.record_round_trip(300);
+        assert_eq!(limit.limit_for(PAGE_BYTES), 9);
+    }
+
+    #[test]
+    fn small_pages_add_no_lanes() {
+        let mut limit = LaneLimit::new(9, 9, 7);
+        limit.record_round_trip(100);
+        limit.record_transfer(1_000, 100);
+        assert_eq!(limit.limit_for(PAGE_BYTES), 9);
+    }
+
+    #[test]
+    fn full_link_loses_its_extra_lanes() {
+        let mut limit = limit_at(100);
+        (0..3).for_each(|_| limit.record_transfer(PAGE_BYTES, PAGE_MS));
+        assert_eq!(limit.limit_for(PAGE_BYTES), 9);
+    }
+
+    #[test]
+    fn extra_lanes_return_last_after_a_timeout() {
+        let mut limit = limit_at(100);
+        limit.timed_out();
+        limit.record_transfer(PAGE_BYTES, 100);
+        assert_eq!(limit.limit_for(PAGE_BYTES), 4);
+    }
+
+    #[test]
+    fn large_pages_reduce_the_extra_lanes_too() {
+        let mut limit = limit_at(100);
+        limit.record_size(3 * PAGE_BYTES);
+        assert_eq!(limit.limit_for(PAGE_BYTES), 6);
     }
 }

@@ -28,6 +28,8 @@ pub struct WalkOptions {
     pub prefetch: bool,
     /// Maximum number of leading pages in flight. With more than one, chunks are not in key order.
     pub lanes: usize,
+    /// See [`PagerOptions::extra_lanes_max`].
+    pub extra_lanes_max: usize,
     /// Number of initial ranges that are walked sequentially, in one lane, before any other range.
     pub ordered_ranges: usize,
     /// Initial page size and concurrency of the leading side.
@@ -48,6 +50,7 @@ impl WalkOptions {
             follow_revision: 0,
             prefetch: false,
             lanes: 1,
+            extra_lanes_max: 0,
             ordered_ranges: 0,
             initial_budget: PageBudget::FULL,
             page_bytes_max: PageBudget::FULL.bytes,
@@ -88,7 +91,7 @@ impl ReadTicket {
 
 /// Maximum number of concurrent reads of the other side. A read of the standby waits for earlier writes, so with
 /// sequential reads the standby would often have no new writes to process. The leading side pauses while more pages
-/// than this are buffered.
+/// than this are buffered, plus one for each extra lane.
 const FOLLOW_READS_MAX: usize = 3;
 
 /// The state of a walk. Call [`Walk::next_read`] until it returns `None`, and pass each response to [`Walk::page`].
@@ -119,6 +122,7 @@ impl Walk {
             revision: options.lead_revision,
             prefetch: options.prefetch,
             lanes: options.lanes,
+            extra_lanes_max: options.extra_lanes_max,
             ordered_ranges: options.ordered_ranges,
             budget: options.initial_budget,
             start_full: options.keys_only && options.lead == Side::Standby,

@@ -178,6 +178,46 @@ fn page_size_and_concurrency_recover_on_a_fast_link() {
     assert_eq!(walk.budget(), PageBudget { lanes: 3, ..PageBudget::FULL });
 }
 
+/// Copies over a link with a delay and unlimited bandwidth, to a standby that handles 64 KiB per millisecond. Returns
+/// the simulated time, and the most bytes that were in flight or buffered.
+fn copy_with_delay(round_trip_ms: u64, extra_lanes_max: usize) -> (u64, usize) {
+    let value = Bytes::from(vec![0; 8_000]);
+    let model: Model = (0..20_000).map(|number| (format!("/r/maps/{number:05}").into(), value.clone())).collect();
+    let options = WalkOptions { prefetch: true, lanes: 9, extra_lanes_max, ..WalkOptions::new(Side::Primary) };
+    let mut walk = Walk::new(&[KeyRange::prefix(b"/r/")], WalkOptions { page_bytes_max: 1 << 20, ..options });
+    let mut responses = Vec::new();
+    let [mut now_ms, mut standby_free_ms] = [0; 2];
+    let [mut held_bytes, mut held_bytes_max] = [0; 2];
+    let value_bytes = |kvs: &[KeyValue]| kvs.iter().map(|kv| kv.value.len()).sum::<usize>();
+    while !walk.finished() {
+        while let Some((ticket, read)) = walk.next_read() {
+            let page = serve(&model, &read, i64::MAX);
+            if ticket.side == Side::Primary {
+                held_bytes += value_bytes(&page.kvs);
+                responses.push((now_ms + round_trip_ms, ticket.with_duration(round_trip_ms), page));
+            } else {
+                standby_free_ms = standby_free_ms.max(now_ms) + page.count as u64 * value.len() as u64 / 65_536;
+                responses.push((standby_free_ms, ticket, serve(&Model::new(), &read, 1)));
+            }
+        }
+        held_bytes_max = held_bytes_max.max(held_bytes);
+        responses.sort_by_key(|(at_ms, ..)| *at_ms);
+        let (at_ms, ticket, page) = responses.remove(0);
+        now_ms = at_ms;
+        held_bytes -= walk.page(ticket, page).map_or(0, |chunk| value_bytes(&chunk.lead));
+    }
+    (now_ms, held_bytes_max)
+}
+
+#[test]
+fn extra_lanes_shorten_a_distant_copy_in_bounded_memory() {
+    let (plain_ms, _) = copy_with_delay(200, 0);
+    let (extended_ms, held_bytes) = copy_with_delay(200, 7);
+    assert!(extended_ms < plain_ms * 85 / 100, "{extended_ms} ms with extra lanes, {plain_ms} ms without");
+    assert!(held_bytes <= 18 << 20, "{held_bytes} bytes");
+    assert_eq!(copy_with_delay(1, 7), copy_with_delay(1, 0), "a nearby primary gets no extra lanes");
+}
+
 /// The value sizes imitate small Secrets mixed with large Helm releases. Oversized pages must be rare, because etcd
 /// spends the work to build such a page even though the client rejects it.
 #[test]

@@ -42,10 +42,13 @@ use super::{Ended, ReadFailure, SessionConfig};
 use crate::batch::{Batcher, LiveAction, Write};
 use crate::families::Families;
 
-/// Number and size of the primary's pages in flight. Together they match what a standby can write during one round
-/// trip.
+/// Number and size of the primary's pages in flight. Together they keep a nearby primary and the standby busy.
 const LANES: usize = 9;
 const PAGE_BYTES: usize = 1024 * 1024;
+
+/// Maximum number of further pages for a distant primary. Memory allows no more, because each page can be three
+/// times as large as expected.
+const EXTRA_LANES_MAX: usize = 4;
 
 /// Maximum size of the values that are read but not sent yet.
 const PUTS_QUEUED_BYTES_MAX: usize = 2 * 1024 * 1024;
@@ -109,6 +112,8 @@ impl Copying {
         let options = WalkOptions {
             prefetch: true,
             lanes: LANES,
+            // A rate limit is charged when a page arrives, so more pages in flight would exceed it further.
+            extra_lanes_max: if shared.ctx.config.copy_bytes_per_second == 0 { EXTRA_LANES_MAX } else { 0 },
             part_keys_max: shared.ctx.config.part_keys_max,
             ordered_ranges,
             initial_budget: shared.pacing.page_budget,
