@@ -22,6 +22,7 @@ CORE := target/core/$(DIST_ARCH)
 PREFIX ?= /usr/local
 
 # Release builds log this commit. Debug builds do not get it, so that a commit does not rebuild them.
+# It ends with -dirty for a changed checkout. In a source archive, pass BUILD_COMMIT yourself.
 BUILD_COMMIT ?= $(shell [ -e .git ] && git describe --always --dirty --abbrev=12 --exclude='*' 2>/dev/null || echo unknown)
 RELEASE_CARGO = BUILD_COMMIT='$(BUILD_COMMIT)' cargo
 

@@ -56,6 +56,9 @@ pub struct Args {
 }
 
 /// A group of measurements that can run alone. Parts run in this order.
+///
+/// The results of the diagnostic parts appear only in results.json, and the next default run removes them. `profile`
+/// needs `perf`. With `BENCH_KEYS`, `history` takes the smallest size as its number of revisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Part {

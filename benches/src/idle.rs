@@ -1,4 +1,7 @@
 //! The cost of an idle pair, beside the same clusters without etcd-sync.
+//!
+//! Each pair has 20,000 objects of 10 kB, and no synchronized namespace runs on the standby. The measurement omits the
+//! monitor's hourly deep check. Allocations are etcd's `go_memstats_alloc_bytes_total`.
 
 use std::time::Duration;
 

@@ -70,6 +70,7 @@ image:
 link: default
 
 # Number of synchronizers. One is the leader; another takes over within seconds.
+# Before Kubernetes 1.27, replicas may share a node.
 replicas: 2
 
 # How to log in to the primary's etcd. If the two Secrets do not exist, the bootstrap Job creates them with the token above.
@@ -165,7 +166,7 @@ uninstall:
   podAnnotations: {}
 
 # Any further flag, without the dashes: {leader-ttl: 15s, rule: [exclude secrets name=mine]}. See etcd-sync run --help.
-# Copied workloads get no pods on the standby, so let your monitoring run: {run-namespace: [monitoring]} (docs/passive-standby.md).
+# Copied workloads get no pods on the standby, so let your monitoring run: {run-namespace: [monitoring]} (docs/scope.md).
 config: {}
 
 resources:
@@ -251,7 +252,7 @@ console:
   podLabels: {}
   podAnnotations: {}
 
-# Rehearses a switch on a schedule, and changes nothing that serves users: see docs/preflight.md. Its account may list every object
+# Rehearses a switch on a schedule, and changes nothing that serves users: see docs/prepare.md. Its account may list every object
 # of this cluster, including Secrets, and run commands in the pods of one namespace.
 drill:
   enabled: false

@@ -1,4 +1,7 @@
 //! Measures how long agents take to reconnect after the parent cluster fails over.
+//!
+//! The primary is killed and its connections are closed, so the time excludes the timeouts after a site that drops
+//! packets. The etcd servers do not sync their disks.
 
 use std::fs;
 use std::time::{Duration, Instant};

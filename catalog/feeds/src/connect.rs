@@ -27,6 +27,8 @@ use crate::rows::{RowBuilder, same_content};
 use crate::site::ClusterFeedConfig;
 
 /// Maximum reads of the Raft position on a mismatch. A member that just received a snapshot reports a stale index.
+///
+/// A feed cannot write to etcd to confirm a contradiction, so this many readings count as proof of a restore.
 const RAFT_READINGS: usize = 3;
 const RAFT_PAUSE: Duration = Duration::from_millis(300);
 

@@ -3,6 +3,7 @@
 #
 # List only exact names whose values are names, numbers, times or fixed words: no free text, copy or hash.
 # After removing a name, increase REDACTION_REVISION, so that stored rows are cleaned.
+# This list is not part of the feeds' fingerprints, because a change of those would delete history.
 
 # Kubernetes and kubectl
 - batch.kubernetes.io/cronjob-scheduled-timestamp

@@ -3,6 +3,9 @@
 //! Each candidate puts one key under a common prefix. The key with the lowest creation revision leads, and that
 //! revision is the epoch. The lease only triggers the handover. A former leader is kept from writing by comparing the
 //! epoch in every transaction; see [`Leadership::epoch`].
+//!
+//! etcd before 3.5.23 can renew a lease during its revocation (etcd-io/etcd#20616). That is harmless, because the
+//! former leader's writes are still refused.
 
 use std::time::Duration;
 

@@ -33,6 +33,8 @@ pub fn version_warning(version: &str) -> Option<String> {
 }
 
 /// Whether a server of this version may answer key-only reads without leases.
+///
+/// With etcd 3.7, each page of keys is therefore read twice.
 pub(crate) fn omits_leases(version: &str) -> bool {
     parse(version).is_none_or(|version| version >= (3, 7, 0))
 }

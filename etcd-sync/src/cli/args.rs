@@ -142,7 +142,7 @@ pub enum CommandArgs {
     Dns(dns::flags::DnsCommandArgs),
     /// Make the old primary the new standby.
     ///
-    /// The old primary is --standby-endpoints, and the promoted cluster is --primary-endpoints. The command shows and
+    /// The command finds the old primary by the clusters' roles, so you need not swap the endpoints. The command shows and
     /// saves the data that only the old primary has, changes its role, and copies the differences. Its default
     /// --log-level is warn.
     Rejoin(rejoin::flags::RejoinArgs),

@@ -56,7 +56,8 @@ pub struct ProcedureArgs {
     /// Command to run before Elasticsearch restarts.
     ///
     /// A shell command, such as `bash /root/ensure-asm-template.sh`. It runs only if Elasticsearch has pods, and
-    /// --restart-timeout is its time limit. The pods are restarted even if it fails.
+    /// --restart-timeout is its time limit. The pods are restarted even if it fails. It must be safe to repeat.
+    /// It gets the run's ID in `$ETCD_SYNC_RUN`.
     #[arg(long, value_name = "COMMAND", value_parser = non_empty_text, help_heading = HEADING)]
     pub before_elasticsearch_command: Option<String>,
 }

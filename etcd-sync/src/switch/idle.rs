@@ -21,6 +21,10 @@ use tokio::time::{Instant, timeout, timeout_at};
 /// The required idle time if the writers are known to be stopped. Otherwise [`IDLE_TIME`] applies, because a running
 /// control plane renews its leases at least every ten seconds (IdentityLease in pkg/controlplane/apiserver/config.go,
 /// and the master leases).
+///
+/// They are known to be stopped if no API server has a key below `masterleases/`, and the configured one does not
+/// respond. In addition, `--stop-writers-command` must have succeeded, or the earlier addresses must refuse
+/// connections.
 const IDLE_TIME_IF_STOPPED: Duration = Duration::from_secs(3);
 pub const IDLE_TIME: Duration = Duration::from_secs(15);
 

@@ -162,6 +162,8 @@ impl Children for Account {
 }
 
 /// Deletes an uploaded token. A Secret that an administrator created, for example for the catalog, stays.
+///
+/// An upload overwrites the token in such a Secret, which then counts as uploaded.
 async fn delete_uploaded_token(secrets: &Secrets) -> Result<(), Error> {
     let what = "withdraw the deployer's token";
     let secret = request("parent", what, secrets.get_opt(DEPLOYER_SECRET)).await?;

@@ -1,4 +1,6 @@
 //! Remembers a cluster's members on this host, for the day on which the configured member is down.
+//!
+//! The files are in `members/` in the user's state directory, and may be deleted at any time. A new pod has none.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};

@@ -27,6 +27,8 @@ use super::{Daemon, RETRY_FIRST, RETRY_MAX, TermEnd, role};
 /// Lower bound when the size limit of transactions is reduced.
 const TXN_BYTES_MIN: usize = 16 * 1024;
 /// Lower bound for data operations per transaction. The checkpoint adds one, and the fence compares three keys.
+///
+/// The standby's `--max-txn-ops` must therefore be at least 9.
 const TXN_OPS_MIN: usize = 8;
 
 impl Daemon {

@@ -132,6 +132,9 @@ pub struct DirectedConfig {
 
 /// Applies `--follow-roles`, if it is set. `select` maps the roles and the program's current direction to the direction
 /// that it should work in (`None`: idle). The process restarts in place when that result changes.
+///
+/// A synchronizer also waits during an unfinished rejoin or discard, and if the direction is reversed and the primary
+/// is down at its start.
 pub async fn follow(
     config: Config,
     stop: Shutdown,

@@ -19,6 +19,8 @@ use crate::span::{EndedSpan, GapReason, Span};
 pub struct Head {
     pub format: u32,
     /// The current span. `None` while nothing is recorded.
+    ///
+    /// It covers only the changes since the last gap, so a release that does not know `ended` never reads across one.
     pub span: Option<Span>,
     /// The last interruption of the log.
     pub gap: Option<Gap>,

@@ -74,7 +74,7 @@ pub fn decide(facts: &Facts, outside: Result<OutsideFact, FactError>) -> Vec<Fin
         findings.push(if fact.is_acting_by_choice {
             Finding::pass(check, format!("{evidence} (--passive-standby=false)"))
         } else {
-            let fix = "set --passive-standby (docs/passive-standby.md), or --passive-standby=false to keep it so";
+            let fix = "set --passive-standby (docs/scope.md), or --passive-standby=false to keep it so";
             Finding::warn(check, WarningId::NotPassive.about(&[]), evidence, fix)
         });
     }

@@ -29,7 +29,8 @@ pub struct DiscardArgs {
     ///
     /// The file must not exist, and is written before anything is changed. Later writes go to a second file, whose name
     /// ends in .later. With `-`, the values go to stdout and all other output to stderr, which suits `kubectl exec`.
-    /// The later writes then go to the default place. Default: `etcd-sync-discard-<link>-<time>.jsonl` in the current
+    /// The later writes then go to the default place, which must be writable.
+    /// Default: `etcd-sync-discard-<link>-<time>.jsonl` in the current
     /// directory. In a pod, the default is to save the values in etcd (see `restore --saved`), because the pod's files
     /// do not last.
     #[arg(long, alias = "backup", value_name = "FILE|-", value_parser = file_or_stdout)]

@@ -25,7 +25,8 @@ pub struct RejoinArgs {
     /// The file must not exist, and is written before anything is changed. It holds everything that the old primary
     /// loses. Writes that the old primary receives during the rejoin go to a second file, whose name ends in .later.
     /// With `-`, the values go to stdout and all other output to stderr, which suits `kubectl exec`. The later writes
-    /// then go to the default place. Default: `etcd-sync-rejoin-<link>-<time>.jsonl` in the current directory. In a
+    /// then go to the default place, which must be writable.
+    /// Default: `etcd-sync-rejoin-<link>-<time>.jsonl` in the current directory. In a
     /// pod, the default is to save the values in etcd (see `restore --saved`), because the pod's files do not last.
     #[arg(long, value_name = "FILE|-", value_parser = file_or_stdout)]
     pub backup: Option<FileOrStdout>,

@@ -60,7 +60,7 @@ impl Running {
         let namespaces = match self {
             Running::AllByDefault => {
                 let fix = "name the namespaces that must run with --run-namespace, or set it to none \
-                           (docs/passive-standby.md). --run-namespace '*' keeps all of them running";
+                           (docs/scope.md). --run-namespace '*' keeps all of them running";
                 return Finding::warn(Check::Outside, WarningId::NoPodBlock.about(&[]), all.to_owned(), fix);
             }
             Running::AllBySetting => return Finding::pass(Check::Outside, format!("{all} (--run-namespace '*')")),

@@ -12,6 +12,9 @@ use crate::resources::Resources;
 use crate::storage::Contents;
 
 /// Submits the objects in the output of `helm upgrade --dry-run --output=json`, without changing the child.
+///
+/// It skips hooks, and resources whose CRD is in the templates. With a `pre-upgrade` hook, it skips all groups that may
+/// come from a CRD. With such a hook or client-side apply, it misses changes of immutable fields.
 pub(super) async fn check(child: &Child, spec: &HelmReleaseSpec, release: &Contents) -> Result<()> {
     let has_hook = !spec.options.disable_hooks && release.has_hook("pre-upgrade");
     // The dry run is not exact if a hook can delete or change objects first, or if Helm uses client-side apply, which

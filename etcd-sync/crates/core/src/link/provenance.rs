@@ -84,6 +84,9 @@ impl OriginBounds {
 
     /// Prepares the history lookup for a key. The key is synchronized if the synchronizer has written any of its
     /// versions.
+    ///
+    /// An overwritten local key that another client has edited counts as local again if the overwrite is compacted, or
+    /// more than `EARLIER_VERSIONS_MAX` versions back. It then stays after the primary deletes it.
     pub fn lookup(&self, key: Bytes, create_revision: StandbyRevision, mod_revision: StandbyRevision) -> OriginLookup {
         let mut revisions = vec![create_revision, mod_revision];
         revisions.dedup();

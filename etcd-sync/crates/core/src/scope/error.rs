@@ -46,7 +46,8 @@ pub enum ScopeError {
     #[error("the pattern {pattern:?}: {source}")]
     BadPattern { pattern: String, source: PatternError },
     #[error(
-        "the pattern {0:?} is not in the cluster-local policy: write it exactly as in docs/scope.md, or use --rule"
+        "the pattern {0:?} is not in the cluster-local policy: write it exactly as in docs/reference/scope.md, or \
+         use --rule"
     )]
     UnknownPattern(String),
     #[error("{0:?} is not a resource: name it as kubectl does, like cronjobs.batch or machines.cluster.x-k8s.io")]

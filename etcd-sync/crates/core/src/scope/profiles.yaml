@@ -1,5 +1,5 @@
 # Resource profiles: how the resources of Kubernetes and its add-ons behave on a standby.
-# docs/scope.md describes the fields.
+# docs/reference/scope.md describes the fields.
 #
 # A built-in resource has no group in its key (`leases/<namespace>/<name>`), and some have an old name (`minions`). The entries for
 # add-ons are model-labelled from the source that each one names; they were not tested with the running add-on.
@@ -553,6 +553,7 @@
   source: https://github.com/kubernetes/kubernetes/blob/0138c8288042/staging/src/k8s.io/client-go/tools/leaderelection/resourcelock/interface.go
 # Patroni removes `leader` when it steps down, and its objects SCOPE-sync and SCOPE-failover have that annotation too. Those and
 # SCOPE-config (`initialize`, `config`, `history`) describe the database, and are synchronized.
+# The annotation `initialize` holds the system ID of one database.
 - lock-annotations: [ttl, renewTime]
   why: Patroni's leader renews these annotations, and in Endpoints also writes the address of its pod.
   source: https://github.com/patroni/patroni/blob/032d80dff1b1/patroni/dcs/kubernetes.py

@@ -64,7 +64,7 @@ impl Advice {
     }
 }
 
-/// The named states of a pair. The runbook's table "What state am I in?" lists them.
+/// The named states of a pair. The table "States" in docs/reference/recovery.md lists them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Situation {
     /// The standby follows the primary, and a monitor checks it.

@@ -71,6 +71,8 @@ struct ComparisonRun<'a> {
     mismatched: &'a BTreeSet<Bytes>,
     inspect: &'a (dyn Fn(&Chunk) + Sync),
     /// When to stop checking differences.
+    ///
+    /// That is after three quarters of the time limit. The remaining differences are reported as `unproved`.
     check_until: Instant,
     metadata: KeyMetadata,
     revisions: RevisionPair,

@@ -40,6 +40,8 @@ const PENDING_MAX: usize = 100_000;
 const RECHECK_KEYS_MAX: usize = 5_000;
 
 /// A watch reports progress every second, so a primary that is silent for longer may be down.
+///
+/// Until then, an incremental result may still appear. It is correct for its revisions.
 const SILENCE_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Time limit for a lagging checkpoint to advance. After that, the primary may have compacted the checkpoint's

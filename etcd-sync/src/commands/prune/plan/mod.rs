@@ -169,6 +169,9 @@ impl PrunePlan {
 }
 
 /// Builds the transaction that deletes a key and its ledger entry, if the key is unchanged since it was saved.
+///
+/// Each key has its own transaction, so one changed key does not fail the others. The checkpoint is not compared,
+/// because it moves constantly and says nothing about these keys.
 pub fn deletion_txn(keys: &StateKeys, key: &Bytes, mod_revision: Revision) -> Txn {
     Txn {
         compares: vec![is_standby(keys), Compare::ModRevision { key: key.clone(), revision: mod_revision }],

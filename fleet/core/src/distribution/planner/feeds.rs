@@ -35,6 +35,8 @@ pub struct ResolvedFeed<'a> {
 }
 
 /// Finds the objects of all feeds, or fails. A partial result would uninstall the objects that were not found.
+///
+/// A feed names its object by kind, namespace and name. Its API group matters only if several objects match.
 pub fn resolve<'a>(
     input: &'a Input,
     subscription: &Metadata,

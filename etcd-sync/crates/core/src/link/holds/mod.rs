@@ -117,6 +117,8 @@ fn decode(keyring: &Keyring, stored: &KeyValue) -> Option<Lease> {
 }
 
 /// Whether etcd-sync is the holder.
+///
+/// The label proves nothing, because a controller that takes a hold keeps it.
 fn is_own(lease: &Lease) -> bool {
     lease.holder == HOLDER
 }

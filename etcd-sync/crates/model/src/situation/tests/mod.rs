@@ -55,7 +55,7 @@ fn all_advice_is_readable_and_says_whose_data_it_discards() {
     let runbook = include_str!("../../../../../../docs/reference/recovery.md");
     for advice in all_advice() {
         let name = advice.situation.name();
-        assert!(runbook.contains(&format!("`{name}`")), "the runbook does not list {name}");
+        assert!(runbook.contains(&format!("`{name}`")), "the manual does not list {name}");
         let text = AdviceReport::new(&advice, &installation).text();
         assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
         assert!(advice.choices.iter().all(|choice| choice.premise.is_some() == (advice.choices.len() > 1)), "{text}");
