@@ -1,4 +1,7 @@
 //! The cost of the undo log, and the time of a rewind.
+//!
+//! Only edits are rewound. A rewind that creates or deletes owners, dependents, namespaces or CRDs also waits for the
+//! standby's controllers.
 
 use std::time::Instant;
 

@@ -1,4 +1,6 @@
 //! Compares `rewind show` with reading the same namespace from a temporary etcd.
+//!
+//! The file is in the page cache for both.
 
 use std::fs::File;
 use std::path::Path;

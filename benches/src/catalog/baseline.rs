@@ -1,4 +1,6 @@
 //! The baseline: a table with Clusterpedia's columns and indexes, in the same engine and with the same rows.
+//!
+//! It has four indexes, while the catalog on SQLite has up to ten. Its searches are unsorted, and page by offset.
 
 use std::time::Instant;
 

@@ -1,4 +1,7 @@
 //! Benchmarks the catalog on both engines, against its targets and a table in Clusterpedia's layout.
+//!
+//! SQLite's single writer limits its ingestion. PostgreSQL uses at most one core for it, because each batch commits
+//! with the feed's position.
 
 mod baseline;
 mod beside_sync;

@@ -1,4 +1,7 @@
 //! A sorted page with the total, for each column of `orderby`.
+//!
+//! The baseline is two SQL statements. `kind`, `synced_at` and `resource_version` have no index in their order, so
+//! their time grows with the number of pods.
 
 use anyhow::{Result, ensure};
 

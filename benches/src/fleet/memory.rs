@@ -1,4 +1,6 @@
 //! The hub's peak memory as its fleet grows.
+//!
+//! The peak includes one proxied request per tunnel, a scrape and the page's data. Busy tunnels can buffer more.
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_benches::measure::{anonymous_memory, usage};

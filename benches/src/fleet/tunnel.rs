@@ -1,4 +1,6 @@
 //! A first sync through the tunnel, beside a direct one over the same link.
+//!
+//! For the tunnel, the slow link lies between the agent and the parent's API server.
 
 use std::net::{Ipv4Addr, SocketAddr};
 

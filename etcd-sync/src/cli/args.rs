@@ -142,7 +142,7 @@ pub enum CommandArgs {
     Dns(dns::flags::DnsCommandArgs),
     /// Make the old primary the new standby.
     ///
-    /// The command finds the old primary by the clusters' roles, so you need not swap the endpoints. The command shows and
+    /// The clusters' roles identify the old primary, so the endpoints need not be swapped. The command shows and
     /// saves the data that only the old primary has, changes its role, and copies the differences. Its default
     /// --log-level is warn.
     Rejoin(rejoin::flags::RejoinArgs),
