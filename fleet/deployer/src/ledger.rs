@@ -20,8 +20,6 @@ pub(crate) struct Request {
     pub digest: String,
     /// The value of `status.acceptedAt`.
     pub accepted_at: Option<i64>,
-    /// Whether everything is left to the synchronizer.
-    pub is_left: bool,
 }
 
 /// A state that may be applied once it is recorded.
@@ -64,7 +62,6 @@ pub(crate) async fn accept<K: Kind>(
         cluster_id: object.labels().get(CLUSTER_ID_LABEL).cloned(),
         digest: request.digest,
         accepted_at: stored_at,
-        is_left: request.is_left,
     };
     let confirmed = object.annotations().get(CONFIRM_OLDER_ANNOTATION).and_then(|value| value.parse().ok());
     let (accepted_at, is_forgotten) =

@@ -29,7 +29,7 @@ pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, helm: &Helm
         _ if release.is_malformed => {
             Err(Error::Failed("the spec is malformed; delete this HelmRelease, and the hub creates it again".into()))
         }
-        Ok(child) => match accept(parent, child, &mut release, is_left).await {
+        Ok(child) => match accept(parent, child, &mut release).await {
             Err(error) => Err(error),
             Ok(()) if is_left => Ok(None),
             Ok(()) if release.spec.uninstall => uninstall(parent, child, helm, &release).await.map(|()| None),
@@ -82,10 +82,10 @@ pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, helm: &Helm
 }
 
 /// Records the spec in the child's ledger, unless it is older than the one there.
-async fn accept(parent: &Parent, child: &Child, release: &mut HelmRelease, is_left: bool) -> Result<()> {
+async fn accept(parent: &Parent, child: &Child, release: &mut HelmRelease) -> Result<()> {
     let digest = if release.spec.uninstall { UNINSTALLED.to_owned() } else { digest(&release.spec) };
     let accepted_at = release.status.as_ref().and_then(|status| status.accepted_at);
-    let acceptance = ledger::accept(parent, child, release, Request { digest, accepted_at, is_left }).await?;
+    let acceptance = ledger::accept(parent, child, release, Request { digest, accepted_at }).await?;
     acceptance.record(parent, child, release).await
 }
 

@@ -111,7 +111,7 @@ async fn deploy(parent: &Parent, child: &Child, description: &mut Description) -
         ));
     }
     let objects = if description.spec.uninstall { Vec::new() } else { parse(description)? };
-    accept(parent, child, description, &objects).await?;
+    accept(parent, child, description).await?;
     let heir = Heir::new(parent, child, description);
     let tracked = description.status.as_ref().map_or(&[][..], |status| &status.manifest_statuses);
     if tracked.len() > MAX_TRACKED {
@@ -159,12 +159,11 @@ async fn deploy(parent: &Parent, child: &Child, description: &mut Description) -
 }
 
 /// Records the spec in the child's ledger, unless it is older than the one there.
-async fn accept(parent: &Parent, child: &Child, description: &mut Description, objects: &[Value]) -> Result<()> {
+async fn accept(parent: &Parent, child: &Child, description: &mut Description) -> Result<()> {
     let spec = &description.spec;
     let request = Request {
         digest: if spec.uninstall { UNINSTALLED.to_owned() } else { hash(json!(spec.raw).to_string()) },
         accepted_at: description.status.as_ref().and_then(|status| status.accepted_at),
-        is_left: !objects.is_empty() && !objects.iter().any(|object| child.manages(object)),
     };
     let acceptance = ledger::accept(parent, child, description, request).await?;
     if acceptance.is_forgotten {

@@ -4,6 +4,9 @@
 //! Before the deployer applies a new state, it writes the time to the parent's `status.acceptedAt`, and then to the child's
 //! ledger. A parent with an earlier time than the ledger has never seen the last state, whatever was edited there since. A
 //! user's rollback is an edit in a parent that has the time.
+//!
+//! A standby also records the states that it leaves to the synchronizer. The primary's ledger is not copied, so only these
+//! entries guard the copied objects after a promotion.
 
 use std::collections::BTreeMap;
 
@@ -32,8 +35,6 @@ pub struct Entry {
     pub digest: String,
     /// The Unix time in milliseconds, or 0 if the parent has none.
     pub accepted_at: i64,
-    /// Whether everything was left to the synchronizer. The primary's ledger then guards the objects.
-    pub is_left: bool,
 }
 
 /// The decision about a parent's state.
@@ -73,7 +74,7 @@ pub fn decide(wanted: &Entry, applied: Option<&Entry>, confirmed: Option<i64>, n
     let is_confirmed = confirmed.is_some_and(|second| {
         (applied.accepted_at / 1000..=now_ms.max(latest).saturating_add(MAX_SKEW_MS) / 1000).contains(&second)
     });
-    if is_behind && !applied.is_left && !wanted.is_left && !is_confirmed { Verdict::Older } else { new }
+    if is_behind && !is_confirmed { Verdict::Older } else { new }
 }
 
 impl Ledger {

@@ -94,7 +94,7 @@ impl Child {
         CONFIRMED.confirm_older_state(parent).await?;
         self.await_version(parent, CONFIRMED, 1).await?;
         self.ensure_application_unchanged(REPEATED, &before).await?;
-        ensure!(CONFIRMED.uids(&self.site).await? == uids, "the older state was installed anew");
+        ensure!(CONFIRMED.uids(&self.site).await? == uids, "the older state was installed again");
         self.ensure_jobs_ran_once()
     }
 

@@ -3,6 +3,6 @@
 mod application;
 mod charts;
 mod child;
+mod members;
 mod pair;
 mod planes;
-mod twins;

@@ -5,13 +5,13 @@ use anyhow::{Context, Result};
 use super::super::parent::{command, etcd};
 use super::charts::Charts;
 use super::child::{CONFIRMED, Child, REPEATED, State};
+use super::members::Members;
 use super::pair::{Mode, Pair};
-use super::twins::Twins;
 
 struct Fleet {
     child: Child,
     pair: Pair,
-    twins: Twins,
+    members: Members,
     charts: Charts,
 }
 
@@ -32,17 +32,17 @@ async fn undo_does_not_revert_what_the_promoted_cluster_deployed() -> Result<()>
     Fleet::run(Mode::Push, Mode::Pull, async |fleet| {
         fleet.fail_over_with_lost_write().await?;
         fleet.child.repeat_and_confirm(fleet.pair.parent()).await?;
-        fleet.twins.ensure_primary_is_active(&fleet.pair).await?;
+        fleet.members.ensure_primary_is_active(&fleet.pair).await?;
         let before = fleet.child.state().await?;
 
         fleet.start_old_primary_with_hub().await?;
         fleet.pair.undo().await?;
         fleet.pair.primary.start_agent().await?;
-        let Fleet { child, pair, twins, .. } = fleet;
+        let Fleet { child, pair, members, .. } = fleet;
         // The old primary still has version 2, and has never seen the confirmation.
         CONFIRMED.await_refused(pair.parent(), &child.cluster).await?;
         REPEATED.await_ready(pair.parent()).await?;
-        twins.ensure_standby_is_passive(pair).await?;
+        members.ensure_standby_is_passive(pair).await?;
         child.ensure_unchanged(&before).await?;
 
         CONFIRMED.confirm_older_state(pair.parent()).await?;
@@ -74,6 +74,19 @@ async fn old_primary_that_returns_with_its_hub_does_not_change_the_child() -> Re
         fleet.pair.standby.kill()?;
         fleet.rejoin(&before).await?;
         fleet.pair.ensure_standby_hub_wrote_nothing()
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
+async fn promoted_child_refuses_a_state_that_is_older_than_it_saw_as_a_standby() -> Result<()> {
+    Fleet::run(Mode::Pull, Mode::Pull, async |Fleet { pair, members, .. }| {
+        pair.interrupt_replication().await?;
+        Members::upgrade(pair).await?;
+        pair.failover().await?;
+        Members::confirm_refused_state(pair).await?;
+        members.ensure_primary_is_active(pair).await
     })
     .await
 }
@@ -121,12 +134,12 @@ async fn parent_restored_from_snapshot_is_refused_like_a_lost_write() -> Result<
 
 impl Fleet {
     /// Deploys version 1 of everything, and runs `scenario`. An error gets the programs' logs.
-    async fn run(child: Mode, members: Mode, scenario: impl AsyncFnOnce(&mut Fleet) -> Result<()>) -> Result<()> {
-        let (pair, site, charts) = tokio::try_join!(Pair::start(members), Child::start_site(), Charts::start())?;
+    async fn run(child: Mode, member_mode: Mode, scenario: impl AsyncFnOnce(&mut Fleet) -> Result<()>) -> Result<()> {
+        let (pair, site, charts) = tokio::try_join!(Pair::start(member_mode), Child::start_site(), Charts::start())?;
         let child = Child::register(site, &pair, child).await.with_context(|| pair.tail())?;
-        let deployed = tokio::try_join!(Twins::deploy(&pair, &charts), child.deploy(pair.parent(), &charts));
-        let (twins, ()) = deployed.with_context(|| pair.tail() + &child.agent.tail())?;
-        let mut fleet = Fleet { child, pair, twins, charts };
+        let deployed = tokio::try_join!(Members::deploy(&pair, &charts), child.deploy(pair.parent(), &charts));
+        let (members, ()) = deployed.with_context(|| pair.tail() + &child.agent.tail())?;
+        let mut fleet = Fleet { child, pair, members, charts };
         let outcome = scenario(&mut fleet).await;
         outcome.with_context(|| fleet.pair.tail() + &fleet.child.agent.tail())
     }
@@ -135,18 +148,18 @@ impl Fleet {
         self.fail_over_with_lost_write().await.context("failover")?;
         tokio::try_join!(
             self.child.repeat_and_confirm(self.pair.parent()),
-            self.twins.ensure_primary_is_active(&self.pair),
-            Twins::move_to_promoted_cluster(&self.pair, &self.charts),
+            self.members.ensure_primary_is_active(&self.pair),
+            Members::move_to_promoted_cluster(&self.pair, &self.charts),
         )
         .context("after the failover")?;
         let before = self.child.state().await?;
 
         etcd(&self.pair.standby.site).restart_all().await?;
         self.rejoin(&before).await.context("rejoin")?;
-        Twins::uninstall(&self.pair).await.context("uninstall from the promoted cluster")?;
+        Members::uninstall(&self.pair).await.context("uninstall from the promoted cluster")?;
 
         self.pair.switchover().await?;
-        self.twins.ensure_primary_is_active(&self.pair).await.context("after the switchover")?;
+        self.members.ensure_primary_is_active(&self.pair).await.context("after the switchover")?;
         self.child.ensure_unchanged(&before).await.context("after the switchover")?;
         self.deliberate_changes_need_no_confirmation().await.context("after the switchover")
     }
@@ -167,7 +180,7 @@ impl Fleet {
 
     async fn rejoin(&mut self, before: &State) -> Result<()> {
         self.pair.rejoin().await?;
-        self.twins.ensure_standby_is_passive(&self.pair).await?;
+        self.members.ensure_standby_is_passive(&self.pair).await?;
         self.child.await_ready(self.pair.parent()).await?;
         self.child.ensure_unchanged(before).await
     }

@@ -9,7 +9,7 @@ use super::application::{
     Application, WORK, await_object, config_map, cron_job, finish_job, has_phase, helm_chart, job, job_creations,
     manifest, status_contains, subscription, uid,
 };
-use super::charts::Charts;
+use super::charts::{Charts, chart_version};
 use super::pair::Pair;
 
 /// Selects both clusters. It also has a Job, a CronJob, and objects that are not synchronized.
@@ -19,18 +19,18 @@ const UPGRADED: Application = Application("upgraded");
 /// Moves like [`UPGRADED`], but the promoted cluster has nothing to change before it uninstalls.
 const UNCHANGED: Application = Application("unchanged");
 /// Releases that an administrator and the deployer of an unrelated cluster have installed.
-const FOREIGN: [Application; 2] = [Application("by-hand"), Application("by-stranger")];
+const FOREIGN: [Application; 2] = [Application("by-hand"), Application("by-other-deployer")];
 
 const LEFT: &str = "left to the synchronizer";
 
-pub struct Twins {
+pub struct Members {
     /// The objects of [`BOTH`], which the first primary has created.
     state: Vec<Value>,
     job_uids: Vec<Value>,
 }
 
-impl Twins {
-    pub async fn deploy(pair: &Pair, charts: &Charts) -> Result<Twins> {
+impl Members {
+    pub async fn deploy(pair: &Pair, charts: &Charts) -> Result<Members> {
         let parent = pair.parent();
         let primary = &pair.primary.cluster;
         let plain = [jobs(), local_objects()].concat();
@@ -56,9 +56,9 @@ impl Twins {
             await_object(&pair.standby.site, &path, Value::is_object).await?;
             ensure!(uid(parent, &path).await? != uid(&pair.standby.site, &path).await?, "{path} is a copy");
         }
-        let twins = Twins { state: BOTH.state(parent).await?, job_uids: job_uids(pair).await? };
-        twins.ensure_standby_is_passive(pair).await?;
-        Ok(twins)
+        let members = Members { state: BOTH.state(parent).await?, job_uids: job_uids(pair).await? };
+        members.ensure_standby_is_passive(pair).await?;
+        Ok(members)
     }
 
     /// Waits until the standby's deployer has left the synchronized objects alone, and checks that it created no Job.
@@ -72,7 +72,7 @@ impl Twins {
         self.ensure_primary_is_active(pair).await
     }
 
-    /// Waits until the primary's deployer manages all objects, and checks that it has kept those of its twin.
+    /// Waits until the primary's deployer manages all objects, and checks that it has kept those of the other cluster.
     pub async fn ensure_primary_is_active(&self, pair: &Pair) -> Result<()> {
         for (holder, phase) in BOTH.holders(&pair.primary.cluster).iter().zip(["Success", "deployed"]) {
             await_object(pair.parent(), holder, |it| has_phase(it, phase) && !status_contains(it, LEFT)).await?;
@@ -87,7 +87,24 @@ impl Twins {
         Ok(())
     }
 
-    /// Selects the promoted cluster, which must take over what its twin installed, and nothing else.
+    /// Upgrades the application of both clusters, and waits until the standby's deployer has seen that.
+    pub async fn upgrade(pair: &Pair) -> Result<()> {
+        let parent = pair.parent();
+        BOTH.edit(parent, 2).await?;
+        BOTH.await_version(parent, parent, &pair.primary.cluster, 2).await?;
+        let [description, release] = BOTH.holders(&pair.standby.cluster);
+        let has_version = |it: &Value| it["spec"]["version"] == chart_version(2) && has_phase(it, "deployed");
+        await_object(parent, &release, has_version).await?;
+        await_object(parent, &description, |it| it["metadata"]["generation"] == 2 && has_phase(it, "Success")).await
+    }
+
+    /// Waits until the promoted cluster refuses the state from before [`Members::upgrade`], and then confirms that state.
+    pub async fn confirm_refused_state(pair: &Pair) -> Result<()> {
+        BOTH.await_refused(pair.parent(), &pair.primary.cluster).await?;
+        BOTH.confirm_older_state(pair.parent()).await
+    }
+
+    /// Selects the promoted cluster, which must take over what the other cluster installed, and nothing else.
     pub async fn move_to_promoted_cluster(pair: &Pair, charts: &Charts) -> Result<()> {
         let parent = pair.parent();
         let promoted = &pair.primary.cluster;
@@ -102,7 +119,7 @@ impl Twins {
 
         UNCHANGED.await_version(parent, parent, promoted, 1).await?;
         UPGRADED.await_version(parent, parent, promoted, 2).await?;
-        ensure!([UPGRADED.uids(parent).await?, UNCHANGED.uids(parent).await?] == uids, "objects were installed anew");
+        ensure!([UPGRADED.uids(parent).await?, UNCHANGED.uids(parent).await?] == uids, "objects were installed again");
         for application in FOREIGN {
             let [_, release] = application.holders(promoted);
             await_object(parent, &release, |it| status_contains(it, "someone else installed")).await?;
@@ -110,7 +127,7 @@ impl Twins {
         Ok(())
     }
 
-    /// Deletes the Subscriptions of [`Twins::move_to_promoted_cluster`]. The old primary must have rejoined.
+    /// Deletes the Subscriptions of [`Members::move_to_promoted_cluster`]. The old primary must have rejoined.
     pub async fn uninstall(pair: &Pair) -> Result<()> {
         let parent = pair.parent();
         let own = async |application: Application| {
