@@ -166,7 +166,7 @@ uninstall:
   podAnnotations: {}
 
 # Any further flag, without the dashes: {leader-ttl: 15s, rule: [exclude secrets name=mine]}. See etcd-sync run --help.
-# Copied workloads get no pods on the standby, so let your monitoring run: {run-namespace: [monitoring]} (docs/scope.md).
+# Copied workloads get no pods on the standby, unless their namespace runs: {run-namespace: [monitoring]} (docs/scope.md).
 config: {}
 
 resources:

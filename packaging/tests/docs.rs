@@ -125,7 +125,7 @@ fn rust_sources(paths: &[&str]) -> Result<Vec<String>> {
 const CODE: [&str; 8] = ["catalog", "common", "etcd-sync", "fleet", "monitor", "packaging", "tests", "benches"];
 
 /// Pages and headings named by the messages, charts and systemd units of any release. Never remove one.
-const RELEASED_LINKS: [&str; 24] = [
+const RELEASED_LINKS: [&str; 26] = [
     "catalog/import-policies.md",
     "concepts.md",
     "distribution.md#service-discovery",
@@ -138,7 +138,9 @@ const RELEASED_LINKS: [&str; 24] = [
     "install.md",
     "install.md#on-both-clusters",
     "monitor.md",
+    "passive-standby.md",
     "plain-etcd.md",
+    "planning/limits.md",
     "preflight.md",
     "runbook.md",
     "runbook.md#prerequisites",
@@ -153,11 +155,12 @@ const RELEASED_LINKS: [&str; 24] = [
 ];
 
 /// Anchors of `metrics.md` in the `runbook_url` of released alerts. Never remove one.
-const RELEASED_ALERTS: [&str; 22] = [
+const RELEASED_ALERTS: [&str; 24] = [
     "etcdsynccertificateexpires",
     "etcdsyncdaemonabsent",
     "etcdsyncdrillfails",
     "etcdsynchistoryheadroom",
+    "etcdsyncholdsleft",
     "etcdsyncjobstopped",
     "etcdsynclag",
     "etcdsyncmembersdisagree",
@@ -166,6 +169,7 @@ const RELEASED_ALERTS: [&str; 22] = [
     "etcdsyncmonitorabsent",
     "etcdsyncnoleader",
     "etcdsyncnostandby",
+    "etcdsyncnotprotected",
     "etcdsyncnoverdict",
     "etcdsyncoldprimarywrites",
     "etcdsyncpaused",
