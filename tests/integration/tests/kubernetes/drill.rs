@@ -57,7 +57,7 @@ async fn a_healthy_pair_passes_and_nothing_is_changed() -> Result<()> {
 async fn check_without_platform(sites: &Sites<'_>) -> Result<()> {
     sites.b.plane.kubectl(&["-n", SYSTEM, "delete", "deployments", "--all"]).await?;
     let output = drill(sites, &[]).await?;
-    ensure!(output.code == Some(0) && !output.stdout.contains("sentry"), "{output:?}");
+    ensure!(output.code == Some(0) && output.contains_text("does not apply: --lookup-pod is not set"), "{output:?}");
     ensure!(output.contains_text("--restart-labels is not set"), "{output:?}");
     Ok(())
 }

@@ -86,7 +86,7 @@ impl Agent<'_> {
         let has_reason = || async {
             let link = self.parent.site.api().need(self.path).await?.to_string();
             assert!(!link.contains("payroll"), "{link}");
-            Ok((!link.contains("this link was made with cluster")).then_some(link))
+            Ok((!link.contains("this pair was made with cluster")).then_some(link))
         };
         self.program.await_until("the Link explains the pause", has_reason).await?;
 
