@@ -11,7 +11,6 @@ use etcd_sync_benches::data;
 use etcd_sync_benches::measure::usage;
 use etcd_sync_benches::table::thousands;
 use etcd_sync_core::etcd::request::{Op, Txn};
-use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::data::Random;
 use etcd_sync_harness::etcd::Cluster;
@@ -90,7 +89,8 @@ fn add(section: &mut Section, label: &str, with: Cost, without: Cost) {
     };
     let rows = [
         ("primary's CPU time", "% of a core", 5.0),
-        ("primary's allocations", "MiB a minute", 200.0),
+        // One read of all values during the window would exceed this.
+        ("primary's allocations", "MiB a minute", 50.0),
         ("written to the standby (extrapolated)", "MB a day", 300.0),
     ];
     for (((what, unit, added_max), value), baseline) in rows.into_iter().zip(figures(with)).zip(figures(without)) {
@@ -149,8 +149,7 @@ async fn start_programs(args: &Args, link: &Link, flags: &[&str]) -> Result<[Dae
     let daemon = args.start_daemon(&link.primary.endpoint(0), &link.standby, flags)?;
     daemon.wait_line("Start Sync update", WAIT).await?;
     let monitor = link.monitor(flags)?;
-    let has_compared_values = || async { Ok(monitor.metric("etcd_sync_monitor_mismatched_keys").await.is_some()) };
-    await_true("the monitor has compared the values", WAIT, has_compared_values).await?;
+    monitor.wait_line("deep=true", WAIT).await?;
     Ok([daemon, monitor])
 }
 
