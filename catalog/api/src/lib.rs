@@ -5,6 +5,23 @@
 //! for a live cluster go to [`live`] instead.
 //!
 //! Parsers of queries belong in [`etcd_sync_catalog_core`], and SQL in [`etcd_sync_catalog_store`].
+//!
+//! # Differences from Clusterpedia
+//!
+//! `docs/planning/switching.md` has the differences that most users notice. These are the rarer ones:
+//!
+//! - The last page has no `continue` token, even if it is full.
+//! - An unknown search label gets 400. So do a search label that occurs twice or has an operator other than `=` and
+//!   `in`, and an invalid boolean.
+//! - Ordinary labels also take the operators `<` and `>`.
+//! - The collection `kuberesources` has only the built-in API groups whose objects Kubernetes stores.
+//! - The events that `eventsInvolvedResources` selects can also be listed. The columns `events` and
+//!   `event_resource_versions` stay empty.
+//! - `syncConditions` has only the versions that are read.
+//! - `syncAllCustomResources` and the group `*` make a PediaCluster invalid, unless their feature gates are on.
+//! - `shardingName` and the header `X-Clusterpedia-Proxy-CA` are ignored.
+//! - Feature gates that the catalog lacks, such as `AllowRawSQLQuery`, cause only a warning.
+//!   `PruneLastAppliedConfiguration` cannot be turned off.
 
 mod access;
 mod args;

@@ -2,6 +2,9 @@
 //! standby. They then leave the workload clusters alone. The fleet and the catalog obey it too, and the fleet's deployer
 //! reads from its data which namespaces are not synchronized.
 //!
+//! A gate that already exists, for example from the vendor's plugin, is taken over. If it has other data, it is not
+//! rewritten, but a promotion still removes it.
+//!
 //! Source: pkg/standby/standby.go in github.com/alauda/cluster-api and github.com/alauda/cluster-api-provider-vsphere.
 
 use bytes::Bytes;

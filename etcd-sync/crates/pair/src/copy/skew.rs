@@ -94,6 +94,9 @@ impl SkewReader {
     }
 
     /// The pause for a CRD that differs between the clusters, if it needs one.
+    ///
+    /// The standby's history shows whether its CRD is its own or a copy. If that history is compacted, the CRD counts
+    /// as a copy only if it has the primary's UID and a lower generation.
     async fn compare_definitions(
         &self,
         resource: &str,

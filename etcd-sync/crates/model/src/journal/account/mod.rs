@@ -1,5 +1,11 @@
 //! The loss account of a switch: the data that the standby lacks or has dropped, and the checks that were not possible.
 //! The plan, result, journal and JSON output all render this one value.
+//!
+//! The account omits these differences of the monitor's last comparison, because they are no loss:
+//!
+//! - A missed key that replication or a repair has written since.
+//! - A leftover key that has been deleted since.
+//! - A value that differed only because replication was behind.
 
 mod cause;
 mod collect;
