@@ -23,9 +23,9 @@ const BACKEND_COMMIT_DELAY: Duration = Duration::from_millis(200);
 /// The database grows by up to this factor of the bytes written, because its pages are not full.
 const GROWTH_FACTOR: i64 = 2;
 
-/// The reserve is at least this many times the size of a batch. Its manifest can be one large value, which etcd copies again
-/// with each of the next few writes, because they go to the same page of its database.
-const BATCHES_PER_RESERVE: usize = 10;
+/// A value needs this many times its size in free space. etcd keeps several large values on one page of its database, and
+/// copies that page with each of the next few writes, however small they are.
+const COPIES_OF_VALUE: i64 = 10;
 
 /// Tracks the standby's free space across sessions. Clones share their state.
 #[derive(Clone, Debug)]
@@ -77,10 +77,11 @@ impl QuotaGuard {
         if needs_frequent_checks { INTERVAL_NEAR } else { INTERVAL }
     }
 
-    /// The size limit for a batch of the primary's changes, or `None` if the reserve is unknown.
+    /// The size limit for a batch of the primary's changes, whose manifest can be one value. `None` if the reserve is
+    /// unknown.
     pub(super) fn batch_bytes_max(&self) -> Option<usize> {
-        let reserve_bytes = usize::try_from(self.usage.reserve_bytes.load(Ordering::Relaxed)).ok()?;
-        (reserve_bytes > 0).then_some(reserve_bytes / BATCHES_PER_RESERVE)
+        let reserve_bytes = self.usage.reserve_bytes.load(Ordering::Relaxed);
+        usize::try_from(reserve_bytes / COPIES_OF_VALUE).ok().filter(|_| reserve_bytes > 0)
     }
 
     /// Counts bytes that are about to be written, so that the next poll comes in time.
@@ -94,13 +95,15 @@ impl QuotaGuard {
         let Usage { bytes_until_reserve: room, reserve_bytes, growth, earlier_growth, full, .. } = &*self.usage;
         let bytes = txn.success.iter().map(Op::size_bytes).sum::<usize>() as i64;
         let load = |value: &AtomicI64| value.load(Ordering::Relaxed);
-        if load(reserve_bytes) > 0 && load(earlier_growth) + load(growth) + GROWTH_FACTOR * bytes > load(room) {
+        let largest = txn.success.iter().map(Op::size_bytes).max().unwrap_or(0) as i64;
+        let needed = GROWTH_FACTOR * bytes + (COPIES_OF_VALUE * largest - load(reserve_bytes)).max(0);
+        if load(reserve_bytes) > 0 && load(earlier_growth) + load(growth) + needed > load(room) {
             tokio::time::sleep(BACKEND_COMMIT_DELAY).await;
             if let Some(refusal) = self.poll(standby).await {
                 return Some(refusal);
             }
             earlier_growth.store(0, Ordering::Relaxed);
-            if GROWTH_FACTOR * bytes > load(room) + load(reserve_bytes) / 2 {
+            if needed > load(room) + load(reserve_bytes) / 2 {
                 full.store(true, Ordering::Relaxed);
                 return Some((PauseReason::QuotaReserve, self.text()));
             }

@@ -66,7 +66,15 @@ async fn discard_stops_a_copy_that_has_grown_since_its_plan() -> Result<()> {
     };
     let (stopped, ()) = tokio::try_join!(run(&link, "discard", folder.path(), &flags), grow)?;
 
-    ensure!(link.standby.etcdctl(&["alarm", "list"]).await?.trim().is_empty(), "{stopped:?}");
     ensure!(stopped.code == Some(2) && stopped.contains_text("of its quota left"), "{stopped:?}");
-    link.standby.put("/other-client", "value").await.map(drop)
+    for number in 0..5 {
+        link.standby.put(format!("/other-client/{number}"), "value").await?;
+        // A hash makes etcd commit its database, which updates the size.
+        link.standby.etcdctl(&["endpoint", "hashkv"]).await?;
+    }
+    ensure!(link.standby.etcdctl(&["alarm", "list"]).await?.trim().is_empty(), "{stopped:?}");
+    // Another write may copy a page with four large values.
+    let size = link.standby.database_bytes().await?;
+    ensure!(size + (4 << 20) < SMALL_QUOTA_BYTES, "the database has {size} bytes");
+    Ok(())
 }
