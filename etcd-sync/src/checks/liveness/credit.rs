@@ -32,6 +32,18 @@ impl Credit {
         self.sightings.get()
     }
 
+    pub fn add_sighting(&self) {
+        self.sightings.update(|count| count + 1);
+        self.silence.set(None);
+    }
+
+    /// Has no effect after a sighting, because the leader may have computed the silence before it read that sighting.
+    pub fn set_silence(&self, silence: Option<Duration>) {
+        if self.sightings() == 0 {
+            self.silence.set(silence.map(|silence| (silence, Instant::now())));
+        }
+    }
+
     /// `None` until the records have been read.
     pub fn last_observation(&self) -> Option<Revision> {
         self.last_observation.get()
@@ -46,10 +58,9 @@ impl Credit {
                 && let Some(last) = last.replace(read)
             {
                 if read.observed != last.observed {
-                    self.sightings.update(|count| count + 1);
-                    self.silence.set(None);
+                    self.add_sighting();
                 } else if read.written != last.written {
-                    self.silence.set(read.silence.map(|silence| (silence, Instant::now())));
+                    self.set_silence(read.silence);
                 }
             }
             self.last_observation.set(last.map(|read| read.observed));

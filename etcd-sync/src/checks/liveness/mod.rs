@@ -5,17 +5,16 @@ pub mod evidence;
 pub mod position;
 mod recorded;
 mod servers;
+mod silence;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Result;
-use common_runtime::countdown::Countdown;
 use common_text::age;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::sighting::SIGHTING_INTERVAL_MS;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::role::role;
@@ -27,6 +26,7 @@ use tracing::subscriber::NoSubscriber;
 use self::credit::{Credit, SilenceRead};
 use self::evidence::{Alive, Liveness, Server};
 use self::position::{Contacts, FinalPosition, await_final_position};
+use self::silence::await_silence;
 use super::responding_server;
 use crate::output::show;
 
@@ -36,15 +36,6 @@ pub use self::servers::{probe_api_server, probe_etcd};
 /// The time limit of a request to a primary that may be down.
 pub const PRIMARY_TIMEOUT: Duration = Duration::from_secs(5);
 
-const WAITING: &str = "waiting for an answer for another";
-
-/// The time within which a monitor that still reaches the primary records that again.
-const NEXT_SIGHTING_WITHIN: Duration = Duration::from_millis(2 * SIGHTING_INTERVAL_MS);
-
-/// The pause between two probes.
-const PAUSE: Duration = Duration::from_secs(1);
-/// How often a pause checks whether a credit has arrived.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The time limit of [`PrimaryProbe::briefly`].
 const BRIEF_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time that etcd and the API server get to answer before the other servers are probed too.
@@ -150,38 +141,10 @@ impl<'a> PrimaryProbe<'a> {
     }
 
     async fn repeat(&self, first: Liveness, name: &str, time: Duration, credit: &Credit) -> Liveness {
-        let is_settled = |liveness: &Liveness| match liveness {
-            Liveness::Serving(_) => true,
-            Liveness::Unreachable => credit.total() >= time,
-            Liveness::Responding(_) | Liveness::Unknown(_) => false,
-        };
         if !matches!(first, Liveness::Serving(_)) {
             show(&format!("Checking for {} that the {name} is down.\n", humantime::format_duration(time)));
         }
-        let mut until = Instant::now() + time;
-        let mut has_restarted = false;
-        let mut next_probe = Instant::now() + PAUSE;
-        let mut liveness = first;
-        let countdown = Countdown::start(WAITING, time);
-        while !is_settled(&liveness) && next_probe < until {
-            if liveness == Liveness::Unreachable && !credit.total().is_zero() {
-                countdown.set(WAITING, time.saturating_sub(credit.total()));
-            }
-            if credit.sightings() > 1 {
-                liveness = Liveness::Serving(Server::Observed);
-            } else if credit.sightings() == 1 && !has_restarted {
-                // One contact may be from just before the outage. The silence begins after it.
-                has_restarted = true;
-                let wait = time.max(NEXT_SIGHTING_WITHIN);
-                until = Instant::now() + wait;
-                countdown.set(WAITING, wait);
-            } else if Instant::now() < next_probe {
-                tokio::time::sleep(POLL_INTERVAL).await;
-            } else {
-                liveness = liveness.max(self.once().await);
-                next_probe = Instant::now() + PAUSE;
-            }
-        }
+        let liveness = await_silence(first, time, credit, || self.once()).await;
         if liveness == Liveness::Unreachable && !credit.total().is_zero() {
             show(&format!("The synchronizer has had no answer for {}. That time counts.\n", age(credit.total())));
         }
