@@ -26,6 +26,7 @@ use crate::checks::liveness::position::{self, FinalPosition};
 use crate::checks::text::readiness_text;
 use crate::checks::unchecked::{UncheckedReason, last_comparison, unchecked_reason};
 use crate::checks::verdict::HistoryCheck;
+use crate::output::site::Site;
 use crate::output::text::paragraph;
 use crate::output::{Confirmation, confirm, palette, refuse, show, show_paragraph};
 use crate::switch::account::{add_preflight, add_repairs, link_state};
@@ -196,16 +197,16 @@ impl Guards<'_> {
         let words = flags.despite_live_primary.as_deref();
         let procedure = context.procedure;
         let probe = PrimaryProbe::new(config, pair).await?;
-        let refuse_if_serving = |first: Option<Alive>| {
-            let serving = first.filter(Alive::serves);
-            decide::check_primary_down(serving.as_ref(), words, procedure.confirm.yes).map(drop).or_else(refuse)
+        let check = |alive: Option<&Alive>| {
+            decide::check_primary_down(Site::primary(config), alive, words, procedure.confirm.yes).or_else(refuse)
         };
+        let refuse_if_serving = |first: Option<Alive>| check(first.filter(Alive::serves).as_ref()).map(drop);
         let workloads = async { Ok(probe_workloads(&procedure.restart.workload_kubeconfigs).await) };
         let ((alive, position), workloads) =
             tokio::try_join!(probe.watch(flags.outage.silent_for, refuse_if_serving), workloads)?;
         context.known_contacts.replace(position.contacts.clone());
         context.primary_silent_at.set(alive.is_none().then(Instant::now));
-        let confirmation = decide::check_primary_down(alive.as_ref(), words, procedure.confirm.yes).or_else(refuse)?;
+        let confirmation = check(alive.as_ref())?;
         let Some(alive) = alive else { return Ok((position, workloads)) };
         run.accepted.live_primary = alive.serves();
         run.accepted.serves_nothing = !alive.serves();

@@ -23,6 +23,7 @@ use crate::commands::change::{self, Change};
 use crate::flags::confirm::ConfirmArgs;
 use crate::kubernetes::volumes;
 use crate::kubernetes::volumes::plan::Cordons;
+use crate::output::site::Site;
 use crate::output::text::paragraph;
 use crate::output::{self, CommandOutcome, Confirmation, Ending, Question, palette, refuse, show, show_paragraph};
 use crate::switch::partition::probe_workloads;
@@ -197,7 +198,7 @@ impl Guard<'_> {
     /// Applies the failover's rule. `is_unattended` rules out a prompt.
     fn check(&self, alive: Option<&Alive>, is_unattended: bool) -> Result<Needed> {
         let phrase = self.options.despite_live_primary.as_deref();
-        match (decide::check_primary_down(alive, phrase, is_unattended), alive) {
+        match (decide::check_primary_down(Site::default(), alive, phrase, is_unattended), alive) {
             (Ok(needed), _) => Ok(needed),
             (Err(_), Some(alive)) => refuse(ReclaimRefusal::MayBeUp(alive.clone())),
             (Err(refusal), None) => refuse(refusal),

@@ -11,6 +11,7 @@ use super::refusal::SwitchRefusal;
 use super::{MissingKeys, MissingKeysRefusal};
 use crate::checks::liveness::evidence::{Alive, LOSE_ITS_WRITES, SERVES_NOTHING};
 use crate::checks::unchecked::{UncheckedReason, last_comparison};
+use crate::output::site::Site;
 
 /// Whether the operator must confirm at a prompt before the run starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +43,7 @@ pub fn check_phase(phase: Phase, accept_unchecked: bool) -> Result<(), SwitchRef
 /// Refuses a failover if the primary serves, or if it may serve and `--yes` rules out a prompt. `phrase` is the value
 /// of `--despite-live-primary`.
 pub fn check_primary_down(
+    primary: Site,
     alive: Option<&Alive>,
     phrase: Option<&str>,
     yes: bool,
@@ -49,7 +51,7 @@ pub fn check_primary_down(
     match alive {
         None => Ok(Confirmation::NotNeeded),
         Some(_) if phrase == Some(LOSE_ITS_WRITES) => Ok(Confirmation::NotNeeded),
-        Some(alive) if alive.serves() => Err(SwitchRefusal::Alive { alive: alive.clone() }),
+        Some(alive) if alive.serves() => Err(SwitchRefusal::Alive { alive: alive.clone(), primary }),
         Some(_) if phrase == Some(SERVES_NOTHING) => Ok(Confirmation::NotNeeded),
         Some(alive) if yes => Err(SwitchRefusal::PerhapsAlive { alive: alive.clone() }),
         Some(_) => Ok(Confirmation::Needed),
@@ -58,9 +60,9 @@ pub fn check_primary_down(
 
 /// Refuses the promotion if the primary has returned. `accepted` means that the operator confirmed that the responding
 /// primary serves no users.
-pub fn check_primary_still_down(alive: Option<Alive>, accepted: bool) -> Result<(), SwitchRefusal> {
+pub fn check_primary_still_down(primary: Site, alive: Option<Alive>, accepted: bool) -> Result<(), SwitchRefusal> {
     match alive {
-        Some(alive) if alive.serves() || !accepted => Err(SwitchRefusal::AliveAgain { alive }),
+        Some(alive) if alive.serves() || !accepted => Err(SwitchRefusal::AliveAgain { alive, primary }),
         _ => Ok(()),
     }
 }
@@ -216,19 +218,32 @@ mod tests {
         );
     }
 
+    fn site() -> Site {
+        Site::new(Some("site-a"))
+    }
+
     #[test]
     fn failover_confirmation_phrase_depends_on_whether_the_primary_accepts_writes() {
         let refused =
-            |alive: &Alive, phrase, yes| check_primary_down(Some(alive), phrase, yes).unwrap_err().to_string();
-        assert_eq!(check_primary_down(None, None, true), Ok(Confirmation::NotNeeded));
+            |alive: &Alive, phrase, yes| check_primary_down(site(), Some(alive), phrase, yes).unwrap_err().to_string();
+        assert_eq!(check_primary_down(site(), None, None, true), Ok(Confirmation::NotNeeded));
         for serves in [Alive::Etcd, Alive::Api("x".into()), Alive::Receiving] {
-            assert_eq!(check_primary_down(Some(&serves), Some(LOSE_ITS_WRITES), true), Ok(Confirmation::NotNeeded));
+            assert_eq!(
+                check_primary_down(site(), Some(&serves), Some(LOSE_ITS_WRITES), true),
+                Ok(Confirmation::NotNeeded)
+            );
             let text = refused(&serves, Some(SERVES_NOTHING), false);
-            assert!(text.contains("etcd-sync switchover") && text.contains("\"lose its writes\""), "{text}");
+            assert!(
+                text.contains("etcd-sync switchover`, or stop site-a") && text.contains("\"lose its writes\""),
+                "{text}"
+            );
         }
         for perhaps in [Alive::Unknown("x".into()), Alive::Responding("x".into())] {
-            assert_eq!(check_primary_down(Some(&perhaps), None, false), Ok(Confirmation::Needed));
-            assert_eq!(check_primary_down(Some(&perhaps), Some(SERVES_NOTHING), true), Ok(Confirmation::NotNeeded));
+            assert_eq!(check_primary_down(site(), Some(&perhaps), None, false), Ok(Confirmation::Needed));
+            assert_eq!(
+                check_primary_down(site(), Some(&perhaps), Some(SERVES_NOTHING), true),
+                Ok(Confirmation::NotNeeded)
+            );
             assert!(refused(&perhaps, None, true).contains("\"it serves nothing\""));
         }
     }
@@ -237,11 +252,12 @@ mod tests {
     fn serving_primary_blocks_promotion_despite_earlier_confirmation() {
         let unknown = || Some(Alive::Unknown("x".into()));
         assert_eq!(
-            (check_primary_still_down(None, false), check_primary_still_down(unknown(), true)),
+            (check_primary_still_down(site(), None, false), check_primary_still_down(site(), unknown(), true)),
             (Ok(()), Ok(()))
         );
         for (alive, accepted) in [(unknown(), false), (Some(Alive::Receiving), true), (Some(Alive::Etcd), true)] {
-            assert!(check_primary_still_down(alive, accepted).unwrap_err().to_string().contains("journal --abandon"));
+            let text = check_primary_still_down(site(), alive, accepted).unwrap_err().to_string();
+            assert!(text.contains("Stop site-a") && text.contains("journal --abandon"), "{text}");
         }
     }
 

@@ -61,10 +61,11 @@ pub enum SwitchRefusal {
     )]
     Resync,
     #[error(
-        "{alive}. A failover would lose its new writes. Use `etcd-sync switchover`, or stop the primary. To continue \
-         anyway, pass --despite-live-primary \"{LOSE_ITS_WRITES}\""
+        "{alive}. A failover would lose its new writes. Use `etcd-sync switchover`, or stop {}. To continue anyway, pass \
+         --despite-live-primary \"{LOSE_ITS_WRITES}\"",
+        primary.or("the primary")
     )]
-    Alive { alive: Alive },
+    Alive { alive: Alive, primary: Site },
     /// The primary responds, and `--yes` rules out a prompt.
     #[error("{alive}. If it serves no users, pass --despite-live-primary \"{SERVES_NOTHING}\"")]
     PerhapsAlive { alive: Alive },
@@ -72,9 +73,10 @@ pub enum SwitchRefusal {
     #[error("{alive}; {why}")]
     PerhapsAliveDeclined { alive: Alive, why: String },
     #[error(
-        "the primary responds again; {alive}. Stop the primary, or abandon this run with `etcd-sync journal --abandon`"
+        "the primary responds again; {alive}. Stop {}, or abandon this run with `etcd-sync journal --abandon`",
+        primary.or("the primary")
     )]
-    AliveAgain { alive: Alive },
+    AliveAgain { alive: Alive, primary: Site },
     #[error(
         "another client deleted {} on this standby after the plan was shown ({}). Run `etcd-sync repair`, then run \
          this command again",

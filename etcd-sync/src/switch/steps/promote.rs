@@ -109,7 +109,8 @@ pub async fn promote_for_failover(
                     }
                     return Ok(());
                 }
-                decide::check_primary_still_down(context.recheck_primary(record).await?, serves_nothing).or_else(refuse)
+                let alive = context.recheck_primary(record).await?;
+                decide::check_primary_still_down(Site::primary(context.config), alive, serves_nothing).or_else(refuse)
             },
         )
         .await;

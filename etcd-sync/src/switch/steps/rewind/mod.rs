@@ -297,7 +297,8 @@ impl<'a> RewindSteps<'a> {
             if self.stops_primary() || live_primary {
                 return Ok(());
             }
-            decide::check_primary_still_down(context.recheck_primary(record).await?, serves_nothing).or_else(refuse)
+            let alive = context.recheck_primary(record).await?;
+            decide::check_primary_still_down(Site::primary(context.config), alive, serves_nothing).or_else(refuse)
         };
         let run = journal.run().id.clone();
         if self.stops_primary() {
