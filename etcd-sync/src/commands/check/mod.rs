@@ -20,6 +20,7 @@ use etcd_sync_pair::status::read_primary_status;
 use serde_json::Value;
 
 use self::flags::CheckArgs;
+use crate::output::text::with_visible_verdict;
 use crate::output::{CommandOutcome, CommandReport, Ending, palette};
 
 /// Time limit for reading the role of the source.
@@ -54,7 +55,10 @@ impl CommandReport for CheckOutput {
     fn text(&self) -> String {
         let text = self.comparison.text_with_source(self.limit, "--limit 0 shows all", self.source.as_ref(), palette());
         match &self.advice {
-            Some(advice) => advice.warning(palette()) + &text + &advice.comments(),
+            Some(advice) => {
+                let warning = advice.warning(palette());
+                with_visible_verdict(format!("{warning}{text}{}", advice.comments()), &warning)
+            }
             None => text,
         }
     }

@@ -50,6 +50,19 @@ async fn promoted_cluster_and_two_primaries_never_look_healthy() -> Result<()> {
 }
 
 #[tokio::test]
+async fn check_repeats_its_verdict_after_a_long_list_of_keys() -> Result<()> {
+    let sites = Sites::start(3).await?;
+    for number in 0..30 {
+        sites.link.standby.put(format!("/app/local-{number}"), "b").await?;
+    }
+    sites.fail_over(0).await?;
+    sites.link.primary.restart_all().await?;
+    let report = sites.run(&["check"]).await?.stdout;
+    ensure!(report.contains("/app/local-29") && report.ends_with("\nNOT PROTECTED: two primaries\n"), "{report}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn names_stay_with_their_clusters_if_only_the_endpoints_are_exchanged() -> Result<()> {
     let sites = Sites::start(3).await?;
     sites.fail_over(0).await?;
