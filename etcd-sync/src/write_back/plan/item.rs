@@ -22,6 +22,8 @@ use crate::write_back::hazard::{self, Hazard};
 /// The resources that a fleet's hub derives from Subscriptions. A child would refuse an earlier value as a lost write, whereas it
 /// accepts what the hub derives from the restored Subscription.
 const FLEET_DEPLOYMENTS: [&[u8]; 2] = [b"apps.clusternet.io/descriptions", b"apps.clusternet.io/helmreleases"];
+/// The label of such an object that a hub has derived. No hub would recreate one that a user has written.
+const SUBSCRIPTION_LABEL: &str = "apps.clusternet.io/subs.name";
 
 /// A value that a source offers for a key.
 #[derive(Clone, Debug, Default)]
@@ -303,7 +305,7 @@ impl Values<'_> {
             Some(current) if current.value == earlier.value => return None,
             _ if !scope.in_scope(key) => State::OutOfScope,
             _ if was_terminating => State::WasTerminating,
-            _ if FLEET_DEPLOYMENTS.contains(&object::directory(scope, key)) => return None,
+            _ if self.is_derived_by_hub() => return None,
             _ if self.header.as_ref().is_some_and(|header| paused.covers(scope, key, header)) => State::PausedKind,
             Some(current) => self.state_of_existing(current)?,
             None if self.has_changed_later() => State::ChangedLater,
@@ -311,6 +313,11 @@ impl Values<'_> {
             None => State::ToRestore,
         };
         Some(if candidate.origin == Origin::OtherValue && selection.is_empty() { State::NotLost } else { state })
+    }
+
+    fn is_derived_by_hub(self) -> bool {
+        FLEET_DEPLOYMENTS.contains(&object::directory(self.options.scope, &self.earlier.key))
+            && self.header.as_ref().is_some_and(|header| header.label(SUBSCRIPTION_LABEL).is_some())
     }
 
     /// The state of a key that the primary still has. Returns `None` if only controllers' fields differ.

@@ -91,6 +91,24 @@ async fn edits_are_reverted_only_with_the_flag_and_are_saved_first() -> Result<(
 }
 
 #[tokio::test]
+async fn description_is_restored_unless_a_hub_derives_it() -> Result<()> {
+    let [written, derived] =
+        ["written", "derived"].map(|name| format!("/registry/apps.clusternet.io/descriptions/child/{name}"));
+    let (link, _daemon) = start_link(std::slice::from_ref(&written), &[]).await?;
+    let metadata = json!({"name": "derived", "uid": "1", "labels": {"apps.clusternet.io/subs.name": "shop"}});
+    link.primary.put(&derived, json!({"apiVersion": "v1", "kind": "Any", "metadata": metadata}).to_string()).await?;
+    let to = to_now(&link).await?;
+    for key in [&written, &derived] {
+        link.primary.delete(key).await?;
+    }
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+
+    let output = rewind(&link, "restore", &[&to, "--yes"]).await?;
+    ensure!(link.primary.get(&written).await?.is_some() && link.primary.get(&derived).await?.is_none(), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn key_that_changes_after_the_plan_is_not_overwritten() -> Result<()> {
     let keys = config_maps("shop", 4);
     let (link, _daemon) = start_link(&keys, &[]).await?;
