@@ -1,6 +1,6 @@
 //! Finds the objects in the platform's namespace that a switch would leave behind without a known reason.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use bytes::Bytes;
 use common_etcd::Error;
@@ -64,12 +64,16 @@ impl<'a> Unexplained<'a> {
         keys.retain(|key| !scope.in_scope(key) || objects.membership_of_key(key) == Membership::Unknown);
         let mut exists = pair.standby.exist(keys.clone()).await?.into_iter();
         keys.retain(|_| exists.next() != Some(true));
+        let copied = objects
+            .iter()
+            .filter(|(object, membership)| *membership == Membership::Workload && scope.in_scope(&object.key));
+        let copied_uids = copied.filter_map(|(object, _)| Some(object.header.as_ref()?.uid.as_str())).collect();
         let mut values = pair.primary.get_many(keys, 0);
         while let Some(value) = values.try_next().await? {
             let Some(kv) = value else { continue };
             encryption.unwrap_keys(std::slice::from_ref(&kv)).await;
-            let is_own =
-                content::header(&encryption.keyring, &kv).is_some_and(|header| is_made_on_site(scope, &header));
+            let is_own = content::header(&encryption.keyring, &kv)
+                .is_some_and(|header| is_made_on_site(scope, &header, &copied_uids));
             if let Some(object) = scope.object_key(&kv.key).filter(|_| !is_own) {
                 let names = found.entry(printable(object.resource_name().as_bytes())).or_default();
                 names.push(printable(object.name.as_bytes()));
@@ -79,9 +83,10 @@ impl<'a> Unexplained<'a> {
     }
 }
 
-/// Whether each site makes such an object for itself. A dependent follows its owner, which is reported if it is missing.
-fn is_made_on_site(scope: &Scope, header: &Header) -> bool {
-    !content::owners(header).is_empty()
+/// Whether each site makes such an object for itself. A dependent follows an owner that is not copied, which is reported
+/// if it is missing.
+fn is_made_on_site(scope: &Scope, header: &Header, copied_uids: &HashSet<&str>) -> bool {
+    content::owners(header).iter().any(|owner| !copied_uids.contains(owner.uid.as_str()))
         || is_marked_as_global(header)
         || content::cluster_specific_reason(scope.profiles(), header).is_some()
 }

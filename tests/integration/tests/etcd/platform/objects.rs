@@ -89,6 +89,11 @@ async fn preflight_names_unknown_objects_and_ignore_lists_until_its_advice_is_fo
     ] {
         put(&link.primary, &key(directory, name), object).await?;
     }
+    // Only a copied owner leaves its dependent behind.
+    let uid = format!("{}{}", link.primary.endpoint(0), key(SECRETS, "account"));
+    let owner = json!({"apiVersion": "v1", "kind": "Secret", "name": "account", "uid": uid});
+    put(&link.primary, &key(SECRETS, "account"), labelled("shop")).await?;
+    put(&link.primary, &key("serviceaccounts", "dependent"), json!({"metadata": {"ownerReferences": [owner]}})).await?;
     let listed = format!("{}\r\n\r\n {}\r\n", key(SECRETS, "own-plan"), key(SECRETS, "plan"));
     let list =
         json!({"metadata": {"labels": {"etcd-sync.cpaas.io/enabled": "true"}}, "data": {"ignore-equal.txt": listed}});
@@ -99,12 +104,13 @@ async fn preflight_names_unknown_objects_and_ignore_lists_until_its_advice_is_fo
     for expected in [
         "1 object of notifications.ait.alauda.io in cpaas-system (on-call)",
         "1 object of secrets in cpaas-system (mail-server)",
+        "1 object of serviceaccounts in cpaas-system (dependent)",
         "cpaas-system/baremetal-dr-rules is for the vendor's synchronizer",
         &format!("add these rules on both clusters: `{ignore}`"),
     ] {
         ensure!(before.contains_text(expected), "{expected}: {before:?}");
     }
-    ensure!(before.stdout.matches("only on the primary").count() == 2, "{before:?}");
+    ensure!(before.stdout.matches("only on the primary").count() == 3, "{before:?}");
     ensure!(!before.contains_text("own-plan"), "{before:?}");
     daemon.terminate(WAIT_TIMEOUT).await?;
 
@@ -112,6 +118,7 @@ async fn preflight_names_unknown_objects_and_ignore_lists_until_its_advice_is_fo
         SETTING,
         "--rule=include notifications.ait.alauda.io namespace=cpaas-system name=on-call",
         "--rule=exclude secrets namespace=cpaas-system name=mail-server",
+        "--rule=include serviceaccounts namespace=cpaas-system name=dependent",
         &format!("--rule={ignore}"),
     ];
     let _daemon = stream(&link, &flags).await?;
