@@ -17,6 +17,9 @@ const OWN_NAME: &str = "etcd-sync";
 /// The namespaces that count as not synchronized if the gate lists none.
 const DEFAULT_LOCAL_NAMESPACES: [&str; 3] = ["kube-system", "cpaas-system", "clusternet-system*"];
 
+/// The API group of Cluster API. Those of its providers are one level below it.
+const CLUSTER_API_GROUP: &str = "cluster.x-k8s.io";
+
 /// A child that has the gate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Standby {
@@ -35,7 +38,7 @@ impl Standby {
     /// Whether the deployer manages an object. `has_local_labels` is the result of [`has_local_labels`].
     pub fn manages(&self, object: &Feed, has_local_labels: bool) -> bool {
         let namespace = if is_core(object, "Namespace") { &object.name } else { &object.namespace };
-        has_local_labels || self.is_local(namespace)
+        has_local_labels || (self.is_local(namespace) && !is_cluster_api(object))
     }
 
     /// Whether the deployer manages a release.
@@ -50,6 +53,13 @@ impl Standby {
         };
         !namespace.is_empty() && self.local_namespaces.iter().any(matches)
     }
+}
+
+/// Whether an object belongs to Cluster API. `--workload-clusters` copies these from an excluded namespace, and without that
+/// setting, two clusters would manage the same machines.
+fn is_cluster_api(object: &Feed) -> bool {
+    object.group() == CLUSTER_API_GROUP
+        || object.group().split_once('.').is_some_and(|(_, rest)| rest == CLUSTER_API_GROUP)
 }
 
 /// Whether an object's labels keep it from being synchronized.
@@ -81,6 +91,18 @@ mod tests {
             let object = json!({"apiVersion": "v1", "kind": kind, "metadata": metadata});
             let id = Feed::of(&object);
             assert_eq!(standby.manages(&id, has_local_labels(&id, &object)), is_managed, "{object}");
+        }
+    }
+
+    #[test]
+    fn cluster_api_objects_in_an_excluded_namespace_are_managed_only_with_the_label() {
+        let standby = Standby::new(None);
+        for (group, is_managed) in
+            [("cluster.x-k8s.io", false), ("infrastructure.cluster.x-k8s.io", false), ("multicluster.x-k8s.io", true)]
+        {
+            let metadata = json!({"namespace": "cpaas-system", "name": "shop"});
+            let id = Feed::of(&json!({"apiVersion": format!("{group}/v1"), "kind": "Cluster", "metadata": metadata}));
+            assert_eq!((standby.manages(&id, false), standby.manages(&id, true)), (is_managed, true), "{group}");
         }
     }
 }
