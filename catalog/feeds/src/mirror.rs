@@ -106,7 +106,8 @@ fn is_replaceable(feed: &Feed) -> bool {
     feed.source == Source::Mirror || feed.position.revision == 0
 }
 
-/// The standby's newest revision that holds only replicated data, with its checkpoint. `None`: no copy is complete.
+/// The standby's newest revision that holds only replicated data, with its checkpoint. `None` unless a readable
+/// checkpoint shows that a copy is complete.
 async fn last_replicated(
     site: &ClusterFeedConfig,
     standby: &Etcd,
