@@ -249,7 +249,8 @@ async fn approval_survives_leader_change_during_copy() -> Result<()> {
     ensure!(daemon.terminate(WAIT_TIMEOUT).await?.success());
     fixture.accept("saved.jsonl").await?;
 
-    let daemon = link.daemon(&[])?;
+    // Without a rate limit, all deletions can be in flight at once, and suspending the daemon does not stop them.
+    let daemon = link.daemon(&["--copy-writes-per-second=100"])?;
     daemon
         .run_in_slices("some keys are deleted", async || {
             let surplus = link.difference().await?.surplus.len();
