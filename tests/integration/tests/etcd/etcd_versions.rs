@@ -53,7 +53,7 @@ async fn switch_over(primary: EtcdVersion, standby: EtcdVersion, expected: &str)
         link.primary.put(&key, "first").await?;
     }
     link.await_equal(WAIT_TIMEOUT).await?;
-    let preflight = link.run("preflight", &[]).await?;
+    let preflight = link.run("preflight", &["--verbose"]).await?;
     ensure!(preflight.contains_text("no member runs an unsupported version"), "{preflight:?}");
     ensure!(preflight.contains_text(expected), "{preflight:?}");
     let switchover = link.run("switchover", &["--yes", "--stop-writers-command=true"]).await?;
