@@ -3,6 +3,8 @@
 use std::fs;
 use std::net::SocketAddr;
 
+use tokio::task::spawn_blocking;
+
 /// The processes that may use a [`VirtualIp`](crate::virtual_ip::VirtualIp).
 #[derive(Clone, Debug, Default)]
 pub enum Firewall {
@@ -14,15 +16,19 @@ pub enum Firewall {
 
 impl Firewall {
     /// Whether the IPv4 connection from `client` to the port `server` may pass.
-    pub(crate) fn allows(&self, client: SocketAddr, server: u16) -> bool {
-        let is_from = |processes: &[u32]| {
-            socket_of(client.port(), server).is_some_and(|socket| processes.iter().any(|id| has_file(*id, &socket)))
+    pub(crate) async fn allows(self, client: SocketAddr, server: u16) -> bool {
+        let (processes, are_allowed) = match self {
+            Firewall::Open => return true,
+            Firewall::Blocks(processes) => (processes, false),
+            Firewall::AllowsOnly(processes) => (processes, true),
         };
-        match self {
-            Firewall::Open => true,
-            Firewall::Blocks(processes) => socket_of(client.port(), server).is_some() && !is_from(processes),
-            Firewall::AllowsOnly(processes) => is_from(processes),
-        }
+        // The kernel needs about 10 ms to list the sockets. On the test's thread, a client that keeps reconnecting
+        // would stall every other forwarded port.
+        let is_listed = spawn_blocking(move || {
+            let socket = socket_of(client.port(), server)?;
+            Some(processes.iter().any(|id| has_file(*id, &socket)))
+        });
+        is_listed.await.is_ok_and(|is_listed| is_listed == Some(are_allowed))
     }
 }
 

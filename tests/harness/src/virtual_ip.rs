@@ -96,13 +96,14 @@ pub async fn forward(listener: TcpListener, to: SocketAddr) {
 async fn forward_through(firewall: Firewall, listener: TcpListener, to: SocketAddr) {
     let mut connections = JoinSet::new();
     while let Ok((mut client, from)) = listener.accept().await {
-        if !client.local_addr().is_ok_and(|here| firewall.allows(from, here.port())) {
-            continue;
-        }
+        let firewall = firewall.clone();
         connections.spawn(async move {
             // On an error, the client sees a closed connection.
-            let mut server = TcpStream::connect(to).await?;
-            tokio::io::copy_bidirectional(&mut client, &mut server).await
+            if firewall.allows(from, client.local_addr()?.port()).await {
+                let mut server = TcpStream::connect(to).await?;
+                tokio::io::copy_bidirectional(&mut client, &mut server).await?;
+            }
+            std::io::Result::Ok(())
         });
     }
 }
