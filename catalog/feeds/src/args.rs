@@ -28,7 +28,7 @@ pub struct PairArgs {
     #[arg(long, value_name = "NAME", value_parser = cluster_name)]
     standby_name: Option<String>,
 
-    /// Name of the synchronizer's link
+    /// Name of the pair
     #[arg(long, value_name = "NAME", default_value = "default", value_parser = link)]
     link: String,
 

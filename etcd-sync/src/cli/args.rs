@@ -133,7 +133,7 @@ pub enum CommandArgs {
     /// are stopped, saves its differences, returns its volumes to waiting, and copies the primary's data. If it is
     /// interrupted, run it again to continue. Its default --log-level is warn.
     Discard(discard::flags::DiscardArgs),
-    /// Remove the record of an unused link from the standby.
+    /// Remove the record of an unused pair from the standby.
     ///
     /// The synchronized keys stay.
     Unlink(unlink::flags::UnlinkArgs),

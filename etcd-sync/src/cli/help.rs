@@ -280,7 +280,7 @@ const PAGES: &[Page] = &[
         own_headings: &[],
         examples: [
             ("Show what would be removed", "etcd-sync unlink old-site --dry-run"),
-            ("Remove the record of the link old-site", "etcd-sync unlink old-site"),
+            ("Remove the record of the pair old-site", "etcd-sync unlink old-site"),
         ],
         exit_codes: &[(0, "Success."), (1, "Refused or not confirmed."), ERROR],
     },
@@ -289,7 +289,7 @@ const PAGES: &[Page] = &[
         own_headings: &["Limits"],
         examples: [
             ("Activate the waiting objects", "etcd-sync activate --config /etc/etcd-sync/config.yaml"),
-            ("The same for another link", "etcd-sync activate --link apps"),
+            ("The same for another pair", "etcd-sync activate --link apps"),
         ],
         exit_codes: &[(0, "No object is waiting any more."), (1, "Refused, or some objects are still waiting."), ERROR],
     },
@@ -402,7 +402,7 @@ const PAGES: &[Page] = &[
         own_headings: &[],
         examples: [
             ("Check before an uninstallation", "etcd-sync before-uninstall --config /etc/etcd-sync/config.yaml"),
-            ("The same for another link", "etcd-sync before-uninstall --link apps"),
+            ("The same for another pair", "etcd-sync before-uninstall --link apps"),
         ],
         exit_codes: &[
             (0, "The synchronizer can be uninstalled, or its state cannot be read."),

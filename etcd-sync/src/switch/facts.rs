@@ -42,7 +42,7 @@ pub async fn check_role(context: &Context<'_>) -> Result<()> {
     decide::check_role(&role, promoted_by.as_deref()).or_else(refuse)?;
     // The command's own checkpoint is reported where it is first needed.
     let others = others(&context.pair.standby, &context.pair.keys).await;
-    ensure_links_are_readable(&others.context("the links of this cluster cannot be read")?)
+    ensure_links_are_readable(&others.context("the pairs of this cluster cannot be read")?)
 }
 
 /// Refuses a switchover whose "standby" API server belongs to the primary, as in a pod of the primary. The switchover

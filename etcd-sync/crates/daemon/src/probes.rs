@@ -66,6 +66,6 @@ async fn note_demotion(pair: &Pair, health: &Health) {
 /// Whether the primary has become a standby itself since the session began.
 async fn detect_replication_loop(primary: &Etcd) -> Option<Ended> {
     let links = standby_links(primary).await;
-    let links = links.inspect_err(|error| debug!(%error, "cannot read the primary's role or links")).ok()?;
+    let links = links.inspect_err(|error| debug!(%error, "cannot read the primary's role or pairs")).ok()?;
     (!links.is_empty()).then(|| Ended::Refused(SessionRefusal::PrimaryIsStandby { links: links.join(", ") }))
 }

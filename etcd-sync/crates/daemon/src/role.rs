@@ -65,7 +65,7 @@ pub(super) async fn log_other_links(standby: Etcd, keys: StateKeys) {
         && !others.is_empty()
     {
         let links: Vec<String> = others.iter().map(Link::text).collect();
-        info!(links = links.join(", "), "this standby has other links: a promotion ends all of them");
+        info!(links = links.join(", "), "this standby has other pairs: a promotion ends all of them");
     }
 }
 

@@ -58,7 +58,7 @@ pub enum SessionRefusal {
     PromotionUnrecorded { key: String },
     /// The role was removed by hand.
     #[error(
-        "the role of this standby is missing, although a synchronizer has run here before (link {links}). Somebody \
+        "the role of this standby is missing, although a synchronizer has run here before (pair {links}). Somebody \
          deleted {key}. Find out who promoted or cleaned this cluster. To continue, set that key to \"standby\""
     )]
     RoleMissing {
@@ -75,7 +75,7 @@ pub enum SessionRefusal {
     )]
     CopyOfStandby { identity: String },
     #[error(
-        "the primary is itself a standby (link {links}), so replication would run in the wrong direction. Check \
+        "the primary is itself a standby (pair {links}), so replication would run in the wrong direction. Check \
          --primary-endpoints. `etcd-sync status` shows how to continue"
     )]
     PrimaryIsStandby { links: String },

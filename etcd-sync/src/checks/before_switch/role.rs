@@ -47,7 +47,7 @@ pub fn decide(facts: &Facts) -> Vec<Finding> {
     }
     if findings.is_empty() {
         findings
-            .push(Finding::pass(check, format!("role: standby (link {}), synchronized from this primary", facts.link)));
+            .push(Finding::pass(check, format!("role: standby (pair {}), synchronized from this primary", facts.link)));
     }
     findings
 }
@@ -89,7 +89,7 @@ fn primary_role(facts: &Facts, standby: &StandbyFact, primary: &PrimaryFact) -> 
     if !primary.standby_of.is_empty() {
         findings.push(Finding::fail(
             check,
-            format!("the primary is itself a standby (link {})", primary.standby_of.join(", ")),
+            format!("the primary is itself a standby (pair {})", primary.standby_of.join(", ")),
             facts.remedy("the primary and standby flags may be swapped. You cannot switch from a standby"),
         ));
     }

@@ -15,7 +15,7 @@ pub fn decide(facts: &Facts) -> Vec<Finding> {
         Err(why) => findings.push(Finding::fail(check, why.to_string(), "run `etcd-sync status`")),
         Ok(None) => findings.push(Finding::fail(
             check,
-            format!("the link {} has never synchronized anything", facts.link),
+            format!("the pair {} has never synchronized anything", facts.link),
             format!(
                 "check --link and {}, or install the synchronizer and wait for its first sync",
                 facts.endpoints_flag(Side::Standby)
@@ -66,7 +66,7 @@ pub fn decide(facts: &Facts) -> Vec<Finding> {
     }
     if !standby.receiving_links.is_empty() {
         let links = standby.receiving_links.join(", ");
-        let evidence = format!("a promotion would also end these links, whose primaries are still serving: {links}");
+        let evidence = format!("a promotion would also end these pairs, whose primaries are still serving: {links}");
         let fix = "to end them too, stop their primaries, then pass --accept synchronizer";
         findings.push(Finding::fail(check, evidence, fix));
     }

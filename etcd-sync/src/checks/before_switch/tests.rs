@@ -269,7 +269,7 @@ pass  lag            the standby was 3 revisions behind, and caught up within
                      0.4 s
 pass  headroom       the primary keeps 6120 revisions before the checkpoint (8m
                      32s at the current write rate)
-pass  role           role: standby (link default), synchronized from this
+pass  role           role: standby (pair default), synchronized from this
                      primary
 pass  revisions      clients can resume their watches after a switch (standby
                      revision 1000000051940, primary 48214)
@@ -367,7 +367,7 @@ fn synchronizer_check_fails_unless_a_leader_streams() {
     assert_found(&paused, check, Level::Fail, &["replication is paused: the primary is empty", "etcd-sync status"]);
     let copying = standby(|fact| fact.checkpoint = Ok(Some(checkpoint(Phase::Resync))));
     assert_found(&copying, check, Level::Fail, &["resync is in progress"]);
-    assert_found(&standby(|fact| fact.checkpoint = Ok(None)), check, Level::Fail, &["the link default has never"]);
+    assert_found(&standby(|fact| fact.checkpoint = Ok(None)), check, Level::Fail, &["the pair default has never"]);
     let without_followers = standby(|fact| fact.followers.clear());
     assert_found(&without_followers, check, Level::Pass, &["no other replica"]);
 }
@@ -465,7 +465,7 @@ fn wrong_role_or_cluster_id_fails() {
         &primary(|fact| fact.standby_of = vec!["x".into()]),
         check,
         Level::Fail,
-        &["itself a standby (link x)"],
+        &["itself a standby (pair x)"],
     );
     let expected = ["may not watch all synchronized prefixes", "of the prefix /a/"];
     assert_found(

@@ -78,8 +78,8 @@ pub async fn promoting_link(pair: &Pair) -> Result<Option<PromotingLink>> {
 pub async fn refuse_if_primary_serves(config: &Config, proof: Proof) -> Result<()> {
     if matches!(role_of_primary(config, proof).await?, Some(Role::None | Role::Primary)) {
         return refuse(format!(
-            "the primary of link {0} is still running and uses the volumes that are waiting here. Stop {1} first. To \
-             keep it running instead, remove this link and its waiting objects with `etcd-sync unlink {0}`",
+            "the primary of pair {0} is still running and uses the volumes that are waiting here. Stop {1} first. To \
+             keep it running instead, remove this pair and its waiting objects with `etcd-sync unlink {0}`",
             config.link,
             Site::primary(config).or("that primary")
         ));

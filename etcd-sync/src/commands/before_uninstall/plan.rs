@@ -55,15 +55,15 @@ pub enum UninstallRefusal {
     #[error(
         "{} for the promotion of this standby, but {alive}. Nothing was changed. Choose one:\n  \
          - To make this cluster the primary, run `etcd-sync switchover`{}, then uninstall again.\n  \
-         - To remove this link, stop the synchronizer (`kubectl scale deployment etcd-sync --replicas=0`), delete the \
+         - To remove this pair, stop the synchronizer (`kubectl scale deployment etcd-sync --replicas=0`), delete the \
          waiting objects (`etcd-sync unlink {link}`), then uninstall again.{}\n  \
          - To install again later, {SKIP_HOOK_HINT}.",
         pending.text(), failover_hint(alive), pending.unlink_effect()
     )]
     Alive { link: String, pending: Pending, alive: Alive },
     #[error(
-        "{} for the promotion of this standby. A promotion would also end the link {other}, which is still receiving \
-         from its primary. Nothing was changed. Stop this link's synchronizer and delete the waiting objects \
+        "{} for the promotion of this standby. A promotion would also end the pair {other}, which is still receiving \
+         from its primary. Nothing was changed. Stop this pair's synchronizer and delete the waiting objects \
          (`etcd-sync unlink {link}`), or {SKIP_HOOK_HINT}",
         pending.text()
     )]
@@ -290,7 +290,7 @@ mod tests {
         assert_eq!(one.may_promote(Phase::Streaming, None, None), Ok(()));
         for (refused, expected) in [
             (one.may_promote(Phase::Streaming, Some("r1".into()), Some("other".into())), "run r1 is not finished"),
-            (one.may_promote(Phase::Streaming, None, Some("other".into())), "end the link other"),
+            (one.may_promote(Phase::Streaming, None, Some("other".into())), "end the pair other"),
             (one.may_promote(Phase::Resync, None, None), "--accept-unchecked to `etcd-sync failover`"),
         ] {
             let text = refused.unwrap_err().to_string();

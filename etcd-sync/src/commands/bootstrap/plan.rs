@@ -26,8 +26,8 @@ pub enum BootstrapRefusal {
     )]
     OtherPrimary { connected: ClusterId, found: ClusterId },
     #[error(
-        "the link {link} already replicates from this primary. Check whether --link (`link` in the chart) is missing \
-         or misspelled. A second link with another scope is allowed: {OVERRIDE_HINT}"
+        "the pair {link} already replicates from this primary. Check whether --link (`link` in the chart) is missing \
+         or misspelled. A second pair with another scope is allowed: {OVERRIDE_HINT}"
     )]
     OtherLink { link: String },
     /// The preflight failed while replication is running.

@@ -79,7 +79,7 @@ async fn abandon_run(shared: &Rejoin<'_>, etcd: &Etcd, run: &str) -> Result<()> 
 /// Finds the other links whose values were saved for the promotion at revision `promoted_at`.
 pub async fn other_links(Pair { standby, keys, .. }: &Pair, promoted_at: StandbyRevision) -> Result<OtherLinks> {
     let mut found = OtherLinks::default();
-    let links = others(standby, keys).await.context("the links of this cluster cannot be read")?;
+    let links = others(standby, keys).await.context("the pairs of this cluster cannot be read")?;
     for link in links.into_iter().filter(|link| link.checkpoint.exists()) {
         let open = Journal::open(standby, &StateKeys::new(&link.name), None).await?;
         let run = open.as_ref().map(Journal::run).filter(|run| run.command == Command::Discard);

@@ -136,7 +136,7 @@ impl<'a> DiscardSteps<'a> {
         let discarded = self.state.discarded.name();
         if let Some(next) = unsaved.first() {
             let message = format!(
-                "all links share the role, and these are not saved yet: {}. Run `etcd-sync discard --cluster \
+                "all pairs share the role, and these are not saved yet: {}. Run `etcd-sync discard --cluster \
                  {discarded}` with the configuration of each (--link {next}), or remove it with `etcd-sync unlink`",
                 unsaved.join(", ")
             );
@@ -148,7 +148,7 @@ impl<'a> DiscardSteps<'a> {
         self.copy.role_changed(rejoining, saved.recorder);
         let mut done = format!("{discarded} is now the standby of cluster {}", state.clusters[1]);
         if !others.is_empty() {
-            done += &format!(". Repeat this command for the other links to finish their runs: {}", others.join(", "));
+            done += &format!(". Repeat this command for the other pairs to finish their runs: {}", others.join(", "));
         }
         Ok(StepOutcome::done(Details::BecameStandby { primary: state.clusters[1] }, done))
     }

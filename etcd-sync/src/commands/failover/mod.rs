@@ -52,5 +52,5 @@ fn title(config: &Config) -> String {
     let Sides { primary, standby } = config.names();
     let primary = primary.as_deref().unwrap_or("the primary");
     let standby = standby.as_deref().unwrap_or("the standby");
-    paragraph(&format!("FAILOVER of link {}: {standby} replaces {primary}.", config.link))
+    paragraph(&format!("FAILOVER of pair {}: {standby} replaces {primary}.", config.link))
 }

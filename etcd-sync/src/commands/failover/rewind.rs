@@ -27,7 +27,7 @@ pub(super) async fn read<'a>(
 ) -> Result<CheckedSwitch<'a>> {
     let context = guards.context;
     let Config { link, standby, .. } = context.config;
-    show_paragraph(&format!("FAILOVER of link {link} to an earlier moment of {}.", standby.label()));
+    show_paragraph(&format!("FAILOVER of pair {link} to an earlier moment of {}.", standby.label()));
     let (mut prepared, steps, log) = prepare(guards, flags, resumed).await?;
     let checked = check(guards, &steps, log, &mut prepared.run).await;
     let findings = checked.map_err(|error| report::stopped(&prepared.run, error))?;

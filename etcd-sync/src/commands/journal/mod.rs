@@ -138,7 +138,7 @@ enum JournalRefusal {
          because that run switched over from it or belongs to another cluster"
     )]
     MarkStays { run: String },
-    #[error("the journal of link {link} has no run {run}. `etcd-sync journal` lists all runs")]
+    #[error("the journal of pair {link} has no run {run}. `etcd-sync journal` lists all runs")]
     NoSuchRun { link: String, run: String },
     #[error("this cluster's journal has no run {run}, and the other cluster cannot be read: {error}")]
     NotInReadableJournal { run: String, error: String },

@@ -55,7 +55,7 @@ impl Rejoin<'_> {
         let mut change = RoleChange::rejoin(keys, run, &rejoining, &state.resync(&self.config.scope, deletions));
         // Reset the other links' state, unless one of them has already rejoined and made this cluster a standby.
         if old.role() != Role::Standby {
-            for other in others(&self.pair.standby, keys).await.context("the links of this cluster cannot be read")? {
+            for other in others(&self.pair.standby, keys).await.context("the pairs of this cluster cannot be read")? {
                 change = change.with_reset_of(&StateKeys::new(&other.name));
             }
         }

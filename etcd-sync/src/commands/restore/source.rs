@@ -123,7 +123,7 @@ impl Source {
         match &self.head {
             Some(FileHeader { link, at, cluster, .. }) => {
                 format!(
-                    "{}, saved at {at} from cluster {cluster} (link {link}):\n",
+                    "{}, saved at {at} from cluster {cluster} (pair {link}):\n",
                     common_text::count(count as u64, "key")
                 )
             }

@@ -119,7 +119,7 @@ impl CommandReport for RevisionsReport {
 
 /// Announces the restore to every link, because each one detects a restored standby separately.
 async fn announce_restore_to_links(standby: &Etcd, revisions: &Revisions) -> Result<()> {
-    let links = links(standby).await.context("the links of the standby cannot be read")?;
+    let links = links(standby).await.context("the pairs of the standby cannot be read")?;
     if links.is_empty() {
         // Without a link, no synchronizer needs the announcement.
         return Ok(());

@@ -110,7 +110,7 @@ fn unapplied_notes(record: &ClusterSnapshot) -> Vec<String> {
 impl CommandReport for ListReport {
     fn text(&self) -> String {
         let ListReport { link, listing, reach, latest, notes, .. } = self;
-        let mut text = paragraph(&format!("Link {link} has applied revision {latest}. Its undo log goes {reach}."));
+        let mut text = paragraph(&format!("Pair {link} has applied revision {latest}. Its undo log goes {reach}."));
         text.extend(notes.iter().map(|note| labelled("NOTE: ", note)));
         format!("{text}\n{}", listing.text())
     }

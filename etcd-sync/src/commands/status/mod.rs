@@ -47,7 +47,7 @@ pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
     let saved = count_saved(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
     let damage = damaged_keys(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let reverted = reverted_edits(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
-    let others = others(&pair.standby, &pair.keys).await.context("the standby's other links cannot be read")?;
+    let others = others(&pair.standby, &pair.keys).await.context("the standby's other pairs cannot be read")?;
     let waiting = waiting_keys(&pair.standby, &pair.keys).await.context("the waiting objects cannot be read")?;
     let has_volumes = record.role() == Role::Standby && !waiting.is_empty();
     let read_pods = async { if has_volumes { standby_pods(&config, &pair).await } else { VolumePods::default() } };

@@ -38,7 +38,7 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending
     let SwitchoverConfig { procedure, flags, .. } = &options;
     let context = Context::new(&config, procedure).await?;
     let Sides { primary, standby } = config.labels();
-    show_paragraph(&format!("SWITCHOVER of link {}: from {primary} to {standby}.", config.link));
+    show_paragraph(&format!("SWITCHOVER of pair {}: from {primary} to {standby}.", config.link));
     if let Some(notice) = notice {
         show(&format!("{}\n", paragraph(&notice)));
     }

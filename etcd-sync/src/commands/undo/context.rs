@@ -102,7 +102,7 @@ impl<'a> Undo<'a> {
         if old_role == Role::Primary && is_superseded(pair, &record).await? {
             return refuse(UndoRefusal::Superseded);
         }
-        let others = others(&pair.standby, &pair.keys).await.context("the links of this cluster cannot be read")?;
+        let others = others(&pair.standby, &pair.keys).await.context("the pairs of this cluster cannot be read")?;
         if !others.is_empty() {
             let names: Vec<String> = others.into_iter().map(|link| link.name).collect();
             return refuse(UndoRefusal::OtherLinks(names.join(", ")));

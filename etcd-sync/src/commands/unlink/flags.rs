@@ -8,7 +8,7 @@ use crate::flags::confirm::ConfirmArgs;
 /// `etcd-sync unlink`.
 #[derive(Clone, Debug, Args)]
 pub struct UnlinkArgs {
-    /// Link to remove (`status` lists all links)
+    /// Pair to remove (`status` lists all pairs)
     #[arg(value_name = "NAME", value_parser = link)]
     pub name: String,
 

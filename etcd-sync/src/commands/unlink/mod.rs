@@ -68,7 +68,7 @@ impl Change for Unlink {
 
     async fn read(&self) -> Result<Facts> {
         let Unlink { standby, keys, link, .. } = self;
-        let known = links(standby).await.context("the links of this cluster cannot be read")?;
+        let known = links(standby).await.context("the pairs of this cluster cannot be read")?;
         let record = read_snapshot(standby, keys).await.context("the record of this pair cannot be read")?;
         let own = known.iter().find(|found| found.name == *link);
         let prefixes = own.and_then(Link::prefix_list);

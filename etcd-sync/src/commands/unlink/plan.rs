@@ -13,20 +13,20 @@ use crate::output::site::Site;
 /// The reason why nothing is removed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnlinkRefusal {
-    #[error("this cluster has no record of a link {link}; known links: {known}")]
+    #[error("this cluster has no record of a pair {link}; known pairs: {known}")]
     Unknown { link: String, known: String },
     /// A running synchronizer would recreate the record, or fail.
     #[error(
-        "a synchronizer of the link {link} is running{} ({holder}): uninstall it first, then run the command again",
+        "a synchronizer of the pair {link} is running{} ({holder}): uninstall it first, then run the command again",
         site.after("for")
     )]
     SynchronizerRunning { site: Site, link: String, holder: String },
     #[error(
-        "run {run} on the link {link} is not finished: finish it, or abandon it with `etcd-sync journal --abandon \
+        "run {run} on the pair {link} is not finished: finish it, or abandon it with `etcd-sync journal --abandon \
          --link {link}`"
     )]
     OpenRun { link: String, run: String },
-    #[error("the record of the link {link} changed after it was shown, so nothing was removed; run the command again")]
+    #[error("the record of the pair {link} changed after it was shown, so nothing was removed; run the command again")]
     Changed { link: String },
 }
 
@@ -117,7 +117,7 @@ impl UnlinkPlan {
         let cluster = self.site.or("this cluster");
         let Contents { keys, saved, waiting, holds, .. } = contents;
         let prefixes = self.prefixes.as_deref().unwrap_or("no prefixes on record");
-        let mut lines = vec![format!("Link {link}: {prefixes}")];
+        let mut lines = vec![format!("Pair {link}: {prefixes}")];
         lines.push(match &self.checkpoint {
             Some(Checkpoint { primary, revision, at_ms, phase, .. }) => format!(
                 "{}, at revision {revision} of cluster {primary}, last written {}",
@@ -141,13 +141,13 @@ impl UnlinkPlan {
             // Objects can be activated only on a promoted cluster, and only after their primary has stopped using them.
             let rest = match self.role {
                 Role::Primary => {
-                    format!("activate them first, with the flags of this link: `etcd-sync activate --link {link}`.")
+                    format!("activate them first, with the flags of this pair: `etcd-sync activate --link {link}`.")
                 }
                 _ => format!("promote {cluster} first: `etcd-sync failover --link {link}`."),
             };
             lines.push(format!(
                 "This also deletes waiting objects, such as volumes and claims ({waiting}). If the primary of this \
-                 link is running, it has them and nothing is lost. If it is gone, {rest}"
+                 pair is running, it has them and nothing is lost. If it is gone, {rest}"
             ));
         }
         if !holds.is_empty() {
@@ -175,13 +175,13 @@ impl UnlinkPlan {
         }
         if self.role == Role::Primary && self.checkpoint.is_some() {
             lines.push(
-                "This cluster was promoted: without this record the old primary cannot rejoin on this link.".to_owned(),
+                "This cluster was promoted: without this record the old primary cannot rejoin on this pair.".to_owned(),
             );
         }
         lines.push(match (others.is_empty(), self.ends_role()) {
-            (true, true) => "This is the last link. The cluster will no longer be a standby.".to_owned(),
-            (true, false) => "This is the last link. The cluster keeps its role.".to_owned(),
-            (false, _) => format!("Remaining links: {}.", others.join(", ")),
+            (true, true) => "This is the last pair. The cluster will no longer be a standby.".to_owned(),
+            (true, false) => "This is the last pair. The cluster keeps its role.".to_owned(),
+            (false, _) => format!("Remaining pairs: {}.", others.join(", ")),
         });
         lines.join("\n") + "\n"
     }
@@ -242,10 +242,10 @@ mod tests {
         let text = plan(Role::Standby, &["default"]).text();
         assert_eq!(
             text,
-            "Link prod: /registry/\n\
+            "Pair prod: /registry/\n\
              streaming, at revision 7 of cluster c1, last written 1.0 s ago\n\
              To remove: its record, 12 keys below /etcd-sync/prod/. Synchronized keys are not changed.\n\
-             Remaining links: default.\n"
+             Remaining pairs: default.\n"
         );
         let promoted = UnlinkPlan { contents: contents(1, 2), ..plan(Role::Primary, &[]) }.text();
         assert!(promoted.contains("cannot rejoin") && promoted.contains("1 value saved"), "{promoted}");

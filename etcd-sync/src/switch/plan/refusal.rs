@@ -12,7 +12,7 @@ use crate::output::site::Site;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SwitchRefusal {
     #[error(
-        "a promotion applies to all links, and the state of the link {link} is unknown: {problem}. If that link is no \
+        "a promotion applies to all pairs, and the state of the pair {link} is unknown: {problem}. If that pair is no \
          longer used, remove it with `etcd-sync unlink {link}`"
     )]
     UnreadableLink { link: String, problem: BadRecord },
@@ -131,7 +131,7 @@ pub enum SwitchRefusal {
     )]
     ResyncStarted,
     #[error(
-        "a failover is rewinding link {link} of this standby, so its data matches no revision of the primary. Finish that \
+        "a failover is rewinding pair {link} of this standby, so its data matches no revision of the primary. Finish that \
          run with `etcd-sync failover --link {link}`, or abandon it with `etcd-sync journal --abandon --link {link}`"
     )]
     Rewinding { link: String },

@@ -225,7 +225,7 @@ pub fn text(run: &Run, palette: Palette) -> String {
 /// The attempts and steps so far, without a final status.
 pub fn history_text(run: &Run, palette: Palette) -> String {
     let Run { id, command, link, .. } = run;
-    let mut text = format!("Run {id}: {} of link {link}, {}\n", command.name(), run.state.name());
+    let mut text = format!("Run {id}: {} of pair {link}, {}\n", command.name(), run.state.name());
     for (index, attempt) in run.attempts.iter().enumerate() {
         let again = if index == 0 { "started" } else { "resumed" };
         text += &format!("{again} {} by {}\n", moment(attempt.at_ms), attempt.by);
@@ -301,7 +301,7 @@ fn skipped_line(steps: &str) -> String {
 /// Renders a table with one row for each run.
 pub fn table(runs: &[Run], link: &str) -> String {
     if runs.is_empty() {
-        return format!("The journal of link {link} is empty: it has no failover, switchover or rejoin.\n");
+        return format!("The journal of pair {link} is empty: it has no failover, switchover or rejoin.\n");
     }
     let head = ["RUN", "COMMAND", "STATE", "NEXT", "BY"].map(str::to_owned);
     let rows: Vec<[String; 5]> = std::iter::once(head).chain(runs.iter().map(row)).collect();

@@ -18,12 +18,12 @@ pub async fn activate(context: &Context<'_>) -> Result<StepOutcome> {
     let done = context.become_primary().activate().await?;
     context.start_waking();
     let left =
-        other_links_to_activate(pair, encryption).await.context("the waiting objects of other links cannot be read")?;
+        other_links_to_activate(pair, encryption).await.context("the waiting objects of other pairs cannot be read")?;
     let details = done.details(left.clone());
     if !left.is_empty() {
         let links = left.join(", ");
         let message = format!(
-            "{done}; other links also have waiting objects or holds ({links}). For each link, run `etcd-sync activate` with \
+            "{done}; other pairs also have waiting objects or holds ({links}). For each pair, run `etcd-sync activate` with \
              its --link and scope"
         );
         return Ok(StepOutcome::warned(details, message));

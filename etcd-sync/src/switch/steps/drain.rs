@@ -46,13 +46,13 @@ pub async fn drain(
             let behind = await_other_links(pair, streaming.clone(), PrimaryRevision(head), deadline).await?;
             if let Some(link) = behind.awaited {
                 let message = format!(
-                    "the link {link} has not reached revision {head}, and the promotion would end it. Check \
+                    "the pair {link} has not reached revision {head}, and the promotion would end it. Check \
                      `etcd-sync status --link {link}`, or increase --drain-timeout"
                 );
                 return Ok(StepOutcome::failed(Details::LinkBehind { link, target: PrimaryRevision(head) }, message));
             }
             let took = span(began.elapsed());
-            let stopped = behind.stopped.iter().map(|link| format!("; the link {link} is not streaming and is behind"));
+            let stopped = behind.stopped.iter().map(|link| format!("; the pair {link} is not streaming and is behind"));
             let message = format!("caught up to revision {head} in {took}{}", String::from_iter(stopped));
             return Ok(StepOutcome::done(
                 Details::Drained { revision: PrimaryRevision(head), links_behind: behind.stopped },

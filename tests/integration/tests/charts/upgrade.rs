@@ -148,7 +148,7 @@ async fn breaking_values_are_refused(sites: &Sites, helm: &Helm, values: &Path) 
         (unreachable_endpoint.as_str(), 1, "is connected to the primary, but this Job cannot connect"),
         (&endpoint_setting, 1, "these values point to another cluster"),
         ("encryption.hostFile=", 1, "the running replication continues unchanged"),
-        ("link=another", 1, "the link default already replicates from this primary. Check whether --link"),
+        ("link=another", 1, "the pair default already replicates from this primary. Check whether --link"),
         ("standby.hostFiles.cert=ca.crt", 2, "the files on this node failed validation"),
     ] {
         let set = format!("--set={mistake}");

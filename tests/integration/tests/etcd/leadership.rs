@@ -315,7 +315,7 @@ async fn standby_is_refused_as_source() -> Result<()> {
     link.primary.put(&link.keys.role, "standby").await?;
     link.primary.put("/etcd-sync/other/scope", r#"{"format":1,"prefixes":["/other/"]}"#).await?;
     let daemon = link.daemon(SHORT_TTL)?;
-    await_ready(&daemon, 503, "the primary is itself a standby (link other)", WAIT_TIMEOUT).await?;
+    await_ready(&daemon, 503, "the primary is itself a standby (pair other)", WAIT_TIMEOUT).await?;
     let line = daemon.wait_line("itself a standby", WAIT_TIMEOUT).await?;
     assert!(line.contains("--primary-endpoints") && line.contains("reason=\"primary_is_standby\""), "{line}");
     let history = link.standby_history(1).await?;
@@ -383,7 +383,7 @@ async fn a_primary_that_becomes_a_standby_is_noticed_while_streaming() -> Result
     let daemon = link.daemon(&[])?;
     link.await_equal(WAIT_TIMEOUT).await?;
     link.primary.put(&link.keys.role, "standby").await?;
-    await_ready(&daemon, 503, "the primary is itself a standby (link none on record)", WAIT_TIMEOUT).await?;
+    await_ready(&daemon, 503, "the primary is itself a standby (pair none on record)", WAIT_TIMEOUT).await?;
     link.primary.put("/registry/configmaps/apps/one", "two").await?;
     assert!(!link.difference().await?.is_empty(), "it streams on");
     link.primary.delete(&link.keys.role).await?;
@@ -399,7 +399,7 @@ async fn of_two_links_with_the_same_keys_the_second_is_refused() -> Result<()> {
     let first = link.daemon(&[])?;
     link.await_equal(WAIT_TIMEOUT).await?;
     let second = link.daemon(&[SECOND, "--prefix=/registry/configmaps/"])?;
-    let refused = "already receives keys below /registry/configmaps/ through the link default";
+    let refused = "already receives keys below /registry/configmaps/ through the pair default";
     await_ready(&second, 503, refused, WAIT_TIMEOUT).await?;
     let line = second.wait_line(refused, WAIT_TIMEOUT).await?;
     assert!(line.contains("ERROR") && line.contains("etcd-sync unlink default"), "{line}");
@@ -407,7 +407,7 @@ async fn of_two_links_with_the_same_keys_the_second_is_refused() -> Result<()> {
         assert!(link.standby.get(format!("/etcd-sync/second/{key}")).await?.is_none(), "{key}");
     }
     let plan = link.run("plan", &[SECOND]).await?;
-    assert!(plan.contains_text("through the link default. Two links"), "{plan:?}");
+    assert!(plan.contains_text("through the pair default. Two pairs"), "{plan:?}");
     // The first link is unaffected, even after a restart.
     assert!(first.terminate(WAIT_TIMEOUT).await?.success());
     let first = link.daemon(&["--exclude-namespace=other"])?;
@@ -436,7 +436,7 @@ async fn links_with_disjoint_prefixes_run_concurrently() -> Result<()> {
     // If scopes overlap later, the link that widened its scope is refused.
     assert!(second.terminate(WAIT_TIMEOUT).await?.success());
     let second = link.daemon(&[SECOND, "--prefix=/other/", "--prefix=/registry/"])?;
-    await_ready(&second, 503, "already receives keys below /registry/ through the link default", WAIT_TIMEOUT).await?;
+    await_ready(&second, 503, "already receives keys below /registry/ through the pair default", WAIT_TIMEOUT).await?;
     assert!(first.terminate(WAIT_TIMEOUT).await?.success());
     let first = link.daemon(&["--deletion-limit-count=7"])?;
     first.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
@@ -454,7 +454,7 @@ async fn only_one_of_two_overlapping_links_started_together_runs() -> Result<()>
         for daemon in &daemons {
             bodies.push(daemon.http("/readyz").await?.1);
         }
-        let refused = bodies.iter().filter(|body| body.contains("Two links with the same keys")).count();
+        let refused = bodies.iter().filter(|body| body.contains("Two pairs with the same keys")).count();
         let ready = bodies.iter().filter(|body| body.contains("caught up")).count();
         Ok(((refused, ready) != (1, 1)).then(|| bodies.join("; ")))
     })

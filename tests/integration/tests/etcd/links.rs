@@ -135,7 +135,7 @@ async fn failover_asks_before_stopping_another_link_with_a_live_primary() -> Res
     };
     let shown = unlink("--dry-run").await?;
     ensure!(
-        shown.stdout.contains("volumes and claims (1). If the primary of this link is running, it has them"),
+        shown.stdout.contains("volumes and claims (1). If the primary of this pair is running, it has them"),
         "{shown:?}"
     );
     ensure!(shown.stdout.contains("If it is gone, activate them first"), "{shown:?}");
@@ -166,7 +166,7 @@ async fn unlink_removes_stored_link_state() -> Result<()> {
         "{unknown:?}"
     );
     let shown = unlink(&["second", "--dry-run"]).await?;
-    ensure!(shown.is_complete() && shown.stdout.contains("Remaining links: default"), "{shown:?}");
+    ensure!(shown.is_complete() && shown.stdout.contains("Remaining pairs: default"), "{shown:?}");
     let asked = unlink(&["second"]).await?;
     ensure!(asked.code == Some(1) && asked.stderr.contains("--yes"), "{asked:?}");
     ensure!(link.standby.get(&StateKeys::new("second").checkpoint).await?.is_some());
@@ -192,7 +192,7 @@ async fn switchover_waits_for_second_link_to_catch_up_and_reports_it() -> Result
     let (link, [_first, second]) = two_links().await?;
     second.terminate(WAIT_TIMEOUT).await?;
     let preflight = link.run("preflight", &[]).await?;
-    ensure!(preflight.code == Some(1) && preflight.contains_text("the link second is not streaming"), "{preflight:?}");
+    ensure!(preflight.code == Some(1) && preflight.contains_text("the pair second is not streaming"), "{preflight:?}");
 
     let second = link.daemon(&[SECOND[0], SECOND[1], "--leader-ttl=60s"])?;
     second.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
@@ -202,14 +202,14 @@ async fn switchover_waits_for_second_link_to_catch_up_and_reports_it() -> Result
     let flags = ["--stop-writers-command=true", "--drain-timeout=5s"];
     let stopped = command(&link, "switchover", folder.path(), &flags).await?;
     ensure!(
-        stopped.code == Some(1) && stopped.contains_text("the link second has not reached revision"),
+        stopped.code == Some(1) && stopped.contains_text("the pair second has not reached revision"),
         "{stopped:?}"
     );
 
     second.resume()?;
     let switched = command(&link, "switchover", folder.path(), &flags[..1]).await?;
     ensure!(
-        switched.is_complete() && switched.contains_text("not compared: the keys of the link second"),
+        switched.is_complete() && switched.contains_text("not compared: the keys of the pair second"),
         "{switched:?}"
     );
     ensure!(!switched.contains_text("nothing was lost"), "{switched:?}");
@@ -224,7 +224,7 @@ async fn a_switchover_names_a_stopped_link_that_is_behind() -> Result<()> {
     link.primary.put(KEY, "last").await?;
     let folder = tempfile::tempdir()?;
     let switched = command(&link, "switchover", folder.path(), &["--stop-writers-command=true"]).await?;
-    ensure!(switched.contains_text("the link second is not streaming and is behind"), "{switched:?}");
+    ensure!(switched.contains_text("the pair second is not streaming and is behind"), "{switched:?}");
     ensure!(!switched.contains_text("nothing was lost"), "{switched:?}");
     Ok(())
 }
@@ -241,7 +241,7 @@ async fn a_switchover_waits_for_a_link_that_stops_after_the_preflight() -> Resul
     link.primary.put(KEY, "last").await?;
     terminal.type_line("switchover")?;
     let (status, shown) = terminal.wait(WAIT_TIMEOUT).await?;
-    ensure!(status.code() == Some(1) && shown.contains("the link second has not reached"), "{shown}");
+    ensure!(status.code() == Some(1) && shown.contains("the pair second has not reached"), "{shown}");
     ensure!(link.standby.get(&link.keys.role).await?.is_some_and(|kv| kv.value == ROLE_STANDBY));
     Ok(())
 }

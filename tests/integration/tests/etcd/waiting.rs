@@ -344,7 +344,7 @@ async fn uninstalling_one_link_does_not_stop_another() -> Result<()> {
 
     link.primary.kill_all()?;
     let refused = link.run("before-uninstall", &[]).await?;
-    ensure!(refused.code == Some(1) && refused.stderr.contains("also end the link second"), "{refused:?}");
+    ensure!(refused.code == Some(1) && refused.stderr.contains("also end the pair second"), "{refused:?}");
     ensure_live_and_deferred(&link, &["data"], &[], &["pending", "pv-data", "pv-free"]).await?;
     second.terminate(WAIT_TIMEOUT).await?;
     let done = link.run("before-uninstall", &[]).await?;

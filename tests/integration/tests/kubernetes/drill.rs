@@ -97,7 +97,7 @@ async fn check_passing_drill(fixture: &Fixture, sites: &Sites<'_>) -> Result<()>
 
     let text = std::fs::read_to_string(&markdown)?;
     for part in [
-        "# Drill of link default",
+        "# Drill of pair default",
         "**READY.",
         "## kinds",
         "## What a switchover would do",

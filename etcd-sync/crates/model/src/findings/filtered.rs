@@ -82,13 +82,13 @@ impl FilteredFact {
         }
         findings.extend(self.other_links.iter().map(|(link, streams)| {
             if *streams {
-                Finding::pass(check, format!("not compared: the keys of the link {link}"))
+                Finding::pass(check, format!("not compared: the keys of the pair {link}"))
             } else {
                 Finding::warn(
                     check,
                     WarningId::LinkNotStreaming.about(&[&link]),
-                    format!("the link {link} is not streaming, so its keys may be out of date"),
-                    "a promotion ends all links. Let its synchronizer catch up, or remove it with `etcd-sync unlink`",
+                    format!("the pair {link} is not streaming, so its keys may be out of date"),
+                    "a promotion ends all pairs. Let its synchronizer catch up, or remove it with `etcd-sync unlink`",
                 )
             }
         }));

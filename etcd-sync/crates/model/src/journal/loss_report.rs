@@ -158,7 +158,7 @@ pub fn summary(entry: &Entry) -> String {
         Cause::TooManyEdits => "other clients edited more keys on the standby than the ledger can list".into(),
         Cause::RecordUnreadable => "the standby's ledgers could not be read".into(),
         Cause::FilteredNotCounted => "it is not known which user data is not synchronized".into(),
-        Cause::OtherLinks => format!("the promotion also ends {}, not checked", count(entry.count, "other link")),
+        Cause::OtherLinks => format!("the promotion also ends {}, not checked", count(entry.count, "other pair")),
         Cause::LateWrites => "the old primary may have writes from after the comparison".into(),
         Cause::NewerRelease => "a newer release recorded a cause that this one cannot show".into(),
     }
@@ -190,7 +190,7 @@ fn label(cause: &Cause) -> &'static str {
         Cause::UnknownOrigin => "Unknown origin",
         Cause::Leftover => "Leftover",
         Cause::Unverified => "Unchecked",
-        Cause::OtherLinks => "Links",
+        Cause::OtherLinks => "Pairs",
         _ => "Other",
     }
 }

@@ -98,7 +98,7 @@ impl Installation {
             ),
             Situation::Copying => "The standby is being copied, and matches no single revision of the primary.".into(),
             Situation::Stalled => "The synchronizer has changes to apply, but makes no progress.".into(),
-            Situation::NotStarted => format!("Link {} has never synchronized anything into {standby}.", self.link),
+            Situation::NotStarted => format!("Pair {} has never synchronized anything into {standby}.", self.link),
             Situation::SynchronizerStopped(side) => {
                 format!("{} is the standby, but no synchronizer writes to it.", name(side))
             }
@@ -139,11 +139,11 @@ impl Installation {
                  that is older than the last switch."
             ),
             Situation::LinkNotRejoined(side) => {
-                format!("{} has become the standby on another link, but not on link {}.", name(side), self.link)
+                format!("{} has become the standby on another pair, but not on pair {}.", name(side), self.link)
             }
             Situation::SourceDemoted(side) => format!("A switch has marked {} as demoted.", name(side)),
             Situation::WrongClusters => {
-                format!("{primary} and {standby} are not a primary and its standby on link {}.", self.link)
+                format!("{primary} and {standby} are not a primary and its standby on pair {}.", self.link)
             }
             Situation::InvalidRole(side) => {
                 format!("The role of {} was changed by hand, and does not match its other records.", name(side))

@@ -8,7 +8,7 @@ use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum CheckError {
     #[error(
-        "nothing was ever synchronized into this standby (link {link}): start `etcd-sync run` and wait for its first \
+        "nothing was ever synchronized into this standby (pair {link}): start `etcd-sync run` and wait for its first \
          sync, or check --link"
     )]
     NeverSynchronized {

@@ -167,7 +167,7 @@ fn plan(topic: Topic) -> AcceptPlan {
 fn report_shows_evidence_losses_and_warning() {
     let text = plan(Topic::OtherHistory).text(2, &Site::default());
     let expected = "\
-Link default is paused: the primary's history has diverged from the history that
+Pair default is paused: the primary's history has diverged from the history that
 this standby copied; the primary was probably restored from a backup.
 Evidence: its revision went back from 153 to 60.
 Approval requested by pod-a at 1970-01-01T00:00:00Z, 1m ago.

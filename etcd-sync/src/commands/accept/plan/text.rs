@@ -87,7 +87,7 @@ impl AcceptPlan {
         let has_leases = matches!(request.evidence, Evidence::LeasedKeys { .. });
         let cause = if has_leases { "an application is using this standby" } else { meaning(request.topic) };
         let elapsed = ago(self.now_ms, request.asked_ms);
-        text += &paragraph(&format!("Link {} is paused: {}.", self.link, cause));
+        text += &paragraph(&format!("Pair {} is paused: {}.", self.link, cause));
         text += &paragraph(&format!("Evidence: {}.", request.evidence));
         text += &paragraph(&format!(
             "Approval requested by {} at {}, {elapsed}.",

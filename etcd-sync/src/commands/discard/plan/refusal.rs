@@ -42,7 +42,7 @@ pub enum DiscardRefusal {
     /// The original primary has handed over to a third cluster.
     #[error(
         "{kept} is no longer the primary: run {run} switched over from it to another cluster. Finish or abandon that \
-         run with the configuration of its link (see `etcd-sync journal`)"
+         run with the configuration of its pair (see `etcd-sync journal`)"
     )]
     KeptWasReplaced {
         kept: String,
@@ -54,7 +54,7 @@ pub enum DiscardRefusal {
     /// The promoted cluster has no checkpoint of this link.
     #[error(
         "the promoted cluster has no record of this pair. Pass the --link that its synchronizer used (`etcd-sync \
-         status` lists all links)"
+         status` lists all pairs)"
     )]
     OtherLink,
     #[error("the promoted cluster's key /etcd-sync/promotion cannot be read. Run the release that wrote it")]

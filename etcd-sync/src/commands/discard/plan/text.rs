@@ -20,7 +20,7 @@ impl DiscardPlan {
         let promotion = &differences.promotion;
         let how = promotion_command(promotion.how);
         let promoted = format!("{} ({how}, run {})", ago(differences.now_ms, promotion.at_ms), promotion.run);
-        let mut text = format!("DISCARD of link {}: the promoted cluster becomes the standby.\n", differences.link);
+        let mut text = format!("DISCARD of pair {}: the promoted cluster becomes the standby.\n", differences.link);
         text += &labelled("Discarded  ", &format!("{discarded}: its own data is DROPPED"));
         text += &labelled("Kept       ", &format!("{kept}: its data is not changed"));
         text += &labelled("Promoted   ", &promoted);
@@ -41,7 +41,7 @@ impl DiscardPlan {
         }
         if !self.other_links.is_empty() {
             let links = self.other_links.join(", ");
-            let note = format!("The role changes only after you have run this command for these links too: {links}.");
+            let note = format!("The role changes only after you have run this command for these pairs too: {links}.");
             text += &paragraph(&note);
         }
         let warning = format!(

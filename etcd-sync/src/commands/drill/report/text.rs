@@ -56,7 +56,7 @@ impl Drill {
     pub fn text(&self, palette: Palette) -> String {
         let Drill { link, by, at_ms, .. } = self;
         let verdict = paragraph(&self.headline(palette));
-        let mut text = format!("DRILL of link {link}, {} by {by}\n{verdict}\n", moment(*at_ms));
+        let mut text = format!("DRILL of pair {link}, {} by {by}\n{verdict}\n", moment(*at_ms));
         for part in &self.parts {
             let first = format!("  {:11} {:>7}  ", part.name.name(), span_ms(part.took_ms));
             text += &labelled(&first, &summary(part));
@@ -73,7 +73,7 @@ impl Drill {
     pub fn markdown(&self) -> String {
         let Drill { link, by, at_ms, .. } = self;
         let mut text = format!(
-            "# Drill of link {link}\n\n{}, by {by}.\n\n**{}**\n\n",
+            "# Drill of pair {link}\n\n{}, by {by}.\n\n**{}**\n\n",
             moment(*at_ms),
             self.headline(Palette::PLAIN)
         );

@@ -208,7 +208,7 @@ impl PruneResult {
 /// The reason why nothing is pruned.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PruneRefusal {
-    #[error("link {link} has never synchronized into this standby: check --standby-endpoints and --link")]
+    #[error("pair {link} has never synchronized into this standby: check --standby-endpoints and --link")]
     NeverSynchronized { link: String },
     #[error(transparent)]
     Role(#[from] NotStandby),

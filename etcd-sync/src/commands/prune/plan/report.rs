@@ -116,7 +116,7 @@ impl PrunePlan {
         let surplus = self.at.surplus;
         let total = common_text::count(surplus, "surplus key");
         let verb = if count == 1 { "is" } else { "are" };
-        let mut text = format!("{count} of {total} of link {} {verb} selected", self.at.link);
+        let mut text = format!("{count} of {total} of pair {} {verb} selected", self.at.link);
         text.push_str(match count {
             0 => ".\n",
             _ => ", to be saved and deleted from the standby:\n",

@@ -133,7 +133,7 @@ fn plan_shows_keys_and_warnings_but_no_values() {
     let plan = plan(candidates, Selection { namespaces, below: key_prefixes, ..Selection::default() });
     assert_eq!(
         plan.text(usize::MAX),
-        "4 of 9 surplus keys of link default are selected, to be saved and deleted from the standby:
+        "4 of 9 surplus keys of pair default are selected, to be saved and deleted from the standby:
   ORIGIN    KIND        NAMESPACE  AGE      KEY
   local     Namespace   shop       61m      /registry/namespaces/shop
   leftover  secrets     apps       unknown  /registry/secrets/apps/encrypted
@@ -157,7 +157,7 @@ out of scope. Use `kubectl delete namespace` on the standby to delete both.
     assert_eq!((&json["warnings"][0]["kind"], &json["warnings"][1]["kind"]), (&"owner".into(), &"namespace".into()));
     assert!(!json.to_string().contains("hunter2") && !format!("{plan:?}").contains("hunter2"));
     let nothing = super::tests::plan(Vec::new(), Selection::default());
-    assert_eq!(nothing.text(10), "0 of 0 surplus keys of link default are selected.\n");
+    assert_eq!(nothing.text(10), "0 of 0 surplus keys of pair default are selected.\n");
 }
 
 #[test]

@@ -23,7 +23,7 @@ impl RejoinPlan {
         let [old, new] = self.labels();
         let promoted =
             format!("{} by a {}", ago(self.now_ms, self.promotion.at_ms), promotion_command(self.promotion.how));
-        let mut text = format!("REJOIN of link {}: the old primary becomes the standby.\n", self.link);
+        let mut text = format!("REJOIN of pair {}: the old primary becomes the standby.\n", self.link);
         text += &labelled("Old primary  ", &format!("{old}: is CHANGED, and its own data is dropped"));
         text += &labelled("New primary  ", &format!("{new}: promoted {promoted}"));
         text.extend(self.divergence_note().as_deref().map(paragraph));

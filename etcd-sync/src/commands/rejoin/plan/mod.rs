@@ -153,7 +153,7 @@ pub enum RejoinRefusal {
     NoPromotion { key: String },
     #[error(
         "the new primary has no record of this pair. Pass the --link that its synchronizer used (`etcd-sync status` \
-         on the new primary lists all links)"
+         on the new primary lists all pairs)"
     )]
     OtherLink,
     #[error(

@@ -32,7 +32,7 @@ pub enum RestoreRefusal {
     )]
     OtherCluster { saved: ClusterId, found: ClusterId },
     #[error(
-        "link {link} has never synchronized into this standby: check --standby-endpoints and --link, or start \
+        "pair {link} has never synchronized into this standby: check --standby-endpoints and --link, or start \
          `etcd-sync run` first"
     )]
     NeverSynchronized { link: String },

@@ -75,7 +75,7 @@ fn streaming_link_shows_leader_checkpoint_and_lag() {
     let status = streaming();
     assert!(status.is_replicating());
     let expected = "\
-Link          main
+Pair          main
 Role          standby
 Phase         streaming
 Leader        pod-a
@@ -95,7 +95,7 @@ Revisions     clients with watches must be restarted after a switch. A resumed
 ";
     assert_eq!(text::table(&status.positions()), expected);
     let two_links_table = Status { others: vec!["prod (/other/)".into()], ..status.clone() }.table(Palette::PLAIN);
-    assert!(two_links_table.contains("\nOther links prod (/other/)\n"), "{two_links_table}");
+    assert!(two_links_table.contains("\nOther pairs prod (/other/)\n"), "{two_links_table}");
     let json = json!(status.json());
     assert_eq!((&json["lagRevisions"], &json["candidates"]), (&json!(7), &json!(["pod-b"])));
 }
@@ -246,7 +246,7 @@ fn new_link_shows_that_nothing_has_run() {
     assert!(!nothing.is_replicating());
     let expected = "\
 Direction none
-Link main
+Pair main
 Role none yet: nothing has run
 Phase nothing was ever synchronized
 Leader none: no synchronizer is running

@@ -53,7 +53,7 @@ impl Status {
     /// Whether a row of the details never needs an action.
     fn is_routine(&self, label: &str) -> bool {
         match label {
-            "Link" | "Leader" | "Standing by" | "Read back" | "Holds" | "Pods" | "Rewind" => true,
+            "Pair" | "Leader" | "Standing by" | "Read back" | "Holds" | "Pods" | "Rewind" => true,
             "Waiting" => self.record.role() == Role::Standby,
             _ => false,
         }
@@ -140,12 +140,12 @@ impl Status {
     pub(super) fn details(&self) -> Vec<Row> {
         let phase = self.checkpoint.as_ref().map(|checkpoint| self.phase(checkpoint));
         let mut rows = vec![
-            row("Link", &self.link),
+            row("Pair", &self.link),
             row("Role", self.record.role_value().map(printable).unwrap_or_else(|| "none yet: nothing has run".into())),
             row("Phase", phase.unwrap_or_else(|| "nothing was ever synchronized".into())),
         ];
         if !self.others.is_empty() {
-            rows.push(row("Other links", self.others.join(", ")));
+            rows.push(row("Other pairs", self.others.join(", ")));
         }
         match self.record.candidates.split_first() {
             None => rows.push(row("Leader", "none: no synchronizer is running")),

@@ -78,7 +78,7 @@ pub enum UndoRefusal {
     )]
     Superseded,
     /// The cluster has other links, each with its own checkpoint and primary.
-    #[error("the promotion also ended other links of this cluster ({0}), so it cannot be undone")]
+    #[error("the promotion also ended other pairs of this cluster ({0}), so it cannot be undone")]
     OtherLinks(String),
     #[error(
         "this cluster has compacted its history since the promotion (an API server does that every five minutes), so \

@@ -85,7 +85,7 @@ async fn pruned_values_are_restored_byte_for_byte() -> Result<()> {
 
     let planned = run(&link, "prune", &["--dry-run"]).await?;
     assert_eq!(planned.code, Some(0), "{}", planned.stderr);
-    ensure!(planned.stdout.contains("6 of 6 surplus keys of link default are selected"), "{}", planned.stdout);
+    ensure!(planned.stdout.contains("6 of 6 surplus keys of pair default are selected"), "{}", planned.stdout);
     ensure!(planned.stdout.contains("/registry/configmaps/apps/\\xff\\\\odd\\x00\n"), "{}", planned.stdout);
     let unconfirmed = run(&link, "prune", &[&backup]).await?;
     assert_eq!(unconfirmed.code, Some(1));

@@ -30,7 +30,7 @@ pub fn decide(input: &Input) -> Vec<Finding> {
     match &input.overlap {
         Some(overlap) => vec![overlap_failure(overlap)],
         None if names.is_empty() => Vec::new(),
-        None => vec![Finding::pass(Check::Prefix, format!("the standby has other links, for other keys: {names}"))],
+        None => vec![Finding::pass(Check::Prefix, format!("the standby has other pairs, for other keys: {names}"))],
     }
 }
 
@@ -38,11 +38,11 @@ pub fn overlap_failure(Overlap { link, prefix }: &Overlap) -> Finding {
     Finding::fail(
         Check::Prefix,
         format!(
-            "the standby already receives keys below {prefix} through the link {link}. Two links with the same \
+            "the standby already receives keys below {prefix} through the pair {link}. Two pairs with the same \
                  keys would delete each other's keys"
         ),
         format!(
-            "use other prefixes for this link, or uninstall one of the two. If the link {link} is no longer \
+            "use other prefixes for this pair, or uninstall one of the two. If the pair {link} is no longer \
                  used, remove its record: etcd-sync unlink {link}"
         ),
     )
