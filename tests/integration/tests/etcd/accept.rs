@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
+use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::link::approval::{APPROVAL_TTL_MS, Approval, ApprovalRequest, Topic};
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_harness::compare::await_until;
@@ -251,12 +252,9 @@ async fn approval_survives_leader_change_during_copy() -> Result<()> {
 
     // Without a rate limit, all deletions can be in flight at once, and suspending the daemon does not stop them.
     let daemon = link.daemon(&["--copy-writes-per-second=100"])?;
-    daemon
-        .run_in_slices("some keys are deleted", async || {
-            let surplus = link.difference().await?.surplus.len();
-            Ok(surplus < 1_400)
-        })
-        .await?;
+    // The daemon is suspended during each check. Reading all values would leave it almost no time on a busy machine.
+    let (standby, copies) = (link.standby.client(), KeyRange::prefix(b"/registry/configmaps/"));
+    daemon.run_in_slices("some keys are deleted", async || Ok(standby.count(&copies).await? < fixture.all)).await?;
     let checkpoint = link.checkpoint().await?.context("there is a checkpoint")?;
     ensure!(checkpoint.phase == Phase::Resync, "the copy was complete too soon: {checkpoint:?}");
     ensure!(stored_approval(link).await?.is_some(), "the answer is gone in the middle of the copy");
