@@ -153,7 +153,7 @@ pass values all values match the primary's, apart from status fields \
 pass synchronizer leader is the leader (epoch N) and is streaming; second is ready to take over \
 pass lag the standby LAG \
 pass headroom the primary keeps N revisions before the checkpoint \
-pass role role: standby (link default), synchronized from this primary \
+pass role role: standby (pair default), synchronized from this primary \
 pass failover a recent result of the monitor shows that no key is missed \
 pass encryption none of N sampled values is encrypted \
 pass prefix the primary holds no Kubernetes data below the configured prefixes \
