@@ -1,7 +1,6 @@
 //! The synchronizer and monitor binaries, either current or from an earlier release.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::daemon::{Daemon, Output, run_program};
@@ -16,32 +15,18 @@ pub const HOST: (&str, &str) = ("HOSTNAME", "node");
 pub struct Build {
     pub synchronizer: PathBuf,
     pub monitor: PathBuf,
-    commit: Option<&'static str>,
 }
 
 impl Build {
     pub fn current() -> Result<Build> {
-        Ok(Build { synchronizer: tools::etcd_sync()?, monitor: tools::etcd_sync_monitor()?, commit: None })
+        Ok(Build { synchronizer: tools::etcd_sync()?, monitor: tools::etcd_sync_monitor()? })
     }
 
-    pub fn of_release(commit: &'static str) -> Result<Build> {
+    pub fn of_release(commit: &str) -> Result<Build> {
         let releases = std::env::var_os("ETCD_SYNC_RELEASES")
             .context("ETCD_SYNC_RELEASES is not set: use scripts/suite --soak")?;
         let directory = Path::new(&releases).join(commit);
-        Ok(Build {
-            synchronizer: directory.join("etcd-sync"),
-            monitor: directory.join("etcd-sync-monitor"),
-            commit: Some(commit),
-        })
-    }
-
-    /// A file of the repository at this build's commit.
-    pub fn source(&self, path: &str) -> Result<String> {
-        let Some(commit) = self.commit else { return Ok(std::fs::read_to_string(repository().join(path))?) };
-        let shown =
-            Command::new("git").current_dir(repository()).args(["show", &format!("{commit}:{path}")]).output()?;
-        ensure!(shown.status.success(), "{shown:?}");
-        Ok(String::from_utf8(shown.stdout)?)
+        Ok(Build { synchronizer: directory.join("etcd-sync"), monitor: directory.join("etcd-sync-monitor") })
     }
 
     pub fn daemon(&self, link: &Link, flags: &[&str]) -> Result<Daemon> {

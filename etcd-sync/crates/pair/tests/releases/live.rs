@@ -1,6 +1,9 @@
 //! Tests that run earlier releases, built from git.
 
-use anyhow::{Result, ensure};
+use std::collections::VecDeque;
+
+use anyhow::{Context, Result, ensure};
+use etcd_sync_core::link::state::Phase;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::etcd::ClusterOptions;
@@ -9,9 +12,9 @@ use etcd_sync_harness::link::{Link, await_ready, config_keys};
 use etcd_sync_harness::load::{Writer, WriterOptions};
 
 use crate::build::{Build, json};
-use crate::recording::{testdata, text};
-use crate::surface::Surface;
-use crate::{FIFTH, FIRST, FOURTH, RELEASES, SECOND, SIXTH, THIRD, scenario};
+use crate::guarded_scenario::FORCED;
+use crate::recording::text;
+use crate::{FIFTH, FIRST, FOURTH, LAST, RELEASES, SECOND, SIXTH, THIRD, scenario};
 
 async fn loaded_link() -> Result<(Link, Writer)> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
@@ -38,77 +41,99 @@ async fn stop_writer_and_verify(link: &Link, writer: Writer) -> Result<()> {
     link.verify(&Keys::new()).await.map(drop)
 }
 
-/// `UPDATE_RECORDINGS=COMMIT` writes the test data of a release.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "runs in make soak"]
-async fn recorded_interfaces_match_the_release_binaries() -> Result<()> {
-    let update = std::env::var("UPDATE_RECORDINGS").ok();
-    for release in RELEASES.into_iter().filter(|release| update.as_ref().is_none_or(|list| list.contains(release))) {
-        let (build, directory) = (Build::of_release(release)?, tempfile::tempdir()?);
-        let surface = scenario::record(&build, directory.path()).await?;
-        if update.is_some() {
-            surface.write(directory.path())?;
-            std::fs::write(
-                directory.path().join("values.yaml"),
-                build.source("charts/etcd-sync/ci/everything-values.yaml")?,
-            )?;
-            std::fs::create_dir_all(testdata(release, ""))?;
-            for file in std::fs::read_dir(directory.path())? {
-                let file = file?;
-                std::fs::write(testdata(release, &file.file_name().to_string_lossy()), std::fs::read(file.path())?)?;
+async fn upgrade_from_every_release_loses_nothing() -> Result<()> {
+    for release in RELEASES {
+        let (link, writer) = loaded_link().await?;
+        let leader = Build::of_release(release)?.daemon(&link, &[])?;
+        leader.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
+        let _leader = replace_leader(&link, leader, &Build::current()?).await.context(release)?;
+        stop_writer_and_verify(&link, writer).await.context(release)?;
+    }
+    Ok(())
+}
+
+/// A replica of the last release that restarts during the upgrade can lead after an upgraded one.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
+async fn two_replicas_of_the_last_release_are_replaced_without_a_resync() -> Result<()> {
+    let (last, current) = (Build::of_release(LAST)?, Build::current()?);
+    for flags in [&[][..], &["--prefix=none", "--plain-prefix=/registry/"]] {
+        let (link, writer) = loaded_link().await?;
+        let mut replicas = VecDeque::from([last.daemon(&link, flags)?]);
+        replicas[0].wait_line("Start Sync update", WAIT_TIMEOUT).await?;
+        let before = link.standby.revision().await?;
+        for build in [&last, &current, &last, &current, &current] {
+            let next = build.daemon(&link, flags)?;
+            await_ready(&next, 200, "standing by", WAIT_TIMEOUT).await?;
+            replicas.push_back(next);
+            if replicas.len() > 2 {
+                replicas.pop_front().context("no replica")?.terminate(WAIT_TIMEOUT).await?;
             }
+            await_ready(&replicas[0], 200, "caught up", WAIT_TIMEOUT).await?;
+            link.await_checkpoint_reaches(link.primary.revision().await? + 50, WAIT_TIMEOUT).await?;
+            ensure!(!replicas[0].lines().iter().any(|line| line.contains("paused")), "{}", replicas[0].tail());
         }
-        let recorded = Surface::read(release)?;
-        let differences = [surface.missing_in(&recorded), recorded.missing_in(&surface)].concat();
-        ensure!(differences.is_empty(), "{release}: {differences:?}");
+        stop_writer_and_verify(&link, writer).await?;
+        let history = link.standby_history(before + 1).await?;
+        ensure!(link.checkpoints(&history)?.iter().all(|(_, checkpoint)| checkpoint.phase == Phase::Streaming));
     }
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "runs in make soak"]
-async fn an_upgrade_from_the_second_release_and_a_rollback_lose_nothing() -> Result<()> {
-    upgrade_and_roll_back(SECOND).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "runs in make soak"]
-async fn an_upgrade_from_the_third_release_and_a_rollback_lose_nothing() -> Result<()> {
-    upgrade_and_roll_back(THIRD).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "runs in make soak"]
-async fn an_upgrade_from_the_fourth_release_and_a_rollback_lose_nothing() -> Result<()> {
-    upgrade_and_roll_back(FOURTH).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "runs in make soak"]
-async fn an_upgrade_from_the_fifth_release_and_a_rollback_lose_nothing() -> Result<()> {
-    upgrade_and_roll_back(FIFTH).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "runs in make soak"]
-async fn an_upgrade_from_the_sixth_release_and_a_rollback_lose_nothing() -> Result<()> {
-    upgrade_and_roll_back(SIXTH).await
-}
-
-async fn upgrade_and_roll_back(release: &'static str) -> Result<()> {
-    let (earlier, current) = (Build::of_release(release)?, Build::current()?);
-    let (link, writer) = loaded_link().await?;
-    let mut leader = earlier.daemon(&link, &[])?;
-    leader.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
-    for build in [&current, &earlier, &current] {
-        leader = replace_leader(&link, leader, build).await?;
+async fn releases_before_format_6_neither_replicate_nor_promote_a_current_pair() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    put_all(&link.primary, &config_keys(20)).await?;
+    // A pair without guards, which earlier releases could otherwise use.
+    let flags = ["--prefix=none", "--plain-prefix=/registry/"];
+    Build::current()?.start_caught_up_daemon(&link, &flags).await?.terminate(WAIT_TIMEOUT).await?;
+    link.primary.put(scenario::UNREPLICATED, "new").await?;
+    for release in [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH] {
+        ensure_refuses(release, &link, &flags).await?;
     }
-    stop_writer_and_verify(&link, writer).await
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "runs in make soak"]
-async fn migration_marker_blocks_writes_by_first_release_until_deleted() -> Result<()> {
+async fn no_running_replica_of_any_release_writes_after_the_current_build_promotes() -> Result<()> {
+    for release in RELEASES {
+        let earlier = Build::of_release(release)?;
+        let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+        put_all(&link.primary, &config_keys(20)).await?;
+        let running = earlier.start_caught_up_daemon(&link, &[]).await?;
+        Build::current()?.json(&link, "failover", FORCED).await.context(release)?;
+        link.primary.put(scenario::UNREPLICATED, "after the promotion").await?;
+        await_ready(&running, 503, "", WAIT_TIMEOUT).await.context(release)?;
+        running.terminate(WAIT_TIMEOUT).await?;
+        earlier.daemon(&link, &[])?.wait_line("ERROR", WAIT_TIMEOUT).await.context(release)?;
+        ensure!(link.standby.get(scenario::UNREPLICATED).await?.is_none(), "{release}");
+    }
+    Ok(())
+}
+
+/// Checks that a release's synchronizer writes no data, and that none of its commands promotes the standby.
+async fn ensure_refuses(release: &str, link: &Link, flags: &[&str]) -> Result<()> {
+    let earlier = Build::of_release(release)?;
+    let before = (link.synchronized_state().await?, link.checkpoint().await?);
+    let replica = earlier.daemon(link, flags)?;
+    replica.wait_line("ERROR", WAIT_TIMEOUT).await?;
+    replica.terminate(WAIT_TIMEOUT).await?;
+    for (command, more) in [("failover", FORCED), ("switchover", scenario::SWITCHOVER), ("before-uninstall", &[])] {
+        let output = earlier.run(link, command, &[flags, more].concat()).await?;
+        let role = link.standby.get(&link.keys.role).await?;
+        ensure!(role.is_some_and(|role| role.value == "standby"), "{release} {command}: {output:?}");
+    }
+    ensure!((link.synchronized_state().await?, link.checkpoint().await?) == before, "{release} has written");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
+async fn migration_marker_blocks_writes_by_first_release() -> Result<()> {
     let (earlier, current) = (Build::of_release(FIRST)?, Build::current()?);
     let (link, writer) = loaded_link().await?;
     let leader = earlier.daemon(&link, &[])?;
@@ -128,58 +153,6 @@ async fn migration_marker_blocks_writes_by_first_release_until_deleted() -> Resu
         replica.terminate(WAIT_TIMEOUT).await?;
         ensure!(link.standby.get(key).await?.is_none());
     }
-
-    // Follow the rollback procedure in docs/upgrades.md.
-    link.standby.delete("/etcd-sync/default/role").await?;
-    earlier.start_caught_up_daemon(&link, &[]).await?;
-    ensure!(text(&link.standby, key).await?.as_deref() == Some("later"));
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "runs in make soak"]
-async fn earlier_releases_continue_from_a_checkpoint_with_a_manifest() -> Result<()> {
-    for release in [SECOND, THIRD, FOURTH] {
-        let (earlier, current) = (Build::of_release(release)?, Build::current()?);
-        let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
-        let key = "/registry/configmaps/team-a/settings";
-        link.primary.put(key, "first").await?;
-        earlier.start_caught_up_daemon(&link, &[]).await?.terminate(WAIT_TIMEOUT).await?;
-
-        let leader = current.start_caught_up_daemon(&link, &["--rewind-window=1h"]).await?;
-        let has_manifest = async || {
-            link.primary.put(key, "second").await?;
-            link.await_caught_up(WAIT_TIMEOUT).await?;
-            Ok(text(&link.standby, "/etcd-sync/default/checkpoint")
-                .await?
-                .is_some_and(|json| json.contains("manifest")))
-        };
-        await_true("the checkpoint has a manifest", WAIT_TIMEOUT, has_manifest).await?;
-        leader.terminate(WAIT_TIMEOUT).await?;
-
-        link.primary.put(key, "third").await?;
-        earlier.start_caught_up_daemon(&link, &[]).await?;
-        ensure!(text(&link.standby, key).await?.as_deref() == Some("third"), "{release}");
-    }
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "runs in make soak"]
-async fn current_commands_work_beside_a_replica_of_the_first_release() -> Result<()> {
-    let (earlier, current) = (Build::of_release(FIRST)?, Build::current()?);
-    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
-    put_all(&link.primary, &config_keys(20)).await?;
-    let replica = earlier.start_caught_up_daemon(&link, &[]).await?;
-    link.standby.put(scenario::SURPLUS, "surplus").await?;
-    let folder = tempfile::tempdir()?;
-    current.json(&link, "prune", &["--yes", &format!("--backup={}/pruned.jsonl", folder.path().display())]).await?;
-    link.primary.put(scenario::SYNCHRONIZED[0], "after the prune").await?;
-    link.await_equal(WAIT_TIMEOUT).await?;
-    current.json(&link, "switchover", scenario::SWITCHOVER).await?;
-    link.primary.put(scenario::UNREPLICATED, "after the switchover").await?;
-    replica.wait_line("migrated-to-cluster-role", WAIT_TIMEOUT).await?;
-    ensure!(link.standby.get(scenario::UNREPLICATED).await?.is_none());
     Ok(())
 }
 
@@ -203,8 +176,8 @@ async fn first_release_writes_to_neither_cluster_after_the_current_build_promote
 /// Uses the deletion brake, because its approval must match the request's evidence exactly.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "runs in make soak"]
-async fn approvals_work_in_both_directions_during_an_upgrade_from_the_third_release() -> Result<()> {
-    let (old, new) = (&Build::of_release(THIRD)?, &Build::current()?);
+async fn approvals_work_in_both_directions_during_an_upgrade() -> Result<()> {
+    let (old, new) = (&Build::of_release(LAST)?, &Build::current()?);
     let flags = ["--brake-keys=10"];
     for (requester, approver, successor) in
         [(old, new, None), (new, old, None), (old, old, Some(new)), (new, new, Some(old))]
@@ -212,8 +185,6 @@ async fn approvals_work_in_both_directions_during_an_upgrade_from_the_third_rele
         let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
         let keys = config_keys(60);
         put_all(&link.primary, &keys).await?;
-        // The earlier release creates the link, because it cannot read the record of a passive one.
-        old.start_caught_up_daemon(&link, &flags).await?.terminate(WAIT_TIMEOUT).await?;
         let leader = requester.start_caught_up_daemon(&link, &flags).await?;
         delete_all(&link.primary.client(), &keys[..50]).await?;
         await_ready(&leader, 503, "the brake is on", WAIT_TIMEOUT).await?;
@@ -265,25 +236,14 @@ async fn no_release_replicates_or_promotes_during_an_unfinished_rewind() -> Resu
     let failed = current.run(&link, "failover", &[&to, &backup, &stop, "--yes", "--accept-unchecked"]).await?;
     ensure!(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.is_rewinding()), "{failed:?}");
     link.primary.put(&keys[1], "written after the stop").await?;
-    let stopped = link.synchronized_state().await?;
     ensure!(link.standby.get(link.keys.waiting_entry(b"/registry/persistentvolumes/data")).await?.is_some());
 
-    // Later releases know rewinds, and may finish this one.
-    for release in [FIRST, SECOND, THIRD] {
-        let earlier = Build::of_release(release)?;
-        let replica = earlier.daemon(&link, &[])?;
-        replica.wait_line("ERROR", WAIT_TIMEOUT).await?;
-        replica.terminate(WAIT_TIMEOUT).await?;
-        let failover = ["--yes", "--accept-unchecked", "--despite-live-primary=lose its writes"];
-        for (command, flags) in
-            [("failover", &failover[..]), ("switchover", scenario::SWITCHOVER), ("before-uninstall", &[])]
-        {
-            let output = earlier.run(&link, command, flags).await?;
-            let role = link.standby.get(&link.keys.role).await?;
-            ensure!(role.is_some_and(|role| role.value == "standby"), "{release} {command}: {output:?}");
-        }
-        ensure!(link.synchronized_state().await? == stopped, "{release} has written");
-        ensure!(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.is_rewinding()), "{release}");
+    // The last release may finish this rewind, so only its synchronizer must refuse.
+    for release in [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH] {
+        ensure_refuses(release, &link, &[]).await?;
     }
+    let stopped = link.synchronized_state().await?;
+    Build::of_release(LAST)?.daemon(&link, &[])?.wait_line("ERROR", WAIT_TIMEOUT).await?;
+    ensure!(link.synchronized_state().await? == stopped);
     Ok(())
 }

@@ -1,20 +1,20 @@
-//! Tests compatibility with each earlier release: against its recorded state and interface (`tests/testdata/`), and in
-//! `make soak` against its binaries.
+//! Tests that the current build opens what each release stored, from its recordings in `tests/testdata/`. `make soak`
+//! also runs the releases' programs. The scenarios that make the recordings also show the current build's interface.
 
-mod accept_flags;
-mod approvals;
 mod build;
-mod flags;
+mod guarded_scenario;
+mod guards;
+mod interface;
+mod journal;
 mod live;
-mod passive;
-mod plans;
+mod record_release;
+mod recorder;
 mod recording;
 mod records;
+mod removed_settings;
 mod roles;
-mod runs;
 mod scenario;
 mod short_help;
-mod surface;
 mod undo_log;
 
 /// The release with a role for each link.
@@ -35,4 +35,13 @@ const FIFTH: &str = "080524d9";
 /// Version 0.6.0, the last release without a pod block.
 const SIXTH: &str = "8e7b747c";
 
-const RELEASES: [&str; 6] = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH];
+/// Version 0.7.0.
+const SEVENTH: &str = "c69e705d";
+
+const RELEASES: [&str; 7] = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH];
+
+/// The releases that also have a recording of the scenario with guards.
+const GUARDED_RELEASES: [&str; 1] = [SEVENTH];
+
+/// The release whose replicas run beside the current build's during an upgrade.
+const LAST: &str = RELEASES[RELEASES.len() - 1];

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{Event, Revision};
+use etcd_sync_core::etcd::kv::{Event, KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_harness::compare::dump;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::link::{Link, history};
 use serde::{Deserialize, Serialize};
@@ -61,26 +62,44 @@ pub async fn save(directory: &Path, clusters: [&Cluster; 2], stages: &BTreeMap<&
     std::fs::write(directory.join("stages.json"), serde_json::to_string_pretty(stages)? + "\n")?;
     for (index, cluster) in clusters.into_iter().enumerate() {
         let events = history(&cluster.client(), 2).await?;
-        let mut lines = String::new();
+        let mut lines = Vec::new();
         for revision in events.chunk_by(|one, next| one.revision() == next.revision()) {
             let changes: Changes = revision.iter().map(change).collect::<Result<_>>()?;
-            lines += &(serde_json::to_string(&changes)? + "\n");
+            // Each reading of a history writes a mark, and omits it. The replay must keep the later revisions.
+            lines.resize(usize::try_from(revision[0].revision() - 2)?, r#"[["end-of-history",""]]"#.to_owned());
+            lines.push(serde_json::to_string(&changes)?);
         }
+        let lines = lines.join("\n") + "\n";
         // Replace the temporary directory in the journal's backup paths with a fixed one.
         std::fs::write(directory.join(history_file(index)), lines.replace(&*directory.to_string_lossy(), "/backups"))?;
     }
     Ok(())
 }
 
-/// Starts both clusters as a release left them at a stage.
+/// The recording of a release in the scenario with guards.
+pub fn guarded(release: &str) -> String {
+    format!("{release}/guarded")
+}
+
+pub fn stages(release: &str) -> Result<BTreeMap<String, Stage>> {
+    Ok(serde_json::from_slice(&std::fs::read(testdata(release, "stages.json"))?)?)
+}
+
+/// Starts both clusters as a release left them at a stage, after all leases have expired.
 pub async fn replay(release: &str, stage: &str) -> Result<Link> {
-    let stages: BTreeMap<String, Stage> = serde_json::from_slice(&std::fs::read(testdata(release, "stages.json"))?)?;
+    let stages = stages(release)?;
     let stage = stages.get(stage).with_context(|| format!("{release} has no stage {stage}"))?;
     let link = start_pair().await?;
     let replay =
         |cluster, index| replay_history(cluster, testdata(release, &history_file(index)), stage.revisions[index]);
     tokio::try_join!(replay(&link.primary, 0), replay(&link.standby, 1))?;
-    Ok(if stage.reversed { reversed(link) } else { link })
+    let link = if stage.reversed { reversed(link) } else { link };
+    for prefix in [&link.keys.runner_prefix, &link.keys.leader_prefix] {
+        for key in dump(&link.standby.client(), &KeyRange::prefix(prefix), 0).await?.into_keys() {
+            link.standby.delete(key).await?;
+        }
+    }
+    Ok(link)
 }
 
 pub async fn text(cluster: &Cluster, key: impl AsRef<[u8]>) -> Result<Option<String>> {

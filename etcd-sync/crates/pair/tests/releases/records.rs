@@ -1,8 +1,8 @@
 //! Runs the current programs on the records and files that each release wrote.
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_core::etcd::kv::KeyRange;
-use etcd_sync_harness::compare::{await_true, dump};
+use etcd_sync_core::link::format::Completeness;
+use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::run_command;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use serde_json::Value;
@@ -13,7 +13,7 @@ use crate::scenario::{
     DEFINITION, PRIMARY_ENDPOINTS, STANDBY_ENDPOINTS, SURPLUS, SWITCHOVER, SYNCHRONIZED, UNREPLICATED, VOLUME,
     definition, object,
 };
-use crate::{FIRST, RELEASES, SECOND};
+use crate::{FIRST, RELEASES};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn streaming_link_resumes_and_keeps_local_keys() -> Result<()> {
@@ -57,7 +57,10 @@ async fn failover_works_on_legacy_records_without_an_upgraded_daemon() -> Result
         let link = replay(release, "streaming").await?;
         link.primary.kill_all()?;
         let run = Build::current()?.json(&link, "failover", &["--yes", "--accept-unchecked"]).await?;
-        ensure!(run["run"]["loss"]["seen"]["revision"].is_i64(), "{release}: the last contact is lost: {run}");
+        ensure!(
+            run["run"]["account"]["position"]["seen"]["revision"].is_i64(),
+            "{release}: the last contact is lost: {run}"
+        );
         ensure!(text(&link.standby, "/etcd-sync/role").await?.as_deref() == Some("primary"), "{release}");
         ensure!(link.standby.get(VOLUME).await?.is_some(), "{release}");
     }
@@ -73,7 +76,6 @@ async fn rejoin_on_legacy_records_does_not_write_to_the_new_primary() -> Result<
             let backup = format!("--backup={}/saved.jsonl", folder.path().display());
             let rejoin = Build::current()?.json(&link, "rejoin", &["--yes", &backup]).await?;
             ensure!(rejoin["plan"]["unreplicated"]["count"] == 1, "{release} {stage}: {rejoin}");
-            ensure!(rejoin["plan"]["parting"] == rejoin["plan"]["divergence"]);
             ensure!(std::fs::read_to_string(folder.path().join("saved.jsonl"))?.contains(UNREPLICATED));
             ensure!(text(&link.standby, "/etcd-sync/role").await?.as_deref() == Some("standby"), "{release} {stage}");
             ensure!(link.standby.get(UNREPLICATED).await?.is_none(), "{release} {stage}");
@@ -89,7 +91,7 @@ async fn switchback_works_after_a_switch_by_an_earlier_release() -> Result<()> {
     let daemon = build.start_caught_up_daemon(&link, &[]).await?;
     build.json(&link, "switchover", SWITCHOVER).await?;
     daemon.terminate(WAIT_TIMEOUT).await?;
-    ensure!(text(&link.primary, "/etcd-sync/default/role").await?.as_deref() == Some("primary"));
+    ensure!(text(&link.primary, "/etcd-sync/role").await?.is_some_and(|role| role.starts_with("demoted:")));
     let link = reversed(link);
     let folder = tempfile::tempdir()?;
     build.json(&link, "rejoin", &["--yes", &format!("--backup={}/saved.jsonl", folder.path().display())]).await?;
@@ -152,24 +154,18 @@ async fn journal_entries_of_every_release_can_be_read() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pause_is_reported_under_current_and_deprecated_names() -> Result<()> {
+async fn pause_is_reported_until_its_cause_is_gone() -> Result<()> {
     for release in RELEASES {
         let link = replay(release, "paused").await?;
         let status = json(&link.run("status", &["--output=json"]).await?)?;
-        ensure!(
-            status["paused"]["paused"].is_string() && status["held"]["held"] == status["paused"]["paused"],
-            "{status}"
-        );
+        ensure!(status["paused"]["paused"].is_string(), "{status}");
+        // The first release had no requests for an approval.
+        ensure!(status["question"]["evidence"].is_string() == (release != FIRST), "{status}");
         let monitor = link.monitor(&[])?;
-        await_true("both gauges are 1", WAIT_TIMEOUT, || async {
-            let gauges =
-                (monitor.metric("etcd_sync_monitor_held").await, monitor.metric("etcd_sync_monitor_paused").await);
-            Ok(gauges == (Some(1.0), Some(1.0)))
-        })
-        .await?;
+        let is_paused = || async { Ok(monitor.metric("etcd_sync_monitor_paused").await == Some(1.0)) };
+        await_true("the monitor reports the pause", WAIT_TIMEOUT, is_paused).await?;
         // The pause ends once the daemon uses the correct primary.
-        let daemon = Build::current()?.start_caught_up_daemon(&link, &[]).await?;
-        ensure!(daemon.metric("etcd_sync_held").await == Some(0.0));
+        let _daemon = Build::current()?.start_caught_up_daemon(&link, &[]).await?;
         await_true("the pause is cleared", WAIT_TIMEOUT, || async {
             Ok(link.standby.get(&link.keys.condition).await?.is_none())
         })
@@ -180,14 +176,18 @@ async fn pause_is_reported_under_current_and_deprecated_names() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_paused_kind_stays_paused_until_the_primary_is_upgraded() -> Result<()> {
-    let link = replay(SECOND, "kind-paused").await?;
-    let _daemon = Build::current()?.start_caught_up_daemon(&link, &[]).await?;
-    ensure!(text(&link.standby, DEFINITION).await? == Some(definition(2, &["v1", "v2"])));
-    ensure!(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.format == 2));
-    link.primary.put(DEFINITION, definition(3, &["v1", "v2"])).await?;
-    await_true("the pause has ended", WAIT_TIMEOUT, || async {
-        let paused = dump(&link.standby.client(), &KeyRange::single(link.keys.paused_kinds.clone()), 0).await?;
-        Ok(paused.is_empty() && text(&link.standby, DEFINITION).await? == Some(definition(3, &["v1", "v2"])))
-    })
-    .await
+    for release in RELEASES.into_iter().filter(|release| *release != FIRST) {
+        let link = replay(release, "kind-paused").await?;
+        let _daemon = Build::current()?.start_caught_up_daemon(&link, &[]).await?;
+        ensure!(text(&link.standby, DEFINITION).await? == Some(definition(2, &["v1", "v2"])), "{release}");
+        let completeness = link.checkpoint().await?.map(|checkpoint| checkpoint.completeness);
+        ensure!(completeness == Some(Completeness::PausedKinds), "{release}");
+        link.primary.put(DEFINITION, definition(3, &["v1", "v2"])).await?;
+        await_true("the pause has ended", WAIT_TIMEOUT, || async {
+            let is_paused = link.standby.get(&link.keys.paused_kinds).await?.is_some();
+            Ok(!is_paused && text(&link.standby, DEFINITION).await? == Some(definition(3, &["v1", "v2"])))
+        })
+        .await?;
+    }
+    Ok(())
 }

@@ -2,11 +2,11 @@
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::etcd::kv::KeyRange;
+use etcd_sync_core::migrate::roles::MARKER;
 use etcd_sync_harness::compare::dump;
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::await_ready;
-use etcd_sync_pair::compat::roles::MARKER;
 
 use crate::FIRST;
 use crate::build::{Build, json};
@@ -117,14 +117,11 @@ async fn undo_saves_what_was_written_between_the_promotion_and_the_migration() -
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn undo_requires_manual_removal_of_a_per_link_demotion_mark() -> Result<()> {
+async fn undo_clears_a_per_link_demotion_mark() -> Result<()> {
     let (build, link) = (Build::current()?, replay(FIRST, "switched-over").await?);
-    let before = link.primary.revision().await?;
-    let undo = build.run(&link, "undo", &["--yes"]).await?;
-    ensure!(undo.stderr.contains(&format!("etcdctl del {LINK_ROLE}")), "{undo:?}");
-    ensure!(link.primary.revision().await? == before);
-    link.primary.delete(LINK_ROLE).await?;
     build.json(&link, "undo", &["--yes"]).await?;
+    ensure!(link.primary.get(ROLE).await?.is_none());
+    ensure_value(&link.primary, LINK_ROLE, MARKER).await?;
     ensure_value(&link.standby, ROLE, "standby").await
 }
 

@@ -6,20 +6,20 @@ use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
 
-use crate::FOURTH;
 use crate::build::Build;
 use crate::recording::text;
 use crate::scenario::{SYNCHRONIZED, object};
+use crate::{FOURTH, LAST};
 
 const HEAD_KEY: &str = "/etcd-sync/default/undo-log/head";
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "runs in make soak"]
-async fn rewind_reaches_across_an_upgrade_and_a_rollback() -> Result<()> {
-    let earlier = Build::of_release(FOURTH)?;
-    let current = Build::current()?;
-    rewind_across(&earlier, &current).await.context("upgrade")?;
-    rewind_across(&current, &earlier).await.context("rollback")
+async fn rewind_reaches_across_an_upgrade() -> Result<()> {
+    for release in [FOURTH, LAST] {
+        rewind_across(&Build::of_release(release)?, &Build::current()?).await.context(release)?;
+    }
+    Ok(())
 }
 
 /// Each build records an edit and a deletion, and then `second` rewinds all four.
@@ -29,8 +29,6 @@ async fn rewind_across(first: &Build, second: &Build) -> Result<()> {
         link.primary.put(key, object("ConfigMap", key, "original")).await?;
     }
     let to = format!("--to=revision:{}", link.primary.revision().await?);
-    // The earlier release creates the link, because it cannot read the record of a passive one.
-    Build::of_release(FOURTH)?.start_caught_up_daemon(&link, &[]).await?.terminate(WAIT_TIMEOUT).await?;
     for (build, keys) in [first, second].into_iter().zip(SYNCHRONIZED.chunks(2)) {
         let daemon = build.start_caught_up_daemon(&link, &[]).await?;
         await_true("the undo log has started", WAIT_TIMEOUT, || async {

@@ -8,9 +8,8 @@ use etcd_sync_harness::daemon::{Daemon, run_program};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use serde_json::Value;
 
-use crate::build::Build;
-use crate::recording::testdata;
-use crate::{RELEASES, scenario, short_help};
+use crate::build::{Build, repository};
+use crate::{guarded_scenario, scenario, short_help};
 
 /// The routes of both programs, except the event stream.
 const ROUTES: [&str; 10] = [
@@ -26,43 +25,29 @@ const ROUTES: [&str; 10] = [
     "/readyz",
 ];
 
-/// Fields whose presence depends on timing, in every build.
+/// Fields whose presence depends on timing.
 const OPTIONAL_FIELDS: [&str; 2] = [".checkpoint.own", ".followedSinceMs"];
-
-/// Commands that the help does not list.
-const INTERNAL_COMMANDS: [&str; 4] = ["before-uninstall", "bootstrap", "console", "sign"];
 
 /// A build's public interface, with one line per command, flag, metric or other name.
 #[derive(Debug, Default)]
-pub struct Surface(BTreeSet<String>);
+pub struct Interface(BTreeSet<String>);
 
-impl Surface {
-    pub async fn of_command_lines(build: &Build) -> Result<Surface> {
-        let mut surface = Surface::default();
-        surface.add_command(&build.synchronizer, "etcd-sync").await?;
-        surface.add_command(&build.monitor, "etcd-sync-monitor").await?;
-        let schema = serde_json::from_str(&build.source("charts/etcd-sync/values.schema.json")?)?;
-        surface.add_chart_values("", &schema);
-        Ok(surface)
-    }
-
-    pub fn read(release: &str) -> Result<Surface> {
-        Ok(Surface(std::fs::read_to_string(testdata(release, "surface.txt"))?.lines().map(str::to_owned).collect()))
-    }
-
-    pub fn write(&self, directory: &Path) -> Result<()> {
-        Ok(std::fs::write(
-            directory.join("surface.txt"),
-            self.0.iter().map(|line| format!("{line}\n")).collect::<String>(),
-        )?)
-    }
-
-    pub fn has(&self, line: &str) -> bool {
-        self.0.contains(line)
+impl Interface {
+    async fn of_current_build() -> Result<Interface> {
+        let build = Build::current()?;
+        let (plain, guarded) = (tempfile::tempdir()?, tempfile::tempdir()?);
+        let (mut interface, of_guarded) =
+            tokio::try_join!(scenario::record(&build, plain.path()), guarded_scenario::record(&build, guarded.path()))?;
+        interface.0.extend(of_guarded.0);
+        interface.add_command(&build.synchronizer, "etcd-sync").await?;
+        interface.add_command(&build.monitor, "etcd-sync-monitor").await?;
+        let schema = std::fs::read(repository().join("charts/etcd-sync/values.schema.json"))?;
+        interface.add_chart_values("", &serde_json::from_slice(&schema)?);
+        Ok(interface)
     }
 
     /// The names that `other` lacks. The fields of an object do not count where `other` had null or an empty list in its place.
-    pub fn missing_in<'a>(&'a self, other: &'a Surface) -> Vec<&'a String> {
+    fn missing_in<'a>(&'a self, other: &'a Interface) -> Vec<&'a String> {
         let has_parent = |line: &&String| {
             let Some((parent, _)) = line.rsplit_once('.').filter(|_| line.starts_with("json ")) else { return true };
             parent.ends_with(' ') || other.0.iter().any(|known| known.starts_with(&format!("{parent}.")))
@@ -123,11 +108,6 @@ impl Surface {
                 self.0.insert(format!("value {name} {flag} {value}"));
             }
         }
-        if name == "etcd-sync" {
-            for command in INTERNAL_COMMANDS {
-                Box::pin(self.add_command(program, &format!("{name} {command}"))).await?;
-            }
-        }
         if name == root {
             let own: BTreeSet<String> = self.0.iter().filter_map(|line| global_name(line, root, true)).collect();
             self.0.retain(|line| global_name(line, root, false).is_none_or(|flag| !own.contains(&flag)));
@@ -170,38 +150,25 @@ impl Surface {
     }
 }
 
-/// Extracts the flag and any value from a surface line. With `of_root`, only lines of the program `root` match;
+/// Extracts the flag and any value from an interface line. With `of_root`, only lines of the program `root` match;
 /// otherwise only those of its subcommands.
 fn global_name(line: &str, root: &str, of_root: bool) -> Option<String> {
     let (command, flag) = line.split_once(' ')?.1.split_once(" -")?;
     (command.split(' ').next() == Some(root) && (command == root) == of_root).then(|| flag.to_owned())
 }
 
-/// Whether the program accepts a flag that its help does not list.
-async fn is_hidden_flag(build: &Build, line: &str) -> Result<bool> {
-    let mut words = line.split(' ');
-    let program = match (words.next(), words.next()) {
-        (Some("flag"), Some("etcd-sync")) => &build.synchronizer,
-        (Some("flag"), _) => &build.monitor,
-        _ => return Ok(false),
-    };
-    let args: Vec<String> = words.map(str::to_owned).collect();
-    let stderr = run_program(program, &args, &[], WAIT_TIMEOUT).await?.stderr;
-    Ok(!stderr.contains("unexpected argument") && !stderr.contains("unrecognized subcommand"))
-}
-
 #[tokio::test(flavor = "multi_thread")]
-async fn public_interface_of_every_release_is_still_supported() -> Result<()> {
-    let build = Build::current()?;
-    let current = scenario::record(&build, tempfile::tempdir()?.path()).await?;
-    let mut missing = Vec::new();
-    for release in RELEASES {
-        for line in Surface::read(release)?.missing_in(&current) {
-            if !is_hidden_flag(&build, line).await? {
-                missing.push(format!("{release}: {line}"));
-            }
-        }
+async fn interface_matches_its_golden_file() -> Result<()> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/interface.txt");
+    let current = Interface::of_current_build().await?;
+    if std::env::var_os("UPDATE_DOCS").is_some() {
+        std::fs::write(&path, current.0.iter().map(|line| format!("{line}\n")).collect::<String>())?;
     }
-    ensure!(missing.is_empty(), "these names are gone:\n{}", missing.join("\n"));
+    let golden = Interface(std::fs::read_to_string(&path)?.lines().map(str::to_owned).collect());
+    let (gone, new) = (golden.missing_in(&current), current.missing_in(&golden));
+    ensure!(
+        gone.is_empty() && new.is_empty(),
+        "gone: {gone:#?}\nnew: {new:#?}\nGive each name that is gone an upgrade step, and run this test with UPDATE_DOCS=1"
+    );
     Ok(())
 }

@@ -1,13 +1,13 @@
-//! The plans that releases stored as phrases.
+//! The runs that releases stored, also those with phrases as their plans.
 
 use anyhow::Result;
 use common_text::UnixMs;
+use etcd_sync_model::journal::account::Cause;
 use etcd_sync_model::journal::{Action, Command, Details, PlannedStep, Run, SkipReason, Step, StepOutcome};
-use etcd_sync_pair::compat::{plans, records};
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::RELEASES;
-use crate::recording::testdata;
+use crate::recording::{guarded, testdata};
+use crate::{GUARDED_RELEASES, RELEASES};
 
 /// A switchover's plan in release 14450b8, one `step phrase` per line.
 const FIRST_PLAN: &str = "\
@@ -66,16 +66,9 @@ fn stored_run(command: Command, plan: &str) -> Result<Run> {
     let lines = plan.lines().filter_map(|line| line.split_once(' '));
     let mut run = json!(Run::new("r".into(), command, "default", Vec::new()));
     run["plan"] = lines.map(|(step, what)| json!({ "step": step, "what": what })).collect();
-    let mut run = records::run(run.to_string().as_bytes())?;
+    let mut run = Run::decode(run.to_string().as_bytes())?;
     run.attempt("ada", UnixMs::ZERO);
     Ok(run)
-}
-
-/// The plan that an earlier release reads from a new journal entry.
-fn written_phrases(run: &Run) -> Result<String> {
-    let stored: Value = serde_json::from_slice(&plans::encode(run))?;
-    let line = |entry: &Value| Some(format!("{} {}", entry["step"].as_str()?, entry["what"].as_str()?));
-    Ok(stored["plan"].as_array().into_iter().flatten().filter_map(line).collect::<Vec<_>>().join("\n"))
 }
 
 fn finish(run: &mut Run, step: Step) {
@@ -111,15 +104,7 @@ fn legacy_plan_refuses_to_resume_with_different_endpoints() -> Result<()> {
 }
 
 #[test]
-fn new_journal_entries_keep_the_plan_text_of_the_previous_release() -> Result<()> {
-    let run = Run::new("r".into(), Command::Switchover, "default", typed_plan(Command::Switchover));
-    assert_eq!(written_phrases(&run)?, LATER_PLAN);
-    assert_eq!(records::run(&plans::encode(&run))?, run);
-    Ok(())
-}
-
-#[test]
-fn hooks_and_skipped_steps_round_trip_through_legacy_plan_text() -> Result<()> {
+fn hooks_and_skipped_steps_are_read_from_their_phrases() -> Result<()> {
     let (hook, selectors) = (|| Some("`sh …` (0a1b2c3d)".to_owned()), || vec!["a in (b)".to_owned()]);
     let dns = |command| Action::SwitchDns { domain: "d".into(), addresses: vec!["2001:db8::".into()], command };
     let restart = |workload_clusters, command| Action::Restart { selectors: selectors(), workload_clusters, command };
@@ -149,52 +134,29 @@ fn hooks_and_skipped_steps_round_trip_through_legacy_plan_text() -> Result<()> {
     ] {
         let line = format!("restart-services {phrase}");
         let run = stored_run(Command::Switchover, &line)?;
-        assert_eq!((&run.plan[0].action, written_phrases(&run)?), (&action, line));
+        assert_eq!(run.plan[0].action, action);
     }
     Ok(())
 }
 
 #[test]
-fn plan_change_history_survives_journal_rewrite_by_older_release() -> Result<()> {
-    let mut run = stored_run(Command::Switchover, &LATER_PLAN.replace("ns:53", "other:53"))?;
-    assert_eq!((run.replan(&typed_plan(Command::Switchover)), run.replanned.len()), (Ok(()), 1));
-    let stored = String::from_utf8(plans::encode(&run).into())?;
-    let without_actions = stored.replace("\"action\"", "\"dropped\"").replace("\"previous\"", "\"dropped\"");
-    assert_eq!(records::run(without_actions.as_bytes())?, run);
-    Ok(())
-}
-
-#[test]
-fn run_with_legacy_restart_step_can_resume_unless_flags_changed() -> Result<()> {
+fn switchover_resumes_although_its_release_planned_another_restart() -> Result<()> {
     let restart = "restart app=es, where it is installed";
     let no_api_server = "skipped: no API server of the standby is known (--standby-api-server)";
-    let refused = Err(Step::RestartFirst);
-    for (phrases, has_platform, expected) in [
-        (LATER_PLAN.to_owned(), false, Ok(())),
-        (FIRST_PLAN.replace(restart, no_api_server), true, Ok(())),
-        (LATER_PLAN.to_owned(), true, refused),
-        (LATER_PLAN.replace(restart, no_api_server), false, refused),
-        (LATER_PLAN.replace(restart, &format!("{restart}; before Elasticsearch run `hook`")), false, refused),
-    ] {
+    for phrases in [LATER_PLAN.to_owned(), FIRST_PLAN.replace(restart, no_api_server)] {
         let (mut run, mut plan) = (stored_run(Command::Switchover, &phrases)?, typed_plan(Command::Switchover));
         plan[1].action = SkipReason::NothingToRestart.into();
-        for attempt in 1..=2 {
-            plans::upgrade(&mut run, &plan, has_platform);
-            assert_eq!(run.replan(&plan), expected, "attempt {attempt} of {phrases}");
-            run.without_platform = !has_platform;
-            run = records::run(&plans::encode(&run))?;
-        }
+        assert_eq!(run.replan(&plan), Ok(()));
+        assert_eq!(run.plan, plan);
     }
     Ok(())
 }
 
 #[test]
-fn upgrade_adds_activate_step_to_legacy_switchover_that_has_not_promoted_yet() -> Result<()> {
-    let (mut run, plan) = (stored_run(Command::Switchover, FIRST_PLAN)?, typed_plan(Command::Switchover));
-    for _ in 0..2 {
-        plans::upgrade(&mut run, &plan, true);
-        assert_eq!(run.plan, plan);
-    }
+fn open_switchover_of_the_first_release_gets_the_step_activate() -> Result<()> {
+    let run = stored_run(Command::Switchover, FIRST_PLAN)?;
+    assert_eq!(run.plan, typed_plan(Command::Switchover));
+    assert_eq!(Run::decode(&run.encode())?, run);
     Ok(())
 }
 
@@ -216,24 +178,41 @@ fn rejoin_started_by_older_release_resumes_after_role_change() -> Result<()> {
 }
 
 #[test]
-fn recorded_legacy_switch_plans_convert_to_the_current_format() -> Result<()> {
-    for release in RELEASES {
-        let mut runs = Vec::new();
-        for file in ["history-first.jsonl", "history-second.jsonl"] {
-            for line in std::fs::read_to_string(testdata(release, file))?.lines() {
-                for (key, value) in serde_json::from_str::<Vec<(String, serde_json::Value)>>(line)? {
-                    if let Some(value) = value.as_str().filter(|_| key.contains("/journal/")) {
-                        runs.push(records::run(value.as_bytes())?);
-                    }
-                }
+fn every_recorded_run_is_read_whole_and_survives_a_rewrite() -> Result<()> {
+    for recording in RELEASES.map(str::to_owned).into_iter().chain(GUARDED_RELEASES.map(guarded)) {
+        let mut switches = 0;
+        for stored in stored_runs(&recording)? {
+            let run = Run::decode(stored.as_bytes())?;
+            assert_eq!(Run::decode(&run.encode())?, run);
+            let stored: serde_json::Value = serde_json::from_str(&stored)?;
+            assert_eq!(
+                run.account().position.is_some(),
+                stored["loss"].is_object() || stored["account"]["position"].is_object()
+            );
+            assert!(run.account().entry(&Cause::NewerRelease).is_none(), "{recording}: {stored}");
+            if !run.command.is_switch() {
+                continue;
+            }
+            switches += 1;
+            for PlannedStep { action, .. } in &run.plan {
+                let is_unusable = matches!(action, Action::Skip { reason: SkipReason::Unusable(_) });
+                assert!(!is_unusable && !matches!(action, Action::Described { .. }), "{recording}: {action}");
             }
         }
-        runs.retain(|run| run.command.is_switch());
-        assert!(!runs.is_empty(), "{release}");
-        for PlannedStep { action, .. } in runs.iter().flat_map(|run| &run.plan) {
-            let is_text = matches!(action, Action::Described { .. } | Action::Skip { reason: SkipReason::Unusable(_) });
-            assert!(!is_text, "{release}: {action}");
-        }
+        assert!(switches > 0, "{recording}");
     }
     Ok(())
+}
+
+/// Every version of every journal entry in a recording.
+fn stored_runs(recording: &str) -> Result<Vec<String>> {
+    let mut runs = Vec::new();
+    for file in ["history-first.jsonl", "history-second.jsonl"] {
+        for line in std::fs::read_to_string(testdata(recording, file))?.lines() {
+            let changes: Vec<(String, serde_json::Value)> = serde_json::from_str(line)?;
+            let entries = changes.iter().filter(|(key, _)| key.contains("/journal/"));
+            runs.extend(entries.filter_map(|(_, value)| value.as_str().map(str::to_owned)));
+        }
+    }
+    Ok(runs)
 }
