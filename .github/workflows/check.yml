@@ -37,10 +37,9 @@ jobs:
         with: {persist-credentials: false}
       - run: cargo install --locked cargo-fuzz@0.13.2
       # With the versions of the crates that we ship.
-      - run: cp Cargo.lock fuzz/ && mkdir -p fuzz/corpus/{header,keyring_open,catalog_row,postgres_certificates}
+      - run: cp Cargo.lock fuzz/ && mkdir -p fuzz/corpus/{header,keyring_open,catalog_row}
       - run: cargo fuzz run header fuzz/corpus/header "$GOLDEN/plain" "$GOLDEN/cbor" -- -max_total_time=120 -timeout=10
       - run: cargo fuzz run catalog_row fuzz/corpus/catalog_row "$GOLDEN/plain" "$GOLDEN/cbor" -- -max_total_time=120 -timeout=10
-      - run: cargo fuzz run postgres_certificates fuzz/corpus/postgres_certificates catalog/store/src/database/postgres/tls/testdata -- -max_total_time=120 -timeout=10
       - run: cargo fuzz run keyring_open fuzz/corpus/keyring_open "$GOLDEN/encrypted" -- -max_total_time=120 -timeout=10
       - if: failure()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0

@@ -25,8 +25,6 @@ mod trigrams;
 mod write;
 
 pub use args::{StorageArgs, WriteArgs};
-#[doc(hidden)]
-pub use database::fuzz_certificates;
 pub use error::Error;
 pub use log::{Content, Segment, Transition};
 pub use open::Access;

@@ -44,10 +44,10 @@ fn scalar(item: Item<'_>) -> Option<Node<'_>> {
         Item::Integer(number) => i64::try_from(number).ok().map(Node::Integer),
         Item::Float(number) => float(number),
         Item::Binary(bytes) => Some(Node::Binary(bytes)),
-        Item::Bytes(text) | Item::Text(text) => Some(Node::Text(text)),
+        Item::Text(text) => Some(Node::Text(text)),
         Item::Bool(flag) => Some(Node::Bool(flag)),
         Item::Null => Some(Node::Null),
-        Item::List(_) | Item::Map(_) | Item::Break => None,
+        Item::List(_) | Item::Map(_) => None,
     }
 }
 

@@ -173,7 +173,7 @@ impl ResourceRules {
 }
 
 pub fn fingerprint(description: &str) -> String {
-    digest(&SHA256, description.as_bytes()).as_ref()[..8].iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&digest(&SHA256, description.as_bytes()).as_ref()[..8])
 }
 
 /// Reads `GROUP/RESOURCE`. A name that can match nothing is an error, because its values would be stored unnoticed.

@@ -8,16 +8,18 @@ use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
+use common_net::tls_error;
+use rustls::AlertDescription;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// A TLS stream that records the first fatal alert it receives.
 pub(crate) struct AlertRecorder<S> {
     stream: S,
-    alert: Arc<OnceLock<String>>,
+    alert: Arc<OnceLock<AlertDescription>>,
 }
 
 impl<S> AlertRecorder<S> {
-    pub(crate) fn new(stream: S, alert: Arc<OnceLock<String>>) -> Self {
+    pub(crate) fn new(stream: S, alert: Arc<OnceLock<AlertDescription>>) -> Self {
         AlertRecorder { stream, alert }
     }
 }
@@ -41,11 +43,10 @@ impl<S: AsyncRead + Unpin> AlertRecorder<S> {
 impl<S: AsyncRead + Unpin> AsyncRead for AlertRecorder<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let read = Pin::new(&mut self.stream).poll_read(cx, buf);
-        if let Poll::Ready(Err(error)) = &read {
-            let text = error.to_string();
-            if text.contains("alert") {
-                let _ = self.alert.set(text);
-            }
+        if let Poll::Ready(Err(error)) = &read
+            && let Some(rustls::Error::AlertReceived(alert)) = tls_error::find(error)
+        {
+            let _ = self.alert.set(*alert);
         }
         read
     }
@@ -115,12 +116,12 @@ mod tests {
 
     #[test]
     fn alert_is_recorded_even_if_a_write_fails_first() {
-        let alert = "received fatal alert: UnknownCA";
+        let alert = rustls::Error::AlertReceived(AlertDescription::UnknownCA);
         let reads = vec![Poll::Ready(Err(io::Error::other(alert))), Poll::Ready(Ok(&b"settings"[..])), Poll::Pending];
         let mut stream = AlertRecorder::new(Closed(reads), Arc::default());
         assert_eq!(write(&mut stream), Poll::Pending, "the runtime does not know yet that there is something to read");
         assert_eq!(write(&mut stream), Poll::Ready(Err(io::ErrorKind::BrokenPipe)));
-        assert_eq!(stream.alert.get().map(String::as_str), Some(alert));
+        assert_eq!(stream.alert.get(), Some(&AlertDescription::UnknownCA));
     }
 
     #[test]

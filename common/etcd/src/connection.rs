@@ -18,6 +18,7 @@ use common_net::{Io, Proxy, tcp};
 use http::uri::PathAndQuery;
 use http::{Extensions, Uri};
 use hyper_util::rt::TokioIo;
+use rustls::AlertDescription;
 use tokio::net::lookup_host;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
@@ -34,7 +35,8 @@ use crate::alert::AlertRecorder;
 use crate::compression::CompressionPolicy;
 use crate::endpoint::Address;
 use crate::error::Error;
-use crate::fault::{CLOSED_WITHOUT_ALERT, ConnectError, Fault};
+use crate::fault::{ConnectError, Fault};
+use crate::handshake::{TlsCause, TlsFailure};
 use crate::timeouts::{CountingStream, ReceivedBytes};
 use crate::tls::CertificateFlaw;
 use crate::{MAX_RESPONSE_BYTES, tls};
@@ -136,7 +138,7 @@ pub(crate) struct ConnectionDetails {
     /// Hash of the certificate files that the connection was made with.
     fingerprint: OnceLock<u64>,
     /// The TLS alert the server ended the connection with.
-    alert: Arc<OnceLock<String>>,
+    alert: Arc<OnceLock<AlertDescription>>,
     /// A defect for which the server may reject the client certificate.
     flaw: OnceLock<CertificateFlaw>,
     received: Arc<ReceivedBytes>,
@@ -314,16 +316,16 @@ impl Connection {
     /// Replaces a generic failure with the TLS alert that ended the connection, if there was one.
     pub(crate) fn with_tls_alert(&self, status: Status) -> Status {
         let flaw = self.connected.flaw.get().cloned();
-        let problem = match (self.connected.alert.get(), &flaw) {
-            (Some(problem), _) => problem.clone(),
+        let cause = match (self.connected.alert.get(), &flaw) {
+            (Some(alert), _) => TlsCause::Protocol(rustls::Error::AlertReceived(*alert)),
             // The alert is lost if the server closes the connection before the alert is read. Report the known
             // certificate defect as the likely cause.
             (None, Some(CertificateFlaw::Expired(_) | CertificateFlaw::Missing)) if status.source().is_some() => {
-                CLOSED_WITHOUT_ALERT.to_owned()
+                TlsCause::ClosedWithoutAlert
             }
             (None, _) => return status,
         };
-        Status::from_error(Box::new(ConnectError::Alert { problem, flaw }))
+        Status::from_error(Box::new(ConnectError::Alert(TlsFailure { cause, flaw })))
     }
 
     fn grpc(&self, method: Method, gzip: bool) -> Grpc<Channel> {
@@ -429,15 +431,14 @@ pub(crate) async fn connect(
         return Ok(tcp);
     };
     let material = load(settings).await.map_err(|error| ConnectError::Files(Box::new(error)))?;
-    let tls_failed = |problem| ConnectError::Tls { problem, flaw: material.flaw() };
-    let name = settings
-        .server_name(&address.host)
-        .ok_or_else(|| tls_failed(format!("{} is neither a host name nor an IP address", address.host)))?;
+    let tls_failed = |cause| ConnectError::Tls(TlsFailure { cause, flaw: material.flaw() });
+    let name =
+        settings.server_name(&address.host).ok_or_else(|| tls_failed(TlsCause::InvalidHost(address.host.clone())))?;
     let stream = tokio_rustls::TlsConnector::from(Arc::clone(&material.config))
         .with_alpn(vec![protocol.to_vec()])
         .connect(name, tcp)
         .await
-        .map_err(|error| tls_failed(error.to_string()))?;
+        .map_err(|error| tls_failed(error.into()))?;
     let _ = connected.fingerprint.set(material.fingerprint);
     if let Some(flaw) = material.flaw() {
         let _ = connected.flaw.set(flaw);

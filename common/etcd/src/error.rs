@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use common_etcd_core::kv::Revision;
+use tonic::Code;
 
 use crate::labels::Labels;
 
@@ -47,7 +48,14 @@ pub enum Error {
     Connect { labels: &'static Labels, endpoint: String, problem: String },
     /// TLS was refused by one of the two ends.
     #[error("TLS with the {labels} etcd at {endpoint} failed: {problem}; {hint}")]
-    Handshake { labels: &'static Labels, endpoint: String, problem: String, hint: String },
+    Handshake {
+        labels: &'static Labels,
+        endpoint: String,
+        problem: String,
+        hint: String,
+        /// See [`Error::is_closed_unanswered`].
+        is_unanswered: bool,
+    },
     /// The connection broke, or the member went away, after the request was sent.
     #[error(
         "the connection to the {labels} etcd at {endpoint} broke during {call}: {problem}; if this repeats, check \
@@ -165,22 +173,15 @@ pub enum Error {
         /// Minimum duration of the stall.
         after: Duration,
     },
-    #[error("{call} on the {labels} etcd at {endpoint} failed: {problem} ({code})")]
-    Rpc {
-        labels: &'static Labels,
-        endpoint: String,
-        call: &'static str,
-        /// The name of the gRPC status code.
-        code: &'static str,
-        problem: String,
-    },
+    #[error("{call} on the {labels} etcd at {endpoint} failed: {problem} ({})", code_name(*.code))]
+    Rpc { labels: &'static Labels, endpoint: String, call: &'static str, code: Code, problem: String },
 }
 
 impl Error {
     /// Whether the peer closed the connection without any TLS response, as a load balancer without healthy backends
     /// does.
     pub fn is_closed_unanswered(&self) -> bool {
-        matches!(self, Error::Handshake { problem, .. } if problem.contains("handshake eof") || problem.contains("reset by peer"))
+        matches!(self, Error::Handshake { is_unanswered: true, .. })
     }
 
     /// Whether the unchanged request may succeed later or on another member, without an operator's action.
@@ -197,7 +198,7 @@ impl Error {
             | Error::GrpcProxy { .. }
             | Error::NoSpace { .. }
             | Error::Learner { .. } => true,
-            Error::Rpc { code, .. } => *code == "resource exhausted",
+            Error::Rpc { code, .. } => *code == Code::ResourceExhausted,
             _ => false,
         }
     }
@@ -282,5 +283,19 @@ impl WatchError {
             WatchError::Silent { .. } | WatchError::Cancelled { .. } | WatchError::Ended => true,
             WatchError::Client(error) => error.is_transient(),
         }
+    }
+}
+
+fn code_name(code: Code) -> &'static str {
+    match code {
+        Code::Ok => "ok",
+        Code::NotFound => "not found",
+        Code::AlreadyExists => "already exists",
+        Code::ResourceExhausted => "resource exhausted",
+        Code::FailedPrecondition => "failed precondition",
+        Code::OutOfRange => "out of range",
+        Code::Unimplemented => "unimplemented",
+        Code::DataLoss => "data loss",
+        _ => "error",
     }
 }

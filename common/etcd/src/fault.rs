@@ -10,8 +10,8 @@ use std::time::Duration;
 use tonic::{Code, Status};
 
 use crate::error::Error;
+use crate::handshake::TlsFailure;
 use crate::labels::Labels;
-use crate::tls::CertificateFlaw;
 
 /// The cluster, endpoint and call to name in an error.
 #[derive(Clone, Copy, Debug)]
@@ -29,19 +29,11 @@ pub(crate) enum ConnectError {
     Stale,
     #[error("{0}")]
     Tcp(String),
-    #[error("{problem}")]
-    Tls {
-        problem: String,
-        /// A defect of the client certificate, which TLS before 1.3 rejects during the handshake.
-        flaw: Option<CertificateFlaw>,
-    },
+    #[error("{0}")]
+    Tls(TlsFailure),
     /// The server closed the connection with an alert, which is how TLS 1.3 rejects a client certificate.
-    #[error("{problem}")]
-    Alert {
-        problem: String,
-        /// A defect of the client certificate that may explain the alert.
-        flaw: Option<CertificateFlaw>,
-    },
+    #[error("{0}")]
+    Alert(TlsFailure),
     #[error("no connection within {0:?}")]
     Slow(Duration),
     #[error("{0}")]
@@ -51,9 +43,7 @@ pub(crate) enum ConnectError {
 impl ConnectError {
     pub(crate) fn to_error(&self, at: CallContext<'_>) -> Error {
         match self {
-            ConnectError::Tls { problem, flaw } | ConnectError::Alert { problem, flaw } => {
-                handshake(at, problem.clone(), flaw.as_ref())
-            }
+            ConnectError::Tls(failure) | ConnectError::Alert(failure) => failure.to_error(at.labels, at.endpoint),
             ConnectError::Files(error) => (**error).clone(),
             ConnectError::Stale | ConnectError::Tcp(_) | ConnectError::Slow(_) => {
                 Error::Connect { labels: at.labels, endpoint: at.endpoint.to_owned(), problem: self.to_string() }
@@ -96,7 +86,7 @@ impl Fault {
             let error = refused.to_error(at);
             return match refused {
                 // The alert may arrive after a request was sent.
-                ConnectError::Alert { .. } => Fault::unknown(error),
+                ConnectError::Alert(_) => Fault::unknown(error),
                 refused => Fault { stale: matches!(refused, ConnectError::Stale), ..Fault::unsent(error) },
             };
         }
@@ -118,57 +108,6 @@ impl Fault {
         };
         Fault { error, no_effect, stale: false, stale_token: is_stale_token(message) }
     }
-}
-
-/// The error text for a connection that etcd closed before its TLS alert was read.
-pub(crate) const CLOSED_WITHOUT_ALERT: &str = "etcd closed the connection";
-
-/// Builds a TLS error with a hint at its cause. `flaw` describes the client certificate.
-pub(crate) fn handshake(at: CallContext<'_>, problem: String, flaw: Option<&CertificateFlaw>) -> Error {
-    let CallContext { labels, endpoint, .. } = at;
-    let Labels { ca_file, cert_file, key_file, server_name, .. } = labels;
-    let text = problem.to_ascii_lowercase().replace([' ', '_'], "");
-    let distrusted = text.contains("alert:unknownca") || text.contains("alert:badcertificate");
-    let ended = text.contains("alert:certificateexpired") || problem == CLOSED_WITHOUT_ALERT || distrusted;
-    let hint = if let (Some(CertificateFlaw::Expired(end)), true) = (flaw, ended) {
-        format!("the client certificate expired on {end}: renew {cert_file}")
-    } else if text.contains("alert:certificaterequired")
-        || text.contains("alert:handshakefailure")
-        || ended && flaw == Some(&CertificateFlaw::Missing)
-    {
-        format!("etcd asks for a client certificate: set {cert_file} and {key_file}")
-    } else if distrusted && flaw == Some(&CertificateFlaw::SelfSigned) {
-        format!(
-            "etcd does not trust the self-signed client certificate: set {cert_file} to a certificate signed by \
-             etcd's --trusted-ca-file, or add this one to that file"
-        )
-    } else if text.contains("causedasendentity") {
-        format!(
-            "etcd's server certificate is a CA certificate (CA:TRUE, the default of `openssl req -x509`), which is \
-             not accepted from a server. Create etcd's --cert-file with CA:FALSE, and set {ca_file} to the \
-             certificate that signed it"
-        )
-    } else if distrusted {
-        format!("etcd does not trust the client certificate: {cert_file} must be signed by etcd's --trusted-ca-file")
-    } else if text.contains("alert:certificateexpired") {
-        format!("the client certificate has expired: renew {cert_file}")
-    } else if text.contains("unknownissuer") || text.contains("badsignature") {
-        let api_server = matches!(endpoint.rsplit(':').next(), Some("6443" | "443" | "8443"));
-        let port = if api_server { "; this is an API server's port, and etcd's is 2379" } else { "" };
-        format!("etcd's certificate is not signed by the CA in {ca_file}{port}")
-    } else if text.contains("notvalidforname") {
-        format!("etcd's certificate does not name this host: use one of its names, or set {server_name}")
-    } else if text.contains("expired") || text.contains("notvalidyet") {
-        "etcd's certificate is not valid now: renew it, and check both clocks".to_owned()
-    } else if text.contains("handshakeeof") {
-        "the connection was closed at once: the servers behind a load balancer may be down, or the endpoint is http"
-            .to_owned()
-    } else if text.contains("invalidcontenttype") || text.contains("corruptmessage") || text.contains("eof") {
-        "the endpoint may not speak TLS: check whether it is http".to_owned()
-    } else {
-        format!("check {ca_file}, {cert_file} and {key_file} against etcd's own settings")
-    };
-    Error::Handshake { labels, endpoint: endpoint.to_owned(), problem, hint }
 }
 
 /// Classifies etcd's message from a status or a cancelled watch.
@@ -235,7 +174,7 @@ fn classify_code(at: CallContext<'_>, code: Code, problem: String) -> Error {
             Error::Broken { labels, endpoint, call, problem }
         }
         Code::DeadlineExceeded => Error::LostQuorum { labels, endpoint, problem },
-        _ => Error::Rpc { labels, endpoint, call, code: code_name(code), problem },
+        _ => Error::Rpc { labels, endpoint, call, code, problem },
     }
 }
 
@@ -245,20 +184,6 @@ fn is_stale_token(message: &str) -> bool {
     ["invalid auth token", "revision of auth store is old", "user name is empty"]
         .iter()
         .any(|text| message.contains(text))
-}
-
-fn code_name(code: Code) -> &'static str {
-    match code {
-        Code::Ok => "ok",
-        Code::NotFound => "not found",
-        Code::AlreadyExists => "already exists",
-        Code::ResourceExhausted => "resource exhausted",
-        Code::FailedPrecondition => "failed precondition",
-        Code::OutOfRange => "out of range",
-        Code::Unimplemented => "unimplemented",
-        Code::DataLoss => "data loss",
-        _ => "error",
-    }
 }
 
 /// Finds the connector's error among the sources of a status.
@@ -364,31 +289,5 @@ mod tests {
         let error = fault(Code::InvalidArgument, wrong).error;
         assert!(matches!(error, Error::Unauthenticated { .. }) && !error.is_transient());
         assert!(error.to_string().contains("--standby-user"));
-    }
-
-    #[test]
-    fn tls_failures_name_the_flag_to_correct() {
-        for (problem, expected) in [
-            ("invalid peer certificate: UnknownIssuer", "--standby-cacert"),
-            ("invalid peer certificate: certificate not valid for name \"b\"", "--standby-server-name"),
-            ("received fatal alert: CertificateRequired", "--standby-key"),
-            ("received fatal alert: BadCertificate", "--trusted-ca-file"),
-            ("received corrupt message of type InvalidContentType", "speak TLS"),
-            ("invalid peer certificate: Expired", "clocks"),
-            ("invalid peer certificate: Other(OtherError(CaUsedAsEndEntity))", "CA:FALSE"),
-        ] {
-            let text = handshake(AT, problem.to_owned(), None).to_string();
-            assert!(text.contains(expected), "{text}");
-        }
-        for problem in ["received fatal alert: BadCertificate", "received fatal alert: UnknownCA"] {
-            let text = handshake(AT, problem.to_owned(), Some(&CertificateFlaw::SelfSigned)).to_string();
-            assert!(text.contains("self-signed") && text.contains("--standby-cert"), "{text}");
-        }
-    }
-
-    #[test]
-    fn error_reports_missing_client_certificate_even_without_a_tls_alert() {
-        let text = handshake(AT, CLOSED_WITHOUT_ALERT.to_owned(), Some(&CertificateFlaw::Missing)).to_string();
-        assert!(text.contains("etcd asks for a client certificate"), "{text}");
     }
 }

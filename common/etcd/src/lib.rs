@@ -37,6 +37,7 @@ pub mod election;
 mod endpoint;
 mod error;
 mod fault;
+mod handshake;
 mod hang;
 mod hashes;
 mod highest_revision;

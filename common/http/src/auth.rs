@@ -155,7 +155,7 @@ fn has_token(headers: &HeaderMap, cookie_name: &str, token: &str) -> bool {
 
 /// Hashes the token for the cookie, so that the browser does not store the token itself.
 fn cookie_value(token: &str) -> String {
-    digest(&SHA256, token.as_bytes()).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(digest(&SHA256, token.as_bytes()))
 }
 
 fn constant_time_eq(one: &str, other: &str) -> bool {

@@ -14,9 +14,8 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
-use axum::http::header::{CONNECTION, HOST, LOCATION};
+use axum::http::header::CONNECTION;
 use axum::http::{HeaderValue, Request, StatusCode};
-use axum::response::{IntoResponse, Response};
 use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
@@ -64,9 +63,6 @@ const ACCEPT_BATCH: u64 = 64;
 
 /// Grace period for running requests at shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The first byte of every TLS connection.
-const TLS_HANDSHAKE: u8 = 0x16;
 
 type SharedLimiter = Arc<Mutex<ConnectionLimiter<oneshot::Sender<()>>>>;
 
@@ -223,28 +219,14 @@ async fn serve_connection(
     // Otherwise the last part of a streamed response waits for the client's delayed acknowledgement.
     let _ = stream.set_nodelay(true);
     let Some(certificate) = site.certificate.take() else { return serve_http1(stream, &slot.0, site, draining).await };
-    match timeout(HEADER_TIMEOUT, speaks_tls(&stream)).await {
-        Ok(true) => {
-            let handshake = TlsAcceptor::from(certificate.config()).accept(stream);
-            let Ok(Ok(stream)) = timeout(HEADER_TIMEOUT, handshake).await else { return };
-            let (_, session) = stream.get_ref();
-            slot.0.certificates = session.peer_certificates().unwrap_or_default().into();
-            match session.alpn_protocol() {
-                Some(b"h2") => serve_http2(stream, &slot.0, site, draining).await,
-                _ => serve_http1(stream, &slot.0, site, draining).await,
-            }
-        }
-        Ok(false) => {
-            site.router = Router::new().fallback(redirect_to_https);
-            serve_http1(stream, &slot.0, site, draining).await;
-        }
-        Err(_) => {}
+    let handshake = TlsAcceptor::from(certificate.config()).accept(stream);
+    let Ok(Ok(stream)) = timeout(HEADER_TIMEOUT, handshake).await else { return };
+    let (_, session) = stream.get_ref();
+    slot.0.certificates = session.peer_certificates().unwrap_or_default().into();
+    match session.alpn_protocol() {
+        Some(b"h2") => serve_http2(stream, &slot.0, site, draining).await,
+        _ => serve_http1(stream, &slot.0, site, draining).await,
     }
-}
-
-async fn speaks_tls(stream: &TcpStream) -> bool {
-    let mut first = [0];
-    matches!(stream.peek(&mut first).await, Ok(1) if first[0] == TLS_HANDSHAKE)
 }
 
 async fn serve_http1(
@@ -332,14 +314,6 @@ async fn wait_forever_if_authenticated(peer: &Peer) {
     if peer.is_authenticated() {
         std::future::pending::<()>().await;
     }
-}
-
-/// Redirects plain HTTP on a TLS port, where users would otherwise get an empty reply.
-async fn redirect_to_https(request: Request<Body>) -> Result<Response, Infallible> {
-    let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    let url = format!("https://{host}{}", request.uri().path_and_query().map_or("/", |path| path.as_str()));
-    let body = format!("this server speaks HTTPS only: {url}\n");
-    Ok((StatusCode::TEMPORARY_REDIRECT, [(LOCATION, url)], body).into_response())
 }
 
 fn lock(limiter: &SharedLimiter) -> std::sync::MutexGuard<'_, ConnectionLimiter<oneshot::Sender<()>>> {

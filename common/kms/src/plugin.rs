@@ -208,7 +208,7 @@ fn root_cause(status: &Status) -> String {
 
 /// A request ID for correlating logs, stable for each data key.
 fn uid(request: &KmsRequest) -> String {
-    let digest: String = request.digest()[..8].iter().map(|byte| format!("{byte:02x}")).collect();
+    let digest = hex::encode(&request.digest()[..8]);
     format!("etcd-sync-{digest}")
 }
 

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use common_text::causes;
+use common_net::tls_error;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, Client, Config};
 
@@ -59,7 +59,7 @@ pub async fn fetch_ca_certificates(name: &str, server: &ApiServer, namespace: &s
     let bad = |source: ClientError| Error::Client { cluster: name.to_owned(), source };
     let known = client(server).map_err(bad)?;
     match request(name, "read its version", known.apiserver_version()).await {
-        Err(Error::Unreachable { source, .. }) if causes(&source).to_lowercase().contains("certificate") => {}
+        Err(Error::Unreachable { source, .. }) if tls_error::is_server_certificate_refused(&source) => {}
         Err(error) if error.status().is_none() => return Err(error),
         _ => return Ok(None),
     }
@@ -84,6 +84,11 @@ fn ca_next_to_token(token: &Path) -> Option<PathBuf> {
 mod tests {
     use std::io::{Read, Write};
     use std::net::TcpListener;
+    use std::sync::Arc;
+
+    use common_runtime::pem;
+    use rustls::ServerConfig;
+    use tokio_rustls::TlsAcceptor;
 
     use super::*;
 
@@ -116,6 +121,27 @@ mod tests {
         for token in ["abc", "abc\n", " abc\r\n"] {
             let request = capture_request(token).await;
             assert!(request.to_lowercase().contains("authorization: bearer abc\r\n"), "{request}");
+        }
+    }
+
+    #[tokio::test]
+    async fn refusal_of_a_server_certificate_is_found_in_the_error_of_kube() {
+        let generate = || rcgen::generate_simple_self_signed(vec!["127.0.0.1".into()]).unwrap();
+        let served = generate();
+        let identity = pem::identity(vec![served.cert.der().clone()], &served.signing_key.serialize_pem()).unwrap();
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+        let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
+        let acceptor = TlsAcceptor::from(Arc::new(builder.with_no_client_auth().with_cert_resolver(identity)));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut config = Config::new(format!("https://{}", listener.local_addr().unwrap()).parse().unwrap());
+        config.root_cert = Some(vec![generate().cert.der().to_vec()]);
+
+        for client in [crate::client_from_config(config.clone()), crate::low_latency_client(config)] {
+            let client = client.unwrap();
+            let handshake = async { acceptor.accept(listener.accept().await.unwrap().0).await };
+            let (response, _) = tokio::join!(client.apiserver_version(), handshake);
+            let error = response.unwrap_err();
+            assert!(tls_error::is_server_certificate_refused(&error), "{error:?}");
         }
     }
 

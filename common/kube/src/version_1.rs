@@ -19,7 +19,7 @@ pub(crate) type Transport = hyper_util::client::legacy::Client<hyper_rustls::Htt
 /// Checks the inline client certificate and key. Returns a transport if the certificate is version 1.
 pub(crate) fn transport(config: &Config) -> Result<Option<Transport>, ClientError> {
     let user = &config.auth_info;
-    let decode = |data: &str| STANDARD.decode(data.trim()).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+    let decode = |data: &str| STANDARD.decode(data.trim()).ok().and_then(|bytes| pem::text(&bytes).ok());
     let certificate = user.client_certificate_data.as_deref().and_then(decode);
     let key = user.client_key_data.as_ref().and_then(|key| decode(key.expose_secret()));
     let Some((certificate, key)) = certificate.zip(key) else { return Ok(None) };

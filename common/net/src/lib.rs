@@ -14,6 +14,7 @@
 
 mod proxy;
 pub mod tcp;
+pub mod tls_error;
 mod url;
 
 use std::io;

@@ -12,15 +12,7 @@ use crate::wire::{WireError, fields, lossy};
 
 /// Computes [`Header::bound_to`]. Returns an empty string for other kinds and for undecodable values.
 pub(super) fn bound_to(header: &Header, plain: &[u8]) -> String {
-    let read = |tags: &[u32], pointer: &str| match Encoding::of(plain) {
-        // The four magic bytes are followed by runtime.Unknown, whose field 2 is the object.
-        Some(Encoding::Protobuf) => text(&plain[4..], tags).unwrap_or_default(),
-        Some(Encoding::Json | Encoding::Cbor) => {
-            let object = document::parse(plain).unwrap_or_default();
-            object.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned()
-        }
-        None => String::new(),
-    };
+    let read = |tags: &[u32], pointer: &str| read(plain, tags, pointer);
     let in_namespace = |namespace: String, name: String| {
         if namespace.is_empty() && name.is_empty() { name } else { format!("{namespace}/{name}") }
     };
@@ -36,6 +28,7 @@ pub(super) fn bound_to(header: &Header, plain: &[u8]) -> String {
         ("admissionregistration.k8s.io", "ValidatingAdmissionPolicyBinding" | "MutatingAdmissionPolicyBinding") => {
             in_namespace(read(&[2, 2, 2, 2], "/spec/paramRef/namespace"), read(&[2, 2, 2, 1], "/spec/paramRef/name"))
         }
+        ("storage.k8s.io", "VolumeAttachment") => read(&[2, 2, 2, 1], "/spec/source/persistentVolumeName"),
         ("platform.tkestack.io", "Machine") => read(&[2, 2, 3], "/spec/clusterName"),
         ("platform.tkestack.io", "ClusterCredential") => read(&[2, 3], "/clusterName"),
         _ => String::new(),
@@ -45,6 +38,7 @@ pub(super) fn bound_to(header: &Header, plain: &[u8]) -> String {
 /// Computes [`Header::backend_namespaces`]. A webhook with a URL and a local APIService have none.
 pub(super) fn backend_namespaces(header: &Header, plain: &[u8]) -> Vec<String> {
     let mut namespaces: Vec<String> = match (header.kind.as_str(), Encoding::of(plain)) {
+        ("Service", _) if read(plain, &[2, 2, 4], "/spec/type") == "LoadBalancer" => vec![header.namespace.clone()],
         ("APIService", _) => bound_to(header, plain).split('/').take(1).map(str::to_owned).collect(),
         ("MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration", Some(Encoding::Protobuf)) => {
             fields_at_path(&plain[4..], &[2, 2, 2, 1, 1]).into_iter().map(lossy).collect()
@@ -59,6 +53,19 @@ pub(super) fn backend_namespaces(header: &Header, plain: &[u8]) -> Vec<String> {
     };
     namespaces.retain(|namespace| !namespace.is_empty());
     namespaces
+}
+
+/// The text of a field, in any encoding.
+fn read(plain: &[u8], tags: &[u32], pointer: &str) -> String {
+    match Encoding::of(plain) {
+        // The four magic bytes are followed by runtime.Unknown, whose field 2 is the object.
+        Some(Encoding::Protobuf) => text(&plain[4..], tags).unwrap_or_default(),
+        Some(Encoding::Json | Encoding::Cbor) => {
+            let object = document::parse(plain).unwrap_or_default();
+            object.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned()
+        }
+        None => String::new(),
+    }
 }
 
 /// The text of the field at a path of tags.

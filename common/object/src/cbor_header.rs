@@ -33,13 +33,11 @@ impl<'a> Deserializer<'a> for &mut Reader<'a> {
         match self.item()? {
             // Any number will do, because `Header` has no numeric input fields.
             Item::Integer(_) | Item::Float(_) => visitor.visit_u64(0),
-            Item::Bytes(bytes) | Item::Binary(bytes) => visitor.visit_bytes(&bytes),
-            Item::Text(text) => visitor.visit_str(str::from_utf8(&text).map_err(|_| CborError)?),
+            Item::Text(bytes) | Item::Binary(bytes) => visitor.visit_bytes(&bytes),
             Item::List(left) => visitor.visit_seq(Items { reader: self, left }),
             Item::Map(left) => visitor.visit_map(Items { reader: self, left }),
             Item::Bool(flag) => visitor.visit_bool(flag),
             Item::Null => visitor.visit_unit(),
-            Item::Break => Err(CborError),
         }
     }
 

@@ -42,7 +42,7 @@ fn value(reader: &mut Reader<'_>, depth: usize) -> Option<Value> {
         // Go writes a whole number without a fraction.
         Item::Float(number) if number == (number as i64) as f64 => (number as i64).into(),
         Item::Float(number) => Number::from_f64(number)?.into(),
-        Item::Bytes(text) | Item::Text(text) => String::from_utf8_lossy(&text).into(),
+        Item::Text(text) => String::from_utf8_lossy(&text).into(),
         Item::Binary(bytes) => STANDARD.encode(bytes).into(),
         Item::Bool(flag) => flag.into(),
         Item::Null => Value::Null,
@@ -61,7 +61,6 @@ fn value(reader: &mut Reader<'_>, depth: usize) -> Option<Value> {
             }
             members.into()
         }
-        Item::Break => return None,
     })
 }
 

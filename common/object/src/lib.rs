@@ -8,6 +8,7 @@
 //! # Ok::<_, common_object::DecodeError>(())
 //! ```
 
+pub mod attachment;
 mod bound;
 pub mod cbor;
 mod cbor_header;
@@ -78,11 +79,12 @@ pub struct Header {
     pub labels: Vec<(String, String)>,
     /// `metadata.annotations`, only those of [`ANNOTATIONS_KEPT`].
     pub annotations: Vec<(String, String)>,
-    /// The object that the spec refers to, or empty. For a PersistentVolumeClaim, this is its volume's name. For a
-    /// PersistentVolume, an APIService and an admission policy binding, it is the `namespace/name` of the claim,
-    /// Service or parameters. For a Machine or a ClusterCredential of TKEStack, it is the name of its cluster.
+    /// The object that the spec refers to, or empty. For a PersistentVolumeClaim or a VolumeAttachment, this is its
+    /// volume's name. For a PersistentVolume, an APIService and an admission policy binding, it is the `namespace/name`
+    /// of the claim, Service or parameters. For a Machine or a ClusterCredential of TKEStack, it is the name of its cluster.
     pub bound_to: String,
-    /// For a webhook configuration and an APIService, the namespaces of the Services that the API server calls.
+    /// For a webhook configuration and an APIService, the namespaces of the Services that the API server calls. For a
+    /// Service of the type LoadBalancer, its own namespace.
     pub backend_namespaces: Vec<String>,
     /// For Endpoints, the field manager that wrote last, because no label identifies it before Kubernetes 1.33. Empty
     /// for other kinds.

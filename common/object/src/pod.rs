@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use serde_json::{Value, json};
 
 use crate::usage::fields_at_path;
-use crate::wire::{Message, fields, lossy};
+use crate::wire::{Message, edit_at, fields, lossy};
 use crate::{Encoding, Header, PROTOBUF, document, header};
 
 /// The default of `spec.terminationGracePeriodSeconds`.
@@ -50,7 +50,7 @@ pub fn mark_for_deletion(plain: &[u8], now_seconds: u64, grace_seconds: u64) -> 
             let time = Message::default().number(1, deadline).number(2, 0);
             let mark = Message::default().bytes(9, time).number(10, grace_seconds);
             // The envelope has the object in its field 2, and the object has its metadata in field 1.
-            let envelope = append_at(&plain[PROTOBUF.len()..], &[2, 1], mark.as_ref())?;
+            let envelope = edit_at(&plain[PROTOBUF.len()..], &[2, 1], |metadata| [metadata, mark.as_ref()].concat())?;
             Some([PROTOBUF, &envelope].concat())
         }
         Object::Document(mut pod) => {
@@ -63,14 +63,14 @@ pub fn mark_for_deletion(plain: &[u8], now_seconds: u64, grace_seconds: u64) -> 
     }
 }
 
-/// Whether a ReplicaSet, ReplicationController, StatefulSet or Job should have at least one pod.
+/// Whether a ReplicaSet, ReplicationController, StatefulSet, DaemonSet or Job should have at least one pod.
 pub fn wants_pods(header: &Header, plain: &[u8]) -> bool {
     let Some(object) = Object::of(plain).filter(|_| !header.deleting) else { return false };
-    if header.kind == "Job" {
+    match header.kind.as_str() {
         // A Job that is suspended, complete or failed has a condition.
-        !object.has(&[3, 1], "/status/conditions/0")
-    } else {
-        object.number(&[2], 1, "/spec/replicas").is_some_and(|replicas| replicas > 0)
+        "Job" => !object.has(&[3, 1], "/status/conditions/0"),
+        "DaemonSet" => object.number(&[3], 3, "/status/desiredNumberScheduled").is_some_and(|nodes| nodes > 0),
+        _ => object.number(&[2], 1, "/spec/replicas").is_some_and(|replicas| replicas > 0),
     }
 }
 
@@ -114,20 +114,6 @@ impl<'a> Object<'a> {
                 fields(parent).map_while(Result::ok).find(|(found, _)| *found == tag)?.1.number().ok()
             }
             Object::Document(object) => object.pointer(pointer)?.as_u64(),
-        }
-    }
-}
-
-/// Appends encoded fields to the embedded message at a path of tags. All other bytes stay as they are.
-fn append_at(message: &[u8], path: &[u32], added: &[u8]) -> Option<Vec<u8>> {
-    let Some((wanted, rest)) = path.split_first() else { return Some([message, added].concat()) };
-    let mut remaining = fields(message);
-    loop {
-        let before = &message[..message.len() - remaining.rest().len()];
-        let (tag, field) = remaining.next()?.ok()?;
-        if tag == *wanted {
-            let changed = Message::default().bytes(tag, append_at(field.bytes().ok()?, rest, added)?);
-            return Some([before, changed.as_ref(), remaining.rest()].concat());
         }
     }
 }

@@ -320,6 +320,8 @@ fn cbor_with_excessive_length_or_depth_is_refused() {
         &[0xf7],
         &[0x5f, 0x61, b'x', 0xff],
         &[0x81, 0xff],
+        &[0x9f, 0xc0, 0xff],
+        &[0x61, 0xff],
         &[0x81; 20_000],
         &[0x9f; 20_000],
     ] {

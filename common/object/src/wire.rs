@@ -135,6 +135,20 @@ impl AsRef<[u8]> for Message {
     }
 }
 
+/// Replaces the embedded message at a path of tags. All other bytes stay as they are.
+pub(crate) fn edit_at(message: &[u8], path: &[u32], edit: impl FnOnce(&[u8]) -> Vec<u8>) -> Option<Vec<u8>> {
+    let Some((wanted, rest)) = path.split_first() else { return Some(edit(message)) };
+    let mut remaining = fields(message);
+    loop {
+        let before = &message[..message.len() - remaining.rest().len()];
+        let (tag, field) = remaining.next()?.ok()?;
+        if tag == *wanted {
+            let changed = Message::default().bytes(tag, edit_at(field.bytes().ok()?, rest, edit)?);
+            return Some([before, changed.as_ref(), remaining.rest()].concat());
+        }
+    }
+}
+
 /// Takes a varint from the start of `bytes`; `None` if it is incomplete or too long.
 pub fn varint(bytes: &mut &[u8]) -> Option<u64> {
     let mut number = 0;

@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
+use common_text::encoding;
+
 /// Size limit of a configuration file, which is also that of a ConfigMap.
 pub const CONFIG_BYTES_MAX: u64 = 1 << 20;
 
@@ -12,8 +14,6 @@ pub const BUNDLE_BYTES_MAX: u64 = 16 << 20;
 
 /// Size limit of a file with a token or a password.
 pub const TOKEN_BYTES_MAX: u64 = 64 << 10;
-
-const BYTE_ORDER_MARK: char = '\u{feff}';
 
 #[derive(Debug, thiserror::Error)]
 pub enum TokenError {
@@ -36,31 +36,12 @@ pub fn read_bytes(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Reads a text file in UTF-8, or in UTF-16 with a byte order mark. The result has no such mark, and every line ends in a line feed.
+/// Reads a text file, and [decodes](encoding::decode) it.
 ///
 /// # Errors
-/// As [`read_bytes`], or it has another encoding.
+/// As [`read_bytes`], or the file is not text in a supported encoding.
 pub fn read_text(path: &Path, bytes_max: u64) -> io::Result<String> {
-    decode(read_bytes(path, bytes_max)?)
-        .map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "it is not UTF-8 text: save it as UTF-8"))
-}
-
-/// Decodes like [`read_text`]. Returns the original bytes on failure.
-pub(crate) fn decode(bytes: Vec<u8>) -> Result<String, Vec<u8>> {
-    let utf16 = |unit: fn([u8; 2]) -> u16| {
-        let units = bytes.as_chunks().0.iter().map(|pair| unit(*pair));
-        char::decode_utf16(units).collect::<Result<String, _>>().ok()
-    };
-    let text = match bytes[..] {
-        [0xff, 0xfe, ..] => utf16(u16::from_le_bytes).ok_or(bytes)?,
-        [0xfe, 0xff, ..] => utf16(u16::from_be_bytes).ok_or(bytes)?,
-        _ => String::from_utf8(bytes).map_err(|error| error.into_bytes())?,
-    };
-    if !text.contains(['\r', BYTE_ORDER_MARK]) {
-        return Ok(text);
-    }
-    // Concatenated files can also have a byte order mark in the middle.
-    Ok(text.replace(BYTE_ORDER_MARK, "").replace("\r\n", "\n").replace('\r', "\n"))
+    encoding::decode(&read_bytes(path, bytes_max)?).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
 /// Reads a password. Surrounding blank lines are removed, but spaces within its line are kept.
@@ -119,15 +100,11 @@ mod tests {
         assert_eq!(entries("# a\n\n b c # d\nkey=e#f\n").collect::<Vec<_>>(), ["b c", "key=e#f"]);
     }
 
-    proptest::proptest! {
-        #[test]
-        fn encodings_and_line_endings_are_normalized(lines in proptest::collection::vec("[ -~äö€]{1,20}", 0..5), end in "\r|\n|\r\n") {
-            let saved = format!("\u{feff}{}", lines.join(&end));
-            let utf16 = |bytes: fn(u16) -> [u8; 2]| saved.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
-            for bytes in [saved.clone().into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
-                proptest::prop_assert_eq!(decode(bytes), Ok(lines.join("\n")));
-            }
-        }
+    #[test]
+    fn file_in_another_encoding_is_refused_without_quoting_it() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), b"s3cr\xe9t").unwrap();
+        assert_eq!(read_password(file.path()).unwrap_err().to_string(), "it is not UTF-8 text: save it as UTF-8");
     }
 
     #[test]

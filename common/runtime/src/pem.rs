@@ -5,21 +5,24 @@ use std::path::Path;
 use std::sync::Arc;
 
 use aws_lc_rs::digest::{SHA256, digest};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use common_text::encoding;
+use pem::{EncodeConfig, LineEnding, Pem};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use x509_parser::parse_x509_certificate;
 use x509_parser::x509::X509Version;
 
-use crate::input::{BUNDLE_BYTES_MAX, decode, read_bytes};
+use crate::input::{BUNDLE_BYTES_MAX, read_bytes};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PemError {
     #[error(
-        "it holds no certificate; expected -----BEGIN CERTIFICATE-----. Convert a binary file with `openssl x509 -inform der -in FILE`"
+        "it is not PEM text: save a text file as UTF-8, or convert a binary one with `openssl x509 -inform der -in FILE` \
+         (a key: `openssl pkey -inform der -in FILE`)"
     )]
+    NotText,
+    #[error("it holds no certificate; expected -----BEGIN CERTIFICATE-----")]
     NoCertificate,
     #[error("it holds no private key; expected an unencrypted PKCS#8, PKCS#1 or SEC1 key in PEM form")]
     NoKey,
@@ -37,14 +40,17 @@ pub enum PemError {
     Mismatch,
 }
 
-/// Reads a PEM file, without byte order marks and indentation.
+/// Reads a PEM file, and converts it like [`text`].
 ///
 /// # Errors
-/// The file cannot be read, or is larger than [`BUNDLE_BYTES_MAX`].
+/// The file cannot be read, is larger than [`BUNDLE_BYTES_MAX`], or is not text.
 pub fn read(path: &Path) -> io::Result<String> {
-    // Accept invalid UTF-8, because text between the PEM blocks may have any encoding.
-    let text =
-        decode(read_bytes(path, BUNDLE_BYTES_MAX)?).unwrap_or_else(|bytes| String::from_utf8_lossy(&bytes).into());
+    text(&read_bytes(path, BUNDLE_BYTES_MAX)?).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+}
+
+/// Decodes the content of a PEM file, and removes its indentation.
+pub fn text(bytes: &[u8]) -> Result<String, PemError> {
+    let text = encoding::decode(bytes).map_err(|_| PemError::NotText)?;
     Ok(text.lines().flat_map(|line| [line.trim(), "\n"]).collect())
 }
 
@@ -57,19 +63,22 @@ pub fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, PemError>
     Some(found.map_err(|_| PemError::Damaged)?).filter(|found| !found.is_empty()).ok_or(PemError::NoCertificate)
 }
 
+/// Decodes the first block with this label.
+pub fn block(text: &str, label: &str) -> Result<Vec<u8>, PemError> {
+    let blocks = pem::parse_many(text).map_err(|_| PemError::Damaged)?;
+    blocks.into_iter().find(|block| block.tag() == label).map(Pem::into_contents).ok_or(PemError::Damaged)
+}
+
 /// Encodes certificates that are given in DER.
 pub fn encode(certificates: &[impl AsRef<[u8]>]) -> String {
-    let blocks = certificates.iter().map(|certificate| {
-        let lines: Vec<String> = certificate.as_ref().chunks(48).map(|line| STANDARD.encode(line)).collect();
-        format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", lines.join("\n"))
-    });
-    blocks.collect()
+    let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
+    certificates.iter().map(|der| pem::encode_config(&Pem::new("CERTIFICATE", der.as_ref()), config)).collect()
 }
 
 /// The hash of a certificate's public key as `sha256:HEX`, in the form that kubeadm prints. `None` if the DER is damaged.
 pub fn public_key_hash(certificate: &[u8]) -> Option<String> {
     let hash = digest(&SHA256, parse_x509_certificate(certificate).ok()?.1.public_key().raw);
-    Some(hash.as_ref().iter().fold("sha256:".to_owned(), |text, byte| text + &format!("{byte:02x}")))
+    Some(format!("sha256:{}", hex::encode(hash)))
 }
 
 /// Whether a certificate is X.509 version 1, as `openssl x509 -req` makes it without extensions.
@@ -94,4 +103,28 @@ pub fn identity(chain: Vec<CertificateDer<'static>>, key_pem: &str) -> Result<Ar
         return Err(PemError::Mismatch);
     }
     Ok(Arc::new(CertifiedKey::new(chain, key).into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn indented_bundle_from_windows_is_read() {
+        let block = "\u{feff}  -----BEGIN CERTIFICATE-----\r\n  AQID\r\n  -----END CERTIFICATE-----\r\n";
+        let found = certificates(&text(block.repeat(2).as_bytes()).unwrap()).unwrap();
+        assert_eq!(found, vec![CertificateDer::from(vec![1, 2, 3]); 2]);
+    }
+
+    #[test]
+    fn encoded_blocks_have_lines_of_64_characters_and_no_gap() {
+        let block = format!("-----BEGIN CERTIFICATE-----\n{}\nAA==\n-----END CERTIFICATE-----\n", "A".repeat(64));
+        assert_eq!(encode(&[[0; 49]; 2]), block.repeat(2));
+    }
+
+    #[test]
+    fn error_for_a_binary_file_names_the_conversion() {
+        let error = text(b"\x30\x82\x03\x05").unwrap_err().to_string();
+        assert!(error.contains("openssl x509 -inform der"), "{error}");
+    }
 }

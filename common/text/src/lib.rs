@@ -1,4 +1,5 @@
 //! Text for terminals: lines and tables of at most [`WIDTH`] columns, times, counts and lists. No I/O, clock or async.
+//! Text that users write is read with [`encoding`] and [`yaml`].
 //!
 //! ```
 //! use common_text::{count, table};
@@ -7,6 +8,7 @@
 //! assert_eq!(table(&rows), "NAME     SIZE\nsecrets  2 keys\n");
 //! ```
 
+pub mod encoding;
 mod escape;
 pub mod names;
 pub mod style;
@@ -19,6 +21,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 pub use escape::{escape, escape_json};
 pub use table::{Columns, table, wide_table};
+use textwrap::{Options, WordSeparator, WordSplitter, WrapAlgorithm};
 pub use unix_ms::UnixMs;
 
 /// The default width of a terminal.
@@ -27,29 +30,19 @@ pub const WIDTH: usize = 80;
 /// Breaks a text into lines: the first begins with `first`, the others with `rest`. A word that is longer than a line (a key,
 /// a URL) stays whole. Ends with a line feed.
 pub fn wrap(text: &str, first: &str, rest: &str) -> String {
-    let mut whole = first.to_owned();
-    let mut column = style::width(first);
-    let mut empty = true;
-    for word in text.split_whitespace() {
-        let length = style::width(word);
-        if !empty && column + 1 + length > WIDTH {
-            whole.push('\n');
-            whole.push_str(rest);
-            column = rest.chars().count();
-            empty = true;
-        }
-        if !empty {
-            whole.push(' ');
-            column += 1;
-        }
-        whole.push_str(word);
-        column += length;
-        empty = false;
+    let words: Vec<&str> = text.split_whitespace().collect();
+    if words.is_empty() {
+        // textwrap would drop `first`, which can be a label.
+        return format!("{}\n", first.trim_end());
     }
-    let end = whole.trim_end().len();
-    whole.truncate(end);
-    whole.push('\n');
-    whole
+    let options = Options::new(WIDTH)
+        .initial_indent(first)
+        .subsequent_indent(rest)
+        .break_words(false)
+        .word_separator(WordSeparator::AsciiSpace)
+        .word_splitter(WordSplitter::NoHyphenation)
+        .wrap_algorithm(WrapAlgorithm::FirstFit);
+    textwrap::fill(&words.join(" "), options) + "\n"
 }
 
 /// Formats a time as `2026-01-02T03:04:05Z`.
@@ -166,6 +159,15 @@ mod tests {
         let key = "k".repeat(100);
         assert_eq!(wrap(&format!("the key {key} stays"), "", "  "), format!("the key\n  {key}\n  stays\n"));
         assert_eq!(wrap("", "", ""), "\n");
+        assert_eq!(wrap(" ", "label: ", "  "), "label:\n");
+    }
+
+    #[test]
+    fn wrap_joins_lines_and_never_splits_a_flag_or_a_path() {
+        let start = "a".repeat(WIDTH - 12);
+        for word in ["--standby-endpoints", "/registry/pods/default"] {
+            assert_eq!(wrap(&format!("{start}\n  b {word}"), "", "  "), format!("{start} b\n  {word}\n"));
+        }
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Colours for the status words of reports.
 
+use textwrap::core::{Word, display_width};
+
 const ESCAPE: char = '\x1b';
 const RESET: &str = "\x1b[0m";
 
@@ -32,24 +34,15 @@ impl Palette {
     }
 }
 
-/// Counts the characters of a text, without colour escapes.
+/// Counts the columns that a text takes in a terminal. Colour escapes take none.
 pub fn width(text: &str) -> usize {
-    visible_offsets(text).count()
+    display_width(text)
 }
 
-/// Keeps the first `columns` visible characters, and ends a colour that may have been cut.
+/// Keeps as much of a text as fits into `columns`, and ends a colour that may have been cut.
 pub(crate) fn truncate(text: &str, columns: usize) -> String {
-    let kept = &text[..visible_offsets(text).nth(columns).unwrap_or(text.len())];
+    let kept = Word::from(text).break_apart(columns).next().map_or("", |piece| piece.word);
     format!("{kept}{}", if kept.contains(ESCAPE) { RESET } else { "" })
-}
-
-fn visible_offsets(text: &str) -> impl Iterator<Item = usize> {
-    let mut in_escape = false;
-    text.char_indices().filter_map(move |(offset, character)| {
-        let hidden = in_escape || character == ESCAPE;
-        in_escape = hidden && !character.is_ascii_alphabetic();
-        (!hidden).then_some(offset)
-    })
 }
 
 #[cfg(test)]

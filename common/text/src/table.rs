@@ -59,4 +59,10 @@ mod tests {
         let text = table(&[["a".to_owned(), "é".repeat(100)], ["bbb".to_owned(), String::new()]]);
         assert_eq!(text, format!("a    {}…\nbbb\n", "é".repeat(WIDTH - 6)));
     }
+
+    #[test]
+    fn wide_characters_take_two_columns() {
+        let text = table(&[["名前".to_owned(), "a".to_owned()], ["name".to_owned(), "b".to_owned()]]);
+        assert_eq!(text, "名前  a\nname  b\n");
+    }
 }

@@ -7,6 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use common_apiserver::proxy::Target;
 use common_runtime::pem;
+use common_text::encoding;
 use http::Uri;
 use kube::config::AuthInfo;
 
@@ -118,11 +119,12 @@ impl Endpoint {
     fn config(&self) -> Result<kube::Config, EndpointError> {
         let Credentials { ca, insecure, server_name, token, cert, key, username, password, impersonation } =
             self.credentials.clone();
-        let authorities = |ca: Vec<u8>| match pem::certificates(&String::from_utf8_lossy(&ca)) {
+        let authorities = |ca: Vec<u8>| match pem::text(&ca).and_then(|text| pem::certificates(&text)) {
             Ok(found) => Ok(found.iter().map(|certificate| certificate.to_vec()).collect()),
             Err(error) => Err(EndpointError::InvalidCa(error)),
         };
-        let token = token.map(|token| String::from_utf8_lossy(&token).trim().to_owned());
+        let token = token.as_deref().map(encoding::decode).transpose().map_err(|_| EndpointError::TokenNotAscii)?;
+        let token = token.map(|token| token.trim().to_owned());
         if token.as_ref().is_some_and(|token| !token.bytes().all(|byte| byte.is_ascii_graphic())) {
             return Err(EndpointError::TokenNotAscii);
         }
@@ -135,10 +137,12 @@ impl Endpoint {
         config.tls_server_name = server_name;
         config.connect_timeout = Some(CONNECT_TIMEOUT);
         config.disable_compression = true;
+        // The client reports data that is not text.
+        let inline = |data: Vec<u8>| STANDARD.encode(pem::text(&data).map_or(data, String::into_bytes));
         config.auth_info = AuthInfo {
             token: token.map(Into::into),
-            client_certificate_data: cert.map(|cert| STANDARD.encode(cert)),
-            client_key_data: key.map(|key| STANDARD.encode(key).into()),
+            client_certificate_data: cert.map(inline),
+            client_key_data: key.map(|key| inline(key).into()),
             username,
             password: password.map(Into::into),
             impersonate: impersonation.r#as,

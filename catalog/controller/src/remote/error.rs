@@ -1,5 +1,7 @@
 //! Failures of requests to a PediaCluster. Messages end up in its status and in logs, so they never quote a response.
 
+use common_net::tls_error;
+
 /// The reason why a request failed.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum Error {
@@ -22,7 +24,7 @@ impl Error {
         let text = common_text::causes(error);
         let text = text.trim_start_matches("ServiceError: ").chars().filter(|c| !c.is_control()).take(300);
         let text: String = text.collect();
-        if text.to_lowercase().contains("certificate") { Error::Certificate(text) } else { Error::Unreachable(text) }
+        if tls_error::is_certificate_refused(error) { Error::Certificate(text) } else { Error::Unreachable(text) }
     }
 
     /// The error for a response that is not the expected JSON.

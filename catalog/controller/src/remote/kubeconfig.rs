@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use common_text::encoding;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -63,11 +64,11 @@ fn parse_yaml(bytes: &[u8]) -> Result<Value, String> {
     if bytes.len() > BYTES_MAX {
         return Err(format!("the kubeconfig has {} bytes, and the limit is {BYTES_MAX} (1 MiB)", bytes.len()));
     }
-    let text = str::from_utf8(bytes).map_err(|_| "the kubeconfig is not UTF-8 text")?;
+    let text = encoding::decode(bytes).map_err(|error| format!("the kubeconfig cannot be read: {error}"))?;
     // The budget also counts the values that aliases repeat.
     let budget = serde_saphyr::budget! { max_total_scalar_bytes: BYTES_MAX, max_depth: DEPTH_MAX, max_nodes: 100_000 };
     let options = serde_saphyr::options! { budget: budget };
-    let documents = serde_saphyr::from_multiple_with_options::<Value>(text.trim_start_matches('\u{feff}'), options);
+    let documents = serde_saphyr::from_multiple_with_options::<Value>(&text, options);
     let documents = documents.map_err(|error| {
         let place = error.location().map(|at| format!(" (line {}, column {})", at.line(), at.column()));
         format!(
@@ -124,6 +125,13 @@ mod tests {
         assert_eq!(endpoint.url(), "https://a.example");
         assert_eq!(endpoint.credentials.token.as_deref(), Some(&b"s3cr3t"[..]));
         assert!(endpoint.is_verified() && endpoint.credentials.server_name.as_deref() == Some("b"));
+    }
+
+    #[test]
+    fn kubeconfig_in_utf16_is_read() {
+        let text = format!("\u{feff}{}", kubeconfig("", ""));
+        let bytes: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(parse(&bytes).unwrap().url(), "https://a.example");
     }
 
     #[test]

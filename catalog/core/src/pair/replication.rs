@@ -128,7 +128,7 @@ impl Replication {
             standby: standby.cluster.clone(),
             applied: Position { timeline: feed.position.timeline, revision: checkpoint.applied().get() },
             promoted: record.role() != Role::Standby,
-            pause: read(record, "condition", serde_json::from_slice::<Condition>)?.map(|condition| condition.paused),
+            pause: read(record, "condition", Condition::decode)?.map(|condition| condition.paused),
             paused_kinds: read(record, "paused-kinds", serde_json::from_slice)?.unwrap_or_default(),
             too_large: too_large.filter_map(|(key, _)| Some(key.strip_prefix(&edited_prefix)?.to_owned())).collect(),
             history: read(record, "history", HistoryRecord::decode)?.filter(|seen| seen.primary == checkpoint.primary),

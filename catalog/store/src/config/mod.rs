@@ -5,7 +5,7 @@ mod postgres;
 
 use std::path::PathBuf;
 
-pub(crate) use postgres::{File, Host, Server, SslMode, Target, Tcp, Tls, find_password};
+pub(crate) use postgres::{File, Host, Server, SslMode, Tls, find_password};
 
 use crate::args::StorageArgs;
 use crate::error::{Error, unavailable};

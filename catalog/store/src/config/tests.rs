@@ -18,8 +18,10 @@ fn describe(location: Result<Location, String>) -> String {
     match location.unwrap() {
         Location::Sqlite(path) => path.display().to_string(),
         Location::Postgres(server) => {
-            let hosts: Vec<_> = server.hosts.iter().map(|host| format!("{}:{}", host.label(), host.port)).collect();
-            format!("{}:{}@{}/{}", server.user, server.password.unwrap_or_default(), hosts.join(","), server.database)
+            let hosts: Vec<_> = server.hosts.iter().map(|host| format!("{}:{}", host.name, host.port)).collect();
+            let user = server.driver.get_user().unwrap();
+            let password = String::from_utf8_lossy(server.driver.get_password().unwrap_or_default());
+            format!("{user}:{password}@{}/{}", hosts.join(","), server.driver.get_dbname().unwrap())
         }
     }
 }
@@ -36,6 +38,7 @@ fn database_url_selects_sqlite_file_or_postgres_server() {
         ("postgres://db:1/catalog?user=ann@example.com&password=x", "ann@example.com:x@db:1/catalog"),
         ("postgres://ann@a:1,[::1],%2Frun:3/c", "ann:variable@a:1,::1:5432,/run:3/c"),
         ("postgres://ann@/c?hostaddr=10.0.0.1,::1&port=7", "ann:variable@10.0.0.1:7,::1:7/c"),
+        ("postgres://ann:%5C'%20host=x%5C@db:1/c", r"ann:\' host=x\@db:1/c"),
         ("host=a,b port=1,2 user=ann", "ann:variable@a:1,b:2/ann"),
         ("postgres://ann@db:1/catalog", "ann:variable@db:1/catalog"),
     ] {
@@ -66,6 +69,17 @@ fn pool_and_server_settings_are_applied() {
     assert_eq!((server.connections_max, server.lifetime), (7, Duration::from_secs(5400)));
     assert_eq!(server.variables, [("lock_timeout".into(), "5".into()), ("search_path".into(), "own".into())]);
     assert_eq!(server.tls.mode, SslMode::VerifyFull);
+}
+
+#[test]
+fn tcp_parameters_reach_the_driver_with_the_units_of_libpq() {
+    let dsn = "host=a,b keepalives_idle=7 keepalives_interval=8 keepalives_count=3 tcp_user_timeout=9000";
+    let Ok(Location::Postgres(server)) = from_args(StorageArgs::url(dsn), &[]) else { panic!("not PostgreSQL") };
+    assert_eq!(server.driver.get_keepalives_idle(), Duration::from_secs(7));
+    assert_eq!(server.driver.get_keepalives_interval(), Some(Duration::from_secs(8)));
+    assert_eq!(server.driver.get_keepalives_retries(), Some(3));
+    assert_eq!(server.driver.get_tcp_user_timeout(), Some(&Duration::from_secs(9)));
+    assert_eq!(server.connect_timeout, Duration::from_secs(5));
 }
 
 #[test]
@@ -104,19 +118,22 @@ fn errors_say_what_is_wrong_without_quoting_a_password() {
         ("type: postgres\npassword: a\npassword: hunter2\n", "line 3"),
         ("type: postgres\ndsn: hunter2\n", "postgres:// URL"),
         ("type: postgres\ndsn: password=a hunter2 host=b\n", "invalid name"),
-        ("type: postgres\ndsn: postgres://ann:hunter2/catalog\n", "port must be a number"),
+        ("type: postgres\ndsn: postgres://ann:hunter2/catalog\n", "percent-encode"),
         ("type: postgres\ndatabase: c\nsslMode: hunter2\n", "verify-full"),
         ("type: postgres\ndsn: postgres://db/c?password=hunter2%00\n", "NUL"),
         ("type: postgres\ndsn: host=a,b,c port=1,2\n", "one for each host"),
-        ("type: postgres\ndsn: hostaddr=hunter2\n", "must be an IP address"),
+        ("type: postgres\ndsn: hostaddr=hunter2\n", "invalid value for option `hostaddr`"),
         ("type: postgres\ndsn: service=hunter2\n", "not defined"),
-        ("type: postgres\ndsn: keepalives=hunter2\n", "keepalives must be a whole number"),
+        ("type: postgres\ndsn: keepalives=hunter2\n", "invalid value for option `keepalives`"),
         ("type: postgres\ndsn: require_auth=hunter2\n", "does not support this value of require_auth"),
         ("type: postgres\ndsn: gssencmode=require\n", "does not support this value of gssencmode"),
         ("type: postgres\ndsn: sslcertmode=require\n", "sslcertmode must be one of"),
         ("type: postgres\ndsn: sslrootcert=system sslmode=verify-ca\n", "needs sslmode=verify-full"),
-        ("type: postgres\ndsn: sslnegotiation=direct\n", "needs sslmode=require"),
-        (&format!("type: postgres\ndsn: host={}\n", "a,".repeat(64)), "more than 64 hosts"),
+        ("type: postgres\ndsn: target_session_attrs=primary\n", "use read-write for a primary"),
+        ("type: postgres\ndsn: requirepeer=hunter2\n", "does not support this value of requirepeer"),
+        ("type: postgres\ndsn: sslcrldir=hunter2\n", "name it in sslcrl"),
+        ("type: postgres\ndsn: host=@hunter2\n", "abstract Unix sockets"),
+        ("type: postgres\ndsn: sslkey='-----BEGIN PRIVATE KEY-----hunter2'\n", "write the text to a file"),
         ("type: postgres\ndatabase: c\nconnPool: {maxIdleConns: 41}\n", "maxIdleConns"),
         ("type: sqlite\n---\ndsn: hunter2\n", "several YAML documents"),
         (&nested, "64 levels"),

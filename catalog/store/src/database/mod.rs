@@ -9,8 +9,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub(crate) use postgres::IS_REPORTED_FULL;
-pub use postgres::fuzz_certificates;
-use postgres::{Consumer, Pool, Purpose};
+use postgres::{Consumer, Pool};
 use sqlx::SqlitePool;
 pub(crate) use statement::{Engine, Parameters, Record, Value};
 pub(crate) use transaction::Transaction;
@@ -58,8 +57,7 @@ impl Database {
         match self {
             Database::Sqlite { readers, .. } => Transaction::sqlite(readers).await?.begin("BEGIN").await,
             Database::Postgres(pool, consumer) => {
-                Transaction::postgres(pool, *consumer, Purpose::Read, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
-                    .await
+                Transaction::postgres(pool, *consumer, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY").await
             }
         }
     }
@@ -122,7 +120,7 @@ impl Database {
         match self {
             Database::Sqlite { writer: Some(writer), .. } => Transaction::sqlite(writer).await?.begin(script).await,
             Database::Sqlite { writer: None, .. } => Err(unavailable("the database is open only for reading")),
-            Database::Postgres(pool, consumer) => Transaction::postgres(pool, *consumer, Purpose::Write, script).await,
+            Database::Postgres(pool, consumer) => Transaction::postgres(pool, *consumer, script).await,
         }
     }
 }

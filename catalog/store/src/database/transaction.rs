@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use sqlx::pool::PoolConnection;
 use sqlx::{AssertSqlSafe, Sqlite, SqlitePool};
 
-use super::postgres::{Consumer, Pool, PooledSession, Purpose};
+use super::postgres::{Consumer, Pool, PooledSession};
 use super::statement::{Engine, Record, Value, sqlite_arguments};
 use crate::error::{Error, Failure};
 
@@ -36,13 +36,8 @@ impl Transaction {
     }
 
     /// Takes a connection, and runs its first statements.
-    pub(super) async fn postgres(
-        pool: &Arc<Pool>,
-        consumer: Consumer,
-        purpose: Purpose,
-        script: &str,
-    ) -> Result<Transaction, Error> {
-        let session = Box::new(pool.begin(consumer, purpose, script).await?);
+    pub(super) async fn postgres(pool: &Arc<Pool>, consumer: Consumer, script: &str) -> Result<Transaction, Error> {
+        let session = Box::new(pool.begin(consumer, script).await?);
         Ok(Transaction { connection: Connection::Postgres(session), finished: false })
     }
 

@@ -104,7 +104,7 @@ impl Credentials {
 }
 
 fn identity(certificate: &[u8], key: &[u8]) -> Result<Arc<SingleCertAndKey>> {
-    let decode = |data: &[u8]| String::from_utf8(STANDARD.decode(data.trim_ascii()).ok()?).ok();
+    let decode = |data: &[u8]| pem::text(&STANDARD.decode(data.trim_ascii()).ok()?).ok();
     let Some((certificate, key)) = decode(certificate).zip(decode(key)) else {
         return Err(Status::bad_request(
             "the client certificate and key for the target must be PEM, encoded as base64",

@@ -77,7 +77,7 @@ impl Target {
 
     /// Trusts only the CAs in this PEM text.
     pub fn trust(&mut self, authorities: &[u8]) -> std::result::Result<(), PemError> {
-        let certificates = pem::certificates(&String::from_utf8_lossy(authorities))?;
+        let certificates = pem::certificates(&pem::text(authorities)?)?;
         self.authorities = Some(certificates.iter().map(|certificate| certificate.to_vec()).collect());
         Ok(())
     }

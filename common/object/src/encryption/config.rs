@@ -255,7 +255,7 @@ impl EncryptionConfig {
         check(path.is_some(), &format!("{at}.endpoint"), "is not unix:///path/of/a/socket")?;
         let path = path.unwrap_or_default();
         let socket = if path.starts_with("/@") { &path[1..] } else { path };
-        let timeout = kms.timeout.as_deref().map_or(Some(DEFAULT_TIMEOUT), go_duration);
+        let timeout = kms.timeout.as_deref().map_or(Some(DEFAULT_TIMEOUT), positive_duration);
         check(timeout.is_some(), &format!("{at}.timeout"), "must be a positive duration, such as 3s")?;
         let timeout = timeout.unwrap_or(DEFAULT_TIMEOUT);
         self.list(ProviderRef::Plugin(self.plugins.len()));
@@ -349,25 +349,7 @@ fn check(is_right: bool, at: &str, problem: &'static str) -> Result<(), Encrypti
     if is_right { Ok(()) } else { Err(EncryptionConfigError::Field { at: at.to_owned(), problem }) }
 }
 
-/// A positive duration as Go writes it: `3s`, `1m30s`, `1.5s`.
-fn go_duration(text: &str) -> Option<Duration> {
-    let mut rest = text.strip_prefix('+').unwrap_or(text);
-    let mut seconds = 0.0;
-    while !rest.is_empty() {
-        let number = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-        let (count, tail) = rest.split_at(number);
-        let unit = tail.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(tail.len());
-        let factor = match &tail[..unit] {
-            "ns" => 1e-9,
-            "us" | "µs" | "μs" => 1e-6,
-            "ms" => 1e-3,
-            "s" => 1.0,
-            "m" => 60.0,
-            "h" => 3600.0,
-            _ => return None,
-        };
-        seconds += count.parse::<f64>().ok()? * factor;
-        rest = &tail[unit..];
-    }
-    Duration::try_from_secs_f64(seconds).ok().filter(|duration| !duration.is_zero())
+/// Parses a duration such as `3s`, `1m30s` or `1.5s`. Returns `None` for zero.
+fn positive_duration(text: &str) -> Option<Duration> {
+    humantime::parse_duration(text).ok().filter(|duration| !duration.is_zero())
 }

@@ -34,6 +34,12 @@ pub enum ConfigError {
         /// The most similar flag.
         near: Option<String>,
     },
+    /// A variable has the program's prefix, but matches no flag of any command.
+    UnknownVariable {
+        variable: String,
+        /// The most similar variable.
+        near: Option<String>,
+    },
     /// A flag that has to be given, with its environment variable and file key.
     Missing {
         /// The flag without its dashes.
@@ -102,6 +108,10 @@ impl fmt::Display for ConfigError {
                     Some(near) => write!(f, "; did you mean '{near}'?"),
                     None => write!(f, "; a key is the name of a flag without the leading dashes (see --help)"),
                 }
+            }
+            ConfigError::UnknownVariable { variable, near } => {
+                write!(f, "{variable} is not a known setting and has no effect. Correct or unset it")?;
+                near.iter().try_for_each(|near| write!(f, "; did you mean {near}?"))
             }
             ConfigError::Missing { flag, variable, what } => {
                 write!(f, "--{flag} is missing ({variable}, or the key '{flag}' of --config): {what}")

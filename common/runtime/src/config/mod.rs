@@ -1,7 +1,6 @@
 //! Configuration in layers. A flag is also an environment variable and a key in the YAML file of `--config`, unless it
 //! is one of [`Sources::confirmations`]. The order of precedence is flag, variable, file, default.
 
-mod deprecated;
 mod error;
 mod file;
 mod lists;
@@ -11,7 +10,6 @@ mod sources;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
-pub use deprecated::{Deprecated, Successor};
 pub use error::ConfigError;
 pub use file::parse_settings;
 pub use overrides::{Override, Overrides};

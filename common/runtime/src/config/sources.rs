@@ -9,7 +9,6 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command, Parser};
 
-use super::deprecated::Deprecated;
 use super::error::ConfigError;
 use super::{Environment, Settings, file, lists};
 
@@ -25,14 +24,16 @@ pub struct Sources {
     pub confirmations: &'static [&'static str],
     /// Keys of other programs that share the file. They are ignored, while an unknown key is an error.
     pub shared_keys: &'static [&'static str],
-    /// Known variables that do not correspond to flags, without the prefix. Other unknown variables cause a warning.
+    /// Known variables that do not correspond to flags, without the prefix. Any other one causes a warning or an error.
     pub other_variables: &'static [&'static str],
     /// The subcommand that creates the config file, and so ignores a config path in the environment.
     pub file_creator: Option<&'static str>,
     /// Subcommands that read neither variables nor the file, so that they work when those are invalid.
     pub standalone: &'static [&'static str],
-    /// Flags of earlier releases that still work.
-    pub deprecated: &'static [Deprecated],
+    /// Subcommands that refuse an unknown variable, because it may be meant to keep data from being copied.
+    pub copying: &'static [&'static str],
+    /// Subcommands that must work in an emergency, and so only warn of an unknown key in the file.
+    pub urgent: &'static [&'static str],
     /// Flags without a default for which an empty list in the file means `none`, instead of "not set".
     pub empty_lists: &'static [&'static str],
 }
@@ -47,7 +48,8 @@ impl Sources {
             other_variables: &[],
             file_creator: None,
             standalone: &[],
-            deprecated: &[],
+            copying: &[],
+            urgent: &[],
             empty_lists: &[],
         }
     }
@@ -74,41 +76,35 @@ impl Sources {
         lists::normalize_list_arguments(&command, &mut args);
         refuse_synonyms(&command, &args)?;
         let matches = command.clone().try_get_matches_from(&args)?;
-        if matches.subcommand_name().is_some_and(|name| self.standalone.contains(&name)) {
+        let (commands, all_matches) = selected_commands(&command, &matches);
+        let subcommands: Vec<&str> = commands.iter().skip(1).map(|command| command.get_name()).collect();
+        let is_one_of = |names: &[&str]| names.contains(&subcommands.join(" ").as_str());
+        if is_one_of(self.standalone) {
             return Ok(C::from_arg_matches(&matches)?);
         }
-        self.warn_of_unknown_variables(&command, environment);
+        refuse_or_warn(self.unknown_variables(&command, environment), is_one_of(self.copying))?;
         // Drop `--`, which would turn the flags appended below into positional arguments.
         args.retain(|arg| arg != "--");
         let has_config = command.get_arguments().any(|arg| arg.get_id() == CONFIG);
         let file = self.file(&matches, environment).filter(|_| has_config);
-        let settings = file.as_deref().map(|file| self.read_file(file, &command)).transpose()?.unwrap_or_default();
-        let (commands, all_matches) = selected_commands(&command, &matches);
-        let subcommands: Vec<&str> = commands.iter().skip(1).map(|command| command.get_name()).collect();
+        let settings = file.as_deref().map(file::read).transpose()?.unwrap_or_default();
+        if let Some(file) = &file {
+            refuse_or_warn(self.unknown_keys(&command, file, &settings), !is_one_of(self.urgent))?;
+        }
         let is_unset = |arg: &&Arg| {
             let id = arg.get_id().as_str();
             let mut sources = all_matches.iter().filter(|matches| matches.try_contains_id(id).is_ok());
             !sources.any(|matches| matches.value_source(id) == Some(ValueSource::CommandLine))
         };
         let mut added = Vec::new();
-        for arg in commands.iter().flat_map(|command| command.get_arguments()) {
+        for arg in commands.iter().flat_map(|command| command.get_arguments()).filter(is_unset) {
             let Some(flag) = flag(arg) else { continue };
-            let deprecated = self.deprecated.iter().find(|old| old.sets(arg));
-            if !is_unset(&arg) {
-                if let Some(old) = deprecated.filter(|old| old.is_in(&args)) {
-                    old.warn(&format!("--{}", old.flag));
-                }
-                continue;
-            }
-            let old_name = deprecated.map(|old| old.flag);
-            let found = match lookup(arg, old_name, |name| self.lookup_variable(arg, name, environment))? {
-                None => lookup(arg, old_name, |name| from_file(self, arg, name, &settings, file.as_deref()?))?,
+            let found = match lookup(arg, |name| self.lookup_variable(arg, name, environment))? {
+                None => lookup(arg, |name| from_file(self, arg, name, &settings, file.as_deref()?))?,
                 found => found,
             };
-            let Some((name, (origin, values))) = found else { continue };
-            if let Some(old) = deprecated.filter(|old| old.flag == name) {
-                old.warn(&origin);
-            } else if self.confirmations.contains(&flag) {
+            let Some((origin, values)) = found else { continue };
+            if self.confirmations.contains(&flag) {
                 eprintln!("warning: {origin} is ignored: a confirmation works only on the command line, as --{flag}");
                 continue;
             }
@@ -135,12 +131,9 @@ impl Sources {
         ConfigError::Missing { flag: flag.to_owned(), variable: self.variable(flag), what }
     }
 
-    /// Adds the environment variables to a command's help, and the former names of renamed flags as hidden aliases.
+    /// Adds the environment variables to a command's help.
     pub fn document(&self, command: Command) -> Command {
         let command = command.mut_args(|arg| {
-            let aliases: Vec<&str> =
-                self.deprecated.iter().filter(|old| old.is_alias_of(&arg)).map(|old| old.flag).collect();
-            let arg = arg.aliases(aliases);
             let Some(flag) = flag(&arg) else { return arg };
             let variables: Vec<String> = names(&arg).map(|name| self.variable(name)).collect();
             let note = if self.confirmations.contains(&flag) {
@@ -175,24 +168,22 @@ impl Sources {
         text
     }
 
-    fn warn_of_unknown_variables(&self, command: &Command, environment: &Environment) {
+    fn unknown_variables(&self, command: &Command, environment: &Environment) -> Vec<ConfigError> {
         let mut flags: BTreeSet<&str> = lists::all_arguments(command).into_iter().flat_map(names).collect();
-        flags.extend(self.shared_keys.iter().copied().chain(self.deprecated.iter().map(|old| old.flag)));
-        for name in environment.keys().filter_map(|name| name.strip_prefix(self.env_prefix)) {
+        flags.extend(self.shared_keys);
+        let mut unknown = Vec::new();
+        for (variable, _) in environment.iter().filter(|(_, value)| !value.is_empty()) {
+            let Some(name) = variable.strip_prefix(self.env_prefix) else { continue };
             let as_flag = name.to_ascii_lowercase().replace('_', "-");
             let is_flag = flags.contains(as_flag.as_str()) && name == name.to_ascii_uppercase();
-            // Do not warn about the variables that Kubernetes sets for each Service in the pod's namespace.
+            // Kubernetes sets these variables for each Service in the pod's namespace.
             let is_service_link = name.ends_with("SERVICE_HOST") || name.split('_').any(|word| word == "PORT");
             if !is_flag && !is_service_link && !self.other_variables.contains(&name) {
-                let near =
-                    most_similar(&as_flag, &flags).map(|near| format!("; did you mean {}?", self.variable(&near)));
-                eprintln!(
-                    "warning: {}{name} is not a known setting and has no effect{}",
-                    self.env_prefix,
-                    near.unwrap_or_default()
-                );
+                let near = most_similar(&as_flag, &flags).map(|near| self.variable(&near));
+                unknown.push(ConfigError::UnknownVariable { variable: variable.clone(), near });
             }
         }
+        unknown
     }
 
     pub(super) fn file(&self, matches: &ArgMatches, environment: &Environment) -> Option<PathBuf> {
@@ -203,16 +194,16 @@ impl Sources {
         }
     }
 
-    /// Refuses a key that belongs to no command of this program or of another that shares the file.
-    fn read_file(&self, file: &Path, command: &Command) -> Result<Settings, ConfigError> {
-        let settings = file::read(file)?;
+    /// The keys that belong to no command of this program or of another that shares the file.
+    fn unknown_keys(&self, command: &Command, file: &Path, settings: &Settings) -> Vec<ConfigError> {
         let mut keys = file_keys(command);
         keys.extend(self.shared_keys);
-        let is_deprecated = |key: &str| self.deprecated.iter().any(|old| old.flag == key);
-        let Some(key) = settings.keys().find(|key| !keys.contains(key.as_str()) && !is_deprecated(key)) else {
-            return Ok(settings);
+        let error = |key: &String| ConfigError::FileUnknownKey {
+            file: file.to_owned(),
+            key: key.clone(),
+            near: most_similar(key, &keys),
         };
-        Err(ConfigError::FileUnknownKey { file: file.to_owned(), key: key.clone(), near: most_similar(key, &keys) })
+        settings.keys().filter(|key| !keys.contains(key.as_str())).map(error).collect()
     }
 
     /// Returns the name and values of a flag's environment variable, if it is set.
@@ -271,19 +262,25 @@ pub(super) fn names(arg: &Arg) -> impl Iterator<Item = &str> {
 /// The origin of a setting, for messages, and its values.
 type OriginAndValues = (String, Vec<OsString>);
 
-/// Finds a flag in one layer, under any of its names or else under its deprecated one.
-fn lookup<'a>(
-    arg: &'a Arg,
-    old_name: Option<&'a str>,
-    layer: impl Fn(&str) -> Option<OriginAndValues>,
-) -> Result<Option<(&'a str, OriginAndValues)>, ConfigError> {
-    let find = |name: &'a str| Some((name, layer(name)?));
-    let mut all = names(arg).filter_map(find);
-    let Some((name, (one, values))) = all.next() else { return Ok(old_name.and_then(find)) };
-    match all.find(|(_, (_, others))| *others != values) {
-        Some((_, (other, _))) => Err(ConfigError::Synonyms { one, other }),
-        None => Ok(Some((name, (one, values)))),
+/// Finds a flag in one layer, under any of its names.
+fn lookup(arg: &Arg, layer: impl Fn(&str) -> Option<OriginAndValues>) -> Result<Option<OriginAndValues>, ConfigError> {
+    let mut all = names(arg).filter_map(layer);
+    let Some((one, values)) = all.next() else { return Ok(None) };
+    match all.find(|(_, others)| *others != values) {
+        Some((other, _)) => Err(ConfigError::Synonyms { one, other }),
+        None => Ok(Some((one, values))),
     }
+}
+
+/// Fails with the first unknown setting, or else prints a warning for each.
+fn refuse_or_warn(unknown: Vec<ConfigError>, must_refuse: bool) -> Result<(), ConfigError> {
+    for error in unknown {
+        if must_refuse {
+            return Err(error);
+        }
+        eprintln!("warning: {error}");
+    }
+    Ok(())
 }
 
 /// Refuses two names of one flag on the command line. clap's own error would show only one of them.

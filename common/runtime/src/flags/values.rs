@@ -61,20 +61,12 @@ pub fn duration_or_never(
 
 /// A number of bytes, with or without a unit. `8G`, `8Gi`, `8GB` and `8 GiB` are the same power of 1024.
 pub fn bytes(text: &str) -> Result<u64, ValueError> {
-    let upper = text.trim().to_ascii_uppercase();
-    let digits = upper.trim_end_matches(char::is_alphabetic);
-    let unit = &upper[digits.len()..];
-    let shift = [("K", 10), ("M", 20), ("G", 30), ("T", 40), ("", 0)].into_iter().find_map(|(letter, shift)| {
-        let rest = unit.strip_prefix(letter)?;
-        (matches!(rest, "" | "B") || shift > 0 && matches!(rest, "I" | "IB")).then_some(shift)
-    });
-    let value = || {
-        let (whole, fraction) = digits.trim_end().split_once('.').unwrap_or((digits.trim_end(), "0"));
-        let part = (u128::from(fraction.parse::<u32>().ok()?) << shift?) / 10_u128.checked_pow(fraction.len() as u32)?;
-        let is_exact = shift? > 0 || fraction == "0";
-        u64::try_from((u128::from(whole.parse::<u64>().ok()?) << shift?) + part).ok().filter(|_| is_exact)
-    };
-    value().ok_or(ValueError::Bytes)
+    let text = text.trim();
+    // A fraction without a unit is a mistake, and could be rounded to 0, which often means "no limit".
+    if text.contains('.') && !text.ends_with(char::is_alphabetic) {
+        return Err(ValueError::Bytes);
+    }
+    parse_size::Config::new().with_binary().parse_size(text).map_err(|_| ValueError::Bytes)
 }
 
 /// Returns a parser for integers between `least` and `most`.
@@ -139,7 +131,8 @@ mod tests {
     #[test]
     fn byte_size_parser_accepts_fractions_and_rejects_unknown_units() {
         assert_eq!(bytes("1.5Gi"), Ok(3 << 29));
-        for text in ["1.5", "8iB", "8Gb/s", "-1", "8X", "", "99999999999T"] {
+        assert_eq!(bytes("65536"), Ok(65_536));
+        for text in ["0.4", "1,5G", "8Gb/s", "-1", "8X", "", "99999999999T"] {
             assert!(bytes(text).is_err(), "{text}");
         }
     }

@@ -106,7 +106,7 @@ impl Postgres {
         command.args(["-D", "data", "-h", "127.0.0.1", "-k", "", "-p", &self.port.to_string()]);
         command.args(["-c", "dynamic_shared_memory_type=mmap"]);
         if self.has_sockets {
-            command.args(["-h", "127.0.0.1,::1", "-k", &format!("{},@catalog", self.directory.path().display())]);
+            command.args(["-h", "127.0.0.1,::1", "-k"]).arg(self.directory.path());
         }
         if !self.has_defaults {
             command.args(["-F", "-c", "shared_buffers=64MB"]);

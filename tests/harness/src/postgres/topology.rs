@@ -23,7 +23,7 @@ pub struct Pooler {
 }
 
 impl Postgres {
-    /// Like [`Postgres::start`], also on `::1`, on a socket in [`Postgres::directory`] and on the abstract socket `@catalog`.
+    /// Like [`Postgres::start`], also on `::1` and on a socket in [`Postgres::directory`].
     pub async fn start_with_sockets() -> Result<Postgres> {
         Postgres::create(false, true).await
     }

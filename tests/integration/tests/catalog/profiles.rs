@@ -16,7 +16,7 @@ fn every_shipped_crd_has_a_profile() -> Result<()> {
         for name in names {
             let (plural, group) = name.split_once('.').context("a CRD's name has no group")?;
             let class = profiles.class(format!("{group}/{plural}").as_bytes());
-            ensure!(class == Some(Class::Passive), "profiles.yaml gives {name} the class {class:?}");
+            ensure!(class == Some(Class::Inert), "profiles.yaml gives {name} the class {class:?}");
         }
     }
     Ok(())

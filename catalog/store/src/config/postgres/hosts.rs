@@ -2,21 +2,21 @@
 
 use std::fmt;
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use tokio_postgres::config;
 
 use super::parameters::Parameters;
 
-/// Maximum number of hosts of one database.
-const HOSTS_MAX: usize = 64;
 const DEFAULT_PORT: u16 = 5432;
 
 /// Default Unix socket directories of Debian's and upstream PostgreSQL builds.
 pub(super) const SOCKET_DIRECTORIES: [&str; 2] = ["/var/run/postgresql", "/tmp"];
 
 /// One server.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Host {
-    /// A host name, an IP address, or the directory of a Unix socket. It can be empty if there is an `address`.
+    /// A host name, an IP address, or the directory of a Unix socket.
     pub name: String,
     /// The address to use instead of resolving the name.
     pub address: Option<IpAddr>,
@@ -24,63 +24,57 @@ pub(crate) struct Host {
 }
 
 impl Host {
-    /// The path of the host's Unix socket. One in the abstract namespace starts with a NUL.
-    pub fn socket(&self) -> Option<PathBuf> {
-        let directory = match self.name.strip_prefix('@') {
-            _ if self.address.is_some() => return None,
-            Some(name) => format!("\0{name}"),
-            None if self.name.starts_with('/') => self.name.clone(),
-            None => return None,
-        };
-        Some(socket_in(&directory, self.port))
+    pub fn is_unix_socket(&self) -> bool {
+        self.address.is_none() && self.name.starts_with('/')
     }
 
-    /// The name, or else the address.
-    pub fn label(&self) -> String {
-        self.address.filter(|_| self.name.is_empty()).map_or_else(|| self.name.clone(), |address| address.to_string())
+    /// Whether `other` is this host, or one of the addresses that its name was resolved to.
+    pub fn includes(&self, other: &Host) -> bool {
+        self.name == other.name && self.port == other.port && (self.address.is_none() || self.address == other.address)
     }
 }
 
 impl fmt::Display for Host {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}, port {}", self.label(), self.port)
+        write!(f, "{:?}, port {}", self.name, self.port)
     }
 }
 
 pub(super) fn hosts(parameters: &mut Parameters) -> Result<Vec<Host>, String> {
-    const PORT: &str = "the port must be a number; in a URL, percent-encode special characters of the password";
-    let [names, addresses, ports] = ["host", "hostaddr", "port"].map(|key| {
-        let list = parameters.take(key);
-        list.iter().flat_map(|list| list.split(',')).map(|item| item.trim().to_owned()).collect::<Vec<_>>()
-    });
+    let lists = parameters.take_for_driver(&["host", "hostaddr", "port"]).map_err(|problem| {
+        format!("{problem}: correct it. In a URL, percent-encode special characters of the password")
+    })?;
+    let names = lists.get_hosts();
+    let addresses = lists.get_hostaddrs();
+    let ports = lists.get_ports();
     let count = names.len().max(addresses.len()).max(1);
-    if count > HOSTS_MAX {
-        return Err(format!("there are more than {HOSTS_MAX} hosts: remove some"));
-    }
     if !names.is_empty() && !addresses.is_empty() && names.len() != addresses.len() {
         return Err("host and hostaddr have different lengths: give one address for each host".to_owned());
     }
     if ports.len() > 1 && ports.len() != count {
         return Err("host and port have different lengths: give one port, or one for each host".to_owned());
     }
-    let host = |index: usize| -> Result<Host, String> {
-        let port = match ports.get(index).or(ports.first()).filter(|port| !port.is_empty()) {
-            Some(port) => port.parse().ok().filter(|port| *port > 0).ok_or(PORT)?,
-            None => DEFAULT_PORT,
-        };
-        let address = addresses.get(index).filter(|address| !address.is_empty()).map(|address| address.parse());
-        let address = address.transpose().map_err(|_| "hostaddr must be an IP address: put a name into host")?;
-        let name = names.get(index).map_or("", |name| name.trim_start_matches('[').trim_end_matches(']'));
-        let name = if name.is_empty() && address.is_none() { default_host(port) } else { name };
-        Ok(Host { name: name.to_owned(), address, port })
+    let host_at = |index| {
+        let port = ports.get(index).or(ports.first()).copied().unwrap_or(DEFAULT_PORT);
+        host(names.get(index), addresses.get(index).copied(), port)
     };
-    (0..count).map(host).collect()
+    (0..count).map(host_at).collect()
+}
+
+fn host(name: Option<&config::Host>, address: Option<IpAddr>, port: u16) -> Result<Host, String> {
+    let name = match (name, address) {
+        (Some(config::Host::Tcp(name)), _) if name.starts_with('@') => {
+            return Err("abstract Unix sockets are not supported: set host to the directory of a socket".to_owned());
+        }
+        (Some(config::Host::Tcp(name)), _) if !name.is_empty() => name.trim().to_owned(),
+        (_, Some(address)) => address.to_string(),
+        (Some(config::Host::Unix(directory)), None) => directory.display().to_string(),
+        (_, None) => default_host(port).to_owned(),
+    };
+    Ok(Host { name, address, port })
 }
 
 fn default_host(port: u16) -> &'static str {
-    SOCKET_DIRECTORIES.into_iter().find(|directory| socket_in(directory, port).exists()).unwrap_or("localhost")
-}
-
-fn socket_in(directory: &str, port: u16) -> PathBuf {
-    Path::new(directory).join(format!(".s.PGSQL.{port}"))
+    let has_socket = |directory: &&str| Path::new(directory).join(format!(".s.PGSQL.{port}")).exists();
+    SOCKET_DIRECTORIES.into_iter().find(has_socket).unwrap_or("localhost")
 }

@@ -14,58 +14,50 @@ use parameters::Parameters;
 pub(crate) use passfile::find_password;
 pub(super) use syntax::is_keyword_form;
 pub(crate) use tls::{SslMode, Tls};
-use tokio_postgres::config::ChannelBinding;
 
 use super::Environment;
 use super::file::{Config, Pool};
 
+/// The default of `connect_timeout` with one host. libpq's is unlimited.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The default of `connect_timeout` with several hosts.
+const CONNECT_TIMEOUT_SEVERAL: Duration = Duration::from_secs(5);
+
+/// The parameters that the driver parses and applies itself.
+const DRIVER_PARAMETERS: [&str; 14] = [
+    "application_name",
+    "channel_binding",
+    "dbname",
+    "keepalives",
+    "keepalives_idle",
+    "keepalives_interval",
+    "keepalives_retries",
+    "load_balance_hosts",
+    "options",
+    "password",
+    "sslnegotiation",
+    "target_session_attrs",
+    "tcp_user_timeout",
+    "user",
+];
+
 /// The servers of one database, the way to connect to them, and the limits of the pool of connections.
 pub(crate) struct Server {
     pub hosts: Vec<Host>,
-    pub is_order_random: bool,
-    pub target: Target,
-    /// Connection timeout per address.
-    pub connect_timeout: Option<Duration>,
-    pub tcp: Tcp,
-    /// The user who must own the process behind a Unix socket.
-    pub peer: Option<String>,
+    /// The driver's configuration, without a host and without `sslmode`.
+    pub driver: tokio_postgres::Config,
+    /// The time that one address gets for a login.
+    pub connect_timeout: Duration,
     pub tls: Tls,
-    pub channel_binding: ChannelBinding,
-    pub user: String,
-    pub password: Option<String>,
     pub passfile: Option<File>,
-    pub database: String,
-    pub application_name: String,
-    pub options: Option<String>,
     /// Settings of the server, such as `search_path`.
     pub variables: Vec<(String, String)>,
     pub connections_max: u32,
     pub lifetime: Duration,
 }
 
-/// The values of `target_session_attrs`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Target {
-    Any,
-    ReadWrite,
-    ReadOnly,
-    Primary,
-    Standby,
-    PreferStandby,
-}
-
-/// The options of a TCP socket. `None` keeps the system's default.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Tcp {
-    pub keepalives: bool,
-    pub idle: Option<Duration>,
-    pub interval: Option<Duration>,
-    pub count: Option<u32>,
-    pub user_timeout: Option<Duration>,
-}
-
 /// A file that is read for each new connection.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(crate) struct File {
     pub path: PathBuf,
     /// Whether the user has named the file. A default file may be missing without a warning.
@@ -75,53 +67,51 @@ pub(crate) struct File {
 pub(super) fn server(config: &Config, environment: Environment<'_>) -> Result<Server, String> {
     let mut parameters = Parameters::collect(explicit_pairs(config)?, environment)?;
     let (connections_max, lifetime) = pool_limits(&config.conn_pool)?;
-    let user = parameters.take("user").or_else(|| whoami::username().ok());
-    let user = user.ok_or("the user is missing: add it to the URL, or set PGUSER")?;
-    let fallback_name = parameters.take("fallback_application_name").unwrap_or_else(|| "etcd-sync-catalog".to_owned());
-    let seconds = |number: u32| Duration::from_secs(number.into());
-    let connect_timeout = parameters.positive("connect_timeout").unwrap_or_else(|problem| {
-        tracing::warn!("using the default timeout, because {problem}");
-        None
-    });
+    let hosts = hosts::hosts(&mut parameters)?;
     Ok(Server {
-        hosts: hosts::hosts(&mut parameters)?,
-        is_order_random: parameters.choice("load_balance_hosts", &[("disable", false), ("random", true)])?
-            == Some(true),
-        target: parameters.choice("target_session_attrs", &TARGETS)?.unwrap_or(Target::Any),
-        connect_timeout: connect_timeout.map(seconds),
-        tcp: Tcp {
-            keepalives: parameters.number("keepalives")? != Some(0),
-            idle: parameters.positive("keepalives_idle")?.map(seconds),
-            interval: parameters.positive("keepalives_interval")?.map(seconds),
-            count: parameters.positive("keepalives_count")?,
-            user_timeout: parameters.positive("tcp_user_timeout")?.map(|number| Duration::from_millis(number.into())),
-        },
-        peer: parameters.take("requirepeer"),
+        connect_timeout: connect_timeout(&mut parameters, &hosts),
+        hosts,
+        driver: driver_config(&mut parameters)?,
         tls: Tls::take(&mut parameters)?,
-        channel_binding: parameters.choice("channel_binding", &CHANNEL_BINDINGS)?.unwrap_or(ChannelBinding::Prefer),
-        password: parameters.take("password"),
-        passfile: parameters.file("passfile", ".pgpass"),
-        database: parameters.take("dbname").unwrap_or_else(|| user.clone()),
-        user,
-        application_name: parameters.take("application_name").unwrap_or(fallback_name),
-        options: parameters.take("options"),
+        passfile: parameters.file("passfile", ".pgpass")?,
         variables: parameters.into_variables()?,
         connections_max,
         lifetime,
     })
 }
 
-const TARGETS: [(&str, Target); 6] = [
-    ("any", Target::Any),
-    ("read-write", Target::ReadWrite),
-    ("read-only", Target::ReadOnly),
-    ("primary", Target::Primary),
-    ("standby", Target::Standby),
-    ("prefer-standby", Target::PreferStandby),
-];
+fn driver_config(parameters: &mut Parameters) -> Result<tokio_postgres::Config, String> {
+    if matches!(parameters.get("target_session_attrs"), Some("primary" | "standby" | "prefer-standby")) {
+        return Err("the catalog does not support this value of target_session_attrs: \
+                    use read-write for a primary, read-only for a replica, or any"
+            .to_owned());
+    }
+    let fallback_name = parameters.take("fallback_application_name");
+    let mut driver = parameters.take_for_driver(&DRIVER_PARAMETERS)?;
+    let user = match driver.get_user() {
+        Some(user) => user.to_owned(),
+        None => whoami::username().map_err(|_| "the user is missing: add it to the URL, or set PGUSER")?,
+    };
+    driver.user(&user);
+    if driver.get_dbname().is_none() {
+        driver.dbname(user);
+    }
+    if driver.get_application_name().is_none() {
+        driver.application_name(fallback_name.as_deref().unwrap_or("etcd-sync-catalog"));
+    }
+    Ok(driver)
+}
 
-const CHANNEL_BINDINGS: [(&str, ChannelBinding); 3] =
-    [("disable", ChannelBinding::Disable), ("prefer", ChannelBinding::Prefer), ("require", ChannelBinding::Require)];
+fn connect_timeout(parameters: &mut Parameters, hosts: &[Host]) -> Duration {
+    let default = if hosts.len() > 1 { CONNECT_TIMEOUT_SEVERAL } else { CONNECT_TIMEOUT };
+    match parameters.take_for_driver(&["connect_timeout"]) {
+        Ok(parsed) => parsed.get_connect_timeout().copied().unwrap_or(default),
+        Err(_) => {
+            tracing::warn!("using the default timeout, because connect_timeout must be a whole number of seconds");
+            default
+        }
+    }
+}
 
 /// Collects the configured connection parameters. Later entries take precedence, so the DSN overrides the individual
 /// keys.
@@ -130,7 +120,7 @@ fn explicit_pairs(config: &Config) -> Result<syntax::Pairs, String> {
     if dsn.is_empty() && config.database.is_empty() {
         return Err("PostgreSQL needs a dsn, or the name of a database".to_owned());
     }
-    match (config.network.to_ascii_lowercase().as_str(), config.host.starts_with(['/', '@'])) {
+    match (config.network.to_ascii_lowercase().as_str(), config.host.starts_with('/')) {
         ("" | "tcp", _) | ("unix", true) => {}
         ("unix", false) => return Err("with the network unix, the host must be the socket's directory".to_owned()),
         _ => return Err("the network must be tcp or unix".to_owned()),

@@ -48,13 +48,15 @@ const VARIABLES: [(&str, &str); 32] = [
 ];
 
 /// Unsupported parameters, each with the values that are safe to ignore and the advice for other values.
-const UNSUPPORTED: [(&str, &[&str], &str); 6] = [
+const UNSUPPORTED: [(&str, &[&str], &str); 8] = [
     ("gssencmode", &["disable", "prefer"], "use sslmode=verify-full instead of GSSAPI"),
     ("min_protocol_version", &["3.0"], "remove it"),
     ("replication", &["0", "false", "no", "off"], "remove it"),
     ("require_auth", &[], "use channel_binding=require to demand SCRAM"),
+    ("requirepeer", &[], "remove it, and restrict who can write to the directory of the socket"),
     ("scram_client_key", &[], "use a password"),
     ("scram_server_key", &[], "use a password"),
+    ("sslcrldir", &[], "put the revocation lists into one file, and name it in sslcrl"),
 ];
 
 /// Parameters of libpq and of Go's driver that have no effect here, and that do not make a connection safer.
@@ -107,6 +109,10 @@ impl Parameters {
         Ok(parameters)
     }
 
+    pub fn get(&self, key: &str) -> Option<&str> {
+        self.values.get(key).map(String::as_str)
+    }
+
     pub fn take(&mut self, key: &str) -> Option<String> {
         self.values.remove(key)
     }
@@ -121,21 +127,28 @@ impl Parameters {
         })
     }
 
-    pub fn number(&mut self, key: &str) -> Result<Option<i32>, String> {
-        self.take(key)
-            .map(|value| value.trim().parse().map_err(|_| format!("{key} must be a whole number")))
-            .transpose()
-    }
-
-    /// Takes a number. Zero and negative numbers select the default.
-    pub fn positive(&mut self, key: &str) -> Result<Option<u32>, String> {
-        Ok(self.number(key)?.filter(|number| *number > 0).map(i32::unsigned_abs))
+    /// Takes parameters that the driver knows, and lets it parse them. Its errors name only the key.
+    pub fn take_for_driver(&mut self, keys: &[&str]) -> Result<tokio_postgres::Config, String> {
+        let mut text = String::new();
+        for key in keys {
+            if let Some(value) = self.take(key) {
+                let escaped = value.replace('\\', "\\\\").replace('\'', "\\'");
+                text += &format!("{key}='{escaped}' ");
+            }
+        }
+        text.parse().map_err(|error: tokio_postgres::Error| common_text::causes(&error))
     }
 
     /// Takes the name of a file. The default is below the home directory.
-    pub fn file(&mut self, key: &str, default: &str) -> Option<File> {
-        let explicit_file = self.take(key).map(|path| File { path: path.into(), is_explicit: true });
-        explicit_file.or_else(|| self.home.as_ref().map(|home| File { path: home.join(default), is_explicit: false }))
+    pub fn file(&mut self, key: &str, default: &str) -> Result<Option<File>, String> {
+        match self.take(key) {
+            // Errors quote the names of files, so they would reveal a private key.
+            Some(value) if value.contains("-----BEGIN") => {
+                Err(format!("{key} holds PEM text: write the text to a file, and give the file's name"))
+            }
+            Some(path) => Ok(Some(File { path: path.into(), is_explicit: true })),
+            None => Ok(self.home.as_ref().map(|home| File { path: home.join(default), is_explicit: false })),
+        }
     }
 
     /// Checks the remaining parameters. As in Go's driver, unknown ones are settings of the server.
@@ -163,6 +176,7 @@ impl Parameters {
                 ("ssl", "true") | ("requiressl", "1") => ("sslmode", "require"),
                 ("requiressl", _) => ("sslmode", "prefer"),
                 ("database", value) => ("dbname", value),
+                ("keepalives_count", value) => ("keepalives_retries", value),
                 other => other,
             };
             self.values.entry(key.to_owned()).or_insert_with(|| value.to_owned());

@@ -21,8 +21,10 @@ pub(crate) fn find_password(server: &Server, host: &Host) -> Result<Option<Strin
         Ok(_) => {}
     }
     let text = read_text(&file.path, CONFIG_BYTES_MAX).map_err(|error| ignored(error.to_string()))?;
-    let name = if host.name == SOCKET_DIRECTORIES[0] { "localhost".to_owned() } else { host.label() };
-    let wanted = [name.as_str(), &host.port.to_string(), &server.database, &server.user];
+    let name = if host.name == SOCKET_DIRECTORIES[0] { "localhost" } else { &host.name };
+    let database = server.driver.get_dbname().unwrap_or_default();
+    let user = server.driver.get_user().unwrap_or_default();
+    let wanted = [name, &host.port.to_string(), database, user];
     Ok(text.lines().filter(|line| !line.starts_with('#')).find_map(|line| password_in(line, wanted)))
 }
 

@@ -1,4 +1,7 @@
 //! The notations of connection parameters: URLs, `key=value` pairs and service files.
+//!
+//! The driver's parser refuses a string with a parameter that it does not know, such as `sslrootcert`. This module therefore
+//! splits the string first.
 
 use percent_encoding::percent_decode_str;
 

@@ -1,6 +1,6 @@
-//! The parameters that begin with `ssl`.
+//! The parameters of TLS, which the driver leaves to its caller.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::File;
 use super::parameters::Parameters;
@@ -9,7 +9,6 @@ use super::parameters::Parameters;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SslMode {
     Disable,
-    Allow,
     Prefer,
     Require,
     VerifyCa,
@@ -20,8 +19,6 @@ pub(crate) enum SslMode {
 #[derive(Clone)]
 pub(crate) struct Tls {
     pub mode: SslMode,
-    /// Whether the handshake starts without PostgreSQL's own request for it.
-    pub is_direct: bool,
     pub sends_sni: bool,
     pub allows_1_2: bool,
     pub allows_1_3: bool,
@@ -29,7 +26,6 @@ pub(crate) struct Tls {
     pub trusts_system: bool,
     pub roots: Option<File>,
     pub crl: Option<File>,
-    pub crl_directory: Option<PathBuf>,
     pub certificate: Option<File>,
     pub key: Option<File>,
     pub key_password: Option<String>,
@@ -37,7 +33,8 @@ pub(crate) struct Tls {
 
 const MODES: [(&str, SslMode); 6] = [
     ("disable", SslMode::Disable),
-    ("allow", SslMode::Allow),
+    // The driver always asks for TLS first.
+    ("allow", SslMode::Prefer),
     ("prefer", SslMode::Prefer),
     ("require", SslMode::Require),
     ("verify-ca", SslMode::VerifyCa),
@@ -49,7 +46,7 @@ const VERSIONS: [(&str, u8); 4] = [("TLSv1", 0), ("TLSv1.1", 1), ("TLSv1.2", 2),
 
 impl Tls {
     pub(super) fn take(parameters: &mut Parameters) -> Result<Tls, String> {
-        let roots = parameters.file("sslrootcert", ".postgresql/root.crt");
+        let roots = parameters.file("sslrootcert", ".postgresql/root.crt")?;
         let trusts_system = roots.as_ref().is_some_and(|file| file.path == Path::new("system"));
         let default = if trusts_system { SslMode::VerifyFull } else { SslMode::Prefer };
         let mode = parameters.choice("sslmode", &MODES)?.unwrap_or(default);
@@ -58,10 +55,6 @@ impl Tls {
                 "anyone can get a certificate from a public CA, so sslrootcert=system needs sslmode=verify-full".into(),
             );
         }
-        let is_direct = parameters.choice("sslnegotiation", &[("postgres", false), ("direct", true)])? == Some(true);
-        if is_direct && mode < SslMode::Require {
-            return Err("sslnegotiation=direct needs sslmode=require, verify-ca or verify-full".to_owned());
-        }
         let oldest = parameters.choice("ssl_min_protocol_version", &VERSIONS)?.unwrap_or(2).max(2);
         let newest = parameters.choice("ssl_max_protocol_version", &VERSIONS)?.unwrap_or(3);
         if oldest > newest {
@@ -69,20 +62,16 @@ impl Tls {
         }
         let sends_certificate =
             parameters.choice("sslcertmode", &[("allow", true), ("disable", false)])? != Some(false);
-        let crl_directory = parameters.take("sslcrldir").map(PathBuf::from);
-        let crl = parameters.file("sslcrl", ".postgresql/root.crl");
         Ok(Tls {
             mode,
-            is_direct,
             sends_sni: parameters.take("sslsni").is_none_or(|value| value.starts_with('1')),
             allows_1_2: oldest == 2,
             allows_1_3: newest == 3,
             trusts_system,
             roots,
-            crl: crl.filter(|file| file.is_explicit || (crl_directory.is_none() && !trusts_system)),
-            crl_directory,
-            certificate: parameters.file("sslcert", ".postgresql/postgresql.crt").filter(|_| sends_certificate),
-            key: parameters.file("sslkey", ".postgresql/postgresql.key"),
+            crl: parameters.file("sslcrl", ".postgresql/root.crl")?.filter(|file| file.is_explicit || !trusts_system),
+            certificate: parameters.file("sslcert", ".postgresql/postgresql.crt")?.filter(|_| sends_certificate),
+            key: parameters.file("sslkey", ".postgresql/postgresql.key")?,
             key_password: parameters.take("sslpassword"),
         })
     }

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use super::connector::Connector;
-use super::{Purpose, lock};
+use super::lock;
 
 /// The time for which the lock is held after the last failed write. The feeds try again sooner.
 const LOCK_DURATION: Duration = Duration::from_secs(30);
@@ -29,7 +29,7 @@ impl DiskFullSignal {
         let failed = Arc::clone(&self.0);
         let connector = Arc::clone(connector);
         tokio::spawn(async move {
-            if let Ok(session) = connector.connect(Purpose::Write).await
+            if let Ok(session) = connector.connect().await
                 && let Ok(Ok(())) = tokio::time::timeout(LOCK_DURATION, session.client.batch_execute(LOCK)).await
             {
                 while !session.client.is_closed() && lock(&failed).is_some_and(|time| time.elapsed() < LOCK_DURATION) {

@@ -1,91 +1,65 @@
-//! Logs in at one address, with or without TLS as `sslmode` says.
+//! Logs in at one host.
 
-use std::sync::Arc;
-
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio_postgres::config::{self, SslNegotiation};
+use tokio_postgres::tls::TlsStream;
+use tokio_postgres::{Client, Config, Connection, NoTls, Socket, config};
+use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::login_error::LoginError;
 use super::session::Session;
-use super::socket::{self, Address, Endpoint, NoopTlsConnector, Stream};
 use super::{tls, warn_once};
 use crate::config::{Host, Server, SslMode, find_password};
-
-/// The message that asks a server for TLS: its length, and the code 80877103.
-const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
 
 /// Minimum PostgreSQL version, required for generated columns.
 const VERSION_MIN: u32 = 12;
 
-/// Connects and authenticates. With `allow` and `prefer`, a failure leads to a second attempt with the other transport.
-pub(super) async fn login(server: &Server, endpoint: &Endpoint) -> Result<Session, LoginError> {
-    // TLS is never used on a Unix socket.
-    let mode = if let Address::Unix(_) = endpoint.address { SslMode::Disable } else { server.tls.mode };
-    let mut has_tls = false;
-    let first = match attempt(server, endpoint, mode >= SslMode::Prefer, &mut has_tls).await {
-        Err(error @ LoginError::Refused(_)) if mode == SslMode::Allow || (mode == SslMode::Prefer && has_tls) => error,
-        result => return result,
-    };
-    match attempt(server, endpoint, !has_tls, &mut false).await {
-        Ok(session) => {
-            if has_tls {
-                let host = &endpoint.host;
-                warn_once(format!("sslmode=prefer connects to {host} without TLS, because TLS failed: {first}"));
-            }
-            Ok(session)
-        }
-        Err(LoginError::Refused(second)) if second != first.to_string() => {
-            let transport = if has_tls { "without" } else { "with" };
-            Err(LoginError::Refused(format!("{first}; {transport} TLS, {second}")))
-        }
-        Err(second) => Err(second),
+/// Connects and authenticates. Files are read each time, so that they can be replaced while the catalog runs.
+pub(super) async fn login(server: &Server, host: &Host) -> Result<Session, LoginError> {
+    let config = driver_config(server, host);
+    if config.get_ssl_mode() == config::SslMode::Disable {
+        return start_session(config.connect(NoTls).await?, server, host).await;
     }
+    let settings = server.tls.clone();
+    let tls_config = tokio::task::spawn_blocking(move || tls::client_config(&settings))
+        .await
+        .map_err(|error| LoginError::Unavailable(error.to_string()))?
+        .map_err(|error| LoginError::Refused(error.to_string()))?;
+    start_session(config.connect(MakeRustlsConnect::new(tls_config)).await?, server, host).await
 }
 
-/// Makes one connection. `has_tls` is set when the server agrees to a handshake.
-async fn attempt(
-    server: &Server,
-    endpoint: &Endpoint,
-    wants_tls: bool,
-    has_tls: &mut bool,
-) -> Result<Session, LoginError> {
-    let mut io = socket::open(&endpoint.address, server).await?;
-    if wants_tls && !server.tls.is_direct {
-        io.write_all(&TLS_REQUEST).await?;
-        // Reading only one byte leaves everything after it to the handshake, so no unencrypted data is trusted.
-        match io.read_u8().await? {
-            b'S' => *has_tls = true,
-            b'N' if server.tls.mode < SslMode::Require => {}
-            b'N' => return Err(LoginError::Refused("the server has no TLS: enable it, or change sslmode".to_owned())),
-            b'E' => return Err(LoginError::Unavailable("the server sent an error before TLS: see its log".to_owned())),
-            _ => return Err(LoginError::Unreachable("the answer is not from PostgreSQL".to_owned())),
+/// Completes the driver's configuration for one host.
+fn driver_config(server: &Server, host: &Host) -> Config {
+    let mut config = server.driver.clone();
+    config.host(&host.name).port(host.port);
+    if let Some(address) = host.address {
+        config.hostaddr(address);
+    }
+    config.ssl_mode(match server.tls.mode {
+        // PostgreSQL has no TLS on Unix sockets.
+        _ if host.is_unix_socket() => config::SslMode::Disable,
+        SslMode::Disable => config::SslMode::Disable,
+        SslMode::Prefer => config::SslMode::Prefer,
+        SslMode::Require | SslMode::VerifyCa | SslMode::VerifyFull => config::SslMode::Require,
+    });
+    if config.get_password().is_none() {
+        match find_password(server, host) {
+            Ok(Some(password)) => _ = config.password(password),
+            Ok(None) => {}
+            Err(reason) => warn_once(&reason),
         }
     }
-    *has_tls |= wants_tls && server.tls.is_direct;
-    let stream = if *has_tls { tls::handshake(io, &server.tls, &endpoint.host).await? } else { Stream::new(io, None) };
-    let transfers = Arc::clone(&stream.transfers);
-    let (client, connection) = startup(server, &endpoint.host).connect_raw(stream, NoopTlsConnector).await?;
+    config
+}
+
+async fn start_session(
+    (client, connection): (Client, Connection<Socket, impl TlsStream + Unpin + Send + 'static>),
+    server: &Server,
+    host: &Host,
+) -> Result<Session, LoginError> {
     let version = connection.parameter("server_version").and_then(|text| text.split('.').next()?.parse::<u32>().ok());
     if let Some(version) = version.filter(|version| *version < VERSION_MIN) {
-        return Err(LoginError::Unsuitable(format!(
+        return Err(LoginError::Refused(format!(
             "the server runs PostgreSQL {version}, but the catalog needs {VERSION_MIN} or later: use a newer server"
         )));
     }
-    Ok(Session::start(client, connection, transfers, server, endpoint).await?)
-}
-
-/// Builds the startup parameters. Apart from the user's `options`, it uses only those that connection poolers accept.
-fn startup(server: &Server, host: &Host) -> config::Config {
-    let mut startup = config::Config::new();
-    // These settings stop the driver from negotiating TLS on the already established stream.
-    startup.ssl_mode(config::SslMode::Require).ssl_negotiation(SslNegotiation::Direct);
-    startup.user(&server.user).dbname(&server.database).application_name(&server.application_name);
-    startup.channel_binding(server.channel_binding);
-    if let Some(options) = &server.options {
-        startup.options(options);
-    }
-    if let Some(password) = server.password.clone().or_else(|| find_password(server, host).map_err(warn_once).ok()?) {
-        startup.password(password);
-    }
-    startup
+    Ok(Session::start(client, connection, server, host).await?)
 }

@@ -1,23 +1,21 @@
 //! One connection after its login, with its prepared statements.
 
-use std::fmt;
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{SinkExt, TryStreamExt};
 use hashlink::LruCache;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+use tokio_postgres::tls::TlsStream;
 use tokio_postgres::types::Type;
-use tokio_postgres::{Client, Connection, Error, Row, Statement};
+use tokio_postgres::{Client, Connection, Error, Row, Socket, Statement};
 
 use super::encode::{RedactedParameter, copy_text, type_of};
-use super::socket::{Endpoint, Stream};
-use crate::config::Server;
+use crate::config::{Host, Server};
 use crate::database::Value;
 
 const STATEMENTS_MAX: usize = 100;
@@ -33,8 +31,8 @@ const VARIABLES: &str = "SELECT set_config(name, value, false) FROM unnest($1, $
 /// Custom plans are forced, because the best plan depends on the parameter values. JIT is off, because compiling a
 /// query takes longer than running it. `client_connection_check_interval` makes the server cancel a statement whose
 /// connection is closed. Servers before version 14 lack that setting.
-const SETUP: &str = "SELECT extract(epoch FROM pg_postmaster_start_time())::text, pg_backend_pid(), pg_is_in_recovery(),
-    current_setting('transaction_read_only') = 'on', count(set_config(name, wanted.value, false))
+const SETUP: &str = "SELECT extract(epoch FROM pg_postmaster_start_time())::text, pg_backend_pid(),
+    current_setting('transaction_read_only') = 'off', count(set_config(name, wanted.value, false))
     FROM pg_settings JOIN (VALUES ('plan_cache_mode', 'force_custom_plan'), ('jit', 'off'), ('client_min_messages', 'error'),
     ('client_connection_check_interval', '1000')) AS wanted (name, value) USING (name)";
 
@@ -48,7 +46,6 @@ const CONNECTION_LIMIT: &str = "SELECT least(
 pub(super) struct Session {
     pub client: Client,
     pub origin: Arc<Origin>,
-    pub opened: Instant,
     statements: LruCache<String, Statement>,
     task: JoinHandle<()>,
     _stop_on_drop: oneshot::Sender<()>,
@@ -56,34 +53,22 @@ pub(super) struct Session {
 
 /// The server and backend process that a session is connected to.
 pub(super) struct Origin {
-    pub endpoint: Endpoint,
+    pub host: Host,
     /// The server's start time, which distinguishes the servers behind one address.
     pub instance: Arc<str>,
     pub process_id: i32,
-    /// The role at the time of the login.
-    pub role: Role,
-    /// See [`Stream::transfers`].
-    pub transfers: Arc<AtomicU64>,
+    /// Whether the server accepted writes at the time of the login.
+    pub is_writable: bool,
     /// Why the connection was declared lost. Once set, further statements such as a rollback fail immediately.
     pub disconnect_reason: OnceLock<&'static str>,
-}
-
-/// Whether a server accepts writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Role {
-    Writable,
-    /// A primary with `default_transaction_read_only`.
-    ReadOnly,
-    Standby,
 }
 
 impl Session {
     pub async fn start(
         client: Client,
-        mut connection: Connection<Stream, Stream>,
-        transfers: Arc<AtomicU64>,
+        mut connection: Connection<Socket, impl TlsStream + Unpin + Send + 'static>,
         server: &Server,
-        endpoint: &Endpoint,
+        host: &Host,
     ) -> Result<Session, Error> {
         let (stop_on_drop, dropped) = oneshot::channel();
         let task = tokio::spawn(async move {
@@ -103,23 +88,15 @@ impl Session {
             client.query_typed(VARIABLES, &[(&names, Type::TEXT_ARRAY), (&values, Type::TEXT_ARRAY)]).await?;
         }
         let row = client.query_typed_one(SETUP, &[]).await?;
-        let role = match (row.try_get(2)?, row.try_get(3)?) {
-            (true, _) => Role::Standby,
-            (false, true) => Role::ReadOnly,
-            (false, false) => Role::Writable,
-        };
-        let instance = row.try_get::<_, &str>(0)?.into();
-        let process_id = row.try_get(1)?;
         let origin = Arc::new(Origin {
-            endpoint: endpoint.clone(),
-            instance,
-            process_id,
-            role,
-            transfers,
+            host: host.clone(),
+            instance: row.try_get::<_, &str>(0)?.into(),
+            process_id: row.try_get(1)?,
+            is_writable: row.try_get(2)?,
             disconnect_reason: OnceLock::new(),
         });
         let statements = LruCache::new(STATEMENTS_MAX);
-        Ok(Session { client, origin, opened: Instant::now(), statements, task, _stop_on_drop: stop_on_drop })
+        Ok(Session { client, origin, statements, task, _stop_on_drop: stop_on_drop })
     }
 
     pub async fn run(&mut self, sql: &str, values: &[Value<'_>]) -> Result<Vec<Row>, Error> {
@@ -157,15 +134,5 @@ impl Session {
         let statement = self.client.prepare_typed(sql, types).await?;
         self.statements.insert(sql.to_owned(), statement.clone());
         Ok(statement)
-    }
-}
-
-impl fmt::Display for Role {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Role::Writable => "a primary that accepts writes",
-            Role::ReadOnly => "a read-only primary",
-            Role::Standby => "a read-only replica",
-        })
     }
 }

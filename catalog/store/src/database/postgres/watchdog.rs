@@ -1,21 +1,23 @@
 //! Distinguishes a slow statement from a server that hangs or has been replaced, by asking on a second connection.
 
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use tokio::time::{sleep, timeout};
 use tokio_postgres::types::Type;
 
-use super::connector::{CONNECT_TIMEOUT, Connector};
+use super::connector::Connector;
 use super::login::login;
 use super::login_error::LoginError;
-use super::session::{Origin, Role};
+use super::session::Origin;
 
-/// Time without network traffic before the server is probed.
+/// Time without a result before the server is probed, and between two probes.
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// Time without network traffic after which a statement is considered lost if its backend is idle.
-const IDLE_MAX: Duration = Duration::from_secs(10);
+/// Maximum duration of a probe, even with a longer `connect_timeout`.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Time after which a statement is considered lost if its backend is idle. It includes the transfer of the parameters.
+const IDLE_MAX: Duration = Duration::from_secs(30);
 
 const IS_IDLE: &str = "SELECT state LIKE 'idle%' AND state_change < now() - make_interval(secs => $2)
     FROM pg_stat_activity WHERE pid = $1";
@@ -39,27 +41,19 @@ pub(super) async fn await_loss(
     origin: &Origin,
     has_answered_since: impl Fn(Instant) -> bool,
 ) -> &'static str {
-    let transfers = || origin.transfers.load(Ordering::Relaxed);
-    let mut quiet_since = Instant::now();
+    let statement_began = Instant::now();
+    let limit = connector.server.connect_timeout.min(PROBE_TIMEOUT);
     loop {
-        let before = transfers();
         sleep(INTERVAL).await;
         let began = Instant::now();
-        let mut probe_result = ProbeResult::Alive;
-        if transfers() == before {
-            let limit = connector.timeout().min(CONNECT_TIMEOUT);
-            probe_result =
-                timeout(limit, Box::pin(check(connector, origin))).await.unwrap_or(ProbeResult::Unresponsive);
-        }
-        match probe_result {
-            _ if transfers() != before => quiet_since = Instant::now(),
-            ProbeResult::Idle if quiet_since.elapsed() > IDLE_MAX => {
+        match timeout(limit, Box::pin(check(connector, origin))).await.unwrap_or(ProbeResult::Unresponsive) {
+            ProbeResult::Idle if statement_began.elapsed() > IDLE_MAX => {
                 return "the network has lost a statement or its result";
             }
             ProbeResult::SessionEnded => return "the server no longer has the session",
             ProbeResult::Replaced => return "another primary has taken over the address",
             ProbeResult::Unresponsive if !has_answered_since(began) => {
-                connector.mark_unresponsive(&origin.endpoint.address);
+                connector.mark_unresponsive(&origin.host);
                 return "the server has stopped answering";
             }
             ProbeResult::Alive | ProbeResult::Idle | ProbeResult::Unresponsive => {}
@@ -68,7 +62,7 @@ pub(super) async fn await_loss(
 }
 
 async fn check(connector: &Connector, origin: &Origin) -> ProbeResult {
-    let probe = match login(&connector.server, &origin.endpoint).await {
+    let probe = match login(&connector.server, &origin.host).await {
         Ok(probe) => probe,
         Err(LoginError::Unreachable(_)) => return ProbeResult::Unresponsive,
         Err(_) => return ProbeResult::Alive,
@@ -76,7 +70,7 @@ async fn check(connector: &Connector, origin: &Origin) -> ProbeResult {
     if probe.origin.instance != origin.instance {
         // The probe reached another server. A load balancer can have several replicas behind one address, so this
         // proves a replacement only if both servers are primaries.
-        let are_primaries = origin.role == Role::Writable && probe.origin.role == Role::Writable;
+        let are_primaries = origin.is_writable && probe.origin.is_writable;
         return if are_primaries { ProbeResult::Replaced } else { ProbeResult::Alive };
     }
     let seconds = IDLE_MAX.as_secs_f64();

@@ -190,7 +190,7 @@ async fn standby_copies_are_served_if_primary_is_unreachable() -> Result<()> {
     let link = link_with_objects().await?;
     link.standby.put(format!("{CONFIG_MAPS}local"), object("ConfigMap", "local", "standby")).await?;
     link.standby.put("/registry/pods/shop/local", object("Pod", "local", "")).await?;
-    let daemon = link.daemon(&[])?;
+    let daemon = link.daemon(&["--run-namespace=shop"])?;
     link.await_caught_up(WAIT_TIMEOUT).await?;
     drop(daemon);
     link.primary.kill_all()?;

@@ -72,7 +72,7 @@ impl Clients {
         Ok(differences.into_iter().flatten().collect())
     }
 
-    /// Returns the cases in which the catalog's result is not the expected one. Use it for settings that psql 15 lacks.
+    /// Returns the cases in which the catalog's result is not the expected one. It does not run psql.
     pub async fn check(&self, flag: &str, cases: &[Case]) -> Result<Vec<String>> {
         let mut differences = Vec::new();
         for (settings, expected) in cases {

@@ -50,6 +50,20 @@ async fn requests_queue_and_feeds_continue_at_the_connection_limit() -> Result<(
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_and_feeds_share_the_only_allowed_connection() -> Result<()> {
+    let (cluster, postgres) = tokio::try_join!(cluster_with_objects(ClusterOptions::default(), 20), Postgres::start())?;
+    let admin = Database::at(postgres.url());
+    let user = format!("CREATE USER limited PASSWORD '{PASSWORD}' CONNECTION LIMIT 1");
+    Postgres::sql(admin.url(), &format!("{user}; GRANT ALL ON SCHEMA public TO limited"))?;
+    let limited = Database::at(format!("postgres://limited:{PASSWORD}@127.0.0.1:{}/postgres", postgres.port()));
+    let server = Server::start_command(&limited, "run", &flags(&cluster, &[])).await?;
+    await_new_row(&cluster, &admin, 0).await?;
+    let response = server.admin.get(&format!("{RESOURCES}/api/v1/configmaps")).await?;
+    ensure!(response.status == 200, "{}", server.catalog.process.tail());
+    await_new_row(&cluster, &admin, 1).await
+}
+
 /// Sends 60 requests from 30 clients, and runs `meanwhile` when `running` of them hold a connection. All must succeed.
 async fn with_blocked_requests(
     server: &Server,
