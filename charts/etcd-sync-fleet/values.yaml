@@ -12,9 +12,9 @@ hub:
   bootstrapToken: ""
   # Let anonymous clients read this cluster's CA certificate. Agents that pin a hash need it, unless kube-public/cluster-info exists.
   publishCA: true
+  # A hub on a standby needs neither of these values, because it obeys the gate kube-public/etcd-sync.
   pair:
-    # The namespace of the synchronizer. Required with peerClusterID. If a catalog runs there, the hub also obeys the role that it
-    # publishes. A hub on a standby needs neither value, because it obeys the gate kube-public/etcd-sync.
+    # The namespace of the synchronizer, which gets the tunnel's client certificate. Required with peerClusterID.
     namespace: ""
     # The cluster ID of the pair's other cluster, if this hub carries the tunnel to it.
     peerClusterID: ""
@@ -128,13 +128,13 @@ global:
     etcdSync:
       # This image has the hub, the agent and Helm.
       repository: etcd-sync-fleet
-      tag: 0.7.0
+      tag: 0.8.0
       digest: ""
   imagePullSecrets: []
 image:
   pullPolicy: IfNotPresent
   # Do not set this. After `helm upgrade --reuse-values`, it shows that the tag is only the default of an earlier chart.
-  defaultTag: 0.7.0
+  defaultTag: 0.8.0
 
 runAs: 65532
 tolerations:

@@ -10,6 +10,12 @@
 {{- if and $hub.pair.peerClusterID (not $hub.pair.namespace) }}
 {{- fail "hub.pair.peerClusterID needs hub.pair.namespace: set it to the namespace of the synchronizer" }}
 {{- end }}
+{{- if not (has (get ($hub.config | default dict) "role-from" | default "gate") (list "gate" "none")) }}
+{{- fail "hub.config.role-from must be gate or none: set it to gate, so that the hub writes unless its cluster is a standby" }}
+{{- end }}
+{{- if get ($hub.config | default dict) "role-namespace" }}
+{{- fail "hub.config.role-namespace is not a setting of the hub: remove it" }}
+{{- end }}
 {{- if and $hub.tls.selfSigned (or $hub.tls.existingSecret $hub.connect.enabled) }}
 {{- fail "hub.tls.selfSigned cannot be used with hub.tls.existingSecret or hub.connect.enabled: set it to false" }}
 {{- end }}

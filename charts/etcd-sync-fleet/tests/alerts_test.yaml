@@ -64,5 +64,5 @@ tests:
               summary: The hub has not known its cluster's role for over 5 minutes.
               description: >-
                 The hub neither renews tokens nor detects silent agents. Check its log. It must be able to read
-                the gate kube-public/etcd-sync. If its flags require the ConfigMap etcd-sync-role, the catalog must run.
+                the gate kube-public/etcd-sync.
       - { alertname: EtcdSyncFleetRoleUnknown, eval_time: 6m }

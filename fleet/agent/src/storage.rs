@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use common_kube::Cluster;
 use common_runtime::retry::Backoff;
+use common_text::encoding;
 use etcd_sync_fleet_api::cluster::Lease;
 use etcd_sync_fleet_api::key::KeyPair;
 use etcd_sync_fleet_api::{StateLog, Tolerant};
@@ -76,10 +77,15 @@ impl Storage {
 
     /// Reads values from a Secret, without surrounding white space. Missing ones are empty.
     pub async fn read_text<const N: usize>(&self, name: &str, keys: [&str; N]) -> Result<[String; N]> {
-        let mut data = self.read(name).await?.unwrap_or_default();
-        let text =
-            |value: ByteString| String::from_utf8_lossy(&value.0).trim_start_matches('\u{feff}').trim().to_owned();
-        Ok(keys.map(|key| data.remove(key).map(text).unwrap_or_default()))
+        let data = self.read(name).await?.unwrap_or_default();
+        let mut texts = keys.map(|_| String::new());
+        for (key, text) in keys.into_iter().zip(&mut texts) {
+            let Some(ByteString(bytes)) = data.get(key) else { continue };
+            let decoded = encoding::decode(bytes)
+                .with_context(|| format!("cannot read {key} in the Secret {}/{name}", self.namespace))?;
+            *text = decoded.trim().to_owned();
+        }
+        Ok(texts)
     }
 
     async fn try_load(&self) -> Result<(Identity, Credentials)> {

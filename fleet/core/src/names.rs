@@ -58,7 +58,7 @@ pub fn request_for_key(cluster_id: &str, fingerprint: &str) -> String {
 
 /// The first 128 bits of a public key's SHA-256, in hexadecimal.
 pub fn fingerprint(public_key: &[u8]) -> String {
-    digest(&SHA256, public_key).as_ref()[..16].iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&digest(&SHA256, public_key).as_ref()[..16])
 }
 
 /// A prefix with five characters, as from `generateName`. They depend only on `seed`, so a retry finds the same object.

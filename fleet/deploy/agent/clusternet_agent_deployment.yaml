@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-agent
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 spec:
   podSelector:
     matchLabels: {app: etcd-sync-agent}
@@ -29,7 +29,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-agent
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -46,7 +46,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-agent
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 spec:
   replicas: 2
   strategy:
@@ -61,7 +61,7 @@ spec:
         app.kubernetes.io/name: etcd-sync
         app.kubernetes.io/instance: etcd-sync-fleet
         app.kubernetes.io/component: etcd-sync-agent
-        app.kubernetes.io/version: "0.7.0"
+        app.kubernetes.io/version: "0.8.0"
     spec:
       serviceAccountName: etcd-sync-agent
       securityContext:
@@ -72,7 +72,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: etcd-sync-agent
-          image: "etcd-sync-fleet:0.7.0"
+          image: "etcd-sync-fleet:0.8.0"
           imagePullPolicy: IfNotPresent
           command: [/usr/local/bin/etcd-sync-agent]
           args:

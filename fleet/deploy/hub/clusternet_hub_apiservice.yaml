@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 spec:
   type: ClusterIP
   ipFamilyPolicy: PreferDualStack
@@ -28,7 +28,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 spec:
   group: proxies.clusternet.io
   version: v1alpha1
@@ -47,7 +47,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 spec:
   group: shadow
   version: v1alpha1

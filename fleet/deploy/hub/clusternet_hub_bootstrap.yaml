@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 rules:
   - {apiGroups: [clusters.clusternet.io], resources: [clusterregistrationrequests], verbs: [get, create]}
 ---
@@ -21,7 +21,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: "clusternet:system:bootstrapping"}
 subjects:
   - kind: Group
@@ -40,7 +40,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 rules:
   # An agent compares this certificate with its pinned hashes before it sends a token.
   - {apiGroups: [""], resources: [configmaps], resourceNames: [kube-root-ca.crt], verbs: [get]}
@@ -55,7 +55,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "clusternet:system:root-ca"}
 subjects:
   - kind: Group

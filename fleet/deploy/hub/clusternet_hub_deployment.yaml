@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 spec:
   podSelector:
     matchLabels: {app: etcd-sync-hub}
@@ -30,7 +30,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -47,7 +47,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 spec:
   replicas: 2
   strategy:
@@ -62,7 +62,7 @@ spec:
         app.kubernetes.io/name: etcd-sync
         app.kubernetes.io/instance: etcd-sync-fleet
         app.kubernetes.io/component: etcd-sync-hub
-        app.kubernetes.io/version: "0.7.0"
+        app.kubernetes.io/version: "0.8.0"
     spec:
       serviceAccountName: etcd-sync-hub
       securityContext:
@@ -73,7 +73,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: etcd-sync-hub
-          image: "etcd-sync-fleet:0.7.0"
+          image: "etcd-sync-fleet:0.8.0"
           imagePullPolicy: IfNotPresent
           command: [/usr/local/bin/etcd-sync-hub]
           args:

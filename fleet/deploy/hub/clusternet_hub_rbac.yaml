@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -20,11 +20,10 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 rules:
   - {apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}
   - {apiGroups: [authorization.k8s.io], resources: [subjectaccessreviews], verbs: [create]}
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [etcd-sync-role], verbs: [get]}
   - {apiGroups: [clusters.clusternet.io], resources: [clusterregistrationrequests], verbs: [get, list, watch, patch, delete]}
   - {apiGroups: [clusters.clusternet.io], resources: [clusterregistrationrequests/status], verbs: [patch]}
   - {apiGroups: [clusters.clusternet.io], resources: [managedclusters], verbs: [get, list, watch, create, patch]}
@@ -59,7 +58,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: "etcd-sync-hub"}
 subjects:
   - kind: ServiceAccount
@@ -76,7 +75,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 rules:
   # The leader's label.
   - {apiGroups: [""], resources: [pods], verbs: [list, patch]}
@@ -91,7 +90,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 rules:
   # The CAs of client certificates and of the API server's proxy.
   - {apiGroups: [""], resources: [configmaps], resourceNames: [extension-apiserver-authentication], verbs: [get, list, watch]}
@@ -106,7 +105,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 rules:
   # The gate, which marks a standby.
   - {apiGroups: [""], resources: [configmaps], resourceNames: [etcd-sync], verbs: [get]}
@@ -121,7 +120,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "etcd-sync-hub"}
 subjects:
   - kind: ServiceAccount
@@ -138,7 +137,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "etcd-sync-hub"}
 subjects:
   - kind: ServiceAccount
@@ -155,7 +154,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "etcd-sync-hub"}
 subjects:
   - kind: ServiceAccount

@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 rules:
   # The path of a custom resource's replicas.
   - {apiGroups: [apiextensions.k8s.io], resources: [customresourcedefinitions], verbs: [get]}
@@ -29,7 +29,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: "etcd-sync-hub-shadow"}
 subjects:
   - kind: ServiceAccount
@@ -46,7 +46,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     fleet.etcd-sync.io/cluster-local: "true"
 rules:
   - {apiGroups: [apps.clusternet.io], resources: [manifests], verbs: [get, list, watch, create, update, patch, delete]}
@@ -63,7 +63,7 @@ metadata:
     app.kubernetes.io/name: etcd-sync
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     fleet.etcd-sync.io/cluster-local: "true"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "etcd-sync-hub-shadow"}
 subjects:

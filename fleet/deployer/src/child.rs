@@ -227,8 +227,8 @@ impl Child {
 
 fn client(access: &Access, relay: &Relay) -> Result<Client, BoxError> {
     let mut config = Config::new(access.url.parse()?);
-    if let Some(text) = &access.authorities {
-        let certificates = pem::certificates(&String::from_utf8_lossy(text))?;
+    if let Some(bytes) = &access.authorities {
+        let certificates = pem::certificates(&pem::text(bytes)?)?;
         config.root_cert = Some(certificates.iter().map(|certificate| certificate.to_vec()).collect());
     }
     // kube panics on a token that is not valid in a header.

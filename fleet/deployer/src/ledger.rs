@@ -75,11 +75,9 @@ pub(crate) async fn accept<K: Kind>(
 
 impl Acceptance {
     /// Writes the time to the parent and then to the child, so that the ledger is never ahead of an intact parent.
-    pub async fn record<K: Kind>(mut self, parent: &Parent, child: &Child, object: &mut K) -> Result<()> {
+    pub async fn record<K: Kind>(self, parent: &Parent, child: &Child, object: &mut K) -> Result<()> {
         if self.stored_at != self.entry.accepted_at {
             *object = parent.write_status(object, json!({"acceptedAt": self.entry.accepted_at})).await?;
-            // The CRDs before 0.7.0 drop the field.
-            self.entry.accepted_at = json!(object)["status"]["acceptedAt"].as_i64().unwrap_or_default();
         }
         if self.ledger.0.get(&self.key) == Some(&self.entry) {
             return Ok(());

@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn run_is_the_default_command() {
-        for line in ["hub", "hub run", "hub --role-namespace check", "hub --kubeconfig=a --approval manual"] {
+        for line in ["hub", "hub run", "hub --kubeconfig check", "hub --kubeconfig=a --approval manual"] {
             assert!(matches!(command(line), Ok(Command::Run(_))), "{line}");
         }
         assert!(matches!(command("hub --kubeconfig a check"), Ok(Command::Check(_))));

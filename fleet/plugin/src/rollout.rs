@@ -85,7 +85,7 @@ enum Refresh {
     NotRequested,
     Requested,
     Answered,
-    /// The hub is of an earlier release, or the user may not annotate the Subscription.
+    /// The user may not annotate the Subscription.
     Impossible,
 }
 
@@ -153,20 +153,28 @@ impl Target<'_> {
 
     /// Requests a refresh, or checks for its answer. Another user's later request is as good as this command's.
     async fn advance_refresh(&self, refresh: Refresh, rollout: &RolloutStatus, requested: &str) -> Result<Refresh> {
-        let obstacle = match (refresh, &rollout.observed_refresh) {
-            (Refresh::Answered | Refresh::Impossible, _) => return Ok(refresh),
-            (Refresh::Requested, Some(answer)) if !requested.is_empty() => {
-                return Ok(if answer == requested { Refresh::Answered } else { Refresh::Requested });
+        match refresh {
+            Refresh::Answered | Refresh::Impossible => Ok(refresh),
+            Refresh::Requested if !requested.is_empty() => {
+                let is_answered = rollout.observed_refresh.as_deref() == Some(requested);
+                Ok(if is_answered { Refresh::Answered } else { Refresh::Requested })
             }
-            (_, Some(_)) => match self.annotate(&[&format!("{REFRESH_ANNOTATION}={}", clock::now_ms())]).await {
-                Ok(()) => return Ok(Refresh::Requested),
-                Err(error) if self.may_annotate().await => return Err(error),
-                Err(_) => "get the permission to patch the Subscription",
-            },
-            (_, None) => "upgrade the hub and its CRDs",
-        };
-        eprintln!("Warning: this status may be older than the last edit of a feed. To have it confirmed, {obstacle}.");
-        Ok(Refresh::Impossible)
+            Refresh::Requested | Refresh::NotRequested => self.request_refresh().await,
+        }
+    }
+
+    async fn request_refresh(&self) -> Result<Refresh> {
+        match self.annotate(&[&format!("{REFRESH_ANNOTATION}={}", clock::now_ms())]).await {
+            Ok(()) => Ok(Refresh::Requested),
+            Err(error) if self.may_annotate().await => Err(error),
+            Err(_) => {
+                eprintln!(
+                    "Warning: this status may be older than the last edit of a feed. To have it confirmed, get the \
+                     permission to patch the Subscription."
+                );
+                Ok(Refresh::Impossible)
+            }
+        }
     }
 
     async fn may_annotate(&self) -> bool {

@@ -2,12 +2,9 @@
 {{- $values := .Values.hub }}
 {{- $flags := dict
       "approval" $values.approval
-      "role-namespace" $values.pair.namespace
       "peer-cluster-id" $values.pair.peerClusterID
       "secure-port" 8443
       "connect-listen" "" }}
-{{- /* Alone, --role-namespace would stop a promoted hub whose catalog is down. */}}
-{{- if and $values.pair.namespace (not (hasKey ($values.config | default dict) "role-from")) }}{{ $_ := set $flags "role-from" "gate" }}{{ end }}
 {{- if eq (toString $values.uninstallBrake) "false" }}{{ $_ := set $flags "uninstall-brake" "false" }}{{ end }}
 {{- $tls := $values.tls.selfSigned | ternary "" ($values.tls.existingSecret | default "etcd-sync-hub-tls") }}
 {{- $connect := $values.connect.enabled }}

@@ -19,7 +19,6 @@ rules:
 rules:
   - {apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}
   - {apiGroups: [authorization.k8s.io], resources: [subjectaccessreviews], verbs: [create]}
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [etcd-sync-role], verbs: [get]}
   - {apiGroups: [clusters.clusternet.io], resources: [clusterregistrationrequests], verbs: [get, list, watch, patch, delete]}
   - {apiGroups: [clusters.clusternet.io], resources: [clusterregistrationrequests/status], verbs: [patch]}
   - {apiGroups: [clusters.clusternet.io], resources: [managedclusters], verbs: [get, list, watch, create, patch]}

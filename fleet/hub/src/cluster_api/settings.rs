@@ -2,6 +2,7 @@
 
 use anyhow::{Result, anyhow, ensure};
 use common_runtime::input::TOKEN_BYTES_MAX;
+use common_text::encoding;
 use etcd_sync_fleet_api::{flags, url};
 use k8s_openapi::api::core::v1::Secret;
 
@@ -39,9 +40,11 @@ fn word(secret: &Secret, key: &str, limit: u64) -> Result<String> {
 }
 
 fn text(secret: &Secret, key: &str, limit: u64) -> Result<String> {
-    let bytes = secret.data.as_ref().and_then(|data| data.get(key)).map_or(&[][..], |value| value.0.trim_ascii());
-    ensure!(bytes.len() as u64 <= limit, "{key} exceeds the limit of {limit} bytes");
-    Ok(String::from_utf8_lossy(bytes).into_owned())
+    let bytes = secret.data.as_ref().and_then(|data| data.get(key)).map_or(&[][..], |value| &value.0);
+    let text = encoding::decode(bytes).map_err(|error| anyhow!("{key} cannot be read: {error}"))?;
+    let text = text.trim();
+    ensure!(text.len() as u64 <= limit, "{key} exceeds the limit of {limit} bytes");
+    Ok(text.to_owned())
 }
 
 #[cfg(test)]

@@ -4,14 +4,13 @@ use std::process::ExitCode;
 
 use anyhow::{Result, bail};
 use common_kube::Cluster;
-use common_kube::role::{self, Observation};
 use common_runtime::stdout;
 use common_text::{escape, wrap};
 use etcd_sync_fleet_api::apps::Subscription;
 use etcd_sync_fleet_api::{MetadataOf, Tolerant, flags};
 use etcd_sync_fleet_core::names;
 use k8s_openapi::api::authentication::v1::TokenReview;
-use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::{ListParams, PostParams};
 use kube::{Api, ResourceExt};
@@ -207,35 +206,15 @@ async fn registration_tokens(parent: &Cluster, namespace: &str) -> Result<Vec<St
 }
 
 async fn check_role(parent: &Cluster, args: &RoleArgs) -> Result<Finding> {
-    let state = args.read(&parent.client()).await?;
+    let state = State::read(&parent.client()).await?;
     let role = state.describe();
-    if state == State::NoGate
-        && let Some(namespace) = find_forbidding_role(parent).await?
-    {
-        return Ok(Finding::Warning(format!(
-            "the cluster has no gate, but the role in {namespace} forbids writes; give the hub --role-namespace {namespace}"
-        )));
-    }
-    Ok(if !state.is_known() {
-        Finding::Missing(role)
-    } else if state.allows_writes() {
+    Ok(if state.allows_writes() {
         Finding::Ok(role)
     } else if args.ignores_role() {
         Finding::Warning(format!("{role}, but the hub writes all objects; remove --role-from=none"))
     } else {
         Finding::Ok(format!("{role}; the hub writes only cluster-local objects"))
     })
-}
-
-/// Searches all namespaces for a recent role that forbids writes, and returns its namespace.
-async fn find_forbidding_role(parent: &Cluster) -> Result<Option<String>> {
-    let api = Api::<ConfigMap>::all(parent.client());
-    let params = ListParams::default().fields(&format!("metadata.name={}", role::NAME));
-    let found = parent.request("list the role ConfigMaps", api.list(&params)).await?;
-    let now = Timestamp::now();
-    let forbids = |seen: Observation| seen.is_recent(now) && !seen.allows_writes(now);
-    let forbidding = found.into_iter().find(|config_map| Observation::parse(config_map).is_some_and(forbids));
-    Ok(forbidding.and_then(|config_map| config_map.metadata.namespace))
 }
 
 async fn check_distribution(parent: &Cluster) -> Result<Finding> {

@@ -10,7 +10,7 @@ use super::feed::Feed;
 pub struct Observation {
     /// The generation whose objects were read.
     pub observed_generation: i64,
-    /// The refresh that was requested before the objects were read. Deployers of earlier releases omit it.
+    /// The refresh that was requested before the objects were read. An observation that an earlier release stored has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_refresh: Option<String>,
     /// The reason why nothing could be read.

@@ -44,7 +44,7 @@ pub struct RolloutStatus {
     pub message: String,
     /// The annotation value that resumes a stopped rollout, or skips the clusters that cannot be started.
     pub resume_token: String,
-    /// The refresh that was requested before the feeds and overrides were read. Hubs of earlier releases omit it.
+    /// The refresh that was requested before the feeds and overrides were read. A status that an earlier release stored has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_refresh: Option<String>,
     /// The progress of each stage. The last one has the clusters that match no stage, if there are any.

@@ -5,7 +5,6 @@ use serde_json::json;
 use super::action::{Action, Change, Kind};
 use super::input::{Description, Installed, Metadata, Release};
 use super::progress::is_helm;
-use crate::distribution::deploy::objects::is_custom;
 use crate::distribution::model::{DescriptionPhase, HelmReleaseStatus};
 
 /// Returns the next writes that uninstall a Subscription from a cluster.
@@ -13,17 +12,9 @@ use crate::distribution::model::{DescriptionPhase, HelmReleaseStatus};
 /// All uninstallations are requested at once, and the deployer orders them, because only the deployer knows the
 /// contents of releases. If they were requested one by one, the deployer would keep a chart's objects for a Description
 /// that still seems wanted.
-///
-/// An older deployer, which reports no observations, cannot order them. In that case the releases are uninstalled
-/// first, because their hooks can need the other objects. The exception is a Description with a custom resource that
-/// may depend on a release.
 pub fn all(installed: &Installed) -> Vec<Action> {
     if !installed.releases.is_empty() || !installed.descriptions.is_empty() {
-        let has_current_deployer = installed.releases.iter().any(|old| old.status.observation.is_some())
-            || installed.descriptions.iter().any(|old| old.status.observation.is_some());
-        let is_due =
-            |old: &&Description| has_current_deployer || installed.releases.is_empty() || may_need_release(old);
-        let descriptions = installed.descriptions.iter().filter(is_due).filter_map(|old| description(old, installed));
+        let descriptions = installed.descriptions.iter().filter_map(|old| description(old, installed));
         return installed.releases.iter().filter_map(release).chain(descriptions).collect();
     }
     let secrets = installed.secrets.iter().map(|secret| Action::new(Kind::Secret, &secret.metadata, Change::Delete));
@@ -45,10 +36,6 @@ pub fn description(old: &Description, installed: &Installed) -> Option<Action> {
 pub fn release(Release { metadata, spec, status }: &Release) -> Option<Action> {
     let uninstalled_generation = (status.phase == HelmReleaseStatus::UNINSTALLED).then_some(status.observed_generation);
     step(Kind::HelmRelease, metadata, spec.as_ref().is_some_and(|spec| spec.uninstall), uninstalled_generation)
-}
-
-fn may_need_release(description: &Description) -> bool {
-    description.status.manifest_statuses.iter().any(is_custom)
 }
 
 fn step(kind: Kind, metadata: &Metadata, is_requested: bool, confirmed_generation: Option<i64>) -> Option<Action> {

@@ -1,11 +1,9 @@
-//! One cluster of the parent's pair, with its hub and the catalog that publishes its role.
+//! One cluster of the parent's pair, with its hub.
 
 use std::collections::BTreeMap;
 use std::fs;
 
-use anyhow::{Context, Result, ensure};
-use etcd_sync_harness::catalog::{Catalog, Database};
-use etcd_sync_harness::compare::await_until;
+use anyhow::{Result, ensure};
 use etcd_sync_harness::daemon::{Daemon, Output, run_command};
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
@@ -15,13 +13,11 @@ use etcd_sync_pair::Side;
 use rcgen::KeyPair;
 use serde_json::{Value, json};
 
-pub const ROLE: &str = "/api/v1/namespaces/cpaas-system/configmaps/etcd-sync-role";
 pub const TUNNEL: &str = "--feature-gates=SocketConnection=true";
 const DEPLOYER: &str = "--feature-gates=Deployer=true";
 
 pub struct Parent {
     pub hub: Program,
-    pub catalog: Catalog,
     pub site: Site,
     hub_flags: Vec<String>,
     installed: BTreeMap<String, Value>,
@@ -81,21 +77,11 @@ pub async fn installation(site: &Site) -> Result<BTreeMap<String, Value>> {
 }
 
 impl Parent {
-    /// Starts the catalog and the hub. `installed` is the [`installation`] before any synchronization.
+    /// Starts the hub. `installed` is the [`installation`] before any synchronization.
     pub async fn start(site: Site, installed: BTreeMap<String, Value>, more: &[&str]) -> Result<Parent> {
-        let flags = [
-            format!("--kubeconfig={}", site.plane.kubeconfig_file().display()),
-            format!("--role-endpoints={}", etcd(&site).endpoint(0)),
-            "--system-namespace=cpaas-system".to_owned(),
-        ];
-        let catalog = Catalog::start(Database::sqlite()?, "run", &flags, &[])?;
-        let flags = [
-            &[TUNNEL, DEPLOYER, "--role-from=configmap", "--role-namespace=cpaas-system", "--heartbeat-timeout=5s"],
-            more,
-        ]
-        .concat();
+        let flags = [&[TUNNEL, DEPLOYER, "--heartbeat-timeout=5s"], more].concat();
         let hub = site.hub(&flags).await?;
-        Ok(Parent { hub, catalog, site, hub_flags: flags.into_iter().map(Into::into).collect(), installed })
+        Ok(Parent { hub, site, hub_flags: flags.into_iter().map(Into::into).collect(), installed })
     }
 
     pub fn etcd(&self) -> &Cluster {
@@ -105,7 +91,6 @@ impl Parent {
     /// Kills everything but etcd.
     pub fn kill(&self) -> Result<()> {
         self.site.plane.kill_apiserver()?;
-        self.catalog.kill()?;
         self.hub.kill()
     }
 
@@ -115,12 +100,6 @@ impl Parent {
         fs::write(&file, key.serialize_pem())?;
         fs::write(file.with_extension("pub"), key.public_key_pem())?;
         self.site.plane.start_apiserver().await?;
-        self.catalog.restart().await?;
-        let published = await_until("the catalog publishes the role", WAIT_TIMEOUT, || async {
-            let role = &self.site.api().need(ROLE).await?["data"]["role"];
-            Ok((role != "standby").then(|| role.to_string()))
-        });
-        published.await.with_context(|| self.catalog.process.tail())?;
         self.hub = self.site.hub(&self.hub_flags.iter().map(String::as_str).collect::<Vec<_>>()).await?;
         Ok(())
     }

@@ -7,9 +7,8 @@ use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::fleet::{Registered, Site};
-use etcd_sync_harness::kube::PlaneOptions;
+use etcd_sync_harness::kube::{PlaneOptions, path};
 use etcd_sync_harness::soak;
-use k8s_openapi::jiff::Timestamp;
 use rcgen::KeyPair;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -17,7 +16,8 @@ use tempfile::TempDir;
 use super::address::MovingAddress;
 use super::applications::Applications;
 use super::children::{Children, heartbeat};
-use super::parent::{Parent, ROLE, command, install, installation, synchronize};
+use super::parent::{Parent, command, install, installation, synchronize};
+use crate::gate;
 
 const RECONNECTION_MAX: Duration = Duration::from_secs(60);
 
@@ -94,7 +94,7 @@ impl Fleet {
         self.switchover().await.context("switchover with a shared key")?;
         self.children.one_ca.process.wait_line_from(mark, "TLS error", WAIT_TIMEOUT).await?;
         ensure!(self.primary.site.api().get(&heartbeat(&one_ca)).await?.is_none(), "an agent trusted an unknown CA");
-        self.a_stale_role_stops_the_hub().await.context("with a stale role")?;
+        self.a_gate_stops_a_running_hub().await.context("with a gate")?;
         self.children.one_ca.stop().await?;
 
         self.rejoin(SigningKey::Separate).await?;
@@ -153,18 +153,16 @@ impl Fleet {
         Ok(())
     }
 
-    async fn a_stale_role_stops_the_hub(&mut self) -> Result<()> {
+    async fn a_gate_stops_a_running_hub(&self) -> Result<()> {
         let (agent, cluster, mark) = (&self.children.agents[0], &self.clusters[0], self.primary.hub.process.mark());
-        self.primary.catalog.stop().await?;
-        let stale = json!({"data": {"observedAt": Timestamp::now() - Duration::from_secs(91)}});
-        ensure!(self.primary.site.api().patch(ROLE, &stale).await?["data"]["role"] == "primary");
+        let gate = path(&self.primary.site.api().create(&gate()).await?)?;
         self.primary.hub.process.wait_line_from(mark, "only cluster-local", WAIT_TIMEOUT).await?;
         // Existing tunnels still work.
         self.children.await_connected(&self.primary).await?;
         agent.process.pause()?;
         self.hub_writes_only_for_its_peer(&self.primary, self.primary.hub_writes()?.len()).await?;
 
-        self.primary.catalog.restart().await?;
+        self.primary.site.api().delete(&gate).await?;
         await_silent(&self.primary, cluster).await?;
         agent.process.resume()
     }

@@ -71,11 +71,10 @@ impl<'a> Member<'a> {
         self.versions.wanted.is_none() || (self.versions.is_outdated && self.is_silent)
     }
 
-    /// Whether all observations began after this request. A deployer of an earlier release cannot tell, and is believed.
+    /// Whether all observations began after this request.
     pub(super) fn is_refreshed(&self, refresh: &str) -> bool {
-        let mut answers =
-            progress::observations(self.installed).filter_map(|(.., last)| last.as_ref()?.observed_refresh.as_ref());
-        answers.all(|answer| answer == refresh)
+        let mut observations = progress::observations(self.installed).filter_map(|(.., last)| last.as_ref());
+        observations.all(|observation| observation.observed_refresh.as_deref() == Some(refresh))
     }
 
     /// The writes that ask the deployer to read all objects again.

@@ -31,7 +31,7 @@ pub fn findings(cluster: Option<&Cluster>, installed: &Installed, progress: &Pro
                 match current_observation(cluster, metadata, observation) {
                     Some(observation) => found.extend(observation_findings(observation)),
                     None if *progress != Progress::Deployed => {}
-                    None => found.push(unknown("not observed yet; if this lasts, upgrade the agent and the CRDs")),
+                    None => found.push(unknown("not observed yet; if this lasts, see the deployer's log")),
                 }
             }
         }

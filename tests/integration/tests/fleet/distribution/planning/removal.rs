@@ -138,6 +138,28 @@ fn uninstall_is_cancelled_if_cluster_is_reselected_before_deployer_runs() {
 }
 
 #[test]
+fn uninstall_is_requested_at_once_and_awaited_if_the_deployer_has_not_reported_yet() {
+    let mut never_reported = Simulation::new();
+    assert!(never_reported.run_hub().get(RELEASE)["status"].is_null());
+    let never_observed = Simulation::deployed();
+    assert!(never_observed.get(RELEASE)["status"]["observation"].is_null());
+
+    for (mut s, installed) in [(never_reported, 0), (never_observed, 6)] {
+        s.delete(SUBSCRIPTION).run_hub();
+        for key in [RELEASE, GENERIC] {
+            assert_eq!(s.get(key)["spec"]["uninstall"], true, "{key:?}");
+        }
+        assert!(s.get(SUBSCRIPTION).is_object() && s.children.len() == installed);
+
+        s.settle();
+        assert_eq!(s.removed.len(), installed);
+        assert!(
+            s.children.is_empty() && [SUBSCRIPTION, BASE, GENERIC, RELEASE].iter().all(|&key| s.get(key).is_null())
+        );
+    }
+}
+
+#[test]
 fn helm_release_uninstall_is_requested_before_plain_objects_are_updated() {
     let mut s = Simulation::deployed();
     let before = s.get(GENERIC)["spec"].clone();

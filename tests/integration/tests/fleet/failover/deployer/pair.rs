@@ -1,4 +1,4 @@
-//! A pair whose clusters each run a hub and an agent. No catalog runs, and no flag names a role.
+//! A pair whose clusters each run a hub and an agent.
 
 use std::fs;
 

@@ -30,8 +30,6 @@ pub async fn hub_check_reports_each_installation_step(site: Site) -> Result<Pare
         after.code == Some(0) && after.contains_text("publicly known") && !after.contains_text(BOOTSTRAP_TOKEN),
         "{after:?}"
     );
-    let in_pair = site.hub_command(&["check", "--role-from", "configmap"]).await?;
-    assert!(in_pair.code == Some(1) && in_pair.contains_text("etcd-sync-role is missing"), "{in_pair:?}");
     let forbidden =
         site.hub_command(&["check", "--kubeconfig", &site.kubeconfig(BOOTSTRAP_TOKEN)?.to_string_lossy()]).await?;
     assert!(forbidden.code == Some(2) && forbidden.stdout.starts_with("unknown"), "{forbidden:?}");

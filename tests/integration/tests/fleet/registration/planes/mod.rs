@@ -47,7 +47,8 @@ async fn hub_identifies_registered_cluster_by_its_agent_key() -> Result<()> {
     admission::invalid_requests_are_denied(&parent, &child).await?;
     admission::a_failure_is_reported_and_retried(&parent).await?;
     replicas::a_present_or_unreadable_gate_stops_writes(&parent).await?;
-    replicas::only_the_peer_is_served_without_a_primary_role(&mut parent).await?;
+    replicas::a_dead_catalogs_last_role_does_not_stop_a_promoted_hub(&parent).await?;
+    replicas::only_the_peer_is_served_on_a_standby(&mut parent).await?;
     admission::the_limits_are_exact(&mut parent, Some((12, 5))).await?;
     replicas::only_the_leaders_pod_has_the_leader_label(&parent).await
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use common_kube::role::{self, Observation};
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::fleet::{NAMESPACE, Program, Registered};
@@ -12,6 +13,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::parent::{Applicant, Parent};
+use crate::gate;
 
 const LEADER: &str = "fleet.etcd-sync.io/leader";
 
@@ -23,45 +25,49 @@ pub async fn a_second_agent_takes_over(parent: &Parent, first: Program, child: &
     second.stop().await
 }
 
-pub async fn only_the_peer_is_served_without_a_primary_role(parent: &mut Parent) -> Result<()> {
+pub async fn only_the_peer_is_served_on_a_standby(parent: &mut Parent) -> Result<()> {
     let (known, new, peer) = (Applicant::new()?, Applicant::new()?, Applicant::new()?);
     parent.submit(&known.request).await?;
-    a_pair_is_detected_without_flags(parent).await?;
-    parent.restart(&["--role-namespace=default", "--peer-cluster-id", &peer.id]).await?;
+    let gate = path(&parent.api().create(&gate()).await?)?;
+    parent.restart(&["--peer-cluster-id", &peer.id]).await?;
     let (known, new) = (path(&known.request)?, path(&parent.api().create(&new.request).await?)?);
     let before = parent.api().need(&known).await?;
     assert_eq!(parent.submit(&peer.request).await?["result"], "Approved");
     for object in [parent.api().need(&path(&peer.request)?).await?, parent.site.managed_cluster(&peer.id).await?] {
         assert_eq!(object["metadata"]["labels"]["fleet.etcd-sync.io/cluster-local"], "true");
     }
-
-    let config_map = path(&parent.api().create(&objects::config_map("default", "etcd-sync-role", &[])).await?)?;
-    let publish = async |role: &str, at: Timestamp| {
-        parent.api().patch(&config_map, &json!({"data": {"role": role, "observedAt": at.to_string()}})).await
-    };
-    for (role, at, line) in [("standby", Timestamp::now(), "standby"), ("primary", Timestamp::UNIX_EPOCH, "is stale")] {
-        publish(role, at).await?;
-        assert!(parent.hub.process.wait_line(line, WAIT_TIMEOUT).await?.contains("only cluster-local objects"));
-    }
     assert!(parent.api().need(&known).await? == before && parent.api().need(&new).await?["status"].is_null());
-    publish("primary", Timestamp::now()).await?;
-    parent.await_status(&new, |status| status["result"] == "Approved").await?;
-    parent.await_status(&known, |status| status["token"] != before["status"]["token"]).await?;
 
-    // With the chart's flags for a pair, the last role of a dead catalog stops the hub only until it is stale.
-    publish("standby", Timestamp::now()).await?;
-    parent.restart(&["--role-from=gate", "--role-namespace=default", "--peer-cluster-id", &peer.id]).await?;
-    parent.hub.process.wait_line("\"standby\"; writing only cluster-local objects", WAIT_TIMEOUT).await?;
-    parent.api().patch(&config_map, &json!({"data": {"observedAt": Timestamp::UNIX_EPOCH}})).await?;
-    parent.hub.process.wait_line("writing all objects", WAIT_TIMEOUT).await.map(drop)
+    parent.api().delete(&gate).await?;
+    parent.await_status(&new, |status| status["result"] == "Approved").await?;
+    parent.await_status(&known, |status| status["token"] != before["status"]["token"]).await.map(drop)
 }
 
-/// The hub has no role flags, and no catalog runs.
+/// The catalog has published the role `standby`, and has died before the promotion.
+pub async fn a_dead_catalogs_last_role_does_not_stop_a_promoted_hub(parent: &Parent) -> Result<()> {
+    let (api, log) = (parent.api(), &parent.hub.process);
+    let mark = log.mark();
+    let gate = path(&api.create(&gate()).await?)?;
+    log.wait_line_from(mark, "writing only cluster-local objects", WAIT_TIMEOUT).await?;
+    let mut published = objects::config_map("cpaas-system", role::NAME, &[]);
+    let last_role = Observation { role: "standby".to_owned(), observed_at: Timestamp::now() };
+    published["data"] = json!({"role": last_role.role, "observedAt": last_role.observed_at});
+    parent.site.create_missing(&[objects::namespace("cpaas-system"), published]).await?;
+    let request = path(&api.create(&Applicant::new()?.request).await?)?;
+
+    api.delete(&gate).await?;
+    let check = parent.site.hub_command(&["check"]).await?;
+    assert!(check.contains_text("the cluster is not a standby"), "{check:?}");
+    parent.await_status(&request, |status| status["result"] == "Approved").await?;
+    assert!(last_role.is_recent(Timestamp::now()), "the hub has waited until the catalog's role was stale");
+    Ok(())
+}
+
 pub async fn a_present_or_unreadable_gate_stops_writes(parent: &Parent) -> Result<()> {
     const BINDING: &str = "/apis/rbac.authorization.k8s.io/v1/namespaces/kube-public/rolebindings/etcd-sync-hub";
     let (api, log) = (parent.api(), &parent.hub.process);
     let mark = log.mark();
-    let gate = path(&api.create(&objects::config_map("kube-public", "etcd-sync", &[])).await?)?;
+    let gate = path(&api.create(&gate()).await?)?;
     log.wait_line_from(mark, "has the gate kube-public/etcd-sync; writing only cluster-local", WAIT_TIMEOUT).await?;
     let request = path(&api.create(&Applicant::new()?.request).await?)?;
     let standby = parent.site.hub_command(&["check"]).await?;
@@ -108,28 +114,4 @@ pub async fn only_the_leaders_pod_has_the_leader_label(parent: &Parent) -> Resul
     parent.hub.stop().await?;
     await_label(&pods[0], "true".into()).await?;
     await_label(&pods[1], Value::Null).await
-}
-
-async fn a_pair_is_detected_without_flags(parent: &Parent) -> Result<()> {
-    let mut config_map = objects::config_map("cpaas-system", "etcd-sync-role", &[]);
-    config_map["data"] = json!({"role": "standby", "observedAt": Timestamp::now()});
-    parent.site.create_missing(&[objects::namespace("cpaas-system"), config_map.clone()]).await?;
-    let log = &parent.hub.process;
-    log.wait_line("\"standby\"; writing only cluster-local objects", WAIT_TIMEOUT).await?;
-    let mut leftover = objects::config_map("clusterpedia-system", "etcd-sync-role", &[]);
-    leftover["data"] = json!({"role": "primary", "observedAt": Timestamp::UNIX_EPOCH});
-    parent.site.create_missing(&[objects::namespace("clusterpedia-system"), leftover.clone()]).await?;
-    let current = parent.site.hub_command(&["check"]).await?;
-    assert!(current.contains_text("role is \"standby\""), "{current:?}");
-
-    // Only a stale role remains, as after the loss of the catalog.
-    let mark = log.mark();
-    parent.api().patch(&path(&config_map)?, &json!({"data": {"observedAt": Timestamp::UNIX_EPOCH}})).await?;
-    log.wait_line_from(mark, "writing all objects", WAIT_TIMEOUT).await?;
-    let stale = parent.site.hub_command(&["check"]).await?;
-    assert!(stale.contains_text("is not a standby"), "{stale:?}");
-    let required = parent.site.hub_command(&["check", "--role-namespace=cpaas-system"]).await?;
-    assert!(required.code == Some(1) && required.contains_text("is stale"), "{required:?}");
-    parent.api().delete(&path(&config_map)?).await?;
-    parent.api().delete(&path(&leftover)?).await.map(drop)
 }

@@ -54,7 +54,7 @@ pub async fn requests_are_limited(pair: &Pair) -> Result<()> {
 
     // A second replica has a low rate and no tunnels, so it answers the admitted requests with 503.
     let listener = ConnectListener::new([127, 0, 0, 1].into())?;
-    let flags = [listener.hub_flags(), vec!["--max-request-rate=1".into(), "--role-from=configmap".into()]].concat();
+    let flags = [listener.hub_flags(), vec!["--max-request-rate=1".into()]].concat();
     let replica = pair.standby.start_hub(&Vec::from_iter(flags.iter().map(String::as_str))).await?;
     replica.process.wait_line("serving CONNECT requests", WAIT_TIMEOUT).await?;
     let requests = |count| "CONNECT localhost:1 HTTP/1.1\r\n\r\n".repeat(count) + &padded(100);

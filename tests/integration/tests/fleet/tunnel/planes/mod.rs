@@ -31,7 +31,6 @@ async fn steps(pair: &mut Pair) -> Result<()> {
     pair.primary.api().create(&namespace("shop")).await?;
     faults::write(pair, "first").await?;
     pair.await_tunnel().await?;
-    a_missing_role_appears_in_the_metrics(pair).await?;
     bootstrap_fetches_its_credentials(pair).await.context("bootstrap")?;
     listener::only_the_certificate_of_the_cluster_is_accepted(pair).await.context("certificates")?;
     listener::requests_are_limited(pair).await.context("limits")?;
@@ -60,14 +59,6 @@ async fn steps(pair: &mut Pair) -> Result<()> {
         switches::the_old_primary_rejoins(pair).await.context("rejoin")
     };
     replicating.await.with_context(|| daemon.tail())
-}
-
-/// Checks that the hub's metrics report an unknown role before the catalog publishes one.
-async fn a_missing_role_appears_in_the_metrics(pair: &Pair) -> Result<()> {
-    pair.hub.process.wait_line("writing only cluster-local objects", WAIT_TIMEOUT).await?;
-    let (_, metrics) = pair.hub.process.http("/metrics").await?;
-    ensure!(metrics.contains("\netcd_sync_fleet_role_known 0\n"), "{metrics}");
-    Ok(())
 }
 
 /// As in the chart, the Job has only a token. It gets the CAs from the API server, and then checks etcd.

@@ -76,8 +76,7 @@ impl Pair {
         ];
         let agent = primary.start_agent(NAMESPACE, &agent_flags).await?;
         let (cluster_id, listener) = (primary.cluster_id(&agent).await?, ConnectListener::new(network.address)?);
-        let role_flags = vec![format!("--peer-cluster-id={cluster_id}"), "--role-from=configmap".to_owned()];
-        let hub_flags = [listener.hub_flags(), role_flags].concat();
+        let hub_flags = [listener.hub_flags(), vec![format!("--peer-cluster-id={cluster_id}")]].concat();
         let hub = standby.hub(&Vec::from_iter(hub_flags.iter().map(String::as_str))).await?;
 
         let mut etcd_flags = kube.link.primary.flags(Side::Primary);

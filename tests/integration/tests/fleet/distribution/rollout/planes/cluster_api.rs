@@ -10,6 +10,7 @@ use etcd_sync_harness::tools::{self, HelmVersion};
 use serde_json::{Value, json};
 
 use crate::distribution::support::Parent;
+use crate::gate;
 
 const IMAGE: &str = "registry.example.com:5000/etcd-sync-fleet:1";
 const ADDONS: &str = "addons.cluster.x-k8s.io";
@@ -36,7 +37,8 @@ pub async fn cluster_resource_set_is_created_in_both_api_versions(parent: &mut P
         [("${IMAGE}", IMAGE), ("${PARENTURL}", &url), ("${REGTOKEN}", "first-token"), ("${CAHASH}", &"a".repeat(64))];
     let settings = manifests("deploy/templates/clusternet_clusterapi_secret.yaml", &variables)?.remove(0);
     let settings = path(&site.api().create(&settings).await?)?;
-    the_hub_writes_nothing_while_its_role_is_unknown(parent).await?;
+    the_hub_writes_nothing_on_a_standby(parent).await?;
+    site.api().delete(&path(&gate())?).await?;
 
     site.api().patch(&settings, &json!({"stringData": {"parentURL": "http://localhost"}})).await?;
     let helm = format!("--helm-path={}", tools::helm(HelmVersion::V4_3)?.display());
@@ -70,7 +72,7 @@ pub async fn cluster_resource_set_is_created_in_both_api_versions(parent: &mut P
     Ok(second)
 }
 
-async fn the_hub_writes_nothing_while_its_role_is_unknown(Parent { hub, site }: &Parent) -> Result<()> {
+async fn the_hub_writes_nothing_on_a_standby(Parent { hub, site }: &Parent) -> Result<()> {
     let leads = || async { Ok((hub.process.metric("etcd_sync_fleet_leader").await != Some(1.0)).then(String::new)) };
     hub.await_until("the hub leads", leads).await?;
     site.route(hub).await?;

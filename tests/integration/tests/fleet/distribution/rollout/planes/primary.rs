@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use super::cluster_api;
 use super::node::Pods;
 use crate::distribution::support::Parent;
+use crate::gate;
 
 pub struct Primary {
     pub parent: Parent,
@@ -39,7 +40,9 @@ impl Primary {
         }
         let site = Arc::new(Site::over(&plane)?);
         site.install_hub().await?;
-        let hub = site.start_hub(&[&cluster_api::kubeconfig_flag(&site).await?, "--role-from=configmap"]).await?;
+        // The first step checks the hub of a standby, and then removes the gate.
+        site.api().create(&gate()).await?;
+        let hub = site.start_hub(&[&cluster_api::kubeconfig_flag(&site).await?]).await?;
         Ok(Primary { parent: Parent { hub, site }, etcd, vips })
     }
 

@@ -13,6 +13,7 @@ use http_body_util::BodyExt;
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, SHADOW};
+use crate::gate;
 use crate::proxy::client::{Client, expect};
 use crate::proxy::fixture::{account, grant};
 
@@ -133,9 +134,12 @@ pub async fn each_user_has_a_rate_limit(fixture: &mut Fixture) -> Result<()> {
     fixture.admin("other", &hub_address(fixture))?.below(SHADOW).expect(path, 404, "scale").await.map(drop)
 }
 
-pub async fn an_unknown_role_blocks_writes_and_a_disabled_gate_blocks_reads_too(fixture: &mut Fixture) -> Result<()> {
+pub async fn a_standby_refuses_writes_and_a_disabled_feature_gate_refuses_reads_too(
+    fixture: &mut Fixture,
+) -> Result<()> {
+    fixture.parent.site.api().create(&gate()).await?;
     for (flags, read_status, message) in [
-        (["--feature-gates=ShadowAPI=true", "--role-from=configmap"], 200, "role is unknown"),
+        (["--feature-gates=ShadowAPI=true", "--role-from=gate"], 200, "this cluster is a standby"),
         (["--feature-gates=ShadowAPI=false", "--role-from=none"], 503, "ShadowAPI=true"),
     ] {
         let client = restart(fixture, &flags).await?;

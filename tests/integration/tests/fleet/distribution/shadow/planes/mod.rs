@@ -37,7 +37,7 @@ async fn kubectl_plugin_manages_shadow_api_objects_and_proxies_to_child_clusters
         limits::pages_are_limited(&fixture).await.context("page limit"),
         check::reports_the_api_service(&fixture).await.context("check"),
         limits::each_user_has_a_rate_limit(&mut fixture).await.context("rate limit"),
-        limits::an_unknown_role_blocks_writes_and_a_disabled_gate_blocks_reads_too(&mut fixture)
+        limits::a_standby_refuses_writes_and_a_disabled_feature_gate_refuses_reads_too(&mut fixture)
             .await
             .context("role and gate"),
     ];
