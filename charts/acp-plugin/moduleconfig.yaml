@@ -3,7 +3,7 @@
 apiVersion: cluster.alauda.io/v1alpha1
 kind: ModuleConfig
 metadata:
-  name: etcd-sync-0.7.0
+  name: etcd-sync-0.8.0
   annotations:
     # Not delivered with the platform.
     cpaas.io/built-in-plugin: "false"
@@ -14,10 +14,10 @@ metadata:
     cpaas.io/module-type: plugin
     cpaas.io/product: Platform-Center
     cpaas.io/lifecycle-type: agnostic
-    cpaas.io/module-version: 0.7.0
+    cpaas.io/module-version: 0.8.0
 spec:
   name: etcd-sync
-  version: 0.7.0
+  version: 0.8.0
   logo: data:image/svg+xml;base64,PHN2ZyB4bWxucz0iaHR0cDovL3d3dy53My5vcmcvMjAwMC9zdmciIHZpZXdCb3g9IjAgMCA0OCA0OCIgZmlsbD0ibm9uZSIgc3Ryb2tlPSIjMmI2ZGU1IiBzdHJva2Utd2lkdGg9IjMiPjxlbGxpcHNlIGN4PSIxMSIgY3k9IjEyIiByeD0iOCIgcnk9IjQiLz48cGF0aCBkPSJNMyAxMnYyMmMwIDIuMiAzLjYgNCA4IDRzOC0xLjggOC00VjEyIi8+PGVsbGlwc2UgY3g9IjM3IiBjeT0iMTIiIHJ4PSI4IiByeT0iNCIvPjxwYXRoIGQ9Ik0yOSAxMnYyMmMwIDIuMiAzLjYgNCA4IDRzOC0xLjggOC00VjEyTTIwIDI1aDdtLTMtNCA0IDQtNCA0Ii8+PC9zdmc+
   description:
     en: >-
@@ -32,7 +32,7 @@ spec:
       chartVersions:
         - name: acp/etcd-sync
           releaseName: etcd-sync
-          version: 0.7.0
+          version: 0.8.0
   affinity:
     # On the management cluster only.
     clusterAffinity:
@@ -73,6 +73,9 @@ spec:
     monitor_check_interval: 1
     detail: false
     workload_clusters: true
+    keep_namespaces: ''
+    block_namespaces: ''
+    run_namespaces: ''
   deployDescriptors:
     - path: active_cluster_vip
       displayName: Active Global Cluster VIP
@@ -158,6 +161,39 @@ spec:
         - 'urn:alm:descriptor:description:en:Copy the Cluster API objects and Secrets of all workload clusters, so that the standby can manage them after a failover.'
         - 'urn:alm:descriptor:description:zh:复制所有业务集群的 Cluster API 对象和 Secret，使备用集群在切换后能够管理这些集群。'
         - 'urn:alm:descriptor:description:ru:Копировать объекты Cluster API и Secret всех рабочих кластеров, чтобы резервный кластер мог управлять ими после переключения.'
+    - path: keep_namespaces
+      displayName: Namespaces to Keep
+      description: 'Namespaces that are not copied, so that the standby keeps its own workloads there. Comma separated.'
+      x-descriptors:
+        - 'urn:alm:descriptor:com.tectonic.ui:text'
+        - 'urn:alm:descriptor:label:en:Namespaces to Keep'
+        - 'urn:alm:descriptor:label:zh:保留的命名空间'
+        - 'urn:alm:descriptor:label:ru:Сохраняемые пространства имён'
+        - 'urn:alm:descriptor:description:en:Namespaces that are not copied, so that the standby keeps its own workloads there. Comma separated.'
+        - 'urn:alm:descriptor:description:zh:不复制的命名空间，备用集群保留其中自己的工作负载。以逗号分隔。'
+        - 'urn:alm:descriptor:description:ru:Пространства имён, которые не копируются. Резервный кластер сохраняет в них свои рабочие нагрузки. Через запятую.'
+    - path: block_namespaces
+      displayName: Namespaces to Copy and Block
+      description: 'Namespaces in which copies replace the workloads of the standby, and get their pods at the promotion. Comma separated.'
+      x-descriptors:
+        - 'urn:alm:descriptor:com.tectonic.ui:text'
+        - 'urn:alm:descriptor:label:en:Namespaces to Copy and Block'
+        - 'urn:alm:descriptor:label:zh:复制并阻止运行的命名空间'
+        - 'urn:alm:descriptor:label:ru:Копируемые пространства имён без запуска'
+        - 'urn:alm:descriptor:description:en:Namespaces in which copies replace the workloads of the standby, and get their pods at the promotion. Comma separated.'
+        - 'urn:alm:descriptor:description:zh:在这些命名空间中，副本会替换备用集群的工作负载，并在切换为主集群时才启动 Pod。以逗号分隔。'
+        - 'urn:alm:descriptor:description:ru:Пространства имён, в которых копии заменяют рабочие нагрузки резервного кластера и получают поды только после переключения. Через запятую.'
+    - path: run_namespaces
+      displayName: Namespaces to Copy and Run
+      description: 'Namespaces whose copied workloads run on the standby too, and can act on production. Comma separated.'
+      x-descriptors:
+        - 'urn:alm:descriptor:com.tectonic.ui:text'
+        - 'urn:alm:descriptor:label:en:Namespaces to Copy and Run'
+        - 'urn:alm:descriptor:label:zh:复制并运行的命名空间'
+        - 'urn:alm:descriptor:label:ru:Копируемые пространства имён с запуском'
+        - 'urn:alm:descriptor:description:en:Namespaces whose copied workloads run on the standby too, and can act on production. Comma separated.'
+        - 'urn:alm:descriptor:description:zh:在这些命名空间中，复制的工作负载也在备用集群上运行，并可能影响生产环境。以逗号分隔。'
+        - 'urn:alm:descriptor:description:ru:Пространства имён, копии рабочих нагрузок которых работают и в резервном кластере и могут влиять на рабочую среду. Через запятую.'
   editDescriptors:
     - path: active_cluster_vip
       displayName: Active Global Cluster VIP
@@ -240,6 +276,39 @@ spec:
         - 'urn:alm:descriptor:description:en:Copy the Cluster API objects and Secrets of all workload clusters, so that the standby can manage them after a failover.'
         - 'urn:alm:descriptor:description:zh:复制所有业务集群的 Cluster API 对象和 Secret，使备用集群在切换后能够管理这些集群。'
         - 'urn:alm:descriptor:description:ru:Копировать объекты Cluster API и Secret всех рабочих кластеров, чтобы резервный кластер мог управлять ими после переключения.'
+    - path: keep_namespaces
+      displayName: Namespaces to Keep
+      description: 'Namespaces that are not copied, so that the standby keeps its own workloads there. Comma separated.'
+      x-descriptors:
+        - 'urn:alm:descriptor:com.tectonic.ui:text'
+        - 'urn:alm:descriptor:label:en:Namespaces to Keep'
+        - 'urn:alm:descriptor:label:zh:保留的命名空间'
+        - 'urn:alm:descriptor:label:ru:Сохраняемые пространства имён'
+        - 'urn:alm:descriptor:description:en:Namespaces that are not copied, so that the standby keeps its own workloads there. Comma separated.'
+        - 'urn:alm:descriptor:description:zh:不复制的命名空间，备用集群保留其中自己的工作负载。以逗号分隔。'
+        - 'urn:alm:descriptor:description:ru:Пространства имён, которые не копируются. Резервный кластер сохраняет в них свои рабочие нагрузки. Через запятую.'
+    - path: block_namespaces
+      displayName: Namespaces to Copy and Block
+      description: 'Namespaces in which copies replace the workloads of the standby, and get their pods at the promotion. Comma separated.'
+      x-descriptors:
+        - 'urn:alm:descriptor:com.tectonic.ui:text'
+        - 'urn:alm:descriptor:label:en:Namespaces to Copy and Block'
+        - 'urn:alm:descriptor:label:zh:复制并阻止运行的命名空间'
+        - 'urn:alm:descriptor:label:ru:Копируемые пространства имён без запуска'
+        - 'urn:alm:descriptor:description:en:Namespaces in which copies replace the workloads of the standby, and get their pods at the promotion. Comma separated.'
+        - 'urn:alm:descriptor:description:zh:在这些命名空间中，副本会替换备用集群的工作负载，并在切换为主集群时才启动 Pod。以逗号分隔。'
+        - 'urn:alm:descriptor:description:ru:Пространства имён, в которых копии заменяют рабочие нагрузки резервного кластера и получают поды только после переключения. Через запятую.'
+    - path: run_namespaces
+      displayName: Namespaces to Copy and Run
+      description: 'Namespaces whose copied workloads run on the standby too, and can act on production. Comma separated.'
+      x-descriptors:
+        - 'urn:alm:descriptor:com.tectonic.ui:text'
+        - 'urn:alm:descriptor:label:en:Namespaces to Copy and Run'
+        - 'urn:alm:descriptor:label:zh:复制并运行的命名空间'
+        - 'urn:alm:descriptor:label:ru:Копируемые пространства имён с запуском'
+        - 'urn:alm:descriptor:description:en:Namespaces whose copied workloads run on the standby too, and can act on production. Comma separated.'
+        - 'urn:alm:descriptor:description:zh:在这些命名空间中，复制的工作负载也在备用集群上运行，并可能影响生产环境。以逗号分隔。'
+        - 'urn:alm:descriptor:description:ru:Пространства имён, копии рабочих нагрузок которых работают и в резервном кластере и могут влиять на рабочую среду. Через запятую.'
   valuesTemplates:
     acp/etcd-sync: |
       global:
@@ -254,6 +323,9 @@ spec:
       detail: << .MiConfig.detail | default false >>
       # The platform's guide posts a ModuleInfo without this field, so only an explicit false turns it off.
       workload_clusters: << ne (toString .MiConfig.workload_clusters) "false" >>
+      keep_namespaces: << .MiConfig.keep_namespaces | default "" | quote >>
+      block_namespaces: << .MiConfig.block_namespaces | default "" | quote >>
+      run_namespaces: << .MiConfig.run_namespaces | default "" | quote >>
       # If the platform encrypts at rest, both clusters have this file.
       encryption:
         hostFile: /etc/kubernetes/encryption-provider.conf

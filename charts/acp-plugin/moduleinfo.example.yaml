@@ -13,7 +13,7 @@ metadata:
     cpaas.io/module-type: plugin
     cpaas.io/product: Platform-Center
 spec:
-  version: 0.7.0
+  version: 0.8.0
   config:
     active_cluster_vip: 192.0.2.10
     # Only if the VIP does not forward port 2379.

@@ -104,13 +104,13 @@ global:
     etcdSync:
       # etcd-sync-core lacks the catalog. If the synchronizer's values name it, etcd-sync is used, by its tag.
       repository: etcd-sync
-      tag: 0.7.0
+      tag: 0.8.0
       digest: ""
   imagePullSecrets: []
 image:
   pullPolicy: IfNotPresent
   # Do not set this. After `helm upgrade --reuse-values`, it shows that the tag is only the default of an earlier chart.
-  defaultTag: 0.7.0
+  defaultTag: 0.8.0
 
 runAs: 65532
 tolerations:

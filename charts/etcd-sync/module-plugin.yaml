@@ -16,7 +16,7 @@ metadata:
     cpaas.io/lifecycle-type: agnostic
 spec:
   name: etcd-sync
-  version: 0.7.0
+  version: 0.8.0
   logo: data:image/svg+xml;base64,PHN2ZyB4bWxucz0iaHR0cDovL3d3dy53My5vcmcvMjAwMC9zdmciIHZpZXdCb3g9IjAgMCA0OCA0OCIgZmlsbD0ibm9uZSIgc3Ryb2tlPSIjMmI2ZGU1IiBzdHJva2Utd2lkdGg9IjMiPjxlbGxpcHNlIGN4PSIxMSIgY3k9IjEyIiByeD0iOCIgcnk9IjQiLz48cGF0aCBkPSJNMyAxMnYyMmMwIDIuMiAzLjYgNCA4IDRzOC0xLjggOC00VjEyIi8+PGVsbGlwc2UgY3g9IjM3IiBjeT0iMTIiIHJ4PSI4IiByeT0iNCIvPjxwYXRoIGQ9Ik0yOSAxMnYyMmMwIDIuMiAzLjYgNCA4IDRzOC0xLjggOC00VjEyTTIwIDI1aDdtLTMtNCA0IDQtNCA0Ii8+PC9zdmc+
   description:
     en: >-
@@ -31,7 +31,7 @@ spec:
       chartVersions:
         - name: acp/etcd-sync
           releaseName: etcd-sync
-          version: 0.7.0
+          version: 0.8.0
   affinity:
     # On the management cluster only.
     clusterAffinity:

@@ -27,6 +27,12 @@ detail: false
 # The platform's form turns this on (docs/install-platform.md).
 workload_clusters: false
 
+# The form's answers for namespaces in which the standby has workloads of its own, comma separated (docs/scope.md).
+# They add to exclude-namespace, block-namespace and run-namespace in `config`.
+keep_namespaces: ""
+block_namespaces: ""
+run_namespaces: ""
+
 # The token itself. The chart stores it in the Secret etcd-sync-active-cluster-token. A JWT may be in base64.
 # Ignored if active_cluster_token_secret_ref is set.
 active_cluster_token: ""
@@ -51,7 +57,7 @@ global:
       # Without the registry and the tag. etcd-sync-core, which lacks the catalog, works too.
       repository: etcd-sync
       # The version of the workspace (Cargo.toml), as in Chart.yaml.
-      tag: 0.7.0
+      tag: 0.8.0
       # "sha256:…": replaces the tag.
       digest: ""
       # For the platform's packager: the image supports arm64 and comes from a third party.
@@ -63,7 +69,7 @@ global:
 image:
   pullPolicy: IfNotPresent
   # Do not set this. After `helm upgrade --reuse-values`, it shows that the tag is only the default of an earlier chart.
-  defaultTag: 0.7.0
+  defaultTag: 0.8.0
 
 # Name of the pair, 1 to 40 lower-case letters, digits and dashes. Its state is stored in the standby's etcd below
 # /etcd-sync/<link>/. Use the same name in each installation, or everything is copied again.
@@ -145,7 +151,7 @@ bootstrap:
   enabled: true
   skipPreflight: false
   # If the key of etcd's CA exists only on the PRIMARY's control plane nodes, a short-lived pod signs the client certificate there.
-  # Set its image if those nodes cannot pull this cluster's image: "registry.example.com/etcd-sync:0.7.0". Empty: the same image.
+  # Set its image if those nodes cannot pull this cluster's image: "registry.example.com/etcd-sync:0.8.0". Empty: the same image.
   primaryImage: ""
   # These also apply to that pod, and to the renewal.
   resources:

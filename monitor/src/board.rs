@@ -14,7 +14,6 @@ use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_model::compare::check::{CheckReport, ResourceCount, SourceRole, WithSourceRole};
 use etcd_sync_model::situation::{self, WithSituation};
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_pair::compat::output::CheckFields;
 use serde::Serialize;
 use tokio::sync::{broadcast, watch};
 
@@ -218,7 +217,7 @@ impl StatusBoard {
         let mut document = Vec::new();
         // Lock for each difference separately, so that other requests are not blocked.
         let since_ms = |finding: &_| self.history(|history| history.first_seen_ms(finding));
-        let more = WithSourceRole { source_role, more: CheckFields::new(report) };
+        let more = WithSourceRole { source_role };
         let more = WithSituation { situation, more };
         report.write_json(&mut document, scope, limit, Some(ended_ms), since_ms, more)?;
         document.push(b'\n');

@@ -15,7 +15,6 @@ use etcd_sync_model::journal::Loss;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_model::status::{GuardStatus, GuardStatusJson, Head, ReadError, StandbyStatus};
 use etcd_sync_pair::cluster::headroom;
-use etcd_sync_pair::compat::output::StandbyFields;
 use etcd_sync_pair::lag::Lag;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::reversed::is_replicating_in_reverse;
@@ -299,7 +298,6 @@ fn standby(record: &ClusterSnapshot, checkpoint: Option<&Checkpoint>) -> view::S
         leader: leader.map(|leader| leader.holder.clone()),
         epoch: leader.map(|leader| leader.epoch),
         candidates: record.candidates.iter().skip(1).map(|other| other.holder.clone()).collect(),
-        deprecated: StandbyFields::new(paused.clone()),
         paused,
         checkpoint: checkpoint
             .map(|checkpoint| view::CheckpointView { revision: checkpoint.revision, written_ms: checkpoint.at_ms }),

@@ -8,7 +8,6 @@ use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::compare::check::{Basis, CheckReport, ResourceCount, SourceRole};
 use etcd_sync_model::situation;
 use etcd_sync_model::status::GuardStatusJson;
-use etcd_sync_pair::compat::output::StandbyFields;
 use etcd_sync_undo_log::Reach;
 use serde::Serialize;
 
@@ -114,8 +113,6 @@ pub struct Standby {
     pub epoch: Option<StandbyRevision>,
     pub candidates: Vec<String>,
     pub paused: Option<Paused>,
-    #[serde(flatten)]
-    pub deprecated: StandbyFields<Paused>,
     pub checkpoint: Option<CheckpointView>,
     pub copied: Option<Copied>,
     /// The synchronizer's last contact with the primary.

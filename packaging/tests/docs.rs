@@ -13,8 +13,7 @@ fn root() -> PathBuf {
 /// Returns the path and the text of every page.
 fn pages() -> Result<Vec<(PathBuf, String)>> {
     let mut pages = Vec::new();
-    let mut folders =
-        Vec::from(["", "docs", "charts", "fuzz", "etcd-sync/crates/pair/src/compat"].map(|name| root().join(name)));
+    let mut folders = Vec::from(["", "docs", "charts", "fuzz"].map(|name| root().join(name)));
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(folder)? {
             let path = entry?.path();
@@ -124,77 +123,6 @@ fn rust_sources(paths: &[&str]) -> Result<Vec<String>> {
 /// Directories with the programs and their tests.
 const CODE: [&str; 8] = ["catalog", "common", "etcd-sync", "fleet", "monitor", "packaging", "tests", "benches"];
 
-/// Pages and headings named by the messages, charts and systemd units of any release. Never remove one.
-const RELEASED_LINKS: [&str; 26] = [
-    "catalog/import-policies.md",
-    "concepts.md",
-    "distribution.md#service-discovery",
-    "drills.md",
-    "fleet.md#alerts",
-    "fleet/README.md#alerts",
-    "fleet/distribution.md#service-discovery",
-    "import-policies.md",
-    "install-platform.md#bare-metal-workload-clusters",
-    "install.md",
-    "install.md#on-both-clusters",
-    "monitor.md",
-    "passive-standby.md",
-    "plain-etcd.md",
-    "planning/limits.md",
-    "preflight.md",
-    "runbook.md",
-    "runbook.md#prerequisites",
-    "runbook.md#promotion-by-hand",
-    "runbook.md#rejoin",
-    "scope.md",
-    "security.md",
-    "troubleshooting.md#members-that-disagree",
-    "troubleshooting.md#restoring-single-keys",
-    "upgrades.md",
-    "waiting.md",
-];
-
-/// Anchors of `metrics.md` in the `runbook_url` of released alerts. Never remove one.
-const RELEASED_ALERTS: [&str; 24] = [
-    "etcdsynccertificateexpires",
-    "etcdsyncdaemonabsent",
-    "etcdsyncdrillfails",
-    "etcdsynchistoryheadroom",
-    "etcdsyncholdsleft",
-    "etcdsyncjobstopped",
-    "etcdsynclag",
-    "etcdsyncmembersdisagree",
-    "etcdsyncmismatchedkeys",
-    "etcdsyncmissedkeys",
-    "etcdsyncmonitorabsent",
-    "etcdsyncnoleader",
-    "etcdsyncnostandby",
-    "etcdsyncnotprotected",
-    "etcdsyncnoverdict",
-    "etcdsyncoldprimarywrites",
-    "etcdsyncpaused",
-    "etcdsyncpausedkinds",
-    "etcdsyncprimaryunreachable",
-    "etcdsyncreplayloop",
-    "etcdsyncrunopen",
-    "etcdsyncstandbyunreachable",
-    "etcdsyncsurpluskeys",
-    "etcdsyncundologfull",
-];
-
-#[test]
-fn links_in_released_alerts_and_messages_have_targets() -> Result<()> {
-    let alerts = RELEASED_ALERTS.map(|alert| format!("metrics.md#{alert}"));
-    let mut broken = Vec::new();
-    for link in RELEASED_LINKS.into_iter().chain(alerts.iter().map(String::as_str)) {
-        if !has_target(&root().join("docs/metrics.md"), link)? {
-            broken.push(link);
-        }
-    }
-    ensure!(broken.is_empty(), "installed releases link to these missing targets in docs:\n{}", broken.join("\n"));
-    Ok(())
-}
-
 /// Finds the links to the manual in a line of source. Returns each link and the text after it.
 fn manual_links(line: &str) -> impl Iterator<Item = (&str, &str)> {
     line.match_indices("docs/").filter_map(|(start, _)| {
@@ -214,7 +142,7 @@ fn links_in_sources_and_charts_have_targets() -> Result<()> {
         for (link, rest) in text.lines().flat_map(manual_links) {
             seen += 1;
             let mut found = has_target(&root().join("README.md"), link)?;
-            // Messages name a heading after a comma, as in "docs/runbook.md, Rejoin".
+            // Messages name a heading after a comma, as in "docs/runbook.md, Failover".
             if found && let Some(title) = rest.strip_prefix(", ").filter(|rest| rest.starts_with(char::is_uppercase)) {
                 // The source may continue the message on its next line.
                 let title = title.trim_end_matches([' ', '\\']);

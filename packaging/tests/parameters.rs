@@ -27,10 +27,12 @@ A setting comes from the first of these that has it:
 1. The command line: `--primary-endpoints=https://10.0.0.1:2379`.
 2. An environment variable: `ETCD_SYNC_` and the flag in upper case, such as `ETCD_SYNC_PRIMARY_ENDPOINTS`. An empty
    variable counts as not set. A list that cannot be written with commas takes one entry per line. An unknown
-   `ETCD_SYNC_…` variable causes a warning.
+   `ETCD_SYNC_…` variable is an error for the commands that copy keys (`run`, `rejoin`, `discard`, `repair`, `rewind restore`, the chart's
+   hook and the catalog's feeds), and a warning for the others.
 3. The YAML file of `--config`. Each key is a flag without the leading dashes:
    `primary-endpoints: [https://10.0.0.1:2379]`. One file serves the synchronizer, the monitor and the catalog. Keys of other commands
-   are ignored, a key without a value is not set, and an unknown key is an error.
+   are ignored, a key without a value is not set, and an unknown key is an error. The commands of a failover only warn of it:
+   `status`, `failover`, `journal`, `activate`, `dns` and `restart-services`.
 4. The default.
 
 Flags that confirm a plan work only on the command line, so that a shared file cannot confirm every plan. In a variable

@@ -2,8 +2,8 @@
 # Names, addresses and assertions. The addresses are those of the manual's examples.
 
 export REGISTRY=registry.example.com
-export EARLIER_RELEASE=8e7b747c
-export EARLIER_VERSION=0.6.0
+export EARLIER_RELEASE=c69e705d
+export EARLIER_VERSION=0.7.0
 
 # Prints the first three bytes of a site's addresses. Its node has .1, its virtual IP .10, and its router .254.
 network_of() {

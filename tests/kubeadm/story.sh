@@ -9,7 +9,6 @@ run_story() {
   step "Install the application" install_application
   step "Install release $EARLIER_RELEASE" install_earlier_release
   step "Upgrade" upgrade
-  step "Block the standby's pods" block_pods
   step "Restore a deleted namespace" restore_namespace
   step "Install on both clusters" install_on_both_clusters
   step "Hold a new Lease" hold_new_lease
@@ -45,15 +44,6 @@ upgrade() {
   await prints "Acquired leader lease" synchronizer_logs site-b
   await_replication site-b
   must_fail prints "resync by difference begins" synchronizer_logs site-b
-}
-
-# The next installation has neither this setting nor `config.defer`, so the rest of the story runs with the defaults.
-block_pods() {
-  prints web on site-b kubectl -n shop get pods
-  manual_block docs/reference/scope.md "helm upgrade" | run_on admin
-  await_rollouts site-b
-  await prints '"pods":{"run_namespaces":[]}' read_key site-b /etcd-sync/default/checkpoint
-  await_replication site-b
   check_no_pods site-b
 }
 

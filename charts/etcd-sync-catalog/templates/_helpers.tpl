@@ -78,7 +78,7 @@ labels:
 
 {{/* The flags that must be the same as the synchronizer's. */}}
 {{- define "catalog.scopeFlags" -}}
-prefix plain-prefix all-keys rule rules-file profiles-file exclude-namespace include-namespace workload-clusters live-volumes defer passive-standby run-namespace run-controller hold-controller include-key exclude-key cluster-local-add cluster-local-remove
+prefix plain-prefix all-keys rule rules-file profiles-file exclude-namespace include-namespace workload-clusters live-volumes defer allow-reader block-namespace run-namespace run-controller hold-controller
 {{- end }}
 
 {{/* The flags that the chart derives from its values. */}}
@@ -104,7 +104,7 @@ prefix plain-prefix all-keys rule rules-file profiles-file exclude-namespace inc
 {{- else }}{{ $_ := set $config "database" "sqlite:/var/lib/etcd-sync/catalog.db" }}
 {{- end -}}
 {{- /* The synchronizer's chart excludes its own namespace, and the scopes must be equal. */ -}}
-{{- $excluded := get ($values.config | default dict) "exclude-namespace" | default list | include "etcd-sync.list" | splitList "," -}}
+{{- $excluded := get (include "etcd-sync.givenConfig" . | fromYaml) "exclude-namespace" | default list | include "etcd-sync.list" | splitList "," -}}
 {{- $_ := set $config "exclude-namespace" (append (without $excluded "" .Release.Namespace) .Release.Namespace) -}}
 {{ toYaml $config }}
 {{- end }}
@@ -112,7 +112,7 @@ prefix plain-prefix all-keys rule rules-file profiles-file exclude-namespace inc
 {{/* The configuration file: the synchronizer's flags, the derived ones, and catalog.config. */}}
 {{- define "catalog.config" -}}
 {{- $derived := include "catalog.derivedConfig" . | fromYaml -}}
-{{- $config := deepCopy (.Values.config | default dict) -}}
+{{- $config := include "etcd-sync.givenConfig" . | fromYaml -}}
 {{- range $flag, $value := $derived }}{{ $_ := set $config $flag $value }}{{ end -}}
 {{- $scope := include "catalog.scopeFlags" . | splitList " " -}}
 {{- $fixed := list "config" "database" "storage-config" "standby-endpoints" "system-namespace" "leader-elect" "leader-elect-resource-name" "leader-elect-resource-namespace" -}}

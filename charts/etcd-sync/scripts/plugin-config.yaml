@@ -14,6 +14,9 @@ config:
   monitor_check_interval: 1
   detail: false
   workload_clusters: true
+  keep_namespaces: ''
+  block_namespaces: ''
+  run_namespaces: ''
 deployDescriptors:
   - path: active_cluster_vip
     displayName: Active Global Cluster VIP
@@ -99,6 +102,39 @@ deployDescriptors:
       - 'urn:alm:descriptor:description:en:Copy the Cluster API objects and Secrets of all workload clusters, so that the standby can manage them after a failover.'
       - 'urn:alm:descriptor:description:zh:复制所有业务集群的 Cluster API 对象和 Secret，使备用集群在切换后能够管理这些集群。'
       - 'urn:alm:descriptor:description:ru:Копировать объекты Cluster API и Secret всех рабочих кластеров, чтобы резервный кластер мог управлять ими после переключения.'
+  - path: keep_namespaces
+    displayName: Namespaces to Keep
+    description: 'Namespaces that are not copied, so that the standby keeps its own workloads there. Comma separated.'
+    x-descriptors:
+      - 'urn:alm:descriptor:com.tectonic.ui:text'
+      - 'urn:alm:descriptor:label:en:Namespaces to Keep'
+      - 'urn:alm:descriptor:label:zh:保留的命名空间'
+      - 'urn:alm:descriptor:label:ru:Сохраняемые пространства имён'
+      - 'urn:alm:descriptor:description:en:Namespaces that are not copied, so that the standby keeps its own workloads there. Comma separated.'
+      - 'urn:alm:descriptor:description:zh:不复制的命名空间，备用集群保留其中自己的工作负载。以逗号分隔。'
+      - 'urn:alm:descriptor:description:ru:Пространства имён, которые не копируются. Резервный кластер сохраняет в них свои рабочие нагрузки. Через запятую.'
+  - path: block_namespaces
+    displayName: Namespaces to Copy and Block
+    description: 'Namespaces in which copies replace the workloads of the standby, and get their pods at the promotion. Comma separated.'
+    x-descriptors:
+      - 'urn:alm:descriptor:com.tectonic.ui:text'
+      - 'urn:alm:descriptor:label:en:Namespaces to Copy and Block'
+      - 'urn:alm:descriptor:label:zh:复制并阻止运行的命名空间'
+      - 'urn:alm:descriptor:label:ru:Копируемые пространства имён без запуска'
+      - 'urn:alm:descriptor:description:en:Namespaces in which copies replace the workloads of the standby, and get their pods at the promotion. Comma separated.'
+      - 'urn:alm:descriptor:description:zh:在这些命名空间中，副本会替换备用集群的工作负载，并在切换为主集群时才启动 Pod。以逗号分隔。'
+      - 'urn:alm:descriptor:description:ru:Пространства имён, в которых копии заменяют рабочие нагрузки резервного кластера и получают поды только после переключения. Через запятую.'
+  - path: run_namespaces
+    displayName: Namespaces to Copy and Run
+    description: 'Namespaces whose copied workloads run on the standby too, and can act on production. Comma separated.'
+    x-descriptors:
+      - 'urn:alm:descriptor:com.tectonic.ui:text'
+      - 'urn:alm:descriptor:label:en:Namespaces to Copy and Run'
+      - 'urn:alm:descriptor:label:zh:复制并运行的命名空间'
+      - 'urn:alm:descriptor:label:ru:Копируемые пространства имён с запуском'
+      - 'urn:alm:descriptor:description:en:Namespaces whose copied workloads run on the standby too, and can act on production. Comma separated.'
+      - 'urn:alm:descriptor:description:zh:在这些命名空间中，复制的工作负载也在备用集群上运行，并可能影响生产环境。以逗号分隔。'
+      - 'urn:alm:descriptor:description:ru:Пространства имён, копии рабочих нагрузок которых работают и в резервном кластере и могут влиять на рабочую среду. Через запятую.'
 editDescriptors:
   - path: active_cluster_vip
     displayName: Active Global Cluster VIP
@@ -181,6 +217,39 @@ editDescriptors:
       - 'urn:alm:descriptor:description:en:Copy the Cluster API objects and Secrets of all workload clusters, so that the standby can manage them after a failover.'
       - 'urn:alm:descriptor:description:zh:复制所有业务集群的 Cluster API 对象和 Secret，使备用集群在切换后能够管理这些集群。'
       - 'urn:alm:descriptor:description:ru:Копировать объекты Cluster API и Secret всех рабочих кластеров, чтобы резервный кластер мог управлять ими после переключения.'
+  - path: keep_namespaces
+    displayName: Namespaces to Keep
+    description: 'Namespaces that are not copied, so that the standby keeps its own workloads there. Comma separated.'
+    x-descriptors:
+      - 'urn:alm:descriptor:com.tectonic.ui:text'
+      - 'urn:alm:descriptor:label:en:Namespaces to Keep'
+      - 'urn:alm:descriptor:label:zh:保留的命名空间'
+      - 'urn:alm:descriptor:label:ru:Сохраняемые пространства имён'
+      - 'urn:alm:descriptor:description:en:Namespaces that are not copied, so that the standby keeps its own workloads there. Comma separated.'
+      - 'urn:alm:descriptor:description:zh:不复制的命名空间，备用集群保留其中自己的工作负载。以逗号分隔。'
+      - 'urn:alm:descriptor:description:ru:Пространства имён, которые не копируются. Резервный кластер сохраняет в них свои рабочие нагрузки. Через запятую.'
+  - path: block_namespaces
+    displayName: Namespaces to Copy and Block
+    description: 'Namespaces in which copies replace the workloads of the standby, and get their pods at the promotion. Comma separated.'
+    x-descriptors:
+      - 'urn:alm:descriptor:com.tectonic.ui:text'
+      - 'urn:alm:descriptor:label:en:Namespaces to Copy and Block'
+      - 'urn:alm:descriptor:label:zh:复制并阻止运行的命名空间'
+      - 'urn:alm:descriptor:label:ru:Копируемые пространства имён без запуска'
+      - 'urn:alm:descriptor:description:en:Namespaces in which copies replace the workloads of the standby, and get their pods at the promotion. Comma separated.'
+      - 'urn:alm:descriptor:description:zh:在这些命名空间中，副本会替换备用集群的工作负载，并在切换为主集群时才启动 Pod。以逗号分隔。'
+      - 'urn:alm:descriptor:description:ru:Пространства имён, в которых копии заменяют рабочие нагрузки резервного кластера и получают поды только после переключения. Через запятую.'
+  - path: run_namespaces
+    displayName: Namespaces to Copy and Run
+    description: 'Namespaces whose copied workloads run on the standby too, and can act on production. Comma separated.'
+    x-descriptors:
+      - 'urn:alm:descriptor:com.tectonic.ui:text'
+      - 'urn:alm:descriptor:label:en:Namespaces to Copy and Run'
+      - 'urn:alm:descriptor:label:zh:复制并运行的命名空间'
+      - 'urn:alm:descriptor:label:ru:Копируемые пространства имён с запуском'
+      - 'urn:alm:descriptor:description:en:Namespaces whose copied workloads run on the standby too, and can act on production. Comma separated.'
+      - 'urn:alm:descriptor:description:zh:在这些命名空间中，复制的工作负载也在备用集群上运行，并可能影响生产环境。以逗号分隔。'
+      - 'urn:alm:descriptor:description:ru:Пространства имён, копии рабочих нагрузок которых работают и в резервном кластере и могут влиять на рабочую среду. Через запятую.'
 valuesTemplates:
   acp/etcd-sync: |
     global:
@@ -195,6 +264,9 @@ valuesTemplates:
     detail: << .MiConfig.detail | default false >>
     # The platform's guide posts a ModuleInfo without this field, so only an explicit false turns it off.
     workload_clusters: << ne (toString .MiConfig.workload_clusters) "false" >>
+    keep_namespaces: << .MiConfig.keep_namespaces | default "" | quote >>
+    block_namespaces: << .MiConfig.block_namespaces | default "" | quote >>
+    run_namespaces: << .MiConfig.run_namespaces | default "" | quote >>
     # If the platform encrypts at rest, both clusters have this file.
     encryption:
       hostFile: /etc/kubernetes/encryption-provider.conf

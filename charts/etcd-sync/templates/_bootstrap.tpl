@@ -5,15 +5,10 @@ helm.sh/hook-weight: {{ last . | quote }}
 helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- end }}
 
-{{/* The resources of a hook's pod, from its values. The default is repeated for `helm upgrade --reuse-values` from an earlier release. */}}
-{{- define "etcd-sync.hookResources" -}}
-{{ toYaml (mergeOverwrite (fromYaml "{requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 512Mi}}") (.resources | default dict)) }}
-{{- end }}
-
 {{/* The settings of the pod that signs on the primary, as JSON. */}}
 {{- define "etcd-sync.primaryPod" -}}
 {{- $resources := dict -}}
-{{- range $key, $quantities := pick (include "etcd-sync.hookResources" .Values.bootstrap | fromYaml) "requests" "limits" -}}
+{{- range $key, $quantities := pick (.Values.bootstrap.resources | default dict) "requests" "limits" -}}
 {{- $_ := set $resources $key (include "etcd-sync.stringMap" (list $quantities) | fromJson) -}}
 {{- end -}}
 {{- $settings := include "etcd-sync.podSettings" (dict "root" . "values" .Values.bootstrap) | fromJson -}}
@@ -102,6 +97,7 @@ spec:
         - --primary-ca-secret={{ $values.primary.caSecret }}
         - --primary-client-secret={{ $values.primary.clientSecret }}
         - --primary-image={{ $values.bootstrap.primaryImage | default (include "etcd-sync.image" .root) }}
+        - {{ printf "--primary-pod=%s" (include "etcd-sync.primaryPod" .root) | quote }}
         {{- end }}
         {{- if or $primary $stagesToken }}
         - --active-cluster-token-secret={{ include "etcd-sync.tokenSecret" .root }}
@@ -109,25 +105,21 @@ spec:
         {{- if $stagesToken }}
         - {{ printf "--store-token-of=%s" (include "etcd-sync.primaryVip" .root) | quote }}
         {{- end }}
+        {{- if and $isHook $values.monitor.tokenSecret .root.Release.IsUpgrade (not $values.bootstrap.skipPreflight) }}
+        - --required-token-file=/etc/etcd-sync/monitor/token
+        {{- end }}
+        {{- if $isHook }}
+        {{- range include "etcd-sync.podCommands" .root | splitList "\n" }}
+        - {{ printf "--pod-command=%s" . | quote }}
+        {{- end }}
+        {{- end }}
         {{- with .only }}
         - {{ . }}
         {{- end }}
       env:
         {{- include "etcd-sync.environment" .root | nindent 8 }}
-        {{- /* These are variables, because the image of an earlier release would refuse unknown flags. */}}
-        {{- if $primary }}
-        - {name: ETCD_SYNC_PRIMARY_POD, value: {{ include "etcd-sync.primaryPod" .root | quote }}}
-        {{- end }}
-        {{- if and $isHook $values.monitor.tokenSecret .root.Release.IsUpgrade (not $values.bootstrap.skipPreflight) }}
-        - {name: ETCD_SYNC_REQUIRED_TOKEN_FILE, value: /etc/etcd-sync/monitor/token}
-        {{- end }}
-        {{- if $isHook }}
-        - name: ETCD_SYNC_POD_COMMAND
-          value: |
-            {{- include "etcd-sync.podCommands" .root | nindent 12 }}
-        {{- end }}
       resources:
-        {{- include "etcd-sync.hookResources" $values.bootstrap | nindent 8 }}
+        {{- toYaml ($values.bootstrap.resources | default dict) | nindent 8 }}
       securityContext:
         {{- include "etcd-sync.containerSecurity" .root | nindent 8 }}
       volumeMounts:

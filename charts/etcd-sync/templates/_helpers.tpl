@@ -29,10 +29,10 @@ so the image .name beside it is used instead, by its tag.
 {{/*
 The reference to .image, which has a repository, a tag and a digest.
 `helm upgrade --reuse-values` keeps the defaults of the previous chart, including its tag. Such a tag is replaced, or the pods would
-keep the old programs. The charts of 0.1.0 have no image.defaultTag.
+keep the old programs.
 */}}
 {{- define "etcd-sync.imageReference" -}}
-{{- $defaultTag := .root.Values.image.defaultTag | default "0.1.0" -}}
+{{- $defaultTag := .root.Values.image.defaultTag | required "image.defaultTag is not set: the reused values are those of a chart that is too old. Upgrade with --reset-then-reuse-values instead of --reuse-values" -}}
 {{- $tag := eq .image.tag $defaultTag | ternary .root.Chart.AppVersion .image.tag -}}
 {{- with .root.Values.global.registry.address }}{{ trimSuffix "/" . }}/{{ end -}}
 {{ .image.repository }}
@@ -51,6 +51,17 @@ imagePullSecrets:
 {{/* A host for a URL: IPv6 in brackets. */}}
 {{- define "etcd-sync.host" -}}
 {{- if and (contains ":" .) (not (hasPrefix "[" .)) }}[{{ . }}]{{ else }}{{ . }}{{ end }}
+{{- end }}
+
+{{/* The value `config`, with the namespaces of the plugin's form added to their flags. */}}
+{{- define "etcd-sync.givenConfig" -}}
+{{- $given := deepCopy (.Values.config | default dict) -}}
+{{- range $value, $flag := dict "keep_namespaces" "exclude-namespace" "block_namespaces" "block-namespace" "run_namespaces" "run-namespace" }}
+{{- with compact (splitList "," (nospace (get $.Values $value | default ""))) }}
+{{- $_ := set $given $flag (concat (without (splitList "," (include "etcd-sync.list" (get $given $flag | default list))) "") .) }}
+{{- end }}
+{{- end -}}
+{{ toYaml $given }}
 {{- end }}
 
 {{/* Normalizes a list or a comma-separated string to a comma-separated string. */}}
@@ -144,13 +155,13 @@ true{{ end }}
 {{- if and .Values.standby.renew (or (include "etcd-sync.fromHost" .) (include "etcd-sync.makesPrimary" .)) }}true{{ end }}
 {{- end }}
 
-{{/* The proxy's URL and Secret, or nothing. The defaults are repeated for `helm upgrade --reuse-values` from an earlier release. */}}
+{{/* The proxy's URL and Secret, or nothing. */}}
 {{- define "etcd-sync.proxyUrl" -}}
-{{- if .Values.primary.tunnel }}{{ (.Values.primary.proxy).url | default "https://etcd-sync-hub.clusternet-system.svc:8123" }}{{ end }}
+{{- if .Values.primary.tunnel }}{{ (.Values.primary.proxy).url | required "primary.proxy.url is not set: primary.tunnel needs the address of the hub" }}{{ end }}
 {{- end }}
 
 {{- define "etcd-sync.proxySecret" -}}
-{{- if .Values.primary.tunnel }}{{ (.Values.primary.proxy).secret | default "etcd-sync-tunnel-client" }}{{ end }}
+{{- if .Values.primary.tunnel }}{{ (.Values.primary.proxy).secret | required "primary.proxy.secret is not set: primary.tunnel needs the Secret with the client certificate" }}{{ end }}
 {{- end }}
 
 {{/* The name of the Lease: "none" switches it off. */}}
@@ -209,8 +220,8 @@ true{{ end }}
 {{- with .Values.standby.serverName }}{{ $_ := set $config "standby-server-name" . }}{{ end -}}
 {{- if include "etcd-sync.encryptionSecret" . }}{{ $_ := set $config "encryption-config" (printf "%s/encryption/encryption-provider.conf" $files) }}{{ end -}}
 {{- with .Values.monitor.tokenSecret }}{{ $_ := set $config "token-file" (printf "%s/monitor/token" $files) }}{{ end -}}
+{{- $given := include "etcd-sync.givenConfig" . | fromYaml -}}
 {{- /* The release's own objects must never be copied, whichever namespace it is in. */ -}}
-{{- $given := .Values.config | default dict -}}
 {{- $excluded := without (splitList "," (include "etcd-sync.list" (get $given "exclude-namespace" | default list))) "" .Release.Namespace -}}
 {{- $_ := set $config "exclude-namespace" (append $excluded .Release.Namespace) -}}
 {{- if has .Release.Namespace (splitList "," (include "etcd-sync.list" (get $given "include-namespace" | default list))) }}{{ fail (printf "config.include-namespace: etcd-sync itself is installed in %s, so that namespace must not be copied. Use config.rule to include single objects" .Release.Namespace) }}{{ end -}}
@@ -301,8 +312,6 @@ pod that never starts. "isHook" adds the files that the bootstrap hook checks, a
           items: [{key: config.yaml, path: config.yaml}{{ if .isHook }}, {key: console.yaml, path: console.yaml}{{ end }}]
       {{- if eq $who "uninstall" }}
       # Helm takes this hook from the newest revision, which may be a refused upgrade. The deployed config.yaml replaces its own.
-      # The charts up to 0.5.0 have it in the ConfigMap etcd-sync.
-      - configMap: {name: etcd-sync, optional: true}
       - configMap: {name: etcd-sync-config, optional: true}
       {{- end }}
       {{- /* Users create and edit this ConfigMap, so upgrades keep their rules. */}}

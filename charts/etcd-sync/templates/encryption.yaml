@@ -72,8 +72,7 @@ spec:
           env:
             {{- include "etcd-sync.environment" . | nindent 12 }}
           resources:
-            {{- /* The default is repeated for `helm upgrade --reuse-values` from an earlier release. */}}
-            {{- toYaml (mergeOverwrite (fromYaml "{requests: {cpu: 5m, memory: 16Mi}, limits: {memory: 64Mi}}") (.Values.encryption.resources | default dict)) | nindent 12 }}
+            {{- toYaml (.Values.encryption.resources | default dict) | nindent 12 }}
           securityContext:
             {{- include "etcd-sync.containerSecurity" . | nindent 12 }}
           volumeMounts:

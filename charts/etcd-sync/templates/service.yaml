@@ -12,7 +12,7 @@ spec:
   ports:
     - {name: http, port: 80, targetPort: http}
     {{- if .Values.monitor.tlsSecret }}
-    # The same container port. Plain HTTP on port 80 only refers the client to HTTPS.
+    # The same container port, so port 80 speaks only HTTPS too.
     - {name: https, port: 443, targetPort: http}
     {{- end }}
 ---

@@ -67,7 +67,7 @@ spec:
             - name: HELM_REVISION
               valueFrom: {configMapKeyRef: {name: etcd-sync-config, key: helm-revision, optional: true}}
           resources:
-            {{- include "etcd-sync.hookResources" .Values.uninstall | nindent 12 }}
+            {{- toYaml (.Values.uninstall.resources | default dict) | nindent 12 }}
           securityContext:
             {{- include "etcd-sync.containerSecurity" . | nindent 12 }}
           volumeMounts:

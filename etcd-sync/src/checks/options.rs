@@ -27,6 +27,8 @@ pub struct SwitchOptions<'a> {
     pub dns: Option<&'a Dns>,
     /// A failover is waiting for the result.
     pub is_emergency: bool,
+    /// A switchover would demote the primary, and then give it the guards.
+    pub demotes_primary: bool,
 }
 
 impl SwitchOptions<'_> {

@@ -6,7 +6,7 @@ use std::path::Path;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, CommandFactory, ValueEnum, value_parser};
 use common_runtime::config::{Environment, parse_settings};
-use common_runtime::input::{CONFIG_BYTES_MAX, read_bytes};
+use common_runtime::input::{CONFIG_BYTES_MAX, read_text};
 use etcd_sync_config::SOURCES;
 
 use super::args::Cli;
@@ -71,6 +71,6 @@ fn format_in_file(file: &Path) -> Option<OsString> {
     if !file.is_file() {
         return None;
     }
-    let text = String::from_utf8(read_bytes(file, CONFIG_BYTES_MAX).ok()?).ok()?;
+    let text = read_text(file, CONFIG_BYTES_MAX).ok()?;
     parse_settings(&text).ok()?.remove(OUTPUT)?.pop().map(OsString::from)
 }

@@ -14,7 +14,7 @@ pub const HELP: Help = Help {
         ("Single-step commands (a switch runs these for you)", &["activate", "dns", "restart-services"]),
         ("Setup commands", &["run", "config", "completion"]),
     ],
-    shared_headings: &["Preflight", "DNS", "Restarts", "Replication", "Guards of replication", "Undo log"],
+    shared_headings: &["Preflight", "DNS", "Restarts", "Replication", "Limits of replication", "Undo log"],
     topics: TOPICS,
     pages: PAGES,
 };

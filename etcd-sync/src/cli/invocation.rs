@@ -114,6 +114,7 @@ impl Invocation {
         let in_pod = service_host(environment).is_some();
         let by = operator_name(environment);
         let state_folder = state_folder(environment);
+        let accepts_other_scope = accepts_other_scope(&cli.command);
         let command = match cli.command {
             CommandArgs::Run(args) => CommandConfig::Run(RunConfig::new(args, environment)),
             CommandArgs::Status(args) => CommandConfig::Status(args),
@@ -168,6 +169,7 @@ impl Invocation {
         let is_for_person = command.first_interrupt_note().is_some() && std::io::stderr().is_terminal();
         let as_notes = is_for_person && cli.global.log.log_level.is_none();
         let mut config = Config::new(cli.global, needs, environment)?;
+        config.accepts_other_scope = accepts_other_scope;
         config.log.as_notes = as_notes;
         if is_quiet {
             config.log.level = LogLevel::Warn;
@@ -175,4 +177,15 @@ impl Invocation {
         config.log.debug_only = debug_only;
         Ok(Invocation { config, command })
     }
+}
+
+fn accepts_other_scope(command: &CommandArgs) -> bool {
+    let flag = match command {
+        CommandArgs::Failover(args) => args.other_scope,
+        CommandArgs::Rewind(args) => args.history().other_scope,
+        CommandArgs::Rejoin(args) => args.other_scope,
+        CommandArgs::Discard(args) => args.other_scope,
+        _ => return false,
+    };
+    flag.accept_other_scope
 }

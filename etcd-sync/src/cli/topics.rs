@@ -13,7 +13,7 @@ pub const TOPICS: &[Topic] = &[
     Topic {
         name: "replication",
         summary: "Rates, guards and the undo log of a synchronizer",
-        headings: &["Replication", "Guards of replication", "Undo log"],
+        headings: &["Replication", "Limits of replication", "Undo log"],
     },
     Topic { name: "logging", summary: "Logs and traces", headings: &["Logging"] },
     Topic { name: "checks", summary: "Limits of the checks before a switch", headings: &["Preflight"] },

@@ -2,5 +2,6 @@
 
 pub mod confirm;
 pub mod key;
+pub mod other_scope;
 pub mod outage;
 pub mod output;

@@ -1,7 +1,6 @@
 //! The commands' knowledge of Kubernetes objects, and their calls to API servers. Clients, discovery and paging are in
 //! [`common_kube`].
 
-pub mod access;
 pub mod flags;
 pub mod list;
 pub mod lookup;

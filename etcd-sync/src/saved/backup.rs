@@ -24,26 +24,30 @@ use crate::output::{announce_values_on_stdout, refuse, show_paragraph};
 /// The maximum number of files from interrupted attempts.
 const FILES_MAX: u32 = 99;
 
-const LEAVE_THE_POD: &str = "a file in this pod would be lost with the pod. Pass `--backup -` and redirect stdout to a \
-    file, with `kubectl exec` but without -t. Or pass --backup FILE on a persistent volume";
-
-/// The reason why values cannot be saved.
+/// The reason why values cannot be saved. The text is the flag that chooses their file.
 #[derive(Debug, thiserror::Error)]
 enum BackupRefusal {
-    #[error("there are too many values to save in etcd, and {LEAVE_THE_POD}")]
-    TooMany,
-    #[error("the replaced values may not fit into etcd without using its quota reserve, and {LEAVE_THE_POD}")]
-    NoRoom,
+    #[error("there are too many values to save in etcd, and {}", leave_the_pod(.0))]
+    TooMany(&'static str),
+    #[error("the replaced values may not fit into etcd without using its quota reserve, and {}", leave_the_pod(.0))]
+    NoRoom(&'static str),
     /// The values may contain secrets.
-    #[error("`--backup -` would show the saved values on the terminal: redirect stdout to a file")]
-    Terminal,
-    #[error("the file {} exists. Pass another --backup", .0.display())]
-    FileExists(PathBuf),
+    #[error("`{0} -` would show the saved values on the terminal: redirect stdout to a file")]
+    Terminal(&'static str),
+    #[error("the file {} exists. Pass another {}", .1.display(), .0)]
+    FileExists(&'static str, PathBuf),
     #[error(
         "values that clients write during this command are saved in the working directory, where no file can be \
          created ({0}). Run the command in a writable directory"
     )]
     NoLaterFile(std::io::Error),
+}
+
+fn leave_the_pod(flag: &str) -> String {
+    format!(
+        "a file in this pod would be lost with the pod. Pass `{flag} -` and redirect stdout to a file, with `kubectl exec` \
+         but without -t. Or pass {flag} FILE on a persistent volume"
+    )
 }
 
 /// The destination of one run of a command.
@@ -67,7 +71,7 @@ enum Medium {
 }
 
 impl Backup {
-    /// `chosen` is the value of `--backup`.
+    /// `chosen` is the value of `--backup` or `--save-to`.
     pub fn new(what: SavedBy, link: &str, chosen: Option<FileOrStdout>, in_pod: bool) -> Backup {
         let at = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
         let default_path = PathBuf::from(file_name(what, link, &at));
@@ -79,10 +83,14 @@ impl Backup {
         Backup { what, link: link.to_owned(), at, medium, path, in_pod }
     }
 
+    fn flag(&self) -> &'static str {
+        if self.what == SavedBy::Discard { "--save-to" } else { "--backup" }
+    }
+
     /// Refuses to write values to a terminal.
     pub fn check_terminal(&self) -> Result<()> {
         let is_shown = self.medium == Medium::Stdout && std::io::stdout().is_terminal();
-        if is_shown { refuse(BackupRefusal::Terminal) } else { Ok(()) }
+        if is_shown { refuse(BackupRefusal::Terminal(self.flag())) } else { Ok(()) }
     }
 
     /// Adds the space that the values need in etcd to the plan, and refuses if they do not fit. `growth` is their
@@ -93,7 +101,7 @@ impl Backup {
         }
         let estimate = space_for_saving(pair).await?.estimate(growth).await;
         show_paragraph(&format!("Saving the values {}.", estimate.summary()));
-        estimate.check().or_else(|_| refuse(BackupRefusal::NoRoom))
+        estimate.check().or_else(|_| refuse(BackupRefusal::NoRoom(self.flag())))
     }
 
     /// The final place of the values.
@@ -195,7 +203,7 @@ impl Backup {
     /// limits them by its quota. `other_growth` is the space that the rest of the command needs.
     pub async fn check_room(&self, pair: &Pair, values: &[&KeyValue], other_growth: u64) -> Result<()> {
         if let Some(path) = self.file().filter(|path| path.exists()) {
-            return refuse(BackupRefusal::FileExists(path.to_owned()));
+            return refuse(BackupRefusal::FileExists(self.flag(), path.to_owned()));
         }
         self.check_terminal()?;
         if self.medium != Medium::Etcd || values.is_empty() {
@@ -208,7 +216,7 @@ impl Backup {
         // A user without the root role may not read the size. The limits for all saved values apply then.
         let is_limited = estimate.database.is_some() || !exceeds_limits(values.iter().copied());
         let fits = is_limited && estimate.check().is_ok();
-        if fits { Ok(()) } else { refuse(BackupRefusal::NoRoom) }
+        if fits { Ok(()) } else { refuse(BackupRefusal::NoRoom(self.flag())) }
     }
 
     /// Saves values of the cluster `source` that have passed [`Backup::check_room`].
@@ -240,7 +248,7 @@ impl Backup {
         })
         .await?;
         if !fits {
-            return refuse(BackupRefusal::TooMany);
+            return refuse(BackupRefusal::TooMany(self.flag()));
         }
         self.save_in_etcd(pair, role, &Vec::from_iter(values.iter().map(|(kv, reason)| (kv, *reason)))).await?;
         std::fs::remove_file(&self.path).with_context(|| format!("{} cannot be removed", self.path.display()))
@@ -248,7 +256,7 @@ impl Backup {
 
     async fn save_in_etcd(&self, pair: &Pair, role: &Compare, values: &[(&KeyValue, Reason)]) -> Result<()> {
         match save_for_run(pair, role, &run_name(&self.path.to_string_lossy()), values).await {
-            Err(error) if error.is::<NoSpace>() => refuse(BackupRefusal::NoRoom),
+            Err(error) if error.is::<NoSpace>() => refuse(BackupRefusal::NoRoom(self.flag())),
             saved => saved?.ensure_done(),
         }
     }

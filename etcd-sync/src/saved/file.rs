@@ -37,7 +37,7 @@ pub struct SavedFileWriter {
 impl SavedFileWriter {
     /// Creates the file, which must not exist.
     pub fn create(path: &Path, head: &FileHeader) -> Result<SavedFileWriter> {
-        let failed = || format!("cannot create the file {} (--backup FILE): nothing was deleted", path.display());
+        let failed = || format!("cannot create the file {}: nothing was deleted", path.display());
         let file = match OpenOptions::new().write(true).create_new(true).mode(MODE).open(path) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {
                 bail!("{}. The file exists: move it away, or name another one", failed())
@@ -118,7 +118,7 @@ impl SavedFileWriter {
             (None, _) => "cannot write the saved values to stdout: nothing was deleted".to_owned(),
             (Some(path), true) => format!("cannot write the file {}: check the free disk space", path.display()),
             (Some(path), false) => {
-                format!("cannot write the file {} (--backup FILE): nothing was deleted", path.display())
+                format!("cannot write the file {}: nothing was deleted", path.display())
             }
         }
     }

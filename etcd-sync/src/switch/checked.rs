@@ -6,7 +6,7 @@ use etcd_sync_model::journal::{Command, PlannedStep, Run, State, Step, loss_repo
 use super::execute::{AttemptResult, PreparedRun};
 use super::plan::{has_urgent_tasks, leased_keys_warning, run_report};
 use super::report::{Stage, SwitchReport};
-use super::steps::SwitchSteps;
+use super::steps::{SwitchSteps, guard_demoted};
 use super::{Context, space};
 use crate::output::text::labelled;
 use crate::output::{CommandOutcome, Question, show};
@@ -21,12 +21,9 @@ pub struct CheckedSwitch<'a> {
 /// Prepares to start or resume a switch, and prints the history of a resumed one.
 pub async fn prepare_switch(context: &Context<'_>, command: Command, plan: Vec<PlannedStep>) -> Result<PreparedRun> {
     let executor = context.executor(command);
-    let mut open = executor.open().await?;
+    let open = executor.open().await?;
     if let Some(error) = &context.platform_error {
         bail!("the standby cannot be read, so nothing was changed. Run the command again: {error}");
-    }
-    if let Some(journal) = &mut open {
-        etcd_sync_pair::compat::plans::upgrade(&mut journal.run, &plan, context.has_platform);
     }
     let mut prepared = executor.prepare(open, plan)?;
     show(&prepared.history_text());
@@ -68,8 +65,8 @@ impl CheckedSwitch<'_> {
             show(&space::text(estimate.as_ref()));
         }
         let labels = context.config.labels();
-        let is_demoted = run.plan.iter().any(|planned| planned.step == Step::StopWriters && !planned.is_skipped());
-        let stop = if is_demoted { format!(", and stops the writes to {}", labels.primary) } else { String::new() };
+        let stop =
+            if stops_primary(run) { format!(", and stops the writes to {}", labels.primary) } else { String::new() };
         let change = format!("This promotes {}{stop}.", labels.standby);
         Question::for_word(run.command.name()).after(&format!("{change} {}", loss_report::reminder(&run.account())))
     }
@@ -77,7 +74,20 @@ impl CheckedSwitch<'_> {
     pub async fn execute(mut self, report: &mut SwitchReport) -> Result<CommandOutcome> {
         let context = self.steps.context;
         let executor = context.executor(report.run.command);
-        let AttemptResult { run, .. } = executor.execute(self.prepared, &mut self.steps).await?;
+        let id = self.prepared.run.id.clone();
+        let is_demoted = self.prepared.run.command == Command::Switchover || stops_primary(&self.prepared.run);
+        let attempt = async {
+            let result = executor.execute(self.prepared, &mut self.steps).await;
+            context.promoted.notify_one();
+            result
+        };
+        let guard_old_primary = async {
+            if is_demoted {
+                context.promoted.notified().await;
+                guard_demoted(context, &id).await;
+            }
+        };
+        let AttemptResult { run, .. } = tokio::join!(Box::pin(attempt), guard_old_primary).0?;
         if run.is_finished(Step::Promote) {
             let finish_waking = async {
                 if run.is_finished(Step::Activate) {
@@ -94,4 +104,8 @@ impl CheckedSwitch<'_> {
         *report = SwitchReport { stage: Stage::Attempted(executor.journal_copy(&run)), run };
         Ok(outcome)
     }
+}
+
+fn stops_primary(run: &Run) -> bool {
+    run.plan.iter().any(|planned| planned.step == Step::StopWriters && !planned.is_skipped())
 }

@@ -12,8 +12,8 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::object::object_key::namespace_of;
 use etcd_sync_core::scope::content::{self, Decoded, NAMESPACES, decode};
+use etcd_sync_pair::migrate::move_roles;
 use etcd_sync_pair::record::links::others;
-use etcd_sync_pair::record::role::migrate;
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -37,7 +37,7 @@ pub async fn check_role(context: &Context<'_>) -> Result<()> {
     if role == Role::Primary && !context.procedure.confirm.dry_run {
         // Migrate before refusing. An earlier release promoted one link at a time, so its replicas may still write on
         // the other links, and the migration stops them.
-        migrate(&context.pair.standby).await?;
+        move_roles(&context.pair.standby).await?;
     }
     decide::check_role(&role, promoted_by.as_deref()).or_else(refuse)?;
     // The command's own checkpoint is reported where it is first needed.

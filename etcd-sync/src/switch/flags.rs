@@ -105,13 +105,13 @@ pub struct SwitchoverFlags {
     /// Confirm a switch back (required with --yes).
     ///
     /// It is required when the roles are the reverse of the configuration, after a switch and a rejoin.
-    #[arg(long, switch = false, help_heading = "Guards")]
+    #[arg(long, switch = false, help_heading = "Safety checks")]
     pub switch_back: bool,
 
     /// Continue although this many values differ.
     ///
     /// Use the number that the comparison reports.
-    #[arg(long, value_name = "KEYS", value_parser = number(1, u64::MAX), help_heading = "Guards")]
+    #[arg(long, value_name = "KEYS", value_parser = number(1, u64::MAX), help_heading = "Safety checks")]
     pub accept_mismatched: Option<u64>,
 }
 

@@ -11,7 +11,6 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, ReadRange, Txn};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_model::journal::{Command, Run, State, Step, StepOutcome, StepRecord};
-use etcd_sync_pair::compat::{plans, records};
 use serde_json::Value;
 use tracing::warn;
 
@@ -50,7 +49,7 @@ impl Journal {
                 printable(&keys.open_run)
             );
         };
-        let run = records::run(&entry.value)?;
+        let run = Run::decode(&entry.value)?;
         let etcd = etcd.clone();
         let keys = keys.clone();
         let folder = folder.map(Path::to_owned);
@@ -75,7 +74,7 @@ impl Journal {
         let range = KeyRange::prefix(&keys.journal_prefix);
         let mut pages = etcd.pages(ReadRange { range, limit: PAGE, keys_only: false, revision });
         while let Some(page) = pages.next().await.context("the journal cannot be read")? {
-            let read = |kv: &KeyValue| match records::run(&kv.value) {
+            let read = |kv: &KeyValue| match Run::decode(&kv.value) {
                 // A run that was abandoned on a full etcd keeps its entry unchanged.
                 Ok(run) if run.state == State::Open && !is_open(&run) => Some(Run { state: State::Abandoned, ..run }),
                 Ok(run) => Some(run),
@@ -134,7 +133,7 @@ impl Journal {
     async fn save(&mut self) -> Result<()> {
         self.copy();
         let key = self.keys.journal_entry(&self.run.id);
-        let value = plans::encode(&self.run);
+        let value = self.run.encode();
         let open_run = self.keys.open_run.clone();
         let id = self.run.id.clone().into_bytes().into();
         let mut compares = vec![Compare::ModRevision { key: key.clone(), revision: self.mod_revision }];

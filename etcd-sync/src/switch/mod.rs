@@ -32,6 +32,7 @@ use etcd_sync_model::journal::{Command, SkipReason};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::cluster::platform;
 use etcd_sync_pair::pair::Pair;
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tracing::warn;
 
@@ -67,6 +68,8 @@ pub struct Context<'a> {
     pub has_platform: bool,
     /// The transient error that left `has_platform` unknown. No run may be planned then.
     platform_error: Option<String>,
+    /// Signals that the standby may have been promoted, so that the old primary gets its guards beside the later steps.
+    promoted: Notify,
     /// The task that wakes the workloads, while the steps after the activation run.
     waking: Cell<Option<JoinHandle<()>>>,
     /// The start of the command.
@@ -116,6 +119,7 @@ impl<'a> Context<'a> {
             known_contacts: RefCell::default(),
             has_platform,
             platform_error,
+            promoted: Notify::new(),
             waking: Cell::default(),
             started_ms,
         })

@@ -10,6 +10,11 @@ pub async fn run_preflight(context: &Context<'_>, purpose: Purpose) -> Result<Re
     before_switch(&options(context, purpose), purpose).await
 }
 
+pub async fn run_switchover_preflight(context: &Context<'_>, demotes_primary: bool) -> Result<Readiness> {
+    let purpose = Purpose::Switchover;
+    before_switch(&SwitchOptions { demotes_primary, ..options(context, purpose) }, purpose).await
+}
+
 /// The preflight of a failover whose primary is expected to be down. Discard the result if the primary answers.
 pub async fn run_preflight_without_primary(context: &Context<'_>) -> Result<Readiness> {
     without_primary(&options(context, Purpose::Failover)).await
@@ -24,5 +29,6 @@ fn options<'a>(context: &'a Context<'_>, purpose: Purpose) -> SwitchOptions<'a> 
         readiness: &procedure.readiness,
         dns: dns.as_ref().ok(),
         is_emergency: purpose == Purpose::Failover,
+        demotes_primary: false,
     }
 }

@@ -47,9 +47,9 @@ impl CommandReport for SwitchReport {
     }
 }
 
-/// The JSON of a run, with the fields of earlier releases.
+/// The JSON of a run.
 pub fn run_json(run: &Run) -> Value {
-    etcd_sync_pair::compat::output::run(run, to_json(run_report::json(run)))
+    to_json(run_report::json(run))
 }
 
 /// The JSON document of a switch that was not confirmed.

@@ -1,7 +1,7 @@
 //! The part of a plan that says how much space a command needs.
 
 use anyhow::{Context, Result};
-use etcd_sync_pair::cluster::space::{SpaceEstimate, SpaceGuard};
+use etcd_sync_pair::cluster::space::{SpaceBudget, SpaceEstimate};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::waiting::activation_growth;
 
@@ -23,5 +23,5 @@ pub fn check(estimate: Option<&SpaceEstimate>, site: &Site) -> Result<()> {
 /// Estimates a promotion of the standby, after writes that need `earlier_growth`. Returns `None` if that is negligible.
 pub async fn estimate_promotion(pair: &Pair, earlier_growth: u64) -> Result<Option<SpaceEstimate>> {
     let growth = activation_growth(&pair.standby, &pair.keys).await.context("the waiting objects cannot be read")?;
-    Ok(SpaceGuard::for_promotion(&pair.standby).estimate_unless_negligible(earlier_growth + growth).await)
+    Ok(SpaceBudget::for_promotion(&pair.standby).estimate_unless_negligible(earlier_growth + growth).await)
 }

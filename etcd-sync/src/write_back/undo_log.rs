@@ -5,7 +5,6 @@ use common_etcd::Etcd;
 use common_runtime::clock::now_ms;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_pair::compare::exact::CheckError;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::undo_log::{self, LoadedLog, LogError, LogPart};
 use etcd_sync_undo_log::{Moment, Target, UndoLog};
@@ -14,6 +13,15 @@ use jiff::tz::TimeZone;
 use super::moment::When;
 use crate::output::refuse;
 
+/// The refusal of an undo log that was recorded with other settings.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "this command and the synchronizer have different scopes: use the same --prefix, --plain-prefix, --rule, \
+     --exclude-namespace, --include-namespace, --live-volumes and --defer (one --config file serves both). If those \
+     settings are lost or no longer exist, pass --accept-other-scope"
+)]
+pub struct OtherScope;
+
 /// Reads the current span of the undo log. Refuses if the link has none, or if it was recorded with another scope.
 pub async fn load(config: &Config, pair: &Pair) -> Result<LoadedLog> {
     load_part(config, pair, LogPart::Whole).await
@@ -21,8 +29,8 @@ pub async fn load(config: &Config, pair: &Pair) -> Result<LoadedLog> {
 
 pub async fn load_part(config: &Config, pair: &Pair, part: LogPart) -> Result<LoadedLog> {
     match undo_log::load(&pair.standby, &pair.keys, &config.scope, part).await {
-        Ok(log) if config.scope.matches(&log.recorder.checkpoint().scope) => Ok(log),
-        Ok(_) => refuse(CheckError::OtherScope),
+        Ok(log) if config.accepts_scope(&log.recorder.checkpoint().scope) => Ok(log),
+        Ok(_) => refuse(OtherScope),
         Err(error @ (LogError::Unavailable(_) | LogError::Damaged(_))) => refuse(error),
         Err(error) => Err(error).context("the undo log cannot be read"),
     }

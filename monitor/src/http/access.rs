@@ -15,14 +15,14 @@ use super::Server;
 /// The monitor's names on the login page and in the cookie.
 pub const REALM: Realm = Realm { title: "etcd-sync monitor", name: "monitor", cookie: "etcd-sync-monitor" };
 
-/// The only guarded path that also serves anonymous clients.
+/// The only protected path that also serves anonymous clients.
 const CHECK: &str = "/check";
 
 /// Exempt from the host check: metrics contain only numbers, and Prometheus may use any host name.
 const METRICS: &str = "/metrics";
 
 /// Refuses a request that needs the token and lacks it, and adds its [`Authentication`] to any other.
-pub async fn guard(State(server): State<Arc<Server>>, mut request: Request, next: Next) -> Response {
+pub async fn authorize(State(server): State<Arc<Server>>, mut request: Request, next: Next) -> Response {
     let authentication = match server.auth.authenticate(&request) {
         Ok(authentication) => authentication,
         Err(error) => return server.auth.unavailable(&error),

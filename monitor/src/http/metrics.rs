@@ -11,7 +11,6 @@ use common_text::UnixMs;
 use etcd_sync_config::certificates::ExpiryTimes;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_model::compare::check::ResourceCount;
-use etcd_sync_pair::compat::output::MONITOR_PAUSED;
 
 use super::Server;
 use crate::board::StatusBoard;
@@ -41,7 +40,6 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("etcd_sync_monitor_leader", "1 while a synchronizer is the leader"),
     ("etcd_sync_monitor_members_agree", "1 while all members of the cluster's etcd hold the same data, 0 if not"),
     ("etcd_sync_monitor_paused", "1 while replication is paused"),
-    MONITOR_PAUSED,
     ("etcd_sync_monitor_holds", "Leases that keep this cluster's controllers from acting"),
     ("etcd_sync_monitor_pod_block", "1 while this cluster refuses the pods of copied workloads"),
     ("etcd_sync_monitor_open_run", "1 while a run of a switch, rejoin, discard or undo is unfinished"),
@@ -128,9 +126,7 @@ impl Metrics {
         self.0.gauge("etcd_sync_monitor_protected", None, f64::from(observed.protected == Some(true)));
         self.0.gauge("etcd_sync_monitor_followed", None, observed.followed.map_or(f64::NAN, f64::from));
         self.0.gauge("etcd_sync_monitor_leader", None, known(standby.leader.is_some()));
-        for name in ["etcd_sync_monitor_paused", MONITOR_PAUSED.0] {
-            self.0.gauge(name, None, known(standby.paused.is_some()));
-        }
+        self.0.gauge("etcd_sync_monitor_paused", None, known(standby.paused.is_some()));
         self.0.gauge("etcd_sync_monitor_open_run", None, known(standby.open_run));
         self.0.gauge(
             "etcd_sync_monitor_old_primary_writes",

@@ -81,7 +81,7 @@ pub async fn serve(config: Arc<MonitorConfig>, board: Arc<StatusBoard>, checks: 
 }
 
 fn router(server: Arc<Server>) -> Router {
-    let guarded = Router::new()
+    let protected = Router::new()
         .route("/", get(pages::dashboard))
         .route("/check", get(check::check))
         .route("/metrics", get(metrics::metrics))
@@ -89,13 +89,13 @@ fn router(server: Arc<Server>) -> Router {
         .route("/api/events", get(api::events))
         .route("/api/differences", get(api::differences))
         .route("/api/check", post(api::begin))
-        .layer(from_fn_with_state(Arc::clone(&server), access::guard));
+        .layer(from_fn_with_state(Arc::clone(&server), access::authorize));
     let open = Router::new()
         .route("/healthz", get(async || "ok\n"))
         .route("/readyz", get(ready))
         .merge(server.auth.login_route())
         .route("/assets/{name}", get(asset::<pages::Assets>));
-    open.merge(guarded).layer(from_fn(security_headers)).with_state(server)
+    open.merge(protected).layer(from_fn(security_headers)).with_state(server)
 }
 
 /// Ready after the first attempt to read both clusters, even a failed one. The monitor must stay in service to report

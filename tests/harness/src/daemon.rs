@@ -302,7 +302,8 @@ pub async fn run_program(program: &Path, args: &[String], env: &[(&str, &str)], 
     Ok(output)
 }
 
-pub(crate) fn clean_command(program: &Path, env: &[(&str, &str)]) -> Command {
+/// A command that gets none of the variables which configure the tests.
+pub fn clean_command(program: &Path, env: &[(&str, &str)]) -> Command {
     let mut command = Command::new(program);
     watchdog::supervise(&mut command);
     // Commands save values in their working directory, which must not be the checkout.

@@ -19,6 +19,12 @@ use crate::etcd::{Cluster, ClusterOptions};
 use crate::exact::{WAIT_TIMEOUT, is_synchronized};
 use crate::toxiproxy::Toxiproxy;
 
+/// The flag with which Jobs, CronJobs and the objects of Cluster API and Argo CD are live on the standby.
+pub const LIVE_OBJECTS: &str = concat!("--profiles-file=", env!("CARGO_MANIFEST_DIR"), "/src/live.yaml");
+
+/// The flags with which the standby's controllers act on the copies.
+pub const ACTING: [&str; 3] = [LIVE_OBJECTS, "--run-namespace=*", "--run-controller=*/*"];
+
 /// The key range of Kubernetes.
 pub fn registry() -> KeyRange {
     KeyRange::prefix(b"/registry/")

@@ -38,6 +38,8 @@ pub struct Config {
     /// The cluster that is written.
     pub standby: Connection,
     pub scope: Arc<Scope>,
+    /// The command uses a record even if it was written with another scope (`--accept-other-scope`).
+    pub accepts_other_scope: bool,
     /// The source of additional scope rules.
     pub rules_file: Option<RulesFile>,
     /// File with the API servers' EncryptionConfiguration.
@@ -96,6 +98,7 @@ impl Config {
             otlp_endpoint: global.traces.otlp_endpoint,
             log: LogConfig { detail: global.detail, ..global.log.into() },
             scope: Arc::new(scope),
+            accepts_other_scope: false,
             encryption_config: global.kubernetes.encryption_config.clone(),
             api_servers: api_servers::api_servers(global.kubernetes, proxy, environment)?,
         })
@@ -105,6 +108,11 @@ impl Config {
     pub fn program(&self, name: &'static str, worker_threads: usize) -> Program {
         let restart = self.restart.clone();
         Program { name, worker_threads, log: self.log, otlp_endpoint: self.otlp_endpoint.clone(), restart }
+    }
+
+    /// Whether the command may use a record with this fingerprint of the scope.
+    pub fn accepts_scope(&self, recorded: &str) -> bool {
+        self.accepts_other_scope || self.scope.matches(recorded)
     }
 
     /// Whether `--follow-roles` has reversed the configured direction.
@@ -177,12 +185,12 @@ fn scope_flags(error: &ScopeError) -> &'static str {
         | ScopeError::ForbiddenPrefix { .. } => "--prefix, --plain-prefix",
         ScopeError::BadResource(_) => "--defer",
         ScopeError::BadController(_) | ScopeError::TooManyControllers(_) => "--run-controller, --hold-controller",
-        ScopeError::BadRunNamespace(_) | ScopeError::TooManyRunNamespaces(_) => "--run-namespace",
+        ScopeError::BadNamespacePattern(flag, _) | ScopeError::TooManyNamespacePatterns(flag, _) => flag,
+        ScopeError::BadReader(_) | ScopeError::TooManyReaders(_) => "--allow-reader",
         ScopeError::EssentialController(_) => "--hold-controller",
         ScopeError::BadNamespace(_) | ScopeError::Contradiction(_) => "--exclude-namespace, --include-namespace",
         ScopeError::NotExcluded { .. } | ScopeError::OwnNamespace(_) => "--include-namespace",
         ScopeError::BadRule { .. } | ScopeError::TooManyRules(_) => "--rule",
-        ScopeError::BadPattern { .. } => "--cluster-local-add",
-        ScopeError::UnknownPattern(_) => "--cluster-local-remove",
+        ScopeError::BadPattern { .. } => "--profiles-file",
     }
 }

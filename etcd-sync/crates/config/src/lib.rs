@@ -8,7 +8,6 @@ pub mod args;
 pub mod certificates;
 mod config;
 mod connection;
-mod deprecated;
 pub mod environment;
 mod file_keys;
 pub mod host;

@@ -23,7 +23,9 @@ pub const SOURCES: Sources = Sources {
     ],
     file_creator: Some("config"),
     standalone: &["completion"],
-    deprecated: crate::deprecated::flags::DEPRECATED,
+    // The hook `bootstrap` refuses an upgrade before the synchronizer would.
+    copying: &["run", "rejoin", "discard", "repair", "rewind restore", "bootstrap", "clustersynchro-manager"],
+    urgent: &["status", "failover", "journal", "activate", "dns switch", "dns verify", "restart-services"],
 };
 
 const CONFIRMATIONS: &[&str] = &[
@@ -36,6 +38,7 @@ const CONFIRMATIONS: &[&str] = &[
     "accept-missing",
     "accept-other-cluster",
     "accept-other-history",
+    "accept-other-scope",
     "accept-unchecked",
     "already-switched",
     "cluster",

@@ -20,6 +20,7 @@
 //! ```
 
 pub mod link;
+pub mod migrate;
 pub mod revision;
 pub mod scope;
 pub mod walk;

@@ -15,7 +15,7 @@ use etcd_sync_pair::record::role::role;
 use tokio::time::sleep;
 use tracing::debug;
 
-use crate::quota::QuotaGuard;
+use crate::quota::QuotaReserve;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 /// The interval until the first session has created the record.
@@ -28,7 +28,7 @@ pub(super) struct AddressRecorder {
     pub endpoints: Sides<Vec<String>>,
     pub scope: Arc<Scope>,
     pub encryption: Encryption,
-    pub quota: QuotaGuard,
+    pub quota: QuotaReserve,
 }
 
 impl AddressRecorder {
@@ -55,7 +55,7 @@ impl AddressRecorder {
             // The scope may have changed to plain keys.
             current.has_had_api_server &= self.scope.kubernetes_prefixes().next().is_some();
             if !current.has_had_api_server {
-                let found = api_servers::is_serving(&self.pair.primary, &self.scope, &self.encryption, 0).await;
+                let found = api_servers::is_running(&self.pair.primary, &self.scope, &self.encryption, 0).await;
                 // The next round asks again, and the members must not wait for that.
                 current.has_had_api_server = matches!(found, Ok(true));
             }

@@ -1,4 +1,4 @@
-//! Approves a request without the operator, after saving the affected values on the standby.
+//! Approves a request of the brake without the operator, if every deleted key exists on the primary again.
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
@@ -12,44 +12,23 @@ use etcd_sync_model::recovery::approval::{Grant, approval_txn};
 use etcd_sync_model::recovery::losses::{Loss, Replaced};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::compare::losses::LossScan;
-use etcd_sync_pair::compat::approvals::encode_approval;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_pair::saved::write::{SaveOutcome, save_in_etcd};
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 
 use super::Daemon;
 
-/// The limits of an approval.
-pub(super) struct ApprovalOptions {
-    /// Who approves, for `status`.
-    pub(super) by: String,
-    /// See [`Approval::losses_max`].
-    pub(super) losses_max: Option<u64>,
-    /// Approve only if every key that the standby would lose exists again on the primary, and continue with a resync.
-    pub(super) only_if_restored: bool,
-}
-
 impl Daemon {
-    /// Saves the affected values and writes the approval. Returns their number.
-    pub(super) async fn approve(
-        &self,
-        fence: &Fence,
-        request: &ApprovalRequest,
-        options: ApprovalOptions,
-    ) -> Result<usize> {
+    /// Saves the affected values and writes the approval, which continues with a resync. Returns their number.
+    pub(super) async fn approve(&self, fence: &Fence, request: &ApprovalRequest) -> Result<usize> {
         let mut stop = self.stop.clone();
         tokio::select! {
             () = stop.requested() => bail!("the process is stopping"),
-            approved = self.save_and_approve(fence, request, options) => approved,
+            approved = self.save_and_approve(fence, request) => approved,
         }
     }
 
-    async fn save_and_approve(
-        &self,
-        fence: &Fence,
-        request: &ApprovalRequest,
-        options: ApprovalOptions,
-    ) -> Result<usize> {
+    async fn save_and_approve(&self, fence: &Fence, request: &ApprovalRequest) -> Result<usize> {
         let record = read_snapshot(&self.standby, &self.keys).await?;
         let is_recorded = record.approval_request.get()?.is_some_and(|recorded| is_same_request(&recorded, request));
         let request_revision = record
@@ -62,7 +41,7 @@ impl Daemon {
         let primary = self.primary.identity().await?.cluster_id;
         ensure!(primary == request.primary, "the primary has changed");
         let values = match record.checkpoint.get()? {
-            Some(checkpoint) => self.affected_values(&record, &checkpoint, request, &options).await?,
+            Some(checkpoint) => self.affected_values(&record, &checkpoint, request).await?,
             None => Vec::new(),
         };
         if !values.is_empty() {
@@ -71,16 +50,11 @@ impl Daemon {
             ensure!(save_outcome == SaveOutcome::Done, "the affected values could not be saved on the standby");
         }
         let earlier = record.approval.known();
-        let grant = Grant { request, primary_raft: mark, earlier: earlier.as_ref(), by: &options.by, now_ms: now_ms() };
+        let grant =
+            Grant { request, primary_raft: mark, earlier: earlier.as_ref(), by: &self.run.holder, now_ms: now_ms() };
         // Do not approve whole groups of keys, because their size is unbounded.
-        let approval = Approval {
-            groups: Vec::new(),
-            losses_max: options.losses_max,
-            resync: options.only_if_restored,
-            ..grant.approval([])
-        };
-        let mut txn =
-            approval_txn(&self.keys, record.role_entry.is_some(), request_revision, encode_approval(&approval));
+        let approval = Approval { groups: Vec::new(), resync: true, ..grant.approval([]) };
+        let mut txn = approval_txn(&self.keys, record.role_entry.is_some(), request_revision, approval.encode());
         txn.compares.push(fence.is_leader());
         ensure!(self.standby.txn(txn).await?.succeeded, "the pending approval, the role or the leader has changed");
         Ok(values.len())
@@ -92,21 +66,14 @@ impl Daemon {
         record: &ClusterSnapshot,
         checkpoint: &Checkpoint,
         request: &ApprovalRequest,
-        options: &ApprovalOptions,
     ) -> Result<Vec<KeyValue>> {
         let pair = self.pair();
         let mut scan = LossScan::begin(&pair, &self.scope, &self.encryption, record, Some(checkpoint), request).await?;
-        if options.only_if_restored {
-            scan.set_replaced(Replaced::Recreated(checkpoint.applied()));
-        }
+        scan.set_replaced(Replaced::Recreated(checkpoint.applied()));
         let mut values = Vec::new();
         let mut bytes = 0;
         let collect = |kv: &KeyValue, loss: Loss| {
-            ensure!(
-                !options.only_if_restored || loss == Loss::Replaced,
-                "{} is still deleted on the primary",
-                printable(&kv.key)
-            );
+            ensure!(loss == Loss::Replaced, "{} is still deleted on the primary", printable(&kv.key));
             bytes += kv.value.len() as u64;
             // Copy the bytes, because a slice would keep the whole response in memory.
             values.push(KeyValue {

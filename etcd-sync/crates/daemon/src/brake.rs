@@ -7,7 +7,6 @@ use tokio::time::Instant;
 use tracing::{debug, warn};
 
 use super::Daemon;
-use super::approval::ApprovalOptions;
 use super::contact::record_primary_revision;
 
 /// The wait between two checks of the brake, as a multiple of the last check's duration.
@@ -23,8 +22,7 @@ impl Daemon {
         if began < self.brake_check_due || !has_named_keys(&self.primary, request).await {
             return false;
         }
-        let options = ApprovalOptions { by: self.run.holder.clone(), losses_max: None, only_if_restored: true };
-        let released = self.approve(fence, request, options).await;
+        let released = self.approve(fence, request).await;
         self.brake_check_due = Instant::now() + began.elapsed() * PAUSE_FACTOR;
         match &released {
             Ok(saved) => warn!(

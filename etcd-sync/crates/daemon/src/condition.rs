@@ -8,7 +8,6 @@ use etcd_sync_core::link::approval::ApprovalRequest;
 use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::state::Condition;
-use etcd_sync_pair::compat::approvals::encode_request;
 use tracing::warn;
 
 pub struct ConditionKey<'a> {
@@ -32,7 +31,7 @@ impl ConditionKey<'_> {
         let value = serde_json::to_vec(&condition).unwrap_or_default().into();
         let mut changes = vec![Op::Put { key: self.fence.keys.condition.clone(), value, lease: 0 }];
         let key = self.fence.keys.approval_request.clone();
-        changes.extend(request.map(|request| Op::Put { key, value: encode_request(request), lease: 0 }));
+        changes.extend(request.map(|request| Op::Put { key, value: request.encode(), lease: 0 }));
         self.commit(changes, stop).await
     }
 

@@ -80,7 +80,7 @@ impl Daemon {
         if let Some(renewed) = self.encryption.reload_if_changed(self.encryption_config.as_deref())? {
             info!("reloaded the changed --encryption-config file");
             self.encryption = renewed;
-            self.hold_task_has_old_keys = true;
+            self.guard_task_has_old_keys = true;
             self.session.keyring = Arc::clone(&self.encryption.keyring);
         }
         Ok(())

@@ -8,8 +8,6 @@ use common_runtime::config::Environment;
 use common_runtime::flags::{Switch, duration, listen, non_empty_text};
 use etcd_sync_config::environment::{console, host, namespace, variable};
 use etcd_sync_config::host::ListenAddressArgs;
-use etcd_sync_core::link::format;
-use etcd_sync_pair::compat::accept_flags::{AcceptArgs, AcceptFlag};
 
 use crate::settings::SynchronizerArgs;
 
@@ -37,13 +35,6 @@ pub struct RunArgs {
     #[arg(long, value_name = "NAME", value_parser = non_empty_text)]
     pub lease: Option<String>,
 
-    /// Newest format of the pair's record to write.
-    ///
-    /// An older format keeps a rollback possible (docs/upgrades.md). Below 6, a new pair has no pod block.
-    /// Below 5, it has no passive standby.
-    #[arg(long, value_name = "NUMBER", default_value_t = format::NEWEST, value_parser = clap::value_parser!(u32).range(1..=i64::from(format::NEWEST)))]
-    pub state_format: u32,
-
     /// Lag above which /readyz fails.
     ///
     /// From 1s to 1d.
@@ -53,15 +44,11 @@ pub struct RunArgs {
     /// Continue without proof of decryption.
     ///
     /// Use it when it cannot be proved that the standby's API server can decrypt the primary's encrypted values.
-    #[arg(long, switch = false, help_heading = "Guards")]
+    #[arg(long, switch = false, help_heading = "Safety checks")]
     pub allow_unproved_encryption: bool,
 
     #[command(flatten)]
     pub settings: SynchronizerArgs,
-
-    /// Flags of an earlier release.
-    #[command(flatten)]
-    pub deprecated: AcceptArgs,
 }
 
 #[derive(Clone, Debug)]
@@ -72,15 +59,11 @@ pub struct RunConfig {
     pub console: Option<String>,
     /// The Kubernetes Lease that names the leader elected in etcd, if any.
     pub lease: Option<LeaseConfig>,
-    /// The newest format of the link's record that may be written.
-    pub state_format: u32,
     /// Lag above which the replica is not ready.
     pub ready_lag: Duration,
     /// Continue without proof that the standby can decrypt the primary's values.
     pub allow_unproved_encryption: bool,
     pub settings: SynchronizerArgs,
-    /// Deprecated approval flags that are not recorded as consumed yet.
-    pub accept_flags: Vec<AcceptFlag>,
 }
 
 impl RunConfig {
@@ -91,27 +74,22 @@ impl RunConfig {
             holder: args.holder.unwrap_or_else(|| holder(environment)),
             console: console(environment),
             lease: lease(args.lease, environment),
-            state_format: args.state_format,
             ready_lag: args.ready_lag,
             allow_unproved_encryption: args.allow_unproved_encryption,
             settings: args.settings,
-            accept_flags: args.deprecated.flags(),
         }
     }
 
-    /// The configuration of [`crate::run_embedded`], which has no listener and no Lease. It continues the record that
-    /// its command has written, whatever the format is.
+    /// The configuration of [`crate::run_embedded`], which has no listener and no Lease.
     pub fn embedded(holder: String, settings: SynchronizerArgs, allow_unproved_encryption: bool) -> RunConfig {
         RunConfig {
             listen: ([127, 0, 0, 1], 0).into(),
             holder,
             console: None,
             lease: None,
-            state_format: format::NEWEST,
             ready_lag: Duration::MAX,
             allow_unproved_encryption,
             settings,
-            accept_flags: Vec::new(),
         }
     }
 }

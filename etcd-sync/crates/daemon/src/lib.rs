@@ -2,7 +2,6 @@
 //! it starts a new session. Requests, timers, health and metrics belong here. Decisions about what to replicate belong
 //! in [`etcd_sync_session`].
 
-mod accept_flags;
 mod addresses;
 mod advice;
 mod approval;
@@ -14,16 +13,14 @@ mod drive;
 mod encrypted;
 mod events;
 pub mod flags;
-mod gate;
+mod guards;
 mod health;
-mod holds;
 mod http;
 mod idle;
 mod leased_keys;
 mod metrics;
 mod notes;
 mod pause;
-mod pods;
 mod preflight;
 mod probes;
 mod progress;
@@ -39,7 +36,6 @@ mod stall;
 mod term;
 mod time;
 mod undo_log;
-mod upgrade;
 mod versions;
 mod watch;
 
@@ -48,7 +44,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use common_etcd::Etcd;
 use common_etcd::election::{Leadership, campaign};
 use common_kms::{self, Encryption};
@@ -59,13 +55,11 @@ use etcd_sync_config::certificates::CertificateFiles;
 use etcd_sync_config::{ApiServers, Config, Connection};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::fence::Fence;
-use etcd_sync_core::link::format;
+use etcd_sync_core::link::format::ELECTION_SUFFIX;
 use etcd_sync_core::link::paused::Served;
 use etcd_sync_core::link::site_names::SiteNames;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_core::scope::pods::PodRules;
-use etcd_sync_pair::compat::accept_flags::ConsumedFlags;
 use etcd_sync_pair::direction::DirectedConfig;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::preflight::Prober;
@@ -80,7 +74,7 @@ use tracing::{error, info, warn};
 
 use self::health::Role;
 use self::notes::NoteLimit;
-use self::quota::QuotaGuard;
+use self::quota::QuotaReserve;
 use self::silence::SilenceRecorder;
 use crate::flags::{LeaseConfig, RunConfig};
 
@@ -125,10 +119,8 @@ struct Daemon {
     /// The versions that the standby's API server last reported.
     served_versions: Option<Served>,
     notes: NoteLimit,
-    quota: QuotaGuard,
+    quota: QuotaReserve,
     prober: Prober,
-    /// Deprecated approval flags that this term may act on.
-    consumed_flags: ConsumedFlags,
     /// See [`Config::reviewed`].
     reviewed: Vec<String>,
     /// When the clusters may next be compared to release the brake.
@@ -136,11 +128,9 @@ struct Daemon {
     /// `--follow-roles` has reversed the link.
     is_reversed: bool,
     undo_feed: Arc<undo_log::Feed>,
-    /// The task that keeps the holds during a term of leadership.
-    hold_task: JoinSet<()>,
-    hold_task_has_old_keys: bool,
-    /// The task that keeps the pod block during a term of leadership.
-    block_task: JoinSet<()>,
+    /// The task that keeps the guards during a term of leadership.
+    guard_task: JoinSet<()>,
+    guard_task_has_old_keys: bool,
     /// The fence of this replica while it leads.
     term: tokio::sync::watch::Sender<Option<Fence>>,
 }
@@ -202,17 +192,6 @@ pub fn run_embedded(
 }
 
 fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdown) -> Result<Daemon> {
-    ensure!(
-        run.state_format >= format::HOLDS || config.scope.passive_setting() != Some(true),
-        "--passive-standby needs --state-format {}: remove one of the two settings",
-        format::HOLDS
-    );
-    let blocks_pods = config.scope.run_setting().is_some_and(|list| PodRules::running(list.to_vec()).has_block());
-    ensure!(
-        run.state_format >= format::POD_BLOCK || !blocks_pods,
-        "--run-namespace needs --state-format {}, unless it is '*': remove one of the two settings",
-        format::POD_BLOCK
-    );
     let encryption = config.encryption()?;
     common_kms::warn_if_world_readable(config.encryption_config.as_deref());
     let session = SessionConfig {
@@ -228,7 +207,7 @@ fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdo
         pipeline_from_ms: PIPELINE_FROM_MS,
         backlog_min: RESYNC_BACKLOG_MIN,
         checkpoint_interval_ms: run.settings.checkpoint_interval.as_millis() as u64,
-        deletion_guard: run.settings.deletion_limits.into(),
+        deletion_limits: run.settings.deletion_limits.into(),
         brake: run.settings.brake(),
         undo_log: false,
         detail: config.log.detail,
@@ -237,7 +216,7 @@ fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdo
     if let Some(file) = config.scope.absent_rules_file() {
         warn!(file, "--rules-file has no effect: the file does not exist");
     }
-    let quota = QuotaGuard::new(run.settings.standby_quota_reserve);
+    let quota = QuotaReserve::new(run.settings.standby_quota_reserve);
     // Create the clients now, so that a bad file or endpoint fails at startup.
     let primary = config.primary.etcd()?;
     let standby = config.standby.etcd()?;
@@ -267,14 +246,12 @@ fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdo
         notes: NoteLimit::default(),
         quota,
         prober: Prober::default(),
-        consumed_flags: ConsumedFlags::default(),
         reviewed: config.reviewed.clone(),
         brake_check_due: Instant::now(),
         is_reversed: config.is_reversed_by_roles(),
         undo_feed: Arc::default(),
-        hold_task: JoinSet::new(),
-        hold_task_has_old_keys: false,
-        block_task: JoinSet::new(),
+        guard_task: JoinSet::new(),
+        guard_task_has_old_keys: false,
         term: tokio::sync::watch::Sender::new(None),
     })
 }
@@ -282,8 +259,6 @@ fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdo
 impl Daemon {
     async fn campaign_forever(mut self) -> Result<()> {
         let mut backoff = Backoff::exponential(RETRY_FIRST, RETRY_MAX);
-        // The set stops the task when this function returns.
-        let _gate_task = JoinSet::from_iter([self.keep_gate()]);
         // This task runs until the replica first becomes the leader.
         let mut candidate_tasks = JoinSet::new();
         candidate_tasks.spawn(idle::log_when_leader_streams(
@@ -305,10 +280,16 @@ impl Daemon {
             };
             let prefix = &self.keys.leader_prefix;
             let ttl = self.run.settings.leader_ttl;
-            let format_suffix = format::suffix(self.run.state_format);
-            let elected =
-                campaign(&self.standby, prefix, &format_suffix, holder.as_bytes(), ttl, waiting, self.stop.requested())
-                    .await;
+            let elected = campaign(
+                &self.standby,
+                prefix,
+                ELECTION_SUFFIX,
+                holder.as_bytes(),
+                ttl,
+                waiting,
+                self.stop.requested(),
+            )
+            .await;
             let leadership = match elected {
                 Ok(Some(leadership)) => leadership,
                 Ok(None) => {

@@ -3,7 +3,6 @@
 use common_runtime::metrics::Registry;
 use etcd_sync_config::certificates::ExpiryTimes;
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_pair::compat::output::DAEMON_PAUSED;
 
 use super::health::{Role, Snapshot};
 
@@ -14,7 +13,6 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("etcd_sync_role", "1 for the state of this replica: starting, candidate or leader"),
     ("etcd_sync_phase", "1 for the current replication phase, as reported by the leader"),
     ("etcd_sync_paused", "1 while replication is paused; /readyz and the log have the reason"),
-    DAEMON_PAUSED,
     ("etcd_sync_paused_kinds", "Kinds that are paused because the clusters have different versions or encryption keys"),
     ("etcd_sync_checkpoint_revision", "Revision of the primary that the standby is consistent with"),
     ("etcd_sync_lag_revisions", "Revisions of the primary not applied yet"),
@@ -77,9 +75,7 @@ impl Metrics {
             self.0.gauge("etcd_sync_phase", Some(("phase", phase.name())), f64::from(now));
         }
         let paused = snapshot.paused.as_ref().map(|(reason, _)| *reason);
-        for name in ["etcd_sync_paused", DAEMON_PAUSED.0] {
-            self.0.gauge(name, None, f64::from(paused.is_some()));
-        }
+        self.0.gauge("etcd_sync_paused", None, f64::from(paused.is_some()));
         self.0.gauge("etcd_sync_paused_kinds", None, snapshot.paused_kinds.0.len() as f64);
         let leader = snapshot.role == Role::Leader;
         // An unknown value is NaN, so that alerts do not mistake it for zero.

@@ -29,7 +29,7 @@ const COPIES_OF_VALUE: i64 = 10;
 
 /// Tracks the standby's free space across sessions. Clones share their state.
 #[derive(Clone, Debug)]
-pub(super) struct QuotaGuard {
+pub(super) struct QuotaReserve {
     /// Percentage of the quota to keep free. 0 disables the check.
     reserve: u64,
     usage: Arc<Usage>,
@@ -62,9 +62,9 @@ enum FreeSpace {
     TooLittle,
 }
 
-impl QuotaGuard {
-    pub(super) fn new(reserve: u64) -> QuotaGuard {
-        QuotaGuard { reserve, usage: Arc::default() }
+impl QuotaReserve {
+    pub(super) fn new(reserve: u64) -> QuotaReserve {
+        QuotaReserve { reserve, usage: Arc::default() }
     }
 
     pub(super) fn reserve_percent(&self) -> u64 {
@@ -222,7 +222,7 @@ mod tests {
 
     #[test]
     fn pause_message_names_the_resume_threshold() {
-        let text = QuotaGuard::new(5).text();
+        let text = QuotaReserve::new(5).text();
         assert!(text.contains("less than 5% of its quota") && text.contains("when 8% is free"), "{text}");
         assert_eq!(resume_percent(90), 99);
     }

@@ -31,7 +31,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
 use self::position::PositionRecorder;
-use crate::quota::QuotaGuard;
+use crate::quota::QuotaReserve;
 
 pub use self::write::repair_keys;
 
@@ -59,7 +59,7 @@ pub(super) struct Repair {
     pub(super) keys: StateKeys,
     pub(super) scope: Arc<Scope>,
     pub(super) encryption: Encryption,
-    pub(super) quota: QuotaGuard,
+    pub(super) quota: QuotaReserve,
 }
 
 /// A damaged key, and the time at which its repair is due.

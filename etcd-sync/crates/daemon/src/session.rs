@@ -9,18 +9,16 @@ use common_runtime::Shutdown;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::fence::{Fence, other_role};
-use etcd_sync_core::link::format;
-use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::paused::Pause;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_core::scope::pods::{PodRules, RUN_NAMESPACES_MAX};
 use etcd_sync_pair::api_server::standby_served_versions;
 use etcd_sync_pair::cluster::workload_clusters;
 use etcd_sync_pair::copy::overwrites;
 use etcd_sync_pair::copy::skew::SkewReader;
 use etcd_sync_pair::copy::start::gather;
+use etcd_sync_pair::migrate::{self, RoleError};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::site_names;
 use etcd_sync_session::{Ended, Overwrites, Session, SessionRefusal, Start, decide_start};
@@ -32,13 +30,11 @@ use tracing::info;
 
 use super::condition::ConditionKey;
 use super::drive::{Driver, SessionOutcome};
-use super::holds::Upcoming;
 use super::leased_keys::LeasedKeyTracker;
 use super::probes::treats_kubernetes_as_plain_keys;
 use super::read_back::Reader;
 use super::repair::{InheritedWatch, Repair};
 use super::time::clocks;
-use super::upgrade::upgrade_record;
 use super::{Daemon, RETRY_FIRST, direction, role};
 
 impl Daemon {
@@ -52,10 +48,13 @@ impl Daemon {
     ) -> (SessionOutcome, Option<Phase>) {
         let session = match self.begin(leadership, fence, force_copy).await {
             Ok(begun) => begun,
-            // Counting overwrites can take as long as a copy, so use a copy's retry interval.
+            // Comparing the clusters can take as long as a copy, so use a copy's retry interval.
             Err(
                 outcome @ SessionOutcome::Ended(Ended::Refused(
-                    SessionRefusal::Overwrites { .. } | SessionRefusal::LeasedKeys { .. },
+                    SessionRefusal::Overwrites { .. }
+                    | SessionRefusal::LeasedKeys { .. }
+                    | SessionRefusal::Undecided { .. }
+                    | SessionRefusal::Readers(_),
                 )),
             ) => {
                 return (outcome, Some(Phase::FirstSync));
@@ -129,9 +128,11 @@ impl Daemon {
         self.primary = primary.clone();
         self.renew_encryption()
             .map_err(|error| SessionOutcome::Paused(PauseReason::EncryptionConfig, error.to_string()))?;
-        self.renew_hold_keys(fence);
-        self.consume_accept_flags().await?;
-        upgrade_record(&self.standby, fence, &self.scope).await?;
+        self.renew_guard_keys(fence);
+        migrate::prepare_session(&self.standby, fence, &self.scope).await.map_err(|error| match error {
+            RoleError::Etcd(error) => SessionOutcome::Failed(error),
+            error => SessionOutcome::Paused(PauseReason::RoleConflict, error.to_string()),
+        })?;
         // Check the role first, so that a promotion is detected even if the primary is down.
         let get = |key| self.standby.get(key);
         let head_key = LogKeys::new(&self.keys).head;
@@ -160,7 +161,8 @@ impl Daemon {
         let mut stop = self.stop.clone();
         let sides = Sides { primary: &primary, standby: &self.standby };
         let backlog_min = self.session.backlog_min;
-        let facts = gather(sides, &self.scope, fence.clone(), force_copy, &self.carry_over, backlog_min, clocks());
+        let settings = (&*self.scope, &self.encryption);
+        let facts = gather(sides, settings, fence.clone(), force_copy, &self.carry_over, backlog_min, clocks());
         // A new link begins with a copy, so run its preflight concurrently to save round trips.
         let early_preflight = async {
             let is_new = self.standby.get(&self.keys.checkpoint).await?.0.is_none();
@@ -171,9 +173,6 @@ impl Daemon {
         self.carry_over.primary_reading = start.history.primary.reading;
         let first = !start.checkpoint.exists();
         let recorded = start.checkpoint.known();
-        if first {
-            start.guards = initial_guards(start.guards, self.run.state_format);
-        }
         let guards = start.guards.clone();
         let pair = self.pair();
         let read_platform = workload_clusters::read_pair(&pair, &self.scope, &self.encryption);
@@ -211,13 +210,6 @@ impl Daemon {
         {
             while_leading(&mut stop, leadership, Box::pin(self.preflight(read, first))).await?;
         }
-        if guards.pods.limited_to().is_some_and(|patterns| patterns.len() > RUN_NAMESPACES_MAX) {
-            let why = format!(
-                "the standby has pods of its own in more than {RUN_NAMESPACES_MAX} synchronized namespaces. Check that it \
-                 serves no users, and name the namespaces that must run with --run-namespace"
-            );
-            return Err(SessionOutcome::Paused(PauseReason::PodsRunning, why));
-        }
         let clusters = Sides { primary: &primary, standby: &self.standby };
         let names = site_names::for_leader(&self.site_names, clusters, &self.keys, self.primary_connection.endpoints());
         self.site_names = Box::pin(names).await?;
@@ -227,12 +219,9 @@ impl Daemon {
         if self.session.undo_log && !is_log_stored {
             self.create_undo_log(fence).await?;
         }
-        let phase = session.checkpoint().phase;
-        if phase != Phase::Streaming {
-            self.require_gate().await?;
-        }
-        let upcoming = Upcoming { guards, recorded: recorded.as_ref().map(Guards::of), phase };
-        while_leading(&mut stop, leadership, Box::pin(self.prepare_guards(fence, &upcoming))).await?;
+        let recorded = recorded.as_ref().map(|checkpoint| &checkpoint.pods);
+        let change = self.change_guards(fence, &guards, recorded, session.checkpoint().phase);
+        while_leading(&mut stop, leadership, Box::pin(change)).await?;
         Ok(session)
     }
 
@@ -284,14 +273,5 @@ async fn while_leading<T, E: Into<SessionOutcome>>(
         () = stop.requested() => Err(SessionOutcome::Stopped),
         () = leadership.lost() => Err(SessionOutcome::LeadershipLost),
         result = step => result.map_err(Into::into),
-    }
-}
-
-/// The guards of a new link, without those that `--state-format` rules out.
-fn initial_guards(wanted: Guards, state_format: u32) -> Guards {
-    match state_format {
-        ..format::HOLDS => Guards::default(),
-        format::HOLDS if wanted.pods.has_block() => Guards { pods: PodRules::default(), ..wanted },
-        _ => wanted,
     }
 }

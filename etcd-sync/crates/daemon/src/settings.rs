@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use common_runtime::flags::{Switch, bytes, duration, duration_or_never, number};
-use etcd_sync_session::{BrakeLimits, DeletionGuard};
+use etcd_sync_session::{BrakeLimits, DeletionLimits};
 
 #[derive(Clone, Copy, Debug, Args)]
 #[command(next_help_heading = "Replication")]
@@ -50,7 +50,7 @@ pub struct SynchronizerArgs {
     /// so does everything that it contains on the standby. 0 turns this limit off.
     #[arg(
         long, value_name = "KEYS", default_value = "1000", value_parser = number(0, u64::MAX),
-        help_heading = "Guards of replication"
+        help_heading = "Limits of replication"
     )]
     pub brake_keys: u64,
 
@@ -60,7 +60,7 @@ pub struct SynchronizerArgs {
     /// exceeded.
     #[arg(
         long, value_name = "PERCENT", default_value = "5", value_parser = number(0, 100),
-        help_heading = "Guards of replication"
+        help_heading = "Limits of replication"
     )]
     pub brake_percent: u64,
 
@@ -70,14 +70,14 @@ pub struct SynchronizerArgs {
     /// seconds. Short-lived kinds, such as Jobs, are exempt. 0 turns this limit off.
     #[arg(
         long, value_name = "KEYS", default_value = "20", value_parser = number(0, u64::MAX),
-        help_heading = "Guards of replication"
+        help_heading = "Limits of replication"
     )]
     pub brake_resource_keys: u64,
 
     /// Pause if a CRD with objects is deleted.
     ///
     /// This also applies when the CRD is marked for deletion. Only objects on the standby count.
-    #[arg(long, switch = true, help_heading = "Guards of replication")]
+    #[arg(long, switch = true, help_heading = "Limits of replication")]
     pub brake_crd: bool,
 
     /// Share of the standby's quota to keep free.
@@ -87,7 +87,7 @@ pub struct SynchronizerArgs {
     /// off. etcd before 3.6 does not report its quota.
     #[arg(
         long, value_name = "PERCENT", default_value = "10", value_parser = number(0, 50),
-        help_heading = "Guards of replication"
+        help_heading = "Limits of replication"
     )]
     pub standby_quota_reserve: u64,
 
@@ -107,7 +107,7 @@ impl SynchronizerArgs {
     }
 }
 
-/// The flags of [`DeletionGuard`], for `run` and `plan`.
+/// The flags of [`DeletionLimits`], for `run` and `plan`.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct DeletionLimitArgs {
     /// Pause a resync that deletes a larger share.
@@ -117,7 +117,7 @@ pub struct DeletionLimitArgs {
     /// apply to the values that it replaces.
     #[arg(
         long, value_name = "PERCENT", default_value = "10", value_parser = number(0, 100),
-        help_heading = "Guards of replication"
+        help_heading = "Limits of replication"
     )]
     pub deletion_limit_percent: u64,
 
@@ -126,14 +126,14 @@ pub struct DeletionLimitArgs {
     /// Both this limit and --deletion-limit-percent must be exceeded.
     #[arg(
         long, value_name = "KEYS", default_value = "100", value_parser = number(0, u64::MAX),
-        help_heading = "Guards of replication"
+        help_heading = "Limits of replication"
     )]
     pub deletion_limit_count: u64,
 }
 
-impl From<DeletionLimitArgs> for DeletionGuard {
+impl From<DeletionLimitArgs> for DeletionLimits {
     fn from(args: DeletionLimitArgs) -> Self {
-        DeletionGuard { percent: args.deletion_limit_percent, count: args.deletion_limit_count }
+        DeletionLimits { percent: args.deletion_limit_percent, count: args.deletion_limit_count }
     }
 }
 

@@ -12,7 +12,6 @@ use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_pair::compat::accept_flags::ConsumedFlags;
 use etcd_sync_session::{CarryOver, Ended, SessionRefusal};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -47,8 +46,7 @@ impl Daemon {
         self.term.send_replace(Some(fence.clone()));
         let end = self.run_sessions(leadership, fence).await;
         self.term.send_replace(None);
-        self.hold_task.shutdown().await;
-        self.block_task.shutdown().await;
+        self.guard_task.shutdown().await;
         if matches!(end, TermEnd::Stopped) {
             self.flush_undo_log(undo_log).await;
         }
@@ -73,7 +71,6 @@ impl Daemon {
         let mut backoff = Backoff::exponential(2 * RETRY_FIRST, RETRY_MAX);
         tokio::spawn(role::log_other_links(self.standby.clone(), self.keys.clone()));
         self.carry_over = CarryOver::first();
-        self.consumed_flags = ConsumedFlags::default();
         let mut repair = JoinSet::new();
         loop {
             let triggers = ResumeTriggers::read(&self.standby, &self.keys).await;
@@ -85,16 +82,12 @@ impl Daemon {
                 force_copy = false;
                 backoff.reset();
             }
-            let pending = match &outcome {
-                SessionOutcome::Ended(Ended::Refused(refusal)) => refusal
-                    .approval_request(self.primary_cluster, clocks().unix_ms, &self.run.holder)
-                    .map(|request| (refusal, request)),
+            let request = match &outcome {
+                SessionOutcome::Ended(Ended::Refused(refusal)) => {
+                    refusal.approval_request(self.primary_cluster, clocks().unix_ms, &self.run.holder)
+                }
                 _ => None,
             };
-            let flag = self
-                .consumed_flags
-                .take(pending.as_ref().map(|(refusal, request)| (*refusal, request)), phase == Some(Phase::Streaming));
-            let request = pending.map(|(_, request)| request);
             let wait = match outcome {
                 SessionOutcome::Stopped => return TermEnd::Stopped,
                 SessionOutcome::LeadershipLost | SessionOutcome::Ended(Ended::Fenced(Fenced::Epoch)) => {
@@ -128,11 +121,8 @@ impl Daemon {
                 }
                 SessionOutcome::Ended(Ended::Refused(refusal)) => {
                     self.pause(&fence, refusal.reason(), &refusal.to_string(), request.as_ref()).await;
-                    let is_approved = match (flag, request) {
-                        (Some(flag), Some(request)) => self.approve_with(&flag, &fence, &request).await,
-                        (None, Some(request)) if request.topic == Topic::Brake => {
-                            self.release_brake(&fence, &request).await
-                        }
+                    let is_approved = match request {
+                        Some(request) if request.topic == Topic::Brake => self.release_brake(&fence, &request).await,
                         _ => false,
                     };
                     if is_approved { RETRY_FIRST } else { paused }

@@ -19,6 +19,7 @@ pub struct HookRecord {
 #[serde(rename_all = "kebab-case")]
 pub enum HookResult {
     Allowed,
+    /// Stored only by releases up to 0.7.0.
     AutoscalersCopied,
     Activated,
     PrimaryNotDown,

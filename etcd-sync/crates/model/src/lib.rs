@@ -2,10 +2,12 @@
 //! and the daemon or the monitor needs it as well as a command. The record of replication is in
 //! [`etcd_sync_core::link`], and the plan of a single command is in that command's folder.
 
+pub mod access;
 pub mod compare;
 pub mod damage;
 pub mod direction;
 pub mod findings;
+pub mod hiding;
 pub mod hook_record;
 pub mod journal;
 pub mod recovery;

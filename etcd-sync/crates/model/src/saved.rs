@@ -7,6 +7,7 @@ use aws_lc_rs::digest::{Context, SHA256};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use common_text::encoding;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::saved::Reason;
@@ -25,8 +26,8 @@ pub enum SavedBy {
     Rejoin,
     /// The values that an approved copy deletes or replaces.
     Accept,
-    /// The differences of a promoted cluster, before `discard` dropped them. The file says `rejoin`, so that earlier
-    /// releases can read it.
+    /// The differences of a promoted cluster, before `discard` dropped them. The file format has one name for this
+    /// command and `rejoin`.
     #[serde(rename(serialize = "rejoin"))]
     Discard,
     /// The values that `failover --to` or `rewind restore` deletes or replaces.
@@ -75,7 +76,7 @@ struct Line {
     create_revision: Revision,
     mod_revision: Revision,
     value: String,
-    /// The name of a [`Reason`]. Earlier releases neither write nor read it.
+    /// The name of a [`Reason`]. Files of earlier releases lack it.
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
 }
@@ -178,11 +179,14 @@ impl Decoder {
     pub fn line(&mut self, line: &[u8]) -> Result<DecodedLine, BadFile> {
         self.line += 1;
         let is_terminated = line.ends_with(b"\n");
-        let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii();
+        let line = line.trim_ascii();
         if line.is_empty() {
             return Ok(DecodedLine::Blank);
         }
         let Some(hash) = &mut self.hash else {
+            // An editor may have put a byte order mark before the header.
+            let text = encoding::decode(line).map_err(|_| BadFile::NotSavedKeys)?;
+            let line = text.as_bytes();
             let head = parse_header(line)?;
             let mut hash = Hash::new();
             hash.add_line(line);
@@ -326,7 +330,7 @@ impl Hash {
     }
 
     fn finish(self) -> String {
-        self.0.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(self.0.finish())
     }
 }
 

@@ -114,9 +114,8 @@ impl ClusterSnapshot {
 
     /// The fault of a passive standby's holds. A report that cannot be read is still a report of a fault.
     pub fn current_hold_fault(&self) -> Option<HoldFault> {
-        let is_passive = self.checkpoint.known().is_some_and(|checkpoint| checkpoint.mode.is_passive());
         let fault = self.hold_fault.known().map_or(HoldFault::Failing, |record| record.fault);
-        (is_passive && self.hold_fault.exists()).then_some(fault)
+        self.hold_fault.exists().then_some(fault)
     }
 
     /// Whether this cluster needs an API server to replace its primary.

@@ -27,7 +27,7 @@ pub struct StandbyStatus {
 }
 
 /// The guards that are in place. They count also after a promotion, which must have lifted them.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GuardStatus {
     /// The names of the holds.
     pub holds: Vec<String>,
@@ -65,6 +65,23 @@ pub enum ReadError {
 }
 
 impl GuardStatus {
+    pub fn is_empty(&self) -> bool {
+        !self.has_gate && !self.stops_programs()
+    }
+
+    /// Whether any guard but the gate is in place. Only the gate is obeyed voluntarily.
+    pub fn stops_programs(&self) -> bool {
+        let GuardStatus { holds, has_gate: _, has_pod_block } = self;
+        *has_pod_block || !holds.is_empty()
+    }
+
+    /// Adds the guards of another link.
+    pub fn add(&mut self, GuardStatus { holds, has_gate, has_pod_block }: GuardStatus) {
+        self.holds.extend(holds);
+        self.has_gate |= has_gate;
+        self.has_pod_block |= has_pod_block;
+    }
+
     pub fn json(&self) -> GuardStatusJson {
         GuardStatusJson {
             holds: Some(self.holds.len()),

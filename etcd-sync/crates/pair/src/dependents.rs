@@ -8,12 +8,16 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::etcd::request::Compare;
+use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::scope::{Scope, content};
 use etcd_sync_model::recovery::dependents::{ObjectId, Ownership};
 use futures_util::TryStreamExt;
+use tracing::info;
 
 use crate::cluster::read::{Scan, get_existing};
 use crate::pair::Pair;
+use crate::saved::write::save_for_run;
 
 /// The objects in one request.
 const PAGE: i64 = 500;
@@ -30,6 +34,8 @@ pub struct Removal {
     pub removed: HashSet<Bytes>,
     /// The key gets the primary's value. Its object disappears if that has another UID.
     pub replaced: HashSet<Bytes>,
+    /// The UIDs of the Pods that end.
+    pub pods: HashSet<String>,
 }
 
 /// The search in the standby of `pair`.
@@ -50,6 +56,18 @@ impl Dependents<'_> {
         Box::pin(search).await.context(UNREADABLE)
     }
 
+    /// Saves these dependents in the standby for `run`, while its role is as in `role`.
+    pub async fn save(self, removal: &Removal, role: &Compare, run: &str) -> Result<()> {
+        let dependents = self.without_copy(removal).await?;
+        if dependents.is_empty() {
+            return Ok(());
+        }
+        let values = Vec::from_iter(dependents.iter().map(|kv| (kv, Reason::Dependent)));
+        save_for_run(self.pair, role, run, &values).await?.ensure_done()?;
+        info!(values = values.len(), "saved the objects that the garbage collector will delete with their owners");
+        Ok(())
+    }
+
     /// Like [`Dependents::without_copy`], for a primary that may be down. `has_copy` decides by the key.
     pub async fn without_known_copy(
         self,
@@ -67,13 +85,14 @@ impl Dependents<'_> {
     /// Reads all objects, also those out of scope. It omits the ones that describe the processes of one cluster.
     async fn collected(self, removal: &Removal) -> Result<Vec<ObjectId>, Error> {
         let Dependents { pair, scope, encryption } = self;
-        if !removal.removed.iter().chain(&removal.replaced).any(|key| scope.object_key(key).is_some()) {
+        let is_object = |key: &Bytes| scope.object_key(key).is_some();
+        if removal.pods.is_empty() && !removal.removed.iter().chain(&removal.replaced).any(is_object) {
             return Ok(Vec::new());
         }
         let skipped = SKIPPED.map(|directory| scope.ranges_below(directory)).concat();
         let ranges = Vec::from_iter(scope.ranges_below("").iter().flat_map(|range| range.without(&skipped)));
         let mut ownership = Ownership::default();
-        let mut removed = HashSet::new();
+        let mut removed = removal.pods.clone();
         let mut replaced = Vec::new();
         let mut pages = Scan::objects(&pair.standby, encryption, ranges, PAGE);
         while let Some(page) = pages.next().await? {

@@ -10,7 +10,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Direction, Side, Sides};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_model::direction::{ClusterRecord, OpenRun, Purpose, Roles, Stage, decide, without_follow_roles};
-use etcd_sync_model::journal::Command;
+use etcd_sync_model::journal::{Command, Run};
 use etcd_sync_model::status::ReadError;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -19,7 +19,6 @@ use tracing::info;
 use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
 
-use crate::compat::records;
 use crate::record::site_names::with_stored_names;
 use crate::record::snapshot::read_snapshot;
 use crate::status::read_error;
@@ -293,7 +292,7 @@ async fn read_record(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterRecord, Err
     let open_run = match &record.open_run {
         Some(open) => {
             let entry = etcd.get(&keys.journal_entry(&printable(&open.value))).await?.0;
-            Some(match entry.and_then(|entry| records::run(&entry.value).ok()).map(|run| run.command) {
+            Some(match entry.and_then(|entry| Run::decode(&entry.value).ok()).map(|run| run.command) {
                 Some(Command::Rejoin | Command::Discard) => OpenRun::Copy,
                 None | Some(Command::Switchover | Command::Failover | Command::Undo) => OpenRun::Other,
             })

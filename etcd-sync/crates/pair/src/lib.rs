@@ -7,13 +7,13 @@
 pub mod api_server;
 pub mod cluster;
 pub mod compare;
-pub mod compat;
 pub mod copy;
 pub mod damage;
 pub mod dependents;
 pub mod direction;
 pub mod guards;
 pub mod lag;
+pub mod migrate;
 pub mod pair;
 pub mod preflight;
 pub mod record;

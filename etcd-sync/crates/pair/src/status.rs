@@ -6,12 +6,10 @@ use common_etcd::Error;
 use common_kms::Encryption;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::status::{GuardStatus, Head, PrimaryStatus, ReadError, StandbyStatus};
+use etcd_sync_model::status::{Head, PrimaryStatus, ReadError, StandbyStatus};
 use futures_util::TryFutureExt;
 
-use crate::guards::gate::Gates;
-use crate::guards::holds::Holds;
-use crate::guards::pods::PodBlock;
+use crate::guards::Guards;
 use crate::pair::Pair;
 use crate::record::role::former_primary;
 use crate::record::snapshot::read_snapshot;
@@ -36,15 +34,9 @@ pub async fn read_standby_status(
 ) -> Result<StandbyStatus, ReadError> {
     let read_record = async { tokio::try_join!(read_snapshot(standby, keys), standby.identity()) };
     let (record, identity) = answer_within(limit, read_record).await?;
-    let read_guards = async {
-        let holds = Holds { etcd: standby, keys, encryption };
-        let gates = Gates::new(standby, keys, encryption, scope);
-        let block = PodBlock::new(standby, scope);
-        let (holds, has_gate, has_pod_block) = tokio::try_join!(holds.names(), gates.exist(), block.exists())?;
-        Ok(GuardStatus { holds, has_gate, has_pod_block })
-    };
+    let guards = Guards::new(standby, keys, encryption, scope);
     let read_reach = undo_log::reach(standby, keys, &record).map_err(|error| ReadError::Failed(error.to_string()));
-    let (guards, rewind) = tokio::join!(answer_within(limit, read_guards), tokio::time::timeout(limit, read_reach));
+    let (guards, rewind) = tokio::join!(answer_within(limit, guards.read()), tokio::time::timeout(limit, read_reach));
     let rewind = rewind.unwrap_or(Err(ReadError::TimedOut(limit)));
     Ok(StandbyStatus { cluster: identity.cluster_id, record, guards, rewind })
 }

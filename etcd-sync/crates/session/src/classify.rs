@@ -4,10 +4,9 @@
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyValue, printable};
 use etcd_sync_core::etcd::request::Page;
-use etcd_sync_core::link::format;
 use etcd_sync_core::link::paused::Pause;
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_core::link::waiting::{belongs_to_deferred, waits};
+use etcd_sync_core::link::waiting::{belongs_to_deferred, is_waiting_definition, waits};
 use etcd_sync_core::object::encryption::Undecryptable;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::object::{self, Header, Owner};
@@ -164,8 +163,7 @@ impl Classifier<'_> {
             matches!((name.group, name.resource), (None, "namespaces") | (Some("apiextensions.k8s.io"), _));
         // A KMS plugin usually recovers faster than the resync that a paused kind would need.
         let is_transient = matches!(why, Undecryptable::NeedsKms(_));
-        let can_record =
-            self.standby.checkpoint.phase == Phase::Streaming && self.schema.skew.format >= format::UNREADABLE_KINDS;
+        let can_record = self.standby.checkpoint.phase == Phase::Streaming;
         let key = printable(&kv.key);
         let why = why.to_string();
         if is_container || is_transient || !can_record {
@@ -173,7 +171,7 @@ impl Classifier<'_> {
                 Encrypted { key: Bytes::copy_from_slice(&kv.key), revision: PrimaryRevision(kv.mod_revision) };
             return Err(Ended::Refused(SessionRefusal::Undecryptable { key, why, encrypted }));
         }
-        self.schema.pause_kind(self.out, &name.resource_name(), Pause::Unreadable { key, problem: why })?;
+        self.schema.pause_kind(self.out, &name.resource_name(), Pause::Unreadable { key, problem: why });
         self.skip_paused(&kv.key);
         Ok(ValueAction::Paused)
     }
@@ -207,6 +205,7 @@ impl Classifier<'_> {
             self.standby.is_finished(&kv.key, &header.uid)
                 || belongs_to_deferred(&self.ctx.scope, &self.schema.kinds, &kv.key, header)
                 || self.standby.waits_with_owners(&self.ctx.scope, &self.schema.kinds, &kv.key, header)
+                || is_waiting_definition(&self.ctx.scope, &kv.key) && self.standby.waiting.contains(&kv.key)
                 || self.has_withheld_owners(kv, header)
                 || self.standby.is_volume_taken(&self.ctx.scope, &kv.key, header)
         };
@@ -251,7 +250,7 @@ impl Classifier<'_> {
                 return Ok(false);
             }
             let pause = Pause::Unserved { stored: header.api_version.clone() };
-            self.schema.pause_kind(self.out, &object.resource_name(), pause)?;
+            self.schema.pause_kind(self.out, &object.resource_name(), pause);
         }
         if let Some(kept) = self.schema.skew.paused.0.get_mut(&object.resource_name()).and_then(Pause::kept_mut) {
             kept.lacks_objects = true;

@@ -101,11 +101,12 @@ impl Committer<'_> {
             self.pipeline.in_flight.is_empty() || self.pipeline.can_pipeline(self.ctx, self.standby, self.skew),
             "the checkpoint moves alone"
         );
-        let (ahead, guard, sent) = match self.pipeline.last_sent() {
+        let (ahead, expected, sent) = match self.pipeline.last_sent() {
             Some(last) => (&last.checkpoint, Some(&last.value), Sent::Pipelined),
             None => (&self.standby.checkpoint, self.standby.checkpoint_value.as_ref(), Sent::Once),
         };
-        checkpoint = self.ctx.guards.record_in(checkpoint, self.skew.format_needed());
+        checkpoint = self.ctx.pods.record_in(checkpoint);
+        checkpoint.completeness = self.skew.recorded.completeness();
         checkpoint.epoch = self.ctx.fence.epoch;
         checkpoint.writes = ahead.writes + 1;
         checkpoint.at_ms = self.ctx.now.unix_ms;
@@ -114,7 +115,7 @@ impl Committer<'_> {
         let (value, manifest_op) = manifest::encode(&self.ctx.fence.keys, &checkpoint, manifest);
         ops.extend(manifest_op);
         ops.push(Op::Put { key: self.ctx.fence.keys.checkpoint.clone(), value: value.clone(), lease: 0 });
-        let mut txn = self.ctx.fence.txn(guard, ops);
+        let mut txn = self.ctx.fence.txn(expected, ops);
         txn.compares.extend(compares);
         let batch =
             flight::Batch { checkpoint, value, writes, purpose, txn: txn.clone(), sent, sent_ms: self.ctx.now.ms };
@@ -173,7 +174,7 @@ impl Committer<'_> {
         let revision = batch.revision;
         let offset = batch.offset;
         let checkpoint = Checkpoint { revision, offset, seen, witness, ..self.standby.checkpoint.clone() };
-        changes.purpose = if changes.compares.is_empty() { Purpose::Changes } else { Purpose::Guarded };
+        changes.purpose = if changes.compares.is_empty() { Purpose::Changes } else { Purpose::Conditional };
         self.commit_checkpoint(checkpoint, changes);
     }
 

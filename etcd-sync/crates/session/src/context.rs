@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_sync_core::link::fence::Fence;
-use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::pods::PodRules;
 
 use super::{Now, SessionConfig};
 
@@ -15,8 +15,8 @@ pub(super) struct Context {
     pub(super) config: SessionConfig,
     pub(super) scope: Arc<Scope>,
     pub(super) fence: Fence,
-    /// The guards that every checkpoint of this session records.
-    pub(super) guards: Guards,
+    /// The rules that every checkpoint of this session records.
+    pub(super) pods: PodRules,
     /// Time of the input that is being handled.
     pub(super) now: Now,
 }

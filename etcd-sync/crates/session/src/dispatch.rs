@@ -9,8 +9,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::Event;
-use etcd_sync_core::link::mode::StandbyMode;
-use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::paused::{Pause, Skew};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
@@ -66,12 +64,12 @@ enum Stage {
 }
 
 impl Session {
-    /// Starts a session, unless the stored state or a guard forbids it.
+    /// Starts a session, unless the stored state or a limit forbids it.
     pub fn begin(config: SessionConfig, scope: Arc<Scope>, mut start: Start) -> Result<Session, SessionRefusal> {
-        start.overwrites.prefer_saving(config.deletion_guard, start.history.saved);
+        start.overwrites.prefer_saving(config.deletion_limits, start.history.saved);
         let mode = decide_start(&start, &scope.fingerprint())?;
-        start.overwrites.check(config.deletion_guard, start.history.saved)?;
-        let scope = Arc::new(start.applied_scope(&scope));
+        start.overwrites.check(config.deletion_limits, start.history.saved)?;
+        let scope = Arc::new(start.guards.apply(&scope));
         Brake::require_approval(&config.brake, &start)?;
         let (checkpoint, trust) = match &mode {
             StartMode::Resume(checkpoint) => (checkpoint.clone(), Trust::FULL),
@@ -124,19 +122,16 @@ impl Session {
             }
         };
         let mut session = Session { shared, stage, opening: deferred };
-        if Guards::of(session.checkpoint()) != session.shared.ctx.guards {
+        if session.checkpoint().pods != session.shared.ctx.pods {
             session.request_checkpoint();
         }
         session.update_stats();
         Ok(session)
     }
 
-    /// Whether the session has completed its step in a change of the guards, so that the next one must take over.
-    pub fn has_changed_guards(&self) -> bool {
-        let checkpoint = self.checkpoint();
-        let guards = &self.shared.ctx.guards;
-        let is_step = guards.mode == StandbyMode::Changing || guards.pods.is_restarting;
-        is_step && Guards::of(checkpoint) == *guards && Guards::next(self.scope(), checkpoint) != *guards
+    /// Whether all objects are in place after a restart of the pods, so that the next session must let them start.
+    pub fn has_placed_objects(&self) -> bool {
+        self.shared.ctx.pods.is_restarting && self.checkpoint().phase == Phase::Streaming
     }
 
     /// Processes one input. An error ends the session.
@@ -159,7 +154,7 @@ impl Session {
             Input::Read { id, result } => self.on_read(id, result)?,
             Input::Opened { side: Side::Primary } => self.on_primary_opened(),
             Input::Opened { side: Side::Standby } => {}
-            Input::Pause { resource, pause } => shared.schema.pause_kind(&mut shared.out, &resource, pause)?,
+            Input::Pause { resource, pause } => shared.schema.pause_kind(&mut shared.out, &resource, pause),
             Input::Tick => self.on_tick(),
             Input::Events { side: Side::Primary, events, complete, .. } => self.on_primary_events(events, complete)?,
             Input::Events { side: Side::Standby, events, previous, complete } => match &mut self.stage {

@@ -91,8 +91,8 @@ pub(super) enum Purpose {
     #[default]
     Changes,
     /// Changes that require some keys to be absent.
-    Guarded,
-    /// Deletes the local objects that block a `Guarded` commit.
+    Conditional,
+    /// Deletes the local objects that block a `Conditional` commit.
     DeleteConflicts,
     /// Deletes surplus keys, unless another client has changed them.
     Sweep,

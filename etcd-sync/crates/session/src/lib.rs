@@ -44,7 +44,7 @@ mod commit;
 mod context;
 mod copy;
 mod damage;
-mod deletion_guard;
+mod deletion_limits;
 mod deletion_repair;
 mod dispatch;
 mod effect;
@@ -80,7 +80,7 @@ pub use brake::{BrakeLimits, WINDOW_MS as BRAKE_WINDOW_MS, crd_objects_directory
 pub use catch_up::{CatchUp, RESYNC_BACKLOG_MIN};
 pub use clock::Now;
 pub use copy::{BUFFERED_BYTES_MAX, PART_KEYS_MAX};
-pub use deletion_guard::DeletionGuard;
+pub use deletion_limits::DeletionLimits;
 pub use dispatch::Session;
 pub use effect::{Effect, Ended, Input, Note, ReadFailure, RequestId, Stats};
 pub use facts::{HistoryFacts, RaftFacts, Trust};

@@ -1,4 +1,4 @@
-//! Guards the deletions and overwrites of a copy. Each is proved correct, approved, saved first, or refused.
+//! Limits the deletions and overwrites of a copy. Each is proved correct, approved, saved first, or refused.
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
@@ -51,7 +51,7 @@ impl LossTally {
     }
 
     /// Refuses if saving `keys` more values of `bytes` in total would exceed the limits.
-    pub(super) fn guard_saving(&self, keys: u64, bytes: u64, losses: &Losses) -> Result<(), Ended> {
+    pub(super) fn check_saving(&self, keys: u64, bytes: u64, losses: &Losses) -> Result<(), Ended> {
         let (saved_keys, saved_bytes) = self.saved;
         if saved_keys + keys > SAVED_KEYS_MAX || saved_bytes + bytes > SAVED_BYTES_MAX {
             return Err(Ended::Refused(SessionRefusal::Unproved { losses: Box::new(losses.clone()) }));
@@ -161,14 +161,13 @@ impl LossPolicy<'_> {
         })
     }
 
-    /// Refuses if `losses` exceed the deletion guard for `scope` synchronized keys. `is_final` means that both counts
+    /// Refuses if `losses` exceed the deletion limits for `scope` synchronized keys. `is_final` means that both counts
     /// are complete.
     pub(super) fn check_limit(&self, losses: &Losses, scope: u64, is_final: bool) -> Result<(), Ended> {
         // The limit applies only to losses beyond those approved in `rejoin`.
         let unknown = losses.count().saturating_sub(self.standby.checkpoint.accepted_deletions.unwrap_or(0));
-        let approved = self.history.approval.as_ref().and_then(|approval| approval.losses_max).unwrap_or(0);
-        let guard = &self.ctx.config.deletion_guard;
-        if unknown <= approved || guard.allows(unknown, scope) && !(is_final && guard.is_nearly_all(unknown, scope)) {
+        let limits = &self.ctx.config.deletion_limits;
+        if unknown == 0 || limits.allows(unknown, scope) && !(is_final && limits.is_nearly_all(unknown, scope)) {
             return Ok(());
         }
         Err(Ended::Refused(SessionRefusal::Deletions { losses: Box::new(losses.clone()), synchronized_keys: scope }))
@@ -176,13 +175,13 @@ impl LossPolicy<'_> {
 }
 
 /// Counts the losses of a copy as they happen, and refuses those beyond the limits.
-pub(super) struct LossGuard<'a> {
+pub(super) struct LossCounter<'a> {
     pub(super) policy: LossPolicy<'a>,
     pub(super) tally: &'a mut LossTally,
     pub(super) stats: &'a mut Stats,
 }
 
-impl LossGuard<'_> {
+impl LossCounter<'_> {
     /// Checks, counts and saves a value that the copy is about to overwrite with older data.
     pub(super) fn on_overwrite(&mut self, primary: &KeyValue, standby: Option<&KeyValue>) -> Result<(), Ended> {
         if self.policy.standby.checkpoint.phase == Phase::FirstSync {
@@ -192,7 +191,7 @@ impl LossGuard<'_> {
         self.policy.check_older_value(primary, standby)?;
         if self.policy.loses_when_overwritten(standby) {
             self.tally.unapproved.add_overwrite(&self.policy.ctx.scope, &standby.key);
-            self.guard_losses()?;
+            self.check_losses()?;
         }
         if self.policy.must_save(&standby.key, StandbyRevision(standby.mod_revision)) {
             self.save_with_write(standby)?;
@@ -214,7 +213,7 @@ impl LossGuard<'_> {
         {
             return Ok(());
         }
-        if !overwrites.allows(ctx.config.deletion_guard, *saved, ValueCount::of(standby, primary)) {
+        if !overwrites.allows(ctx.config.deletion_limits, *saved, ValueCount::of(standby, primary)) {
             let replaced = saved.0 + 1;
             return Err(Ended::Refused(SessionRefusal::Overwrites { replaced, keys: overwrites.keys.max(replaced) }));
         }
@@ -233,7 +232,7 @@ impl LossGuard<'_> {
         }
         let tally = &mut *self.tally;
         tally.surplus_bytes += standby.value.len() as u64;
-        tally.guard_saving(tally.surplus.len() as u64 + 1, tally.surplus_bytes, &tally.unapproved)?;
+        tally.check_saving(tally.surplus.len() as u64 + 1, tally.surplus_bytes, &tally.unapproved)?;
         tally.surplus.insert(Bytes::copy_from_slice(&standby.key), Bytes::copy_from_slice(&standby.value));
         Ok(())
     }
@@ -246,7 +245,7 @@ impl LossGuard<'_> {
         for (key, _, changed) in self.policy.standby.surplus_waiting(range, primary) {
             if self.policy.must_save(&key, changed) {
                 self.tally.waiting.add_surplus(&key);
-                self.guard_waiting()?;
+                self.check_waiting()?;
             }
         }
         Ok(())
@@ -258,7 +257,7 @@ impl LossGuard<'_> {
             return Ok(());
         }
         self.tally.waiting.schedule_read(&primary.key);
-        self.guard_waiting()
+        self.check_waiting()
     }
 
     pub(super) fn on_waiting_read(&mut self, key: Bytes, result: Result<Page, ReadFailure>) -> Result<(), Ended> {
@@ -278,10 +277,10 @@ impl LossGuard<'_> {
     }
 
     /// Bounds the number of tracked waiting values. Each one counts as saved only when it is read.
-    fn guard_waiting(&self) -> Result<(), Ended> {
+    fn check_waiting(&self) -> Result<(), Ended> {
         match self.tally.waiting.len() as u64 {
             ..=SAVED_KEYS_MAX => Ok(()),
-            keys => self.tally.guard_saving(keys, 0, &self.tally.unapproved),
+            keys => self.tally.check_saving(keys, 0, &self.tally.unapproved),
         }
     }
 
@@ -303,15 +302,15 @@ impl LossGuard<'_> {
     }
 
     /// Counts the deletion of a synchronized key, and refuses above the limit.
-    pub(super) fn guard_deletion(&mut self, key: &Bytes) -> Result<(), Ended> {
+    pub(super) fn count_deletion(&mut self, key: &Bytes) -> Result<(), Ended> {
         if !self.policy.is_covered(key) {
             self.tally.unapproved.add_deletion(&self.policy.ctx.scope, key);
-            self.guard_losses()?;
+            self.check_losses()?;
         }
         Ok(())
     }
 
-    fn guard_losses(&self) -> Result<(), Ended> {
+    fn check_losses(&self) -> Result<(), Ended> {
         // The copy and the later sweep each count the keys in scope. Use the larger count.
         let scope = self.stats.copied.0.max(self.tally.synchronized);
         self.policy.check_limit(&self.tally.unapproved, scope, false)
@@ -328,7 +327,7 @@ impl LossGuard<'_> {
     /// Counts a value that is about to be saved, and refuses when there are too many.
     pub(super) fn count_saved(&mut self, value: &Bytes) -> Result<(), Ended> {
         let bytes = value.len() as u64;
-        self.tally.guard_saving(1, bytes, &self.tally.unapproved)?;
+        self.tally.check_saving(1, bytes, &self.tally.unapproved)?;
         self.tally.saved = (self.tally.saved.0 + 1, self.tally.saved.1 + bytes);
         self.stats.saved += 1;
         Ok(())

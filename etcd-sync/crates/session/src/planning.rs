@@ -142,7 +142,7 @@ impl Planning {
             shared.out.note(Note::Planned { deletions: self.losses.deletions, overwrites, scope: self.synchronized });
             shared.loss_policy().check_limit(&self.losses, self.synchronized, true)?;
             let (keys, bytes) = self.to_save;
-            shared.losses.guard_saving(keys.min(SAVED_KEYS_MAX + 1), bytes, &self.losses)?;
+            shared.losses.check_saving(keys.min(SAVED_KEYS_MAX + 1), bytes, &self.losses)?;
             return Ok(NextStage::Copy);
         }
         while shared.pacing.reads.allows(shared.ctx.now.ms)

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use common_text::{UnixMs, count};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::approval::{ApprovalRequest, Evidence, Losses, Topic};
+use etcd_sync_core::link::guards::Readers;
 use etcd_sync_core::link::history::Contradiction;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::same_id::SameId;
@@ -11,7 +12,10 @@ use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_core::revision::PrimaryRevision;
 
-use crate::deletion_guard::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
+use crate::deletion_limits::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
+
+/// Maximum number of namespaces that a message names.
+const NAMESPACES_NAMED_MAX: usize = 50;
 
 /// The location on the primary of a value that cannot be decrypted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,8 +56,8 @@ pub enum SessionRefusal {
     /// The primary was promoted by hand: this cluster may be the old primary, whose writes a copy would overwrite.
     #[error(
         "the primary was promoted, but its key {key}, which names the old primary, is missing. This cluster may be the \
-         old primary. Write the key (docs/runbook.md, Promotion by hand). Then, if this cluster is the old primary, \
-         run `etcd-sync rejoin`"
+         old primary. Write the key (docs/manual-steps.md, Promotion by hand). Then, if this cluster is the old \
+         primary, run `etcd-sync rejoin`"
     )]
     PromotionUnrecorded { key: String },
     /// The role was removed by hand.
@@ -118,6 +122,18 @@ pub enum SessionRefusal {
          correct, run `etcd-sync accept`"
     )]
     Swapped,
+    /// A copy would end or replace workloads of the standby.
+    #[error(
+        "the standby runs or has workloads that a copy would end or replace, in these namespaces: {}. Check that the \
+         endpoints are not swapped. Then name each namespace in one setting: --exclude-namespace keeps the standby's \
+         workloads, --block-namespace copies the primary's and blocks their pods, and --run-namespace copies them and \
+         lets them run. If a namespace is excluded already, it has copied workloads: delete them, or block or run it",
+        common_text::first(namespaces, namespaces.len() as u64, NAMESPACES_NAMED_MAX)
+    )]
+    Undecided { namespaces: Vec<String> },
+    /// Running programs would miss the objects that begin to wait.
+    #[error("{0}")]
+    Readers(Readers),
     /// A first sync would replace more of the standby's own values than the limits allow.
     #[error(
         "the first sync would replace {replaced} of the {keys} values that this standby already has, which needs an \
@@ -139,7 +155,7 @@ pub enum SessionRefusal {
         prefixes.join(", ")
     )]
     LeasedKeys { prefixes: Vec<String> },
-    /// A copy exceeds the deletion guard.
+    /// A copy exceeds the deletion limits.
     #[error(
         "this copy would {}, out of {} on the standby. That is more than the limit. These changes were not applied. \
          Review them with `etcd-sync plan`. If they are intended, run `etcd-sync accept`",
@@ -187,15 +203,6 @@ pub enum SessionRefusal {
          with --rule or --exclude-namespace"
     )]
     TooManyWaiting { limit: usize },
-    /// A kind cannot be paused alone.
-    #[error(
-        "{why}. All replication is paused instead of only this kind, because a replica is older or has --state-format \
-         1. Upgrade all replicas"
-    )]
-    OlderReplica {
-        /// The message for the kind that should be paused.
-        why: String,
-    },
     #[error(transparent)]
     Checkpoint(#[from] BadRecord),
 }
@@ -218,14 +225,14 @@ impl SessionRefusal {
             SessionRefusal::StandbyRestored { .. } => PauseReason::StandbyRestored,
             SessionRefusal::EmptyPrimary => PauseReason::EmptyPrimary,
             SessionRefusal::Swapped => PauseReason::Swapped,
+            SessionRefusal::Undecided { .. } | SessionRefusal::Readers(_) => PauseReason::Undecided,
             SessionRefusal::Overwrites { .. } | SessionRefusal::LeasedKeys { .. } => PauseReason::Overwrites,
-            SessionRefusal::Deletions { .. } => PauseReason::DeletionGuard,
+            SessionRefusal::Deletions { .. } => PauseReason::DeletionLimits,
             SessionRefusal::Unproved { .. } => PauseReason::Unproved,
             SessionRefusal::Brake { .. } => PauseReason::Brake,
             SessionRefusal::Undecryptable { .. } => PauseReason::UndecryptableValue,
             SessionRefusal::TooManyLocalKeys { .. } => PauseReason::TooManyLocalKeys,
             SessionRefusal::TooManyWaiting { .. } => PauseReason::TooManyWaiting,
-            SessionRefusal::OlderReplica { .. } => PauseReason::OlderReplica,
             SessionRefusal::Checkpoint(_) => PauseReason::BadCheckpoint,
         }
     }
@@ -244,8 +251,7 @@ impl SessionRefusal {
             ),
             SessionRefusal::EmptyPrimary => (Topic::EmptyPrimary, Evidence::EmptyPrimary, None),
             SessionRefusal::Swapped => (Topic::EmptyPrimary, Evidence::SmallerPrimary, None),
-            // Reuse the topic `Deletions`, because earlier releases cannot read a new topic. List no losses, because
-            // their `accept` would approve the listed groups, and the values would not be saved.
+            // List no losses, because an approval of the listed groups would not save the values.
             SessionRefusal::Overwrites { .. } => (Topic::Deletions, Evidence::OverwriteLimit, None),
             SessionRefusal::LeasedKeys { prefixes } => {
                 (Topic::Deletions, Evidence::LeasedKeys { prefixes: prefixes.clone() }, None)

@@ -9,7 +9,7 @@ use etcd_sync_core::scope::content::{self, Kinds};
 
 use super::context::Context;
 use super::output::{Output, ReadFor};
-use super::{Ended, Note, ReadFailure, SessionRefusal};
+use super::{Note, ReadFailure};
 
 /// CRDs per read. A CRD can be large.
 const CRDS_PER_READ: i64 = 20;
@@ -69,11 +69,8 @@ impl Schema {
     }
 
     /// Pauses a resource for the rest of the session.
-    pub(super) fn pause_kind(&mut self, out: &mut Output, resource: &str, pause: Pause) -> Result<(), Ended> {
+    pub(super) fn pause_kind(&mut self, out: &mut Output, resource: &str, pause: Pause) {
         let reason_text = pause.line(resource);
-        if self.skew.format < pause.format() {
-            return Err(Ended::Refused(SessionRefusal::OlderReplica { why: reason_text }));
-        }
         let pause = match self.skew.paused.0.get(resource) {
             Some(before @ Pause::Unreadable { .. }) => before.clone(),
             Some(before) => pause.merged_with(before),
@@ -82,6 +79,5 @@ impl Schema {
         if self.skew.paused.0.insert(resource.to_owned(), pause).is_none() {
             out.note(Note::KindPaused { reason: reason_text });
         }
-        Ok(())
     }
 }

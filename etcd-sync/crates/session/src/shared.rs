@@ -14,7 +14,7 @@ use super::context::Context;
 use super::feed::PrimaryFeed;
 use super::foreign::RepairHandler;
 use super::history::HistoryState;
-use super::losses::{LossGuard, LossPolicy, LossTally, save_op};
+use super::losses::{LossCounter, LossPolicy, LossTally, save_op};
 use super::output::Output;
 use super::pipeline::Pipeline;
 use super::schema::Schema;
@@ -56,7 +56,7 @@ impl Shared {
             out: Output::default(),
             standby,
             schema: Schema { kinds: start.carried.kinds, kinds_known: start.carried.kinds_known, skew: start.skew },
-            ctx: Context { config, scope, fence: start.fence, guards: start.guards, now: start.now },
+            ctx: Context { config, scope, fence: start.fence, pods: start.guards.rules, now: start.now },
         }
     }
 
@@ -73,9 +73,9 @@ impl Shared {
         LossPolicy { ctx: &self.ctx, standby: &self.standby, history: &self.history }
     }
 
-    pub(super) fn loss_guard(&mut self) -> LossGuard<'_> {
+    pub(super) fn loss_counter(&mut self) -> LossCounter<'_> {
         let Shared { ctx, standby, history, losses, out, .. } = self;
-        LossGuard { policy: LossPolicy { ctx, standby, history }, tally: losses, stats: &mut out.stats }
+        LossCounter { policy: LossPolicy { ctx, standby, history }, tally: losses, stats: &mut out.stats }
     }
 
     pub(super) fn repair(&mut self) -> RepairHandler<'_> {

@@ -14,15 +14,15 @@ use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::finished::Finished;
 use etcd_sync_core::link::foreign::Damage;
+use etcd_sync_core::link::format::Completeness;
+use etcd_sync_core::link::guards::GuardChange;
 use etcd_sync_core::link::history::RaftReading;
 use etcd_sync_core::link::own_revisions::OwnRevisions;
-use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::paused::Skew;
 use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_STANDBY, StateKeys};
 use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::Kinds;
 use etcd_sync_core::scope::platform::PlatformObjects;
 use etcd_sync_core::walk::PageBudget;
@@ -31,7 +31,7 @@ use self::continuity::{VerifiedHistory, verify_history};
 use super::brake::{BrakeLimits, BrakeState};
 use super::catch_up::CatchUp;
 use super::clock::Now;
-use super::deletion_guard::DeletionGuard;
+use super::deletion_limits::DeletionLimits;
 use super::facts::{HistoryFacts, Trust};
 use super::overwrites::Overwrites;
 use super::refusal::SessionRefusal;
@@ -58,7 +58,7 @@ pub struct SessionConfig {
     pub backlog_min: u64,
     /// Interval between checkpoint updates on an idle link.
     pub checkpoint_interval_ms: u64,
-    pub deletion_guard: DeletionGuard,
+    pub deletion_limits: DeletionLimits,
     pub brake: BrakeLimits,
     /// Decrypts values that the API servers encrypt at rest.
     pub keyring: Arc<Keyring>,
@@ -157,21 +157,14 @@ pub struct Start {
     pub is_upgrade: bool,
     /// An earlier release wrote the checkpoint, and keys have only left the scope since.
     pub is_narrowed: bool,
-    /// Resources that stay live although their profile makes them wait, because the standby has live copies.
-    pub live_kinds: Vec<String>,
     /// The primary's platform objects, with `--workload-clusters`. They must be read after `primary_revision`.
     pub platform: PlatformObjects,
-    /// The guards that the session records. The caller must have set them before the session copies.
-    pub guards: Guards,
+    /// The caller must have made this change before the session runs.
+    pub guards: GuardChange,
     pub now: Now,
 }
 
 impl Start {
-    /// The scope as the session applies it.
-    pub fn applied_scope(&self, scope: &Scope) -> Scope {
-        self.guards.apply(&scope.keeping_live(&self.live_kinds))
-    }
-
     /// The standby revisions that the synchronizer wrote, according to the stored state and the previous session.
     pub(super) fn own_revisions(&self, checkpoint: &Checkpoint) -> OwnRevisions {
         // Ignore inherited revisions after a restore, because the standby reuses their numbers.
@@ -282,11 +275,16 @@ pub fn decide_start(start: &Start, scope_fingerprint: &str) -> Result<StartMode,
         None => VerifiedHistory { is_comparable: true, trust: Trust::FULL },
     };
     let is_comparable = verified.is_comparable;
+    let decided = match &start.guards.undecided[..] {
+        [] if start.guards.hiding.readers.0.is_empty() => Ok(()),
+        [] => Err(SessionRefusal::Readers(start.guards.hiding.readers.clone())),
+        namespaces => Err(SessionRefusal::Undecided { namespaces: namespaces.to_vec() }),
+    };
     let mut backlog = None;
     if let Some(recorded) = &recorded
         && recorded.phase == Phase::Streaming
         && recorded.scope == scope_fingerprint
-        && !Guards::of(recorded).needs_resync_for(&start.guards)
+        && !recorded.pods.needs_resync_for(&start.guards.rules)
         && is_comparable
         && start.witness_recognized == Some(true)
         && !start.force_copy
@@ -295,7 +293,7 @@ pub fn decide_start(start: &Start, scope_fingerprint: &str) -> Result<StartMode,
     {
         let revisions = start.primary_revision - recorded.revision;
         if !start.carried.catch_up.prefers_copy(revisions, start.standby_keys) {
-            return Ok(StartMode::Resume(recorded.clone()));
+            return decided.map(|()| StartMode::Resume(recorded.clone()));
         }
         backlog = Some(revisions);
     }
@@ -305,6 +303,7 @@ pub fn decide_start(start: &Start, scope_fingerprint: &str) -> Result<StartMode,
     if start.swapped && approval_for(Topic::EmptyPrimary).is_none() {
         return Err(SessionRefusal::Swapped);
     }
+    decided?;
     let same_scope = start.is_upgrade || recorded.as_ref().is_some_and(|recorded| recorded.scope == scope_fingerprint);
     // A resync for a new scope resets `seen` to 0, so such a resync can be recognized after an interruption.
     let other_scope = !same_scope
@@ -325,13 +324,12 @@ pub fn decide_start(start: &Start, scope_fingerprint: &str) -> Result<StartMode,
         },
     };
     let first = recorded.as_ref().is_none_or(|recorded| recorded.phase == Phase::FirstSync);
-    let Guards { mode, pods } = recorded.as_ref().map_or_else(|| start.guards.clone(), Guards::of);
     let begin = Checkpoint {
-        // The commit sets the format and the guards. Until then, the session reports the recorded guards.
+        // The commit sets the completeness and the rules for pods. Until then, the session reports the recorded rules.
         format: Checkpoint::FORMAT,
-        base_format: None,
-        mode,
-        pods,
+        completeness: Completeness::Complete,
+        mode: recorded.as_ref().map(|recorded| recorded.mode).unwrap_or_default(),
+        pods: recorded.as_ref().map(|recorded| recorded.pods.clone()).unwrap_or_default(),
         primary: cluster,
         phase: if first { Phase::FirstSync } else { Phase::Resync },
         revision: recorded.as_ref().filter(|_| is_comparable).map_or(PrimaryRevision::ZERO, Checkpoint::applied),

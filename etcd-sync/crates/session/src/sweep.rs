@@ -183,7 +183,7 @@ impl Sweeping {
 
     fn write_for(&mut self, shared: &mut Shared, event: Event, decision: Decision<'_>) -> Result<Option<Write>, Ended> {
         let change = shared.classifier().classify_change(event, decision)?;
-        shared.loss_guard().on_change(&change)?;
+        shared.loss_counter().on_change(&change)?;
         let is_unresolved = matches!(&change, Change::LeavesScope(kv) if kv.lease != 0 && self.is_unresolved(&kv.key));
         Ok(self.findings.write_for(shared, change, is_unresolved))
     }
@@ -390,7 +390,7 @@ impl Sweeping {
         let mut changes = Changes { purpose: Purpose::Sweep, ..Changes::default() };
         for (key, revision) in std::iter::from_fn(|| self.deletes.pop_first()).take(count) {
             let object = shared.ctx.object_key(&key);
-            shared.loss_guard().guard_deletion(&object)?;
+            shared.loss_counter().count_deletion(&object)?;
             changes.compares.push(Compare::CreateRevision { key: key.clone(), revision: revision.get() });
             changes.ops.push(Op::Delete { key: key.clone() });
             changes.writes.push(shared.standby.deletion(&shared.ctx, key));

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
 use etcd_sync_core::link::fence::is_command;
-use etcd_sync_core::link::format;
+use etcd_sync_core::link::format::Completeness;
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact, ROLE_STANDBY, StateKeys};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
@@ -88,7 +88,7 @@ impl Recorder {
             keys: keys.clone(),
             manifest_key: LogKeys::new(keys).manifest,
             seen,
-            had_paused_kinds: checkpoint.base_format() > format::FIRST,
+            had_paused_kinds: checkpoint.completeness != Completeness::Complete,
             checkpoint,
             contact,
             local: local.into_iter().collect(),
@@ -254,7 +254,7 @@ impl Recorder {
             Phase::Streaming if self.is_in_resync() => Err(Ending::Resync),
             Phase::Streaming => Ok(()),
             Phase::Resync if next.scope == last.scope && !last.is_rewinding() => {
-                self.had_paused_kinds |= last.base_format() > format::FIRST;
+                self.had_paused_kinds |= last.completeness != Completeness::Complete;
                 self.before_resync = self.latest();
                 self.checkpoint = next.clone();
                 Ok(())

@@ -8,7 +8,7 @@ use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_model::findings::read_back::REMEDY;
 use etcd_sync_model::findings::{Check, Finding, Level, Purpose, WarningId};
 use etcd_sync_model::situation::Defect;
-use etcd_sync_pair::cluster::api_servers::{GRACE_SECONDS, is_serving};
+use etcd_sync_pair::cluster::api_servers::{GRACE_SECONDS, is_running};
 use etcd_sync_pair::preflight::FactError;
 use etcd_sync_pair::preflight::reads::read_fact;
 use etcd_sync_pair::preflight::sources::api_servers::{ClientResult, UNUSABLE_REMEDY, address_flags, remedy};
@@ -55,7 +55,7 @@ pub async fn gather_lease(context: &SwitchContext<'_>) -> Result<bool, FactError
     if !context.etcds().await.standby.as_ref().is_ok_and(|standby| standby.needs_api_server) {
         return Ok(true);
     }
-    let read = is_serving(&pair.standby, &options.config.scope, options.encryption, GRACE_SECONDS);
+    let read = is_running(&pair.standby, &options.config.scope, options.encryption, GRACE_SECONDS);
     read_fact(options.check_timeout(), read).await
 }
 

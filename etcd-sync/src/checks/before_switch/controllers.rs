@@ -10,14 +10,16 @@ use etcd_sync_core::link::holds::{HoldFault, name};
 use etcd_sync_core::link::pods::PodList;
 use etcd_sync_core::link::waiting::WEBHOOK_DIRECTORIES;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::findings::{Check, Finding, Level, Purpose, WarningId};
 use etcd_sync_model::situation::Defect;
-use etcd_sync_pair::guards::holds::{Holds, leases};
-use etcd_sync_pair::guards::pods::{PodBlock, Pods, namespaces_of_both};
+use etcd_sync_pair::guards::Guards;
+use etcd_sync_pair::guards::holds::leases;
+use etcd_sync_pair::guards::pods::namespaces_of_both;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::preflight::FactError;
 use etcd_sync_pair::preflight::reads::read_fact;
-use etcd_sync_pair::record::snapshot::{RecordError, expected_scope, read_checkpoint};
+use etcd_sync_pair::record::snapshot::{RecordError, read_checkpoint};
 use futures_util::future::try_join_all;
 
 use super::context::SwitchContext;
@@ -82,19 +84,20 @@ async fn read(
 ) -> Result<ControllersFact, RecordError> {
     // Read the Leases first, so that a new one has had the time to get its hold.
     let ((leases, _), checkpoint) = tokio::try_join!(leases(primary, scope), read_checkpoint(standby, keys))?;
-    let scope = expected_scope(pair, scope, &checkpoint).await?;
-    let holds: BTreeSet<_> = Holds { etcd: standby, keys, encryption }.list().await?.into_iter().collect();
+    let guards = Guards::new(standby, keys, encryption, scope);
+    let rules = PodRules::current(scope, checkpoint.get()?.as_ref());
+    let scope = guards.scope_for(scope, &rules).await?;
+    let holds: BTreeSet<_> = guards.holds().list().await?.into_iter().collect();
     let namespaces = namespaces_of_both(pair, &scope).await?;
     // Before the first sync and during a change, the synchronizer sets the block and ends the pods.
-    let is_blocking = checkpoint.exists() && scope.pod_rules().has_block() && !scope.pod_rules().is_restarting;
-    let pods = Pods { etcd: standby, scope: &scope, encryption };
+    let is_blocking = checkpoint.exists() && rules.has_block() && !rules.is_restarting;
     Ok(ControllersFact {
-        lacks_pod_block: is_blocking && !PodBlock::new(standby, &scope).is_complete().await?,
-        unblocked: if is_blocking { pods.unwanted().await? } else { PodList::default() },
+        lacks_pod_block: is_blocking && !guards.has_whole_block().await?,
+        unblocked: if is_blocking { guards.pods(&scope).unwanted().await? } else { PodList::default() },
         // Before the first sync, describe the holds that it will set.
         controllers: Controllers::new(&scope, &namespaces, &leases, checkpoint.exists().then_some(&holds)),
         holds: holds.iter().map(|key| name(key)).collect(),
-        unserved: if scope.is_passive() { unserved_webhooks(standby, &scope, encryption).await? } else { Vec::new() },
+        unserved: unserved_webhooks(standby, &scope, encryption).await?,
     })
 }
 
@@ -116,7 +119,7 @@ async fn unserved_webhooks(standby: &Etcd, scope: &Scope, encryption: &Encryptio
     Ok(try_join_all(checks).await?.into_iter().flatten().collect())
 }
 
-pub(super) async fn for_each_value(
+async fn for_each_value(
     etcd: &Etcd,
     encryption: &Encryption,
     range: KeyRange,

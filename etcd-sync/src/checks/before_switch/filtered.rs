@@ -124,7 +124,7 @@ fn cause(scope: &Scope, kv: &KeyValue) -> Option<Cause> {
         Reason::ExcludedNamespace(name) if !KUBERNETES_NAMESPACES.contains(&name) && !is_system() => {
             Some(Cause::PlatformNamespace(name.to_owned()))
         }
-        Reason::Rule(_) | Reason::ExcludedKey => Some(Cause::Chosen("your rules".to_owned())),
+        Reason::Rule(_) => Some(Cause::Chosen("your rules".to_owned())),
         _ => None,
     }
 }

@@ -18,6 +18,7 @@ mod headroom;
 mod lag;
 mod machines;
 mod members;
+mod old_primary;
 mod outage;
 mod outside;
 mod paused_kinds;
@@ -70,6 +71,7 @@ fn checks<'a>(context: &'a SwitchContext<'_>) -> Vec<LocalBoxFuture<'a, Decide>>
         check(machines::gather(context), machines::decide),
         check(volumes::gather(context), volumes::decide),
         check(controllers::gather(context), controllers::decide),
+        check(old_primary::gather(context), old_primary::decide),
         check(outside::gather(context), outside::decide),
         check(conflicts::gather(context), conflicts::decide),
         check_facts(filtered::decide),

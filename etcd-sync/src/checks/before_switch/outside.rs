@@ -3,29 +3,25 @@
 
 use std::collections::BTreeSet;
 
-use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use common_text::first;
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::etcd::request::ReadRange;
-use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::compare::conflicts::{ExternalResources, may_act_outside, needs_value};
-use etcd_sync_model::compare::profiled::{acting_resource, without_profile};
+use etcd_sync_model::compare::profiled::without_profile;
 use etcd_sync_model::findings::{Check, Finding, Level, Purpose, WarningId};
-use etcd_sync_pair::copy::live_kinds::with_live_copies;
+use etcd_sync_pair::guards::hiding::read_access;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::preflight::FactError;
 use etcd_sync_pair::preflight::reads::read_fact;
 use etcd_sync_pair::preflight::sources::samples::Sample;
-use etcd_sync_pair::record::snapshot::{RecordError, expected_scope, read_checkpoint};
+use etcd_sync_pair::record::snapshot::{RecordError, applied_scope};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::context::SwitchContext;
-use super::controllers::for_each_value;
 use super::facts::Facts;
-use crate::kubernetes::access::{Access, BINDINGS, ROLES};
 
 /// The page size, in keys.
 const PAGE: i64 = 1_000;
@@ -37,16 +33,10 @@ const NAMED_MAX: usize = 10;
 /// The synchronized resources, classified by their profiles.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OutsideFact {
-    /// The number of live objects of each resource that has external effects, apart from those in `would_wait`.
+    /// The number of live objects of each resource that has external effects.
     pub acting: Vec<(String, u64)>,
-    /// Like `acting`, for the resources that would wait if the standby were passive.
-    pub would_wait: Vec<(String, u64)>,
-    /// The operator has set `--passive-standby=false`.
-    pub is_acting_by_choice: bool,
     /// Custom resources that have no profile, and that a program on the standby may access.
     pub without_profile: Vec<String>,
-    /// Resources that should wait for the promotion, but have live copies on the standby.
-    pub live: Vec<String>,
 }
 
 pub async fn gather(context: &SwitchContext<'_>) -> Result<OutsideFact, FactError> {
@@ -69,15 +59,6 @@ pub fn decide(facts: &Facts, outside: Result<OutsideFact, FactError>) -> Vec<Fin
         }
     };
     let mut findings = Vec::new();
-    if !fact.would_wait.is_empty() {
-        let evidence = format!("the standby is not passive, so {} act there too", listed(&fact.would_wait));
-        findings.push(if fact.is_acting_by_choice {
-            Finding::pass(check, format!("{evidence} (--passive-standby=false)"))
-        } else {
-            let fix = "set --passive-standby (docs/scope.md), or --passive-standby=false to keep it so";
-            Finding::warn(check, WarningId::NotPassive.about(&[]), evidence, fix)
-        });
-    }
     if !fact.acting.is_empty() {
         let evidence = format!(
             "{} are live, so a controller that runs and is not held can act on them. Hold it with --hold-controller, \
@@ -87,12 +68,6 @@ pub fn decide(facts: &Facts, outside: Result<OutsideFact, FactError>) -> Vec<Fin
         findings.push(Finding::pass(check, evidence));
     }
     // One finding per resource, so that reviewing one does not hide a new one.
-    findings.extend(fact.live.iter().map(|resource| {
-        let warning = WarningId::LiveCopies.about(&[&resource]);
-        let evidence = format!("{resource} should wait for the promotion, but have live copies on the standby");
-        let fix = "read docs/scope.md, then use --defer";
-        Finding::warn(check, warning, evidence, fix)
-    }));
     findings.extend(fact.without_profile.iter().map(|resource| {
         let warning = WarningId::NoProfile.about(&[&resource]);
         let evidence =
@@ -114,15 +89,13 @@ fn listed(counts: &[(String, u64)]) -> String {
 /// Counts the objects with external effects, by resource. `samples` must have an object of every synchronized resource.
 /// Values are read only for Services.
 async fn count_objects(
-    pair @ Pair { primary, standby, keys }: &Pair,
+    Pair { primary, standby, keys }: &Pair,
     scope: &Scope,
     encryption: &Encryption,
     samples: &[Sample],
 ) -> Result<OutsideFact, RecordError> {
-    let scope = &expected_scope(pair, scope, &read_checkpoint(&pair.standby, &pair.keys).await?).await?;
-    let passive = scope.with_passive(true);
+    let scope = &applied_scope(standby, keys, scope).await?;
     let mut found = ExternalResources::default();
-    let mut would_wait = ExternalResources::default();
     // The key prefix of each resource, and whether its values are needed.
     let resources: BTreeSet<(String, bool)> = samples
         .iter()
@@ -145,39 +118,16 @@ async fn count_objects(
             };
             // The encryption check reports values that cannot be decrypted.
             let plain = encryption.keyring.decrypt(&kv.key, &kv.value).unwrap_or_default();
-            let list = if passive.is_deferred(&kv.key) { &mut would_wait } else { &mut found };
-            list.add_live_object(scope.profiles(), &kv.key, &name, &plain);
+            found.add_live_object(scope.profiles(), &kv.key, &name, &plain);
         }
     }
     let mut unknown: BTreeSet<String> =
         samples.iter().filter_map(|sample| without_profile(scope, sample.key.as_bytes())).collect();
-    if !unknown.is_empty() && scope.pod_rules().limited_to().is_some() {
+    if !unknown.is_empty() && !scope.pod_rules().runs_all() {
         // The primary has the roles of the copied programs, even before the first sync.
         let (copied, own) =
             tokio::try_join!(read_access(primary, scope, encryption), read_access(standby, scope, encryption))?;
         unknown.retain(|resource| copied.allows(resource) || own.allows(resource));
     }
-    // A profile that is newer than the last resync has not moved the copies of its resources.
-    let deferred = samples.iter().filter(|sample| scope.is_deferred(sample.key.as_bytes()));
-    let acting: Vec<String> = deferred.filter_map(|sample| acting_resource(scope, sample.key.as_bytes())).collect();
-    let should_wait: BTreeSet<&str> = scope.profiles().waiting().chain(acting.iter().map(String::as_str)).collect();
-    Ok(OutsideFact {
-        acting: found.counts(),
-        would_wait: would_wait.counts(),
-        is_acting_by_choice: scope.passive_setting() == Some(false),
-        without_profile: unknown.into_iter().collect(),
-        live: with_live_copies(Sides { primary, standby }, keys, scope, should_wait).await?,
-    })
-}
-
-async fn read_access(etcd: &Etcd, scope: &Scope, encryption: &Encryption) -> Result<Access, Error> {
-    let keyring = &encryption.keyring;
-    let mut access = Access::default();
-    for range in BINDINGS.iter().flat_map(|directory| scope.ranges_below(directory)) {
-        for_each_value(etcd, encryption, range, |binding| access.add_binding(scope, keyring, binding)).await?;
-    }
-    for range in ROLES.iter().flat_map(|directory| scope.ranges_below(directory)) {
-        for_each_value(etcd, encryption, range, |role| access.add_role(keyring, role)).await?;
-    }
-    Ok(access)
+    Ok(OutsideFact { acting: found.counts(), without_profile: unknown.into_iter().collect() })
 }

@@ -1,7 +1,7 @@
 //! Checks that the standby's etcd has enough space for the activation of the waiting objects.
 
 use etcd_sync_model::findings::{Check, Finding, WarningId};
-use etcd_sync_pair::cluster::space::{SpaceEstimate, SpaceGuard, mebibytes};
+use etcd_sync_pair::cluster::space::{SpaceBudget, SpaceEstimate, mebibytes};
 use etcd_sync_pair::preflight::FactError;
 use etcd_sync_pair::preflight::reads::read_fact;
 use etcd_sync_pair::record::waiting::activation_growth;
@@ -17,7 +17,7 @@ pub async fn gather(context: &SwitchContext<'_>) -> Result<Option<SpaceEstimate>
     let standby = &context.pair.standby;
     let read = Box::pin(activation_growth(standby, &context.pair.keys));
     let growth = read_fact(context.options.check_timeout(), read).await?;
-    Ok(SpaceGuard::for_promotion(standby).estimate_unless_negligible(growth).await)
+    Ok(SpaceBudget::for_promotion(standby).estimate_unless_negligible(growth).await)
 }
 
 /// Returns nothing about a standby that does not answer, because other checks report that.

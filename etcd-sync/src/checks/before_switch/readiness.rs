@@ -6,8 +6,7 @@ use common_text::UnixMs;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::compare::check::CheckReport;
 use etcd_sync_model::findings::comparison::{Compared, Comparison, LastComparison};
-use etcd_sync_model::findings::filtered::FilteredFact;
-use etcd_sync_model::findings::{Check, Finding, Level, worst};
+use etcd_sync_model::findings::{Finding, Level, worst};
 use etcd_sync_model::journal::{Run, VolumePods};
 use etcd_sync_pair::compare::exact::Baseline;
 use etcd_sync_pair::compare::follow::FollowError;
@@ -49,14 +48,6 @@ impl Readiness {
         run.accepted.stale_clients = self.facts.stale_clients();
         run.volume_pods = self.volume_pods.clone().truncated();
         run.without_kubernetes = self.facts.is_plain;
-        // If the filtered keys could not be counted, report that even if the warning was reviewed.
-        let is_reported = |finding: &&Finding| {
-            let is_open = finding.level == Level::Warn || self.facts.filtered.is_err();
-            finding.check == Check::Filtered && is_open && !finding.is_expected_in_failover
-        };
-        run.filtered = self.findings.iter().filter(is_reported).map(|finding| finding.evidence.clone()).collect();
-        run.excluded = self.facts.filtered.iter().flat_map(FilteredFact::exceptions).collect();
-        run.excluded.retain(|exception| !run.filtered.contains(exception));
     }
 
     pub fn json(&self) -> ReadinessJson<'_> {

@@ -708,7 +708,7 @@ fn preflight_warns_about_conditions_that_would_block_a_later_failover() {
 }
 
 #[test]
-fn reviewed_flag_suppresses_warnings_by_id_or_legacy_text() {
+fn reviewed_flag_suppresses_warnings_by_id() {
     let case = with(|case| {
         case.facts.compared = Compared::Now(Comparison {
             surplus: 1,
@@ -729,20 +729,18 @@ fn reviewed_flag_suppresses_warnings_by_id_or_legacy_text() {
         apply_reviews(&mut findings, entries);
         findings.into_iter().filter_map(|finding| Some(finding.warning?.id.name())).collect::<Vec<_>>()
     };
-    for (check, id, text) in [
-        ("check", "surplus-keys", "only the standby has 1 key: /x"),
-        ("synchronizer", "saved-values", "the standby has saved 2 values that it deleted or overwrote"),
-        ("filtered", "leased-keys", "not synchronized: 20 keys with a lease"),
-        ("filtered", "default-namespace", "namespace default"),
-        ("outside", "no-profile", "widgets.example.com have no profile"),
-        ("clocks", "clock-skew", "the clock of etcd e is 2.6 s ahead of this machine's"),
-        ("certificates", "expires-soon", "--x f expires on 2027-02-13T08:00:00Z (in 29 days; CN=etcd)"),
-        ("dns", "long-ttl", "acp.example.com has a TTL of 301 s, according to the resolver 10.0.9.53:53"),
+    for (check, id) in [
+        ("check", "surplus-keys"),
+        ("synchronizer", "saved-values"),
+        ("filtered", "leased-keys"),
+        ("filtered", "default-namespace"),
+        ("outside", "no-profile"),
+        ("clocks", "clock-skew"),
+        ("certificates", "expires-soon"),
+        ("dns", "long-ttl"),
     ] {
         let mut others = open_warnings(&[]);
         others.remove(others.iter().position(|open| *open == id).expect(id));
-        for selector in [id, text] {
-            assert_eq!(open_warnings(&[format!("{check}:{selector}")]), others, "{selector}");
-        }
+        assert_eq!(open_warnings(&[format!("{check}:{id}")]), others, "{id}");
     }
 }

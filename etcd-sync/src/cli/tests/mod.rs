@@ -178,6 +178,16 @@ fn none_or_an_empty_yaml_list_clears_the_default() {
 }
 
 #[test]
+fn exclude_namespace_none_keeps_only_the_system_namespaces() {
+    for (flag, expected) in [
+        ("--exclude-namespace=none", "kube-node-lease kube-public kube-system"),
+        ("--exclude-namespace=none,cpaas-system,shop", "cpaas-system kube-node-lease kube-public kube-system shop"),
+    ] {
+        assert_eq!(config(&["run", flag], &env(&[])).unwrap().scope.excluded_namespaces().join(" "), expected);
+    }
+}
+
+#[test]
 fn config_file_ignores_keys_of_other_commands_and_rejects_unknown_keys() {
     let file = File::new("leader-ttl: 20s\noutput: json\ndeep: true\n");
     assert!(config(&["check", &file.flag()], &env(&[])).is_ok());
@@ -408,7 +418,7 @@ fn help_ignores_invalid_config_and_lists_variables_and_defaults() {
         "Standby etcd:",
         "Scope:",
         "Logging:",
-        "Guards:",
+        "Safety checks:",
         "Kubernetes:",
         "[env: ETCD_SYNC_ENCRYPTION_CONFIG]",
     ] {

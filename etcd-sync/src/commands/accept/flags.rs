@@ -7,7 +7,7 @@ use crate::flags::output::{FileOrStdout, file_or_stdout, limit};
 
 /// `etcd-sync accept`.
 #[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "Guards")]
+#[command(next_help_heading = "Safety checks")]
 pub struct AcceptArgs {
     /// File in which to save the lost values.
     ///

@@ -24,7 +24,6 @@ use etcd_sync_model::saved::SavedBy;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::cluster::space::growth_by;
 use etcd_sync_pair::compare::losses::LossScan;
-use etcd_sync_pair::compat::approvals::{decode_request, encode_approval};
 use etcd_sync_pair::dependents::{Dependents, Removal};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::snapshot::read_snapshot;
@@ -239,8 +238,8 @@ impl Accept<'_> {
         let mut revision = pending.mod_revision;
         let mut has_role = pending.record.role_entry.is_some();
         for _ in 0..TRIES {
-            let error = match standby.txn(approval_txn(keys, has_role, revision, encode_approval(approval))).await {
-                Ok(reply) => match txn_outcome(&reply, &pending.request, decode_request).or_else(refuse)? {
+            let error = match standby.txn(approval_txn(keys, has_role, revision, approval.encode())).await {
+                Ok(reply) => match txn_outcome(&reply, &pending.request, ApprovalRequest::decode).or_else(refuse)? {
                     TxnOutcome::Stored => return Ok(()),
                     TxnOutcome::RequestedAgain { revision: again, has_role: now } => {
                         revision = again;

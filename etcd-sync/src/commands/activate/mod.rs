@@ -8,9 +8,7 @@ use anyhow::{Context, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_pair::guards::gate::Gates;
-use etcd_sync_pair::guards::holds::Holds;
-use etcd_sync_pair::guards::pods::PodBlock;
+use etcd_sync_pair::guards::Guards;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::ledgers::waiting_keys;
 use etcd_sync_pair::record::role::role;
@@ -37,14 +35,13 @@ pub async fn run(config: Config, options: ActivateArgs) -> Result<Ending> {
     let etcd = config.standby.etcd()?;
     let keys = StateKeys::new(&config.link);
     let encryption = config.encryption()?;
-    let holds = Holds { etcd: &etcd, keys: &keys, encryption: &encryption }.list().await;
-    let is_held = !holds.context("the holds cannot be read")?.is_empty()
-        || PodBlock::new(&etcd, &config.scope).exists().await.context("the pod block cannot be read")?;
-    let has_gate = Gates::new(&etcd, &keys, &encryption, &config.scope).exist().await?;
+    let guards = Guards::new(&etcd, &keys, &encryption, &config.scope).read().await;
+    let guards = guards.context("the guards cannot be read")?;
+    let is_held = guards.stops_programs();
     let has_waiting = !waiting_keys(&etcd, &keys).await?.is_empty();
     if promoting_link(&Pair::new(&config)?).await? == Some(PromotingLink::This) {
         // A rejoin needs the old primary's etcd, and refuses until the guards are lifted. So that etcd may run then.
-        if !is_held && (has_waiting || !has_gate) {
+        if !is_held && (has_waiting || guards.is_empty()) {
             refuse_if_primary_serves(&config, Proof::OneProbe).await?;
         }
     } else {

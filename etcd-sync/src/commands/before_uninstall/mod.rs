@@ -1,23 +1,22 @@
-//! `etcd-sync before-uninstall`: the chart's pre-delete hook. It activates the waiting objects and lifts the guards,
-//! or blocks the uninstallation, so that they are not left behind. It never blocks the removal of an installation that
-//! has never worked. Whenever it lets the uninstallation go through, it removes the platform's gate.
+//! `etcd-sync before-uninstall`: the chart's pre-delete hook. It activates the waiting objects and lifts the guards
+//! if the primary is down. Otherwise it blocks the uninstallation while objects or programs wait, so that they are not
+//! left behind. It never blocks the removal of an installation that has never worked.
 
 pub mod flags;
 mod plan;
 mod record;
-mod removable;
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use common_runtime::retry::{self, Retryable};
-use common_text::{causes, count};
+use common_text::causes;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::etcd::request::ReadRange;
-use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::{Checkpoint, StateKeys};
+use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::findings::comparison::Comparison;
 use etcd_sync_model::hook_record::HookResult;
 use etcd_sync_model::journal::account::Account;
@@ -26,9 +25,7 @@ use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_model::verdict::LastCheckSummary;
 use etcd_sync_pair::compare::verdict::remove_arrived;
 use etcd_sync_pair::damage::{History, Scanner};
-use etcd_sync_pair::guards::gate::Gates;
-use etcd_sync_pair::guards::holds::Holds;
-use etcd_sync_pair::guards::pods::{PodBlock, Pods};
+use etcd_sync_pair::guards::Guards;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::links;
 use etcd_sync_pair::record::snapshot::read_snapshot;
@@ -36,16 +33,15 @@ use tracing::warn;
 
 use self::flags::BeforeUninstallArgs;
 use self::plan::{Task, UninstallRefusal, WaitingState};
-use self::removable::copy_autoscalers;
 use super::activate::{PromotingLink, Proof, promoting_link, refuse_if_primary_serves};
 use crate::checks::liveness::PrimaryProbe;
 use crate::checks::liveness::position::FinalPosition;
-use crate::output::guards::gate;
+use crate::output::guards::staying_text;
 use crate::output::site::Site;
-use crate::output::{CommandOutcome, print, refuse};
+use crate::output::{CommandOutcome, Refused, print, refuse};
 use crate::switch::account::{add_repairs, link_state};
 use crate::switch::plan::SwitchRefusal;
-use crate::switch::role::{BecomePrimary, PromotionRequest, with_retries};
+use crate::switch::role::{BecomePrimary, PromotionRequest};
 use crate::switch::space;
 
 /// The time limit for reading the standby's etcd, which may be electing a leader.
@@ -77,28 +73,22 @@ async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_f
     }
     let task = waiting.task();
     if let Task::Nothing(reason) = task {
-        print(&format!("The synchronizer can be uninstalled: {reason}.\n"));
-        print(&waiting.guards_left_text());
-        remove_gate(config, &waiting).await;
-        return Ok(HookResult::Allowed);
+        return Ok(allow(&waiting, &reason.to_string()));
     }
     // Load the encryption configuration before anything changes, because the activation needs it.
     let pair = Pair::new(config)?;
     let encryption = config.encryption()?;
     let operation = BecomePrimary::new(config, &pair, &encryption);
     if task == Task::Promote {
-        if !waiting.has_guards()
-            && let Some(copied) = copy_autoscalers(&pair, &config.scope, &encryption).await?
-        {
-            print(&format!(
-                "The synchronizer can be uninstalled: only autoscalers were waiting, so this cluster stays a standby.\n\
-                 Now live here: {}. They scale by this cluster's load until a synchronizer starts again.\n",
-                count(copied, "autoscaler")
-            ));
-            remove_gate(config, &waiting).await;
-            return Ok(HookResult::AutoscalersCopied);
+        match promote(operation, &pair, &waiting, silent_for).await {
+            Err(error) if is_primary_alive(&error) && !waiting.has_pending() => {
+                return Ok(allow(
+                    &waiting,
+                    "nothing waits, and the primary is not down, so this cluster stays a standby",
+                ));
+            }
+            promoted => print(&format!("{}.\n", promoted?)),
         }
-        print(&format!("{}.\n", promote(operation, &pair, &waiting, silent_for).await?));
     } else if promoting_link(&pair).await? != Some(PromotingLink::This) {
         refuse_if_primary_serves(config, Proof::Needed { silent_for, serves_nothing: false }).await?;
     }
@@ -111,25 +101,17 @@ async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_f
     Ok(HookResult::Activated)
 }
 
-/// Removes the gate of a cluster that keeps its role, because uninstalling is the platform's own failover. A pod
-/// block that keeps nothing from running goes with it.
-async fn remove_gate(config: &Config, waiting: &WaitingState) {
-    let remove = async {
-        let standby = config.standby.etcd()?;
-        let keys = StateKeys::new(&config.link);
-        let encryption = config.encryption_or_none();
-        let gates = Gates::new(&standby, &keys, &encryption, &config.scope);
-        let block = (!waiting.blocks_pods).then(|| PodBlock::new(&standby, &config.scope));
-        anyhow::Ok(with_retries(|| Box::pin(gates.remove_for_uninstallation(block.as_ref()))).await?)
-    };
-    match remove.await {
-        Ok(true) => print(gate::REMOVED),
-        Ok(false) => {}
-        Err(error) => {
-            warn!(error = format!("{error:#}"), "cannot remove the gate");
-            print(&gate::not_removed());
-        }
-    }
+/// Lets the uninstallation go through without a change.
+fn allow(waiting: &WaitingState, reason: &str) -> HookResult {
+    print(&format!("The synchronizer can be uninstalled: {reason}.\n{}", staying_text(&waiting.guards)));
+    HookResult::Allowed
+}
+
+/// Whether the hook has refused because the primary is not proved to be down.
+fn is_primary_alive(error: &anyhow::Error) -> bool {
+    error
+        .downcast_ref::<Refused>()
+        .is_some_and(|refused| matches!(refused.as_ref(), Some(UninstallRefusal::Alive { .. })))
 }
 
 /// Reports that the check failed, and allows the uninstallation. Most likely, this installation has never worked.
@@ -139,7 +121,6 @@ pub fn allow_unchecked(reason: &str) -> CommandOutcome {
          If this cluster was synchronized, its objects keep waiting and its guards stay. If it must take \
          over, promote it with `etcd-sync failover`.\n"
     ));
-    print(&gate::not_removed());
     CommandOutcome::Success
 }
 
@@ -150,16 +131,16 @@ async fn read_state(config: &Config) -> Result<WaitingState> {
     let all = ReadRange { range: KeyRange::prefix(&keys.waiting_prefix), limit: 1, keys_only: true, revision: 0 };
     let encryption = &config.encryption_or_none();
     let read = || async {
-        let holds = Holds { etcd: &standby, keys: &keys, encryption }.names().await?;
-        let record = read_snapshot(&standby, &keys).await?;
-        let guards = Guards::current(&config.scope, record.checkpoint.known().as_ref());
+        let guards = Guards::new(&standby, &keys, encryption, &config.scope);
+        let (record, found) = tokio::try_join!(read_snapshot(&standby, &keys), guards.read())?;
+        let rules = PodRules::current(&config.scope, record.checkpoint.known().as_ref());
         // The block of a demotion or an unfinished discard is not in the checkpoint, and covers more namespaces.
-        let guards = if record.role() == Role::Standby { guards } else { guards.restarting() };
+        let rules = PodRules { is_restarting: rules.is_restarting || record.role() != Role::Standby, ..rules };
         let blocks_pods =
-            Pods { etcd: &standby, scope: &guards.apply(&config.scope), encryption }.are_blocked().await?;
-        Ok((record, standby.read(all.clone()).await?.count, holds, blocks_pods))
+            found.has_pod_block && guards.pods(&guards.scope_for(&config.scope, &rules).await?).are_wanted().await?;
+        Ok((record, standby.read(all.clone()).await?.count, found, blocks_pods))
     };
-    let (record, objects, holds, blocks_pods) = read
+    let (record, objects, guards, blocks_pods) = read
         .retry(retry::constant(RETRY_DELAY))
         .when(|error: &common_etcd::Error| error.is_transient() && began.elapsed() < READ_TIMEOUT)
         .notify(|error, _| warn!(%error, "the standby's etcd cannot be read: trying again"))
@@ -172,7 +153,7 @@ async fn read_state(config: &Config) -> Result<WaitingState> {
     Ok(WaitingState {
         link: config.link.clone(),
         objects: objects.unsigned_abs(),
-        holds,
+        guards,
         blocks_pods,
         role,
         phase,

@@ -1,10 +1,9 @@
 //! Decides what happens to waiting objects, holds and the pod block before the synchronizer is uninstalled.
 
 use common_text::count;
-use etcd_sync_core::link::holds::RELEASE_COMMAND;
-use etcd_sync_core::link::pod_block::LIFT_COMMAND;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_model::status::GuardStatus;
 
 use crate::checks::liveness::evidence::{Alive, SERVES_NOTHING};
 use crate::output::guards::holds::listed;
@@ -16,8 +15,7 @@ pub struct WaitingState {
     pub link: String,
     /// The number of waiting objects.
     pub objects: u64,
-    /// The names of the holds.
-    pub holds: Vec<String>,
+    pub guards: GuardStatus,
     /// The pod block keeps a workload from running.
     pub blocks_pods: bool,
     pub role: Role,
@@ -56,9 +54,9 @@ pub enum UninstallRefusal {
         "{} for the promotion of this standby, but {alive}. Nothing was changed. Choose one:\n  \
          - To make this cluster the primary, run `etcd-sync switchover`{}, then uninstall again.\n  \
          - To remove this pair, stop the synchronizer (`kubectl scale deployment etcd-sync --replicas=0`), delete the \
-         waiting objects (`etcd-sync unlink {link}`), then uninstall again.{}\n  \
+         waiting objects (`etcd-sync unlink {link}`), then uninstall again. The guards stay.\n  \
          - To install again later, {SKIP_HOOK_HINT}.",
-        pending.text(), failover_hint(alive), pending.unlink_effect()
+        pending.text(), failover_hint(alive)
     )]
     Alive { link: String, pending: Pending, alive: Alive },
     #[error(
@@ -139,16 +137,11 @@ impl Pending {
         if *blocks_pods {
             parts.push("the pods of copied workloads".to_owned());
         }
+        if parts.is_empty() {
+            return "the guards wait".to_owned();
+        }
         let verb = if objects + holds.len() as u64 == 1 && !blocks_pods { "waits" } else { "wait" };
         format!("{} {verb}", parts.join(" and "))
-    }
-
-    fn unlink_effect(&self) -> &'static str {
-        match (self.blocks_pods, self.holds.is_empty()) {
-            (true, _) => " The copied programs then start, and act on the copies.",
-            (false, false) => " Those controllers then start to act on the copies.",
-            (false, true) => "",
-        }
     }
 }
 
@@ -168,7 +161,10 @@ impl WaitingState {
     /// Chooses the action from the standby's state alone.
     pub fn task(&self) -> Task {
         match (&self.role, self.phase) {
-            _ if self.objects == 0 && !self.has_guards() => Task::Nothing(SkipReason::NothingWaits),
+            // Uninstalling is the platform's own failover, so even a gate alone needs a promotion.
+            (Role::Standby, Some(Phase::Resync | Phase::Streaming)) if !self.guards.is_empty() => Task::Promote,
+            (Role::Primary, _) if !self.guards.is_empty() => Task::Activate,
+            _ if !self.has_pending() => Task::Nothing(SkipReason::NothingWaits),
             (Role::Primary, _) => Task::Activate,
             (Role::Standby, None | Some(Phase::FirstSync)) => Task::Nothing(SkipReason::FirstSync),
             (Role::Standby, Some(Phase::Resync | Phase::Streaming)) => Task::Promote,
@@ -176,29 +172,13 @@ impl WaitingState {
         }
     }
 
-    /// Whether controllers are held or pods are blocked.
-    pub fn has_guards(&self) -> bool {
-        !self.holds.is_empty() || self.blocks_pods
-    }
-
-    /// The notice for an uninstallation that goes through without a promotion. Empty if there are no guards.
-    pub fn guards_left_text(&self) -> String {
-        let mut text = String::new();
-        if !self.holds.is_empty() {
-            text += &format!(
-                "The holds of these controllers stay: {}. Nothing renews their holds, so those built with client-go \
-                 before 0.27 start to act. To start all of them: {RELEASE_COMMAND}\n",
-                listed(&self.holds)
-            );
-        }
-        if self.blocks_pods {
-            text += &format!("The pod block stays, so copied workloads get no pods. To start them: {LIFT_COMMAND}\n");
-        }
-        text
+    /// Whether objects wait, controllers are held, or workloads lack their pods.
+    pub fn has_pending(&self) -> bool {
+        self.objects > 0 || !self.guards.holds.is_empty() || self.blocks_pods
     }
 
     fn pending(&self) -> Pending {
-        Pending { objects: self.objects, holds: self.holds.clone(), blocks_pods: self.blocks_pods }
+        Pending { objects: self.objects, holds: self.guards.holds.clone(), blocks_pods: self.blocks_pods }
     }
 
     /// Refuses if the primary is alive, or may be.
@@ -233,7 +213,7 @@ mod tests {
         WaitingState {
             link: "prod".into(),
             objects,
-            holds: Vec::new(),
+            guards: GuardStatus::default(),
             blocks_pods: false,
             role,
             phase,
@@ -260,13 +240,13 @@ mod tests {
     }
 
     #[test]
-    fn holds_alone_need_a_promotion_and_are_named_if_they_stay() {
-        let held = |phase| WaitingState { holds: vec!["shop/operator".into()], ..waiting(0, Role::Standby, phase) };
+    fn holds_alone_need_a_promotion() {
+        let guards = GuardStatus { holds: vec!["shop/operator".into()], ..GuardStatus::default() };
+        let held = |phase| WaitingState { guards: guards.clone(), ..waiting(0, Role::Standby, phase) };
         assert_eq!(held(Some(Phase::Streaming)).task(), Task::Promote);
         let text = held(Some(Phase::Streaming)).ensure_primary_down(Some(Alive::Etcd)).unwrap_err().to_string();
-        assert!(text.starts_with("1 controller (shop/operator) waits") && text.contains("start to act"), "{text}");
+        assert!(text.starts_with("1 controller (shop/operator) waits"), "{text}");
         assert_eq!(held(None).task(), Task::Nothing(SkipReason::FirstSync));
-        assert!(held(None).guards_left_text().contains("controllers stay: shop/operator"));
     }
 
     #[test]

@@ -9,7 +9,7 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_model::hook_record::{HookRecord, HookResult};
 use etcd_sync_pair::record::snapshot::read_snapshot;
 
-use super::plan::UninstallRefusal;
+use super::is_primary_alive;
 use crate::output::Refused;
 
 /// Writes nothing to a cluster that this link has never synchronized.
@@ -22,13 +22,11 @@ pub async fn store(config: &Config, ended: &Result<HookResult>) -> Result<()> {
     }
     let promoted = record.role() == Role::Primary
         && record.promotion.get()?.is_some_and(|promotion| promotion.run == Promotion::BY_UNINSTALLATION);
-    let result = match ended.as_ref().map_err(|error| error.downcast_ref::<Refused>()) {
+    let result = match ended {
         Ok(result) => *result,
-        Err(Some(refused)) if matches!(refused.as_ref(), Some(UninstallRefusal::Alive { .. })) => {
-            HookResult::PrimaryNotDown
-        }
-        Err(Some(_)) => HookResult::Refused,
-        Err(None) => HookResult::Failed,
+        Err(error) if is_primary_alive(error) => HookResult::PrimaryNotDown,
+        Err(error) if error.is::<Refused>() => HookResult::Refused,
+        Err(_) => HookResult::Failed,
     };
     let value = HookRecord { format: HookRecord::FORMAT, at_ms: now_ms(), result, promoted }.encode();
     let put = Op::Put { key: keys.uninstall_hook, value, lease: 0 };

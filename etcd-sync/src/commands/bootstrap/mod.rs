@@ -19,10 +19,12 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::platform;
 use etcd_sync_model::findings::refusal;
 use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::copy::start;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::preflight::{Clients, before_copy};
 use etcd_sync_pair::record::links;
 use etcd_sync_pair::record::snapshot::read_snapshot;
+use etcd_sync_session::SessionRefusal;
 
 use self::flags::BootstrapArgs;
 use self::plan::{BootstrapRefusal, Link, PreflightDecision, evaluate_preflight};
@@ -107,6 +109,14 @@ async fn check(config: &Config, options: &BootstrapArgs) -> Result<bool> {
     match evaluate_preflight(refusal(&findings), &link, now_ms()).or_else(refuse)? {
         PreflightDecision::Passed => {}
         PreflightDecision::FailureIgnored => print(NOT_PAUSED_NOTE),
+    }
+    if matches!(link.role, Role::None | Role::Standby) {
+        let refusal = Box::pin(start::refusal(&pair, &config.scope, &encryption)).await;
+        if let Some(question @ (SessionRefusal::Undecided { .. } | SessionRefusal::Readers(_))) =
+            refusal.context("the preflight is incomplete")?
+        {
+            return refuse(BootstrapRefusal::Undecided(question.to_string()));
+        }
     }
     Ok(true)
 }

@@ -5,8 +5,8 @@ use anyhow::{Context, Result, ensure};
 use common_etcd::Etcd;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyRange;
-use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::direction::ClusterRecord;
 use etcd_sync_model::role_change::RoleChange;
 use etcd_sync_model::snapshot::ClusterSnapshot;
@@ -43,16 +43,15 @@ pub(super) async fn guard_if_superseded(config: &Config, namespace: &str) -> Res
     let committed = commit(own, &decided, &RoleChange::demote(keys, &run)).await;
     ensure!(matches!(committed.context("this cluster cannot be marked as demoted")?, Committed::Applied(_)), changed);
 
-    let guards = Guards::wanted(&config.scope, promoted.checkpoint.get()?.as_ref()).restarting();
+    let rules = PodRules::of_new_standby(&config.scope, promoted.checkpoint.get()?.as_ref());
     let demoted = DemotedPrimary { config, pair: &pair, encryption: &config.encryption()? };
-    let guarded = demoted.guard(&read_snapshot(own, keys).await?, &guards).await;
+    let guarded = demoted.guard(&read_snapshot(own, keys).await?, &rules, &run).await;
     guarded.context("the guards of this cluster cannot be set. Install again")?;
     if let Err(error) = demoted.record_successor().await {
         warn!(error = format!("{error:#}"), "the members of the new primary cannot be recorded");
     }
-    let effect = if guards.mode.is_acting() { "has the gate" } else { "has the gate and runs no copied programs" };
     print(&paragraph(&format!(
-        "{} was promoted over this cluster, which is now demoted and {effect}. Run `etcd-sync rejoin` to make it the \
+        "{} was promoted over this cluster, which is now demoted, has the gate and runs no copied programs. Run `etcd-sync rejoin` to make it the \
          standby. If users still work here, run `etcd-sync discard` instead, which lifts these guards.",
         Site::standby(config).or("The other cluster")
     )));

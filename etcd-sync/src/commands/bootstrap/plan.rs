@@ -36,6 +36,8 @@ pub enum BootstrapRefusal {
     /// The preflight fails, and a copy is about to begin.
     #[error("{0}")]
     Fails(String),
+    #[error("{0}. In the chart, these settings are below `config`, without the dashes")]
+    Undecided(String),
     #[error("not renewed, because these Secrets were not created by this chart: {0}")]
     UnmanagedSecrets(String),
     #[error(

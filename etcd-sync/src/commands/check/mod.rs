@@ -11,7 +11,6 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_model::compare::check::{CheckReport, SourceRole, WithSourceRole};
 use etcd_sync_model::situation::{AdviceReport, WithSituation};
 use etcd_sync_pair::compare::timed::compare;
-use etcd_sync_pair::compat::output::CheckFields;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::role::{former_primary, role};
 use etcd_sync_pair::sighting::share_contact;
@@ -70,7 +69,7 @@ impl CommandReport for CheckOutput {
     /// Encodes the report directly, because its lists can be long.
     fn encoded_json(&self) -> String {
         let mut document = Vec::new();
-        let more = WithSourceRole { source_role: self.source.as_ref(), more: CheckFields::new(&self.comparison) };
+        let more = WithSourceRole { source_role: self.source.as_ref() };
         let more = WithSituation { situation: self.advice.as_ref(), more };
         let written = self.comparison.write_json(&mut document, &self.scope, usize::MAX, None, |_| None, more);
         written.expect("writing to memory cannot fail");

@@ -16,7 +16,7 @@ use anyhow::{Context, Result, anyhow};
 use common_kube::{Access, Cluster};
 use common_runtime::clock::now_ms;
 use common_runtime::config::parse_settings;
-use common_text::moment;
+use common_text::{encoding, moment};
 use etcd_sync_config::{Config, certificates};
 use serde_json::Value;
 
@@ -34,8 +34,8 @@ const CONSOLE: &str = "etcd-sync-console";
 /// The name of the synchronizer's Deployment, which also exists with `console.enabled=false`.
 const SYNCHRONIZER: &str = "etcd-sync";
 
-/// The name of the synchronizer's ConfigMap, and its name in the charts before 0.6.0.
-const SYNCHRONIZER_CONFIG: [&str; 2] = ["etcd-sync-config", "etcd-sync"];
+/// The name of the synchronizer's ConfigMap.
+const SYNCHRONIZER_CONFIG: &str = "etcd-sync-config";
 
 /// Copies the installation's configuration to this host. Exits with code 1 if the installation is absent or incomplete.
 pub async fn run(config: Config, options: InstalledArgs) -> Result<Ending> {
@@ -82,7 +82,7 @@ impl Pod {
         let mut sources = sources(&template);
         let mut contents = BTreeMap::new();
         for source in &mut sources {
-            if SYNCHRONIZER_CONFIG.into_iter().any(|name| source.object == Object::ConfigMap(name.into())) {
+            if source.object == Object::ConfigMap(SYNCHRONIZER_CONFIG.into()) {
                 source.object = Object::ConfigMap(CONSOLE.into());
             }
             if !contents.contains_key(&source.object)
@@ -181,7 +181,7 @@ fn back_up_settings(path: &Path, text: &str, new: &Settings) -> Result<(Option<S
     };
     let copy = format!("{}.{}", path.display(), moment(now_ms()).replace([':', '-'], ""));
     replace(Path::new(&copy), &old).with_context(|| format!("cannot write {copy}"))?;
-    let old = parse_settings(&String::from_utf8_lossy(&old)).unwrap_or_default();
+    let old = parse_settings(&encoding::decode(&old).unwrap_or_default()).unwrap_or_default();
     Ok((Some(copy), old.into_keys().filter(|key| !new.contains_key(key)).collect()))
 }
 

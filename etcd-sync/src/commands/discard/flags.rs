@@ -12,11 +12,12 @@ use etcd_sync_daemon::settings::SynchronizerArgs;
 
 use crate::commands::rejoin::flags::RejoinArgs;
 use crate::flags::confirm::ConfirmArgs;
+use crate::flags::other_scope::OtherScopeArgs;
 use crate::flags::output::{FileOrStdout, file_or_stdout, limit};
 
 /// `etcd-sync discard`.
 #[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "Guards")]
+#[command(next_help_heading = "Safety checks")]
 pub struct DiscardArgs {
     /// The cluster to discard (required).
     ///
@@ -33,7 +34,7 @@ pub struct DiscardArgs {
     /// Default: `etcd-sync-discard-<link>-<time>.jsonl` in the current
     /// directory. In a pod, the default is to save the values in etcd (see `restore --saved`), because the pod's files
     /// do not last.
-    #[arg(long, alias = "backup", value_name = "FILE|-", value_parser = file_or_stdout)]
+    #[arg(long, value_name = "FILE|-", value_parser = file_or_stdout)]
     pub save_to: Option<FileOrStdout>,
 
     /// Continue although the history differs.
@@ -41,6 +42,9 @@ pub struct DiscardArgs {
     /// Use it if the kept cluster's history is not the one that was synchronized, as after a restore from a backup.
     #[arg(long, switch = false)]
     pub accept_other_history: bool,
+
+    #[command(flatten)]
+    pub other_scope: OtherScopeArgs,
 
     /// Continue without proof of decryption.
     ///
@@ -106,6 +110,7 @@ impl DiscardConfig {
         let shared = RejoinArgs {
             backup: args.save_to,
             accept_other_history: args.accept_other_history,
+            other_scope: args.other_scope,
             allow_unproved_encryption: args.allow_unproved_encryption,
             settings: args.settings,
             timeout: args.timeout,

@@ -6,9 +6,9 @@ use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_model::journal::{Command, Run, Step};
+use etcd_sync_pair::cluster::read::link_names;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::links::others;
-use etcd_sync_pair::record::role::link_names;
 use serde::Deserialize;
 
 use super::plan::SavedLink;

@@ -81,7 +81,7 @@ impl State {
             discarded: &discarded,
             kept: &kept,
             is_own_demotion: runs::own_demotion(&kept.role, &runs).is_some(),
-            same_scope: checkpoint.is_none_or(|checkpoint| shared.config.scope.matches(&checkpoint.scope)),
+            same_scope: checkpoint.is_none_or(|checkpoint| shared.config.accepts_scope(&checkpoint.scope)),
         })
         .or_else(refuse)?;
         let mut history = History::Unknown;
@@ -96,7 +96,7 @@ impl State {
                 promoted_at: *promoted_at,
             });
         }
-        let guards = RejoinState::guards_for(&shared.config.scope, &start, checkpoint, checkpoint);
+        let rules = RejoinState::rules_for(&shared.config.scope, &start, checkpoint, checkpoint);
         let rejoin_state = RejoinState {
             start,
             clusters: [discarded.id, kept.id],
@@ -105,7 +105,7 @@ impl State {
             writes: checkpoint.map_or(0, |checkpoint| checkpoint.writes),
             // The kept cluster is the origin of the data, so none of its keys counts as local.
             new_checkpoint: None,
-            guards,
+            rules,
             new_last_write: kept.revision,
             local,
         };

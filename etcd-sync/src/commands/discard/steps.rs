@@ -106,6 +106,7 @@ impl<'a> DiscardSteps<'a> {
         operation.stop_programs(role_unchanged(&self.shared.pair.keys, role)).await?;
         // Record the local keys first, because moving them makes them look like a synchronizer's writes.
         self.shared.prepare_ledger(role, &saved.kept_local_keys).await?;
+        operation.begin_hiding(to_wait, role_unchanged(&self.shared.pair.keys, role)).await?;
         Ok(match move_to_waiting(&self.shared.pair, role, to_wait).await? {
             0 => StepOutcome::skipped(Details::ReturnedToWaiting { objects: 0 }, "no live object must wait"),
             moved => {
@@ -174,7 +175,7 @@ impl<'a> DiscardSteps<'a> {
         let run = Journal::all(&self.shared.pair.standby, &keys).await?.into_iter().find(|run| run.id == *id);
         Ok(run.filter(|run| run.state != RunState::Open).map(|run| Op::Put {
             key: keys.journal_entry(id),
-            value: etcd_sync_pair::compat::plans::encode(&Run { state: RunState::Undone, ..run }),
+            value: Run { state: RunState::Undone, ..run }.encode(),
             lease: 0,
         }))
     }

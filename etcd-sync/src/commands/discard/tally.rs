@@ -23,7 +23,7 @@ pub struct PlanBuilder {
 impl PlanBuilder {
     pub async fn new(shared: &Rejoin<'_>, state: &RejoinState, divergence: Divergence) -> Result<Self> {
         let plan = DiscardPlan::new(shared.empty_plan(state, divergence).await?);
-        Ok(PlanBuilder { scope: state.guards.apply(&shared.config.scope), plan, to_wait: Vec::new() })
+        Ok(PlanBuilder { scope: state.rules.apply(&shared.config.scope), plan, to_wait: Vec::new() })
     }
 
     pub fn add(&mut self, ClassifiedKey { class, key, old, new_revision, is_superseded, .. }: &ClassifiedKey) {

@@ -5,6 +5,7 @@ use common_runtime::config::{ConfigError, Environment};
 use common_runtime::flags::{Switch, non_empty_text, number};
 use etcd_sync_config::environment::service_host;
 
+use crate::flags::other_scope::OtherScopeArgs;
 use crate::flags::outage::OutageArgs;
 use crate::flags::output::{FileOrStdout, file_or_stdout};
 use crate::switch::flags::{ProcedureArgs, ProcedureConfig, WriterFlags};
@@ -21,6 +22,9 @@ pub struct FailoverArgs {
 
     #[command(flatten)]
     pub rewind: RewindFlags,
+
+    #[command(flatten)]
+    pub other_scope: OtherScopeArgs,
 }
 
 /// The flags of `failover --to`.
@@ -61,23 +65,23 @@ pub struct FailoverFlags {
     ///
     /// The number is that of the last check. The standby's garbage collector deletes everything that the missed objects
     /// own. If that includes Machine objects, their virtual machines are destroyed.
-    #[arg(long, value_name = "KEYS", value_parser = number(1, u64::MAX), help_heading = "Guards")]
+    #[arg(long, value_name = "KEYS", value_parser = number(1, u64::MAX), help_heading = "Safety checks")]
     pub accept_missing: Option<u64>,
 
     /// Continue although this many values differ.
     ///
     /// Use the number that the comparison reports.
-    #[arg(long, value_name = "KEYS", value_parser = number(1, u64::MAX), help_heading = "Guards")]
+    #[arg(long, value_name = "KEYS", value_parser = number(1, u64::MAX), help_heading = "Safety checks")]
     pub accept_mismatched: Option<u64>,
 
     /// Continue without knowing if keys are missed
-    #[arg(long, switch = false, help_heading = "Guards")]
+    #[arg(long, switch = false, help_heading = "Safety checks")]
     pub accept_unchecked: bool,
 
     /// Continue although the primary responds.
     ///
     /// WORDS is "it serves nothing" if the primary serves no users, or "lose its writes" if it still accepts writes.
-    #[arg(long, value_name = "WORDS", value_parser = non_empty_text, help_heading = "Guards")]
+    #[arg(long, value_name = "WORDS", value_parser = non_empty_text, help_heading = "Safety checks")]
     pub despite_live_primary: Option<String>,
 
     #[command(flatten)]

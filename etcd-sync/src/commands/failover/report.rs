@@ -39,11 +39,9 @@ impl CommandReport for Stopped {
 
     fn json(&self) -> Value {
         let Stopped { run, missing, .. } = self;
-        to_json(StoppedJson {
-            missing,
-            loss: run.loss.as_ref(),
-            account: run.loss.is_some().then(|| loss_report::json(&run.account())),
-        })
+        let account = run.account();
+        let loss = account.position.as_ref();
+        to_json(StoppedJson { missing, loss, account: loss.is_some().then(|| loss_report::json(&account)) })
     }
 }
 

@@ -9,8 +9,8 @@ use etcd_sync_pair::damage::{History, Scanner};
 use etcd_sync_pair::undo_log::LoadedLog;
 use tokio::time::timeout;
 
+use super::checks::{Checks, Rewound};
 use super::flags::RewindFlags;
-use super::guards::{Guards, Rewound};
 use super::report;
 use crate::checks::liveness::{PRIMARY_TIMEOUT, position};
 use crate::output::{refuse, show, show_paragraph};
@@ -21,15 +21,15 @@ use crate::write_back::undo_log;
 
 /// Checks a new rewind, or the one with the target `resumed`.
 pub(super) async fn read<'a>(
-    guards: &Guards<'a>,
+    checks: &Checks<'a>,
     flags: &'a RewindFlags,
     resumed: Option<RewindTarget>,
 ) -> Result<CheckedSwitch<'a>> {
-    let context = guards.context;
+    let context = checks.context;
     let Config { link, standby, .. } = context.config;
     show_paragraph(&format!("FAILOVER of pair {link} to an earlier moment of {}.", standby.label()));
-    let (mut prepared, steps, log) = prepare(guards, flags, resumed).await?;
-    let checked = check(guards, &steps, log, &mut prepared.run).await;
+    let (mut prepared, steps, log) = prepare(checks, flags, resumed).await?;
+    let checked = check(checks, &steps, log, &mut prepared.run).await;
     let findings = checked.map_err(|error| report::stopped(&prepared.run, error))?;
     let kind = SwitchKind::Rewind(Box::new(steps));
     Ok(CheckedSwitch { prepared, steps: SwitchSteps { context, findings, kind } })
@@ -37,11 +37,11 @@ pub(super) async fn read<'a>(
 
 /// Finds the target, and plans the run. Also returns the undo log if it had to be read.
 async fn prepare<'a>(
-    guards: &Guards<'_>,
+    checks: &Checks<'_>,
     flags: &'a RewindFlags,
     resumed: Option<RewindTarget>,
 ) -> Result<(PreparedRun, RewindSteps<'a>, Option<LoadedLog>)> {
-    let context = guards.context;
+    let context = checks.context;
     let destroyed_max = flags.accept_destroyed;
     let (target, log) = match (&flags.to, resumed) {
         (to, Some(target)) if to.as_ref().is_none_or(|to| to.to_string() == target.given) => {
@@ -55,7 +55,7 @@ async fn prepare<'a>(
             (RewindTarget { given: to.to_string(), moment, destroyed_max: destroyed_max.unwrap_or(0) }, Some(log))
         }
     };
-    let stops_primary = guards.flags.despite_live_primary.is_none() && is_primary_up(context).await?;
+    let stops_primary = checks.flags.despite_live_primary.is_none() && is_primary_up(context).await?;
     let steps = RewindSteps::new(target, stops_primary.then_some(&flags.writers), flags.backup.clone(), flags.in_pod);
     let mut plan = steps::plan(context, Command::Failover, None);
     steps.add_to(context, &mut plan);
@@ -72,12 +72,12 @@ async fn is_primary_up(context: &Context<'_>) -> Result<bool> {
 /// Runs the checks and shows the rewind. Returns the preflight's findings, or `None` if an earlier attempt has already
 /// stopped replication.
 async fn check(
-    guards: &Guards<'_>,
+    checks: &Checks<'_>,
     steps: &RewindSteps<'_>,
     log: Option<LoadedLog>,
     run: &mut Run,
 ) -> Result<Option<Vec<Finding>>> {
-    let Guards { context, .. } = *guards;
+    let Checks { context, .. } = *checks;
     if steps::is_promoted(context, run).await? {
         return Ok(None);
     }
@@ -87,7 +87,7 @@ async fn check(
     }
     if position::record_with_checkpoint(&context.pair).await?.1.is_rewinding() {
         if !stops_primary {
-            guards.confirm_primary_down(run).await?;
+            checks.confirm_primary_down(run).await?;
         }
         return Ok(None);
     }
@@ -107,7 +107,7 @@ async fn check(
     let Context { pair, scope, encryption, .. } = context;
     let mut scanner = Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope, encryption });
     let rewound = Rewound { target, stops_primary, settled_keys: &RewindPlan::settled_keys(&earlier, &plan) };
-    let findings = guards.run(run, &mut scanner, Some(rewound)).await?.findings;
+    let findings = checks.run(run, &mut scanner, Some(rewound)).await?.findings;
     show(&format!("\n{}", rewind_text::text(&plan, target)));
     let removed = Vec::from_iter(plan.removed(scope, &encryption.keyring));
     steps.check_room(context, &plan, &removed).await?;

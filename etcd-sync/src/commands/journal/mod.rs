@@ -26,7 +26,7 @@ use crate::switch::lock::RunLock;
 use crate::switch::plan::run_report::{self, table};
 use crate::switch::role::DemotedPrimary;
 use crate::switch::run_json;
-use crate::switch::steps::{EarlierMark, Released, clear_demoted, demoted_by, release_rewind};
+use crate::switch::steps::{Released, clear_demoted, demoted_by, release_rewind};
 
 /// Shows all runs, or one. Exits with code 1 if a run is unfinished or not found.
 pub async fn run(config: Config, options: JournalArgs) -> Result<Ending> {
@@ -280,7 +280,6 @@ async fn clear_mark(config: &Config, pair: &Pair, run: &str, may_have_guards: bo
     let reason = match Box::pin(clear).await {
         Ok(Role::Demoted { token }) => return format!("The primary keeps the demotion mark of another run, {token}."),
         Ok(_) => return "The primary is no longer marked as demoted.".to_owned(),
-        Err(error) if error.is::<EarlierMark>() => return format!("The demotion mark stays, because {error}."),
         Err(error) => format!("{error:#}"),
     };
     let site = Site::primary(config);

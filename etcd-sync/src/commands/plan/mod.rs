@@ -7,26 +7,23 @@ mod report;
 use anyhow::{Context, Result, bail};
 use common_text::style::Palette;
 use etcd_sync_config::Config;
-use etcd_sync_core::link::passive::Guards;
-use etcd_sync_core::link::state::Checkpoint;
-use etcd_sync_core::scope::Scope;
+use etcd_sync_core::link::pods::PodList;
 use etcd_sync_core::walk::Walk;
 use etcd_sync_model::findings::Level;
 use etcd_sync_pair::copy::plan::{Planning, walk_options};
 use etcd_sync_pair::copy::{overwrites, start};
-use etcd_sync_pair::guards::holds;
 use etcd_sync_pair::guards::pods::namespaces_of_both;
+use etcd_sync_pair::guards::{Guards, holds};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::preflight::{Clients, CopyReport, apply_reviews, before_copy};
 use etcd_sync_pair::record::identity;
 use etcd_sync_pair::record::snapshot::read_snapshot;
-use etcd_sync_session::{DeletionGuard, Overwrites, SessionRefusal, decide_start};
+use etcd_sync_session::{DeletionLimits, Overwrites, SessionRefusal, decide_start};
 
 use self::flags::PlanArgs;
 use self::report::{FirstSync, PlanReport};
 use crate::output::guards::controllers::Controllers;
 use crate::output::{CommandOutcome, CommandReport, Ending, link_status, palette, show, to_json};
-use crate::switch::role::ending_pods;
 
 /// Reads both clusters and reports the plan. Exits with code 1 if the preflight fails or replication would pause.
 pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
@@ -46,19 +43,21 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
     let checkpoint = record.checkpoint.get()?;
     let role = record.role();
     let promotion = record.promotion.known();
-    let start = start::preview(&pair, &config.scope).await?;
+    let start = Box::pin(start::preview(&pair, &config.scope, &encryption)).await?;
     let refusal = decide_start(&start, &config.scope.fingerprint()).err();
     let mut overwrites = match refusal {
-        None | Some(SessionRefusal::Swapped) => overwrites::count(&pair, &config.scope, &encryption, &start).await?,
+        None | Some(SessionRefusal::Swapped | SessionRefusal::Undecided { .. }) => {
+            overwrites::count(&pair, &config.scope, &encryption, &start).await?
+        }
         // After any other refusal, no first sync would run, or it would replace nothing.
         Some(_) => Overwrites::default(),
     };
-    let guard = DeletionGuard {
+    let limits = DeletionLimits {
         count: options.deletion_limits.deletion_limit_count,
         percent: options.deletion_limits.deletion_limit_percent,
     };
-    overwrites.prefer_saving(guard, start.history.saved);
-    let too_many = overwrites.check(guard, start.history.saved).err();
+    overwrites.prefer_saving(limits, start.history.saved);
+    let too_many = overwrites.check(limits, start.history.saved).err();
     let first_sync = FirstSync { overwrites, needs_approval: too_many.is_some() };
     let refusal = refusal.or(too_many);
     let pause_text =
@@ -82,9 +81,14 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
     let (leases, _) = holds::leases(&pair.primary, &scope).await.context("the plan is incomplete")?;
     // A primary without Leases runs no controllers, for example because it has only plain keys.
     let namespaces = namespaces_of_both(&pair, &scope).await.context("the plan is incomplete")?;
-    let controllers = (!leases.is_empty()).then(|| Controllers::new(&scope, &namespaces, &leases, None));
-    let guards = guards_of_next_copy(&config.scope, checkpoint.as_ref(), start.guards);
-    let ending_pods = ending_pods(&config, &pair.standby, &encryption, &guards).await?;
+    let guarded = start.guards.apply(&config.scope);
+    let controllers = (!leases.is_empty()).then(|| Controllers::new(&guarded, &namespaces, &leases, None));
+    let ending_pods = if start.guards.ends_pods {
+        let guards = Guards::new(&pair.standby, &pair.keys, &encryption, &guarded);
+        guards.pods(&guarded).unwanted().await.context("the pods that would end cannot be read")?
+    } else {
+        PodList::default()
+    };
     let phase = checkpoint.as_ref().map(|checkpoint| checkpoint.phase.name());
     let failed = paused.is_some() || findings.iter().any(|finding| finding.level == Level::Fail);
     let is_verbose = options.verbose || limit == usize::MAX;
@@ -103,20 +107,12 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
     Ok(Ending::new(report, Ok(CommandOutcome::success_if(!failed))))
 }
 
-/// The guards under which the synchronizer would end pods, or none. `first` are those of a first sync.
-fn guards_of_next_copy(scope: &Scope, recorded: Option<&Checkpoint>, first: Guards) -> Guards {
-    let Some(recorded) = recorded else { return first };
-    let wanted = Guards::wanted(scope, Some(recorded));
-    let is_due = recorded.pods.is_restarting || Guards::of(recorded).needs_resync_for(&wanted);
-    if is_due { wanted.restarting() } else { Guards::default() }
-}
-
 impl CommandReport for PlanReport {
     fn text(&self) -> String {
         report::text(self)
     }
 
     fn json(&self) -> serde_json::Value {
-        etcd_sync_pair::compat::output::plan(to_json(report::json(self)))
+        to_json(report::json(self))
     }
 }

@@ -37,6 +37,7 @@ pub async fn run(config: Config, options: PreflightConfig) -> Result<Ending> {
         readiness: &options.readiness,
         dns: dns.as_ref(),
         is_emergency: false,
+        demotes_primary: true,
     };
     let ((advice, primary), mut readiness) =
         tokio::try_join!(Box::pin(observe(&config)), before_switch(&context, options.purpose))?;

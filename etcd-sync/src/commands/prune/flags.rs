@@ -57,14 +57,14 @@ pub struct PruneArgs {
     ///
     /// Use --accept-deletions to delete more.
     #[arg(
-        long, value_name = "KEYS", default_value = "100", value_parser = number(0, u64::MAX), help_heading = "Guards"
+        long, value_name = "KEYS", default_value = "100", value_parser = number(0, u64::MAX), help_heading = "Safety checks"
     )]
     pub deletion_limit: u64,
 
     /// Allow up to this many deletions.
     ///
     /// It overrides --deletion-limit for this run.
-    #[arg(long, value_name = "KEYS", value_parser = number(1, u64::MAX), help_heading = "Guards")]
+    #[arg(long, value_name = "KEYS", value_parser = number(1, u64::MAX), help_heading = "Safety checks")]
     pub accept_deletions: Option<u64>,
 
     /// File in which to save the deleted keys.
@@ -73,7 +73,7 @@ pub struct PruneArgs {
     /// other output to stderr, which suits `kubectl exec`. Default: `etcd-sync-prune-<link>-<time>.jsonl` in the
     /// current directory. In a pod, the default is to save the values in etcd (see `restore --saved`), because the
     /// pod's files do not last.
-    #[arg(long, value_name = "FILE|-", value_parser = file_or_stdout, help_heading = "Guards")]
+    #[arg(long, value_name = "FILE|-", value_parser = file_or_stdout, help_heading = "Safety checks")]
     pub backup: Option<FileOrStdout>,
 
     /// Time limit of the comparison.
@@ -81,7 +81,7 @@ pub struct PruneArgs {
     /// When it is reached, the exit code is 2. From 1s to 1d.
     #[arg(
         long, value_name = "DURATION", default_value = "60s", value_parser = duration("1s", "1d"),
-        help_heading = "Guards"
+        help_heading = "Safety checks"
     )]
     pub timeout: Duration,
 

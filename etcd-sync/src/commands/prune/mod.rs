@@ -23,8 +23,8 @@ use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::cluster::space::{growth, growth_by};
 use etcd_sync_pair::compare::timed::compare;
 use etcd_sync_pair::dependents::{Dependents, Removal};
+use etcd_sync_pair::migrate::move_roles;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::record::role::keys_for_writes;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 use serde::Serialize;
@@ -49,8 +49,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Saves and deletes the selected keys. Exits with code 1 if refused, or if any remain.
 pub async fn run(config: Config, options: PruneArgs) -> Result<Ending> {
-    let mut pair = Pair::new(&config)?;
-    pair.keys = keys_for_writes(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
+    let pair = Pair::new(&config)?;
     let command = Prune { encryption: config.encryption()?, config: &config, options: &options, pair };
     Ok(change::run(&command, options.confirm).await)
 }
@@ -113,6 +112,7 @@ impl Change for Prune<'_> {
     }
 
     async fn execute(&self, (_, dependents): Self::Facts, report: &mut PruneReport) -> Result<CommandOutcome> {
+        move_roles(&self.pair.standby).await?;
         let done = report.done.insert(PruneTally::default());
         let backup = self.backup();
         let saved = self.save(&backup, &report.plan, &dependents, done).await?;
@@ -292,7 +292,7 @@ async fn delete(pair: &Pair, scope: &Scope, key: &Bytes, mod_revision: Revision)
                 error
             }
         };
-        // Read the key to learn the outcome. A retry uses the same revision guard.
+        // Read the key to learn the outcome. A retry uses the same revision compare.
         match pair.standby.get(key).await?.0 {
             None if sent => return Ok(PruneResult::Deleted),
             None => return Ok(PruneResult::Gone),

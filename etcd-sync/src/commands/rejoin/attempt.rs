@@ -7,13 +7,13 @@ use etcd_sync_model::journal::Run;
 
 use super::context::Rejoin;
 use super::handover::hand_over;
-use super::plan::RejoinResult;
+use super::plan::{RejoinRefusal, RejoinResult};
 use super::space::Growth;
 use super::state::RejoinState;
 use crate::kubernetes::volumes;
 use crate::output::site::Site;
 use crate::output::task::ManualTask;
-use crate::output::{CommandOutcome, is_refusal, show};
+use crate::output::{CommandOutcome, is_refusal, refuse, show};
 use crate::saved::backup::Backup;
 use crate::switch::plan::run_report;
 use crate::switch::{AttemptResult, JournalCopy, PreparedRun, Steps};
@@ -91,9 +91,14 @@ impl Rejoin<'_> {
         Ok(Work::Nothing { reason, unfinished: unfinished.transpose()?, last_run: last_run.map(Box::new) })
     }
 
-    /// Shows the pods that end and the space that the run needs. Refuses a run whose values could not be saved.
+    /// Shows the pods that end and the space that the run needs. Refuses a run whose values could not be saved,
+    /// or whose waiting objects a running program would miss.
     pub async fn check_consequences(&self, state: &RejoinState, growth: &Growth, backup: &Backup) -> Result<()> {
         self.show_ending_pods(state).await?;
+        let readers = self.become_standby(state).readers().await?;
+        if !readers.0.is_empty() {
+            return refuse(RejoinRefusal::Readers(readers));
+        }
         growth.show_and_check(&self.pair, backup, &Site::standby(self.config)).await?;
         if !self.options.confirm.dry_run {
             backup.check_terminal()?;

@@ -218,7 +218,7 @@ impl Rejoin<'_> {
         .await?;
         let drops_superseded = divergence.is_known() && self.backup(None).location() == Location::Etcd;
         Ok(Classifier {
-            scope: state.guards.apply(&self.config.scope),
+            scope: state.rules.apply(&self.config.scope),
             divergence,
             drops_superseded,
             replicated: if drops_superseded { self.replicated_keys(state).await? } else { None },

@@ -11,6 +11,7 @@ use etcd_sync_daemon::flags::holder;
 use etcd_sync_daemon::settings::SynchronizerArgs;
 
 use crate::flags::confirm::ConfirmArgs;
+use crate::flags::other_scope::OtherScopeArgs;
 use crate::flags::output::{FileOrStdout, file_or_stdout, limit};
 
 /// The number of keys per list without `--limit`, if the operator must choose between the writes of two clusters.
@@ -18,7 +19,7 @@ pub const KEYS_SHOWN: usize = 100;
 
 /// `etcd-sync rejoin`.
 #[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "Guards")]
+#[command(next_help_heading = "Safety checks")]
 pub struct RejoinArgs {
     /// File in which to save the lost values.
     ///
@@ -37,6 +38,9 @@ pub struct RejoinArgs {
     /// Every difference then counts as never copied.
     #[arg(long, switch = false)]
     pub accept_other_history: bool,
+
+    #[command(flatten)]
+    pub other_scope: OtherScopeArgs,
 
     /// Accept a rebuilt old primary that has data.
     ///

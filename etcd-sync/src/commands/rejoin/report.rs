@@ -1,7 +1,6 @@
 //! The report of `rejoin`.
 
 use etcd_sync_model::journal::Run;
-use etcd_sync_pair::compat::output::rejoin_plan;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -33,7 +32,7 @@ impl CommandReport for RejoinReport {
     fn json(&self) -> Value {
         to_json(RejoinJson {
             writes: self.writes.as_ref().map(WritesOfBoth::json),
-            plan: self.plan.as_ref().map(|plan| rejoin_plan(to_json(plan.json()))),
+            plan: self.plan.as_ref().map(|plan| to_json(plan.json())),
             progress: self.progress.json(),
         })
     }

@@ -70,12 +70,12 @@ impl Rejoin<'_> {
     /// The operation that makes the cluster a standby.
     pub fn become_standby<'a>(&'a self, state: &'a RejoinState) -> BecomeStandby<'a> {
         let Rejoin { config, pair, encryption, .. } = self;
-        BecomeStandby { config, pair, encryption, guards: &state.guards }
+        BecomeStandby { config, pair, encryption, rules: &state.rules }
     }
 
     /// Shows the part of the plan that names the pods which end.
     pub async fn show_ending_pods(&self, state: &RejoinState) -> Result<()> {
-        let pods = ending_pods(self.config, &self.pair.standby, &self.encryption, &state.guards).await?;
+        let pods = ending_pods(self.config, &self.pair, &self.encryption, &state.rules).await?;
         show(&ending_text(&self.config.standby.label(), &pods));
         Ok(())
     }

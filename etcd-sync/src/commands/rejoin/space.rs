@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use etcd_sync_model::saved::Location;
-use etcd_sync_pair::cluster::space::{NEGLIGIBLE_GROWTH_BYTES, SpaceGuard, least_growth};
+use etcd_sync_pair::cluster::space::{NEGLIGIBLE_GROWTH_BYTES, SpaceBudget, least_growth};
 use etcd_sync_pair::pair::Pair;
 
 use crate::output::show;
@@ -31,7 +31,7 @@ impl Growth {
     pub async fn show_and_check(self, pair: &Pair, backup: &Backup, standby: &Site) -> Result<()> {
         backup.show_and_check_space(pair, self.saved).await?;
         let saved_in_etcd = if backup.location() == Location::Etcd { self.saved } else { 0 };
-        let most = SpaceGuard::for_promotion(&pair.standby).estimate(self.written + saved_in_etcd).await;
+        let most = SpaceBudget::for_promotion(&pair.standby).estimate(self.written + saved_in_etcd).await;
         if self.written > NEGLIGIBLE_GROWTH_BYTES {
             show(&space::text(Some(&most)));
         }

@@ -5,17 +5,17 @@ use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::history::unchanged_keys;
-use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::rejoining::Resync;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::content::{self, Kinds};
+use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_model::findings::refusal;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_pair::guards::holds::Holds;
-use etcd_sync_pair::guards::pods::PodBlock;
+use etcd_sync_model::status::GuardStatus;
+use etcd_sync_pair::guards::Guards;
 use etcd_sync_pair::preflight::{Clients, before_copy};
 use etcd_sync_pair::record::ledgers::{read_recorded_keys, verify_witness};
 use etcd_sync_pair::record::snapshot::read_snapshot;
@@ -36,12 +36,12 @@ pub struct RejoinState {
     pub clusters: [ClusterId; 2],
     /// The new primary's promotion. Always set if the clusters have diverged.
     pub promotion: Option<Promotion>,
-    /// The old primary as it was read. It guards the role change.
+    /// The old primary as it was read. It fences the role change.
     pub old: ClusterSnapshot,
     /// The write counter of the old primary's checkpoint.
     pub writes: u64,
-    /// The guards with which the standby begins.
-    pub guards: Guards,
+    /// The rules for pods with which the standby begins.
+    pub rules: PodRules,
     /// The new primary's last checkpoint as a standby.
     pub new_checkpoint: Option<Checkpoint>,
     pub new_last_write: Revision,
@@ -52,26 +52,20 @@ pub struct RejoinState {
 impl RejoinState {
     /// The settings of the resync that follows the role change. `deletions` is their approved number.
     pub fn resync(&self, scope: &Scope, deletions: u64) -> Resync {
-        Resync {
-            scope: scope.fingerprint(),
-            writes: self.writes,
-            deletions,
-            mode: self.guards.mode,
-            pods: self.guards.pods.clone(),
-        }
+        Resync { scope: scope.fingerprint(), writes: self.writes, deletions, pods: self.rules.clone() }
     }
 
-    /// The guards of the new standby. `promoted` is the link's last checkpoint before the promotion, and `own` the
-    /// checkpoint of this cluster, which has the guards once its role has changed.
-    pub fn guards_for(
+    /// The rules of the new standby. `promoted` is the link's last checkpoint before the promotion, and `own` the
+    /// checkpoint of this cluster, which has the rules once its role has changed.
+    pub fn rules_for(
         scope: &Scope,
         start: &StartingPoint,
         promoted: Option<&Checkpoint>,
         own: Option<&Checkpoint>,
-    ) -> Guards {
+    ) -> PodRules {
         match (start, own) {
-            (StartingPoint::Diverged(_), _) | (_, None) => Guards::wanted(scope, promoted).restarting(),
-            (StartingPoint::RoleChanged(_) | StartingPoint::Standby(_), Some(own)) => Guards::of(own),
+            (StartingPoint::Diverged(_), _) | (_, None) => PodRules::of_new_standby(scope, promoted),
+            (StartingPoint::RoleChanged(_) | StartingPoint::Standby(_), Some(own)) => own.pods.clone(),
         }
     }
 }
@@ -108,7 +102,7 @@ impl Rejoin<'_> {
             None => false,
         };
         let scope = &self.config.scope;
-        let same_scope = new_checkpoint.as_ref().is_none_or(|checkpoint| scope.matches(&checkpoint.scope));
+        let same_scope = new_checkpoint.as_ref().is_none_or(|checkpoint| self.config.accepts_scope(&checkpoint.scope));
         let old_is_empty = old_record.role_entry.is_none()
             && !keys_recognized
             && self.is_empty().await.context("the old primary cannot be read")?;
@@ -139,14 +133,13 @@ impl Rejoin<'_> {
         }
         // After the rejoin, no command would look for guards on the new primary.
         if matches!(start, StartingPoint::Diverged(_)) {
-            let holds = Holds { etcd: new, keys, encryption: &self.encryption }
-                .names()
-                .await
-                .context("the holds cannot be read")?;
+            let guards = Guards::new(new, keys, &self.encryption, scope).read().await;
+            // An operator may set the gate by hand.
+            let GuardStatus { holds, has_pod_block, has_gate: _ } = guards.context("the guards cannot be read")?;
             if !holds.is_empty() {
                 return refuse(RejoinRefusal::HoldsLeft { site: Site::primary(self.config), holds });
             }
-            if PodBlock::new(new, scope).exists().await.context("the pod block cannot be read")? {
+            if has_pod_block {
                 return refuse(RejoinRefusal::PodBlockLeft { site: Site::primary(self.config) });
             }
         }
@@ -155,11 +148,10 @@ impl Rejoin<'_> {
         {
             return refuse(RejoinRefusal::Preflight(why));
         }
-        let guards =
-            RejoinState::guards_for(scope, &start, facts.new_checkpoint.as_ref(), facts.old_checkpoint.as_ref());
+        let rules = RejoinState::rules_for(scope, &start, facts.new_checkpoint.as_ref(), facts.old_checkpoint.as_ref());
         Ok(RejoinState {
             start,
-            guards,
+            rules,
             clusters: [facts.old_cluster, facts.new_cluster],
             promotion: facts.promotion.map(|(promotion, _)| promotion),
             old: old_record,

@@ -7,9 +7,9 @@ use etcd_sync_core::link::reverted::RevertedEdits;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_daemon::repair_keys;
 use etcd_sync_model::damage::{Damaged, DamagedJson, json, text};
-use etcd_sync_pair::cluster::space::{SpaceEstimate, SpaceGuard, growth, growth_by};
+use etcd_sync_pair::cluster::space::{SpaceBudget, SpaceEstimate, growth, growth_by};
 use etcd_sync_pair::damage::{DamageScan, History, damaged};
-use etcd_sync_pair::record::role::keys_for_writes;
+use etcd_sync_pair::migrate::move_roles;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_pair::saved::reverted::reverted_edits;
 use etcd_sync_pair::saved::write::SavedStore;
@@ -36,8 +36,7 @@ const KEYS_SHOWN: usize = 50;
 pub async fn run(config: Config, options: ConfirmArgs) -> Result<Ending> {
     let etcd = config.standby.etcd()?;
     let encryption = config.encryption()?;
-    let keys = keys_for_writes(&etcd, &StateKeys::new(&config.link)).await;
-    let keys = keys.context("the standby's record cannot be read")?;
+    let keys = StateKeys::new(&config.link);
     let history = History { standby: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption };
     Ok(change::run(&Repair { history, label: config.standby.label(), site: Site::standby(&config) }, options).await)
 }
@@ -84,6 +83,7 @@ impl Change for Repair<'_> {
 
     async fn execute(&self, Facts { scan, .. }: Facts, report: &mut RepairReport) -> Result<CommandOutcome> {
         let History { standby, keys, scope, .. } = self.history;
+        move_roles(standby).await?;
         let mut left = scan.damaged;
         let space = self.space();
         let mut store = SavedStore::default();
@@ -115,8 +115,8 @@ impl Change for Repair<'_> {
 
 impl Repair<'_> {
     /// A repair precedes a failover, and so has the same reserve.
-    fn space(&self) -> SpaceGuard<'_> {
-        SpaceGuard::for_promotion(self.history.standby).keeping_history()
+    fn space(&self) -> SpaceBudget<'_> {
+        SpaceBudget::for_promotion(self.history.standby).keeping_history()
     }
 
     async fn scan(&self) -> Result<DamageScan> {

@@ -12,7 +12,7 @@ use crate::flags::output::limit;
 
 /// `etcd-sync restore`.
 #[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "Guards")]
+#[command(next_help_heading = "Safety checks")]
 pub struct RestoreArgs {
     /// File written by `prune` or `accept`
     #[arg(value_name = "FILE", help_heading = "Arguments")]

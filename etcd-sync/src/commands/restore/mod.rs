@@ -16,10 +16,11 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::fence::ensure_standby;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_model::saved::FileHeader;
-use etcd_sync_pair::cluster::space::{SpaceEstimate, SpaceGuard};
+use etcd_sync_pair::cluster::space::{SpaceBudget, SpaceEstimate};
 use etcd_sync_pair::compare::exact::CheckError;
+use etcd_sync_pair::migrate::move_roles;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::record::role::{keys_for_writes, role};
+use etcd_sync_pair::record::role::role;
 use etcd_sync_pair::record::snapshot::{applied_scope, read_snapshot};
 
 use self::discard::DiscardSaved;
@@ -42,11 +43,9 @@ const UNFINISHED: &str = "the restore did not finish; run the command again to r
 
 /// Restores the saved keys. Exits with code 1 if refused, or if a key was not restored.
 pub async fn run(config: Config, options: RestoreArgs) -> Result<Ending> {
-    let mut pair = Pair::new(&config)?;
+    let pair = Pair::new(&config)?;
     let encryption = config.encryption()?;
-    let unreadable = "this cluster's role cannot be read";
-    pair.keys = keys_for_writes(&pair.standby, &pair.keys).await.context(unreadable)?;
-    let role = role(&pair.standby).await.context(unreadable)?;
+    let role = role(&pair.standby).await.context("this cluster's role cannot be read")?;
     let scope = applied_scope(&pair.standby, &pair.keys, &config.scope).await;
     let scope = scope.context("this cluster's record cannot be read")?;
     let source = Source::read(&pair, &role, &scope, &encryption, &options.source()).await?;
@@ -68,7 +67,7 @@ pub async fn run(config: Config, options: RestoreArgs) -> Result<Ending> {
         scope: &config.scope,
         encryption: &encryption,
         allow_unproved_encryption: options.allow_unproved_encryption,
-        space: SpaceGuard::new(&pair.standby),
+        space: SpaceBudget::new(&pair.standby),
         states: Default::default(),
         has_conflict: Default::default(),
     };
@@ -163,6 +162,7 @@ impl Change for Restore<'_> {
         // The cluster may have changed while the prompt waited.
         Box::pin(restorer.check()).await?;
         restorer.estimate_space().await?.iter().try_for_each(SpaceEstimate::check).or_else(refuse)?;
+        move_roles(&restorer.pair.standby).await?;
         let written = Box::pin(restorer.restore(&source.order)).await;
         let is_good = report.result.insert(restorer.report()).is_good();
         if self.config.log.detail {

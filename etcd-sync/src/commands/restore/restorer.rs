@@ -11,7 +11,7 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::families;
-use etcd_sync_pair::cluster::space::{SpaceEstimate, SpaceGuard, growth};
+use etcd_sync_pair::cluster::space::{SpaceBudget, SpaceEstimate, growth};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::write_back::{Collected, Fence, Sent, Write, WriteOutcome, Writer, put_if_unchanged};
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
@@ -34,7 +34,7 @@ pub(super) struct Restorer<'a> {
     pub scope: &'a Scope,
     pub encryption: &'a Encryption,
     pub allow_unproved_encryption: bool,
-    pub space: SpaceGuard<'a>,
+    pub space: SpaceBudget<'a>,
     /// The planned action or the result for each item.
     pub states: RefCell<Vec<State>>,
     /// A key has changed since the last checks, so the objects that need it must be checked again.

@@ -11,6 +11,7 @@ use etcd_sync_config::environment::service_host;
 
 use crate::flags::confirm::ConfirmArgs;
 use crate::flags::key::key;
+use crate::flags::other_scope::OtherScopeArgs;
 use crate::flags::output::{FileOrStdout, TableOutput, file_or_stdout, limit};
 use crate::write_back::Selection;
 use crate::write_back::moment::When;
@@ -37,6 +38,17 @@ pub enum RewindArgs {
     /// Shows a plan and asks first. It brings back deleted objects with their UIDs, and never deletes anything. The
     /// primary's etcd user needs write permission.
     Restore(Box<RestoreArgs>),
+}
+
+impl RewindArgs {
+    pub fn history(&self) -> HistoryArgs {
+        match self {
+            RewindArgs::List(list) => list.history,
+            RewindArgs::Show(show) => show.view.source.history,
+            RewindArgs::Diff(view) => view.source.history,
+            RewindArgs::Restore(restore) => restore.source.history,
+        }
+    }
 }
 
 /// `etcd-sync rewind list`.
@@ -112,8 +124,11 @@ pub struct HistoryArgs {
     /// Read a promoted cluster's history even if it is long.
     ///
     /// The last changes before a promotion may be only there. etcd blocks all writes while it loads its history.
-    #[arg(long, switch = false, help_heading = "Guards", hide_short_help = true)]
+    #[arg(long, switch = false, help_heading = "Safety checks", hide_short_help = true)]
     pub accept_long_history: bool,
+
+    #[command(flatten)]
+    pub other_scope: OtherScopeArgs,
 }
 
 /// The way in which a snapshot is read.
@@ -181,64 +196,64 @@ pub struct RestoreArgs {
     /// Also revert objects that were edited since.
     ///
     /// Their present values are saved first.
-    #[arg(long, switch = false, help_heading = "Guards")]
+    #[arg(long, switch = false, help_heading = "Safety checks")]
     pub revert_edits: bool,
 
     /// Restore or skip credentials and bindings.
     ///
     /// They may have been revoked on purpose, so --yes does not cover them. Default: ask.
-    #[arg(long, value_name = "ACTION", help_heading = "Guards")]
+    #[arg(long, value_name = "ACTION", help_heading = "Safety checks")]
     pub credentials: Option<SectionAction>,
 
     /// Restore or skip Jobs that would run again.
     ///
     /// --yes does not cover them. Default: ask.
-    #[arg(long, value_name = "ACTION", help_heading = "Guards")]
+    #[arg(long, value_name = "ACTION", help_heading = "Safety checks")]
     pub jobs: Option<SectionAction>,
 
     /// Restore or skip saved values that are no lost writes.
     ///
     /// They may be outdated, deleted on purpose, or from a test. They need a selection, and --yes does not cover them.
     /// Default: ask.
-    #[arg(long, value_name = "ACTION", help_heading = "Guards")]
+    #[arg(long, value_name = "ACTION", help_heading = "Safety checks")]
     pub other_values: Option<SectionAction>,
 
     /// Restore or skip objects of unchecked versions.
     ///
     /// No live object and no CRD shows that the API servers can decode them. --yes does not cover them. Default: ask.
-    #[arg(long, value_name = "ACTION", help_heading = "Guards", hide_short_help = true)]
+    #[arg(long, value_name = "ACTION", help_heading = "Safety checks", hide_short_help = true)]
     pub unproved_versions: Option<SectionAction>,
 
     /// Accept a snapshot of another cluster.
     ///
     /// Its volumes and Machines are still skipped. --yes does not cover this.
-    #[arg(long, switch = false, help_heading = "Guards", hide_short_help = true)]
+    #[arg(long, switch = false, help_heading = "Safety checks", hide_short_help = true)]
     pub accept_other_cluster: bool,
 
     /// Also restore another cluster's volumes and Machines.
     ///
     /// Use it only if the snapshot's cluster is gone for good. Otherwise two clusters would control them. The volumes get
     /// the policy Retain.
-    #[arg(long, switch = false, help_heading = "Guards", hide_short_help = true)]
+    #[arg(long, switch = false, help_heading = "Safety checks", hide_short_help = true)]
     pub other_cluster_gone: bool,
 
     /// Continue although the other cluster cannot be read.
     ///
     /// Use it when you know that users work on the cluster that the plan names. --yes does not cover this.
-    #[arg(long, switch = false, help_heading = "Guards")]
+    #[arg(long, switch = false, help_heading = "Safety checks")]
     pub accept_unchecked: bool,
 
     /// Allow an encryption key that is not in use.
     ///
     /// Use it when you have checked that the primary's API server still has the key of the earlier values.
-    #[arg(long, switch = false, help_heading = "Guards")]
+    #[arg(long, switch = false, help_heading = "Safety checks")]
     pub allow_unproved_encryption: bool,
 
     /// File in which to save the replaced values.
     ///
     /// The file must not exist; `-` is stdout. Default: `etcd-sync-rewind-<link>-<time>.jsonl` in the current directory. In
     /// a pod, whose files do not last, the default is etcd (see `rewind restore --from saved`).
-    #[arg(long, value_name = "FILE|-", value_parser = file_or_stdout, help_heading = "Guards")]
+    #[arg(long, value_name = "FILE|-", value_parser = file_or_stdout, help_heading = "Safety checks")]
     pub backup: Option<FileOrStdout>,
 
     #[command(flatten)]

@@ -12,6 +12,7 @@ use etcd_sync_model::recovery::object::{is_crd, key_value};
 use etcd_sync_model::recovery::relations::is_release_record;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::waiting::waiting_definitions;
 use etcd_sync_undo_log::{EntryKind, Reach};
 use serde::Serialize;
 use serde_json::Value;
@@ -43,9 +44,14 @@ pub(super) async fn run(config: &Config, options: &ListArgs) -> Result<ListRepor
     let logs = Logs::read(config, &pair.standby, Some(&pair.primary), options.history).await?;
     let newest = logs.newest()?;
     let since = options.since.as_ref().map(|since| undo_log::target(since, logs.earliest())).transpose()?;
-    let values = values_to_decode(&logs, scope)?;
-    encryption.unwrap_keys(&values).await;
+    let mut values = values_to_decode(&logs, scope)?;
     let mut selection = Selection::from(&options.selection);
+    if !selection.kinds.is_empty() {
+        values.extend(
+            waiting_definitions(&pair.standby, &pair.keys, scope).await.context("the standby's CRDs cannot be read")?,
+        );
+    }
+    encryption.unwrap_keys(&values).await;
     let resolved = resolve_kinds(&mut selection, &pair.standby, scope, &encryption, values).await;
     resolved.context("the standby's CRDs cannot be read")?;
     let mut listing = Listing::default();

@@ -10,7 +10,6 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_pair::compare::exact::CheckError;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_pair::undo_log::{AllSpans, LogError, LongHistory, load_all};
 use etcd_sync_undo_log::{Ending, History, Moment, Reach, Target, Unreachable};
@@ -19,7 +18,7 @@ use tokio::time::timeout;
 use super::flags::HistoryArgs;
 use crate::output::refuse;
 use crate::write_back::moment::{When, revision_text};
-use crate::write_back::undo_log;
+use crate::write_back::undo_log::{self, OtherScope};
 
 /// The time that the second cluster has for its first answer. After a failover, it may be gone.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -51,8 +50,8 @@ impl Logs {
     pub(super) async fn read(config: &Config, first: &Etcd, second: Option<&Etcd>, args: HistoryArgs) -> Result<Logs> {
         let keys = StateKeys::new(&config.link);
         let spans = read_one(config, first, args).await?;
-        if spans.record.checkpoint.get()?.is_some_and(|checkpoint| !config.scope.matches(&checkpoint.scope)) {
-            return refuse(CheckError::OtherScope);
+        if spans.record.checkpoint.get()?.is_some_and(|checkpoint| !config.accepts_scope(&checkpoint.scope)) {
+            return refuse(OtherScope);
         }
         let mut logs =
             Logs { histories: Vec::new(), record: spans.record.clone(), reach: spans.reach.clone(), notes: Vec::new() };

@@ -15,7 +15,7 @@ use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::object::key_value;
 use etcd_sync_model::saved::{Location, SavedBy};
-use etcd_sync_pair::cluster::space::{SpaceGuard, growth_by};
+use etcd_sync_pair::cluster::space::{SpaceBudget, growth_by};
 
 use super::earlier::read_offer;
 use super::flags::{RestoreArgs, SectionAction};
@@ -138,7 +138,7 @@ impl Change for Restore<'_> {
             show("Nothing to restore.\n");
             return Ok(None);
         }
-        let estimate = SpaceGuard::new(&target.pair.primary).estimate(planned_growth(plan, target, options)).await;
+        let estimate = SpaceBudget::new(&target.pair.primary).estimate(planned_growth(plan, target, options)).await;
         show_paragraph(&estimate.text());
         report.space.insert(estimate).check().or_else(refuse)?;
         if !options.confirm.dry_run {
@@ -160,7 +160,7 @@ impl Change for Restore<'_> {
         }
         let facts = self.primary().check(&mut plan, facts).await.context(UNREADABLE)?;
         self.check_safety(&plan, &facts)?;
-        let space = SpaceGuard::new(&target.pair.primary);
+        let space = SpaceBudget::new(&target.pair.primary);
         space.estimate(planned_growth(&plan, target, options)).await.check().or_else(refuse)?;
         report.saved_in = save_replaced(config, target, &plan, options).await?;
         let plan = report.result.insert(plan);

@@ -8,7 +8,7 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::families::Item;
-use etcd_sync_pair::cluster::space::SpaceGuard;
+use etcd_sync_pair::cluster::space::SpaceBudget;
 use etcd_sync_pair::write_back::{Collected, Fence, Sent, Write, WriteOutcome, Writer, put_if_unchanged};
 
 use super::target::Target;
@@ -17,7 +17,7 @@ use crate::write_back::plan::{State, WriteBackPlan};
 /// Writes the planned items, and records the result in their states.
 pub(super) async fn write(
     target: &Target,
-    space: &SpaceGuard<'_>,
+    space: &SpaceBudget<'_>,
     scope: &Scope,
     keyring: &Keyring,
     plan: &mut WriteBackPlan,

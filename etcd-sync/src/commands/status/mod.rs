@@ -118,12 +118,12 @@ impl CommandReport for StatusReport {
             Ok(record) => HookJson::Read(record),
             Err(_) => HookJson::Unreadable { result: "unknown" },
         });
-        etcd_sync_pair::compat::output::status(to_json(StatusReportJson {
+        to_json(StatusReportJson {
             status: self.status.json(),
             situation: &self.advice,
             standby_volume_pods: &self.volume_pods,
             uninstall_hook: hook,
-        }))
+        })
     }
 }
 

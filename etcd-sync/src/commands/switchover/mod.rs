@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Sides;
+use etcd_sync_model::findings::Check;
 use etcd_sync_model::findings::filtered::FilteredFact;
-use etcd_sync_model::findings::{Check, Purpose};
 use etcd_sync_model::journal::account::Account;
 use etcd_sync_model::journal::{Command, Run, loss_report};
 use etcd_sync_pair::cluster::history_size;
@@ -27,7 +27,7 @@ use crate::switch::account::{add_preflight, link_state};
 use crate::switch::flags::SwitchoverFlags;
 use crate::switch::incremental::IncrementalComparison;
 use crate::switch::plan::decide;
-use crate::switch::preflight::run_preflight;
+use crate::switch::preflight::run_switchover_preflight;
 use crate::switch::role::ending_pods;
 use crate::switch::steps::{self, SwitchKind, SwitchSteps};
 use crate::switch::{CheckedSwitch, Context, facts, prepare_switch, refusal_effect};
@@ -61,7 +61,7 @@ async fn check<'a>(context: &'a Context<'a>, flags: &'a SwitchoverFlags) -> Resu
         facts::check_role(context).await?;
         let (primary_bytes, preflight) = tokio::join!(
             Box::pin(history_size::bytes_in_use(&context.pair.primary)),
-            Box::pin(run_preflight(context, Purpose::Switchover))
+            Box::pin(run_switchover_preflight(context, flags.writers.mark_primary_demoted))
         );
         let preflight = preflight?;
         show(&readiness_text(Command::Switchover, &preflight.findings, &procedure.accept, palette()));
@@ -75,8 +75,8 @@ async fn check<'a>(context: &'a Context<'a>, flags: &'a SwitchoverFlags) -> Resu
         add_preflight(&mut account, &state, &preflight);
         show(&loss_report::brief(&account));
         if flags.writers.mark_primary_demoted {
-            let guards = steps::guards_of_demoted(context).await?;
-            let pods = ending_pods(config, &context.pair.primary, &context.encryption, &guards).await?;
+            let rules = steps::rules_of_demoted(context).await?;
+            let pods = ending_pods(config, &context.pair.reversed(), &context.encryption, &rules).await?;
             show(&pods::ending_text(&config.labels().primary, &pods));
         }
         prepared.run.set_account(account);

@@ -6,15 +6,14 @@ use common_runtime::clock::now_ms;
 use common_text::UnixMs;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::fence::other_role;
-use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::pods::PodList;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::revision::StandbyRevision;
+use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::journal::{Command, Run};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::cluster::space::SpaceEstimate;
-use etcd_sync_pair::compat::records;
 use etcd_sync_pair::direction::{FIRST_TIMEOUT, observe};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::links::others;
@@ -26,7 +25,7 @@ use super::old_primary::{check_data, is_superseded, old_primary};
 use super::plan::{ChangedKey, UndoRefusal};
 use crate::output::{dependents, refuse};
 use crate::switch::Executor;
-use crate::switch::role::ending_pods;
+use crate::switch::role::{BecomeStandby, ending_pods};
 
 pub(super) struct Undo<'a> {
     pub config: &'a Config,
@@ -111,8 +110,12 @@ impl<'a> Undo<'a> {
         let written = self.history_since(revision).written().await?;
         let dependents = dependents::keys(&self.history_since(revision).dependents(&written).await?);
         let space = self.history_since(revision).estimate_space(&written).await?;
-        let guards = Guards::of(&checkpoint).restarting();
-        let ending = ending_pods(config, &pair.standby, &self.encryption, &guards).await?;
+        let rules = PodRules::of_new_standby(&config.scope, Some(&checkpoint));
+        let readers = BecomeStandby { config, pair, encryption: &self.encryption, rules: &rules }.readers().await?;
+        if !readers.0.is_empty() {
+            return refuse(UndoRefusal::Readers(readers));
+        }
+        let ending = ending_pods(config, pair, &self.encryption, &rules).await?;
         Ok(Promoted { record, promotion, revision, checkpoint, ending, written, dependents, space, old_role })
     }
 
@@ -120,6 +123,6 @@ impl<'a> Undo<'a> {
     pub async fn read_run(&self, id: &str) -> Result<Option<Run>> {
         let key = self.pair.keys.journal_entry(id);
         let (entry, _) = self.pair.standby.get(&key).await.context("the journal cannot be read")?;
-        Ok(entry.and_then(|kv| records::run(&kv.value).ok()))
+        Ok(entry.and_then(|kv| Run::decode(&kv.value).ok()))
     }
 }

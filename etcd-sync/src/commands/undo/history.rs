@@ -83,7 +83,7 @@ impl HistorySincePromotion<'_> {
             waited => waited.context("this cluster cannot be read")?,
         };
         let replaced = self.replaced(written).await?.into_iter().map(|kv| kv.key.clone()).collect();
-        let removal = Removal { removed: waited.keys().cloned().collect(), replaced };
+        let removal = Removal { removed: waited.keys().cloned().collect(), replaced, ..Removal::default() };
         Dependents { pair, scope: &config.scope, encryption }.without_copy(&removal).await
     }
 

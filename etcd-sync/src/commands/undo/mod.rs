@@ -14,8 +14,8 @@ use anyhow::{Context, Result};
 use common_text::{count, moment};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
-use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::role::{Promotion, Role};
+use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::journal::{Action, Command, PlannedStep, Run, SkipReason, Step};
 
 use self::context::{Promoted, Undo};
@@ -51,8 +51,8 @@ struct Facts {
     promoted: Option<Promoted>,
     /// The journal's entry of the promotion.
     promoting_run: Option<Run>,
-    /// The guards with which the cluster becomes the standby again.
-    guards: Guards,
+    /// The rules with which the cluster becomes the standby again.
+    rules: PodRules,
 }
 
 impl Change for Undo<'_> {
@@ -88,12 +88,13 @@ impl Change for Undo<'_> {
         show(&prepared.history_text());
         prepared.run.without_kubernetes = without_kubernetes;
         // After the role change, the checkpoint says whether the pods must still end. The synchronizer may have done that.
-        let mut guards = Guards::of(&record.checkpoint.get()?.context("the standby has no checkpoint")?);
+        let checkpoint = record.checkpoint.get()?.context("the standby has no checkpoint")?;
+        let mut rules = checkpoint.pods.clone();
         if promoted.is_some() {
-            guards = guards.restarting();
+            rules = PodRules::of_new_standby(&self.config.scope, Some(&checkpoint));
             prepared.run.repeat(Step::TakeRole);
         }
-        Ok(Facts { prepared, promoted, promoting_run, guards })
+        Ok(Facts { prepared, promoted, promoting_run, rules })
     }
 
     fn decide(&self, Facts { prepared, promoted, .. }: &Facts) -> Result<UndoReport> {
@@ -140,8 +141,8 @@ impl Change for Undo<'_> {
     }
 
     async fn execute(&self, facts: Facts, report: &mut UndoReport) -> Result<CommandOutcome> {
-        let Facts { prepared, promoted, promoting_run, guards } = facts;
-        let mut steps = UndoSteps::new(self, &prepared.run, promoted.as_ref(), promoting_run.as_ref(), &guards);
+        let Facts { prepared, promoted, promoting_run, rules } = facts;
+        let mut steps = UndoSteps::new(self, &prepared.run, promoted.as_ref(), promoting_run.as_ref(), &rules);
         let AttemptResult { run, error } = Box::pin(self.executor().execute(prepared, &mut steps)).await?;
         if let Some(error) = error {
             return Err(error);

@@ -56,7 +56,7 @@ struct Facts<'a> {
     demoted: ClusterSnapshot,
     cordons: Cordons,
     /// An error counts only if the cluster is still to be reclaimed.
-    guard: Result<Guard<'a>>,
+    down_check: Result<DownCheck<'a>>,
     /// The evidence that the promoted cluster may be up, if the operator has accepted any.
     accepted: Option<Alive>,
 }
@@ -70,8 +70,9 @@ impl<'a> Change for ReclaimCommand<'a> {
         let demoted = read_snapshot(&pair.standby, &pair.keys).await.context("the demoted cluster cannot be read")?;
         let cordons = volumes::cordons(config, &pair.standby).await;
         let is_replaced = self.other_role == Some(Role::None);
-        let guard = PrimaryProbe::new(config, pair).await.map(|probe| Guard { probe, options, confirm, is_replaced });
-        Ok(Facts { demoted, cordons, guard, accepted: None })
+        let down_check =
+            PrimaryProbe::new(config, pair).await.map(|probe| DownCheck { probe, options, confirm, is_replaced });
+        Ok(Facts { demoted, cordons, down_check, accepted: None })
     }
 
     fn decide(&self, Facts { demoted, cordons, .. }: &Facts<'a>) -> Result<ReclaimReport> {
@@ -106,8 +107,8 @@ impl<'a> Change for ReclaimCommand<'a> {
         if report.is_done {
             return Ok(None);
         }
-        let guard = facts.guard.as_ref().map_err(|error| anyhow!("{error:#}"))?;
-        facts.accepted = guard.confirm_down().await?;
+        let down_check = facts.down_check.as_ref().map_err(|error| anyhow!("{error:#}"))?;
+        facts.accepted = down_check.confirm_down().await?;
         let [reclaimed, lost] = report.plan.labels();
         let loss = format!("Everything that was written to {lost} since the switchover is lost.");
         // Only the lost cluster may have stored the names, so nothing has confirmed them.
@@ -117,11 +118,13 @@ impl<'a> Change for ReclaimCommand<'a> {
     }
 
     async fn execute(&self, facts: Facts<'a>, report: &mut ReclaimReport) -> Result<CommandOutcome> {
-        let Facts { demoted, guard, accepted, .. } = facts;
-        let guard = guard?;
+        let Facts { demoted, down_check, accepted, .. } = facts;
+        let down_check = down_check?;
         // The cluster may have returned during the prompt.
-        if let Some(alive) = guard.probe_once().await.evidence(false).filter(|alive| Some(alive) != accepted.as_ref()) {
-            guard.check(Some(&alive), true)?;
+        if let Some(alive) =
+            down_check.probe_once().await.evidence(false).filter(|alive| Some(alive) != accepted.as_ref())
+        {
+            down_check.check(Some(&alive), true)?;
         }
         let encryption = self.config.encryption_or_none();
         let reclaim = Reclaim::new(&report.plan.run, self.by, now_ms());
@@ -155,7 +158,7 @@ fn side_to_reclaim(observed: &Observation) -> Result<Side> {
 }
 
 /// The checks that the promoted cluster is down.
-struct Guard<'a> {
+struct DownCheck<'a> {
     probe: PrimaryProbe<'a>,
     options: &'a ReclaimArgs,
     confirm: ConfirmArgs,
@@ -163,10 +166,10 @@ struct Guard<'a> {
     is_replaced: bool,
 }
 
-impl Guard<'_> {
+impl DownCheck<'_> {
     /// Refuses or prompts if the promoted cluster may be up. Returns the evidence that the operator has accepted.
     async fn confirm_down(&self) -> Result<Option<Alive>> {
-        let Guard { probe, options, confirm, .. } = self;
+        let DownCheck { probe, options, confirm, .. } = self;
         let mut liveness = self.probe_once().await;
         if !self.is_replaced && !matches!(liveness, Liveness::Serving(_)) {
             let repeated = probe.repeat_for(liveness, "new primary", options.silent_for);

@@ -8,15 +8,14 @@ use common_text::count;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::fence::is_standby;
-use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::saved::Reason;
+use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::journal::{
     Command, Details, Place, Run, SkipReason, State, Step, StepOutcome, StepStatus, VolumePods,
 };
 use etcd_sync_model::role_change::RoleChange;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_pair::compat::plans;
 use etcd_sync_pair::record::role_change::Committed;
 use futures_util::future::{LocalBoxFuture, MaybeDone, maybe_done};
 use serde::Deserialize;
@@ -43,7 +42,7 @@ pub(super) struct UndoSteps<'a> {
     operation: BecomeStandby<'a>,
     /// The values that the undo removes, as read after the confirmation.
     to_save: Vec<(KeyValue, Reason)>,
-    /// The snapshot that guards the role change.
+    /// The snapshot that fences the role change.
     decided: Option<ClusterSnapshot>,
     /// Stops the new standby's programs. It starts with the DNS step, so that neither waits for the other.
     stopping: MaybeDone<LocalBoxFuture<'a, Result<()>>>,
@@ -57,11 +56,11 @@ impl<'a> UndoSteps<'a> {
         run: &Run,
         promoted: Option<&'a Promoted>,
         promoting_run: Option<&'a Run>,
-        guards: &'a Guards,
+        rules: &'a PodRules,
     ) -> Self {
         let Undo { config, pair, encryption, .. } = undo;
-        let operation = BecomeStandby { config, pair, encryption, guards };
-        let was_blocked = was_demoted(run) && guards.mode.is_passive();
+        let operation = BecomeStandby { config, pair, encryption, rules };
+        let was_blocked = was_demoted(run);
         let wake_old_primary = async move {
             if was_blocked {
                 DemotedPrimary { config, pair, encryption }.wake_workloads().await;
@@ -123,8 +122,9 @@ impl<'a> UndoSteps<'a> {
         // Read the run again, because this command may have abandoned it.
         let undone = self.undo.read_run(&promotion.run).await?.map(|run| Run { state: State::Undone, ..run });
         let key = pair.keys.journal_entry(&promotion.run);
-        let mark_undone = undone.map(|run| Op::Put { key, value: plans::encode(&run), lease: 0 });
-        let change = RoleChange::revert_promotion(&pair.keys, &journal.run().id, checkpoint).with_writes(mark_undone);
+        let mark_undone = undone.map(|run| Op::Put { key, value: run.encode(), lease: 0 });
+        let change = RoleChange::revert_promotion(&pair.keys, &journal.run().id, checkpoint, self.operation.rules)
+            .with_writes(mark_undone);
         let decided = self.decided.as_ref().context("the values were not saved yet")?;
         match self.operation.commit(decided, &change).await? {
             Committed::Applied(_) => Ok(StepOutcome::done(

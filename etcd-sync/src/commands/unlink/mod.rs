@@ -1,4 +1,4 @@
-//! `etcd-sync unlink`: removes the record of a link that is not used any more.
+//! `etcd-sync unlink`: removes the record of a link that is not used any more. Its guards stay, because its copies do.
 
 pub mod flags;
 mod plan;
@@ -11,15 +11,10 @@ use common_runtime::clock::now_ms;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
-use etcd_sync_core::link::gate::REMOVE_COMMAND;
-use etcd_sync_core::link::pod_block::LIFT_COMMAND;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_core::scope::{Scope, ScopeConfig};
+use etcd_sync_core::migrate::roles::link_role_key;
 use etcd_sync_model::role_change::RoleChange;
-use etcd_sync_pair::compat::roles::link_role_key;
-use etcd_sync_pair::guards::gate::Gates;
-use etcd_sync_pair::guards::holds::Holds;
-use etcd_sync_pair::guards::pods::{PodBlock, Pods};
+use etcd_sync_pair::guards::Guards;
 use etcd_sync_pair::record::ledgers::waiting_keys;
 use etcd_sync_pair::record::links::{Link, links};
 use etcd_sync_pair::record::role_change::{Committed, commit, migrated};
@@ -31,7 +26,6 @@ use self::plan::{Contents, Facts, UnlinkPlan, UnlinkRefusal};
 use crate::commands::change::{self, Change};
 use crate::output::site::Site;
 use crate::output::{CommandOutcome, CommandReport, Ending, Question, refuse, to_json};
-use crate::switch::role::with_retries;
 
 /// Entries read at once.
 const ENTRIES_AT_ONCE: i64 = 120;
@@ -74,12 +68,11 @@ impl Change for Unlink {
         let prefixes = own.and_then(Link::prefix_list);
         let (all_keys, _) = standby.count(&KeyRange::prefix(&keys.root)).await?;
         let has_marker = standby.get(&self.marker()).await?.0.is_some();
-        let block = PodBlock::of_recorded(standby, prefixes.as_deref().unwrap_or_default());
+        let (hold_records, _) = standby.count(&KeyRange::prefix(&keys.holds_prefix)).await?;
+        let unknown = Link { name: link.clone(), scope: None, checkpoint: record.checkpoint.clone() };
+        let guards = Guards::of_link(standby, own.unwrap_or(&unknown), &self.encryption).read().await;
         let contents = Contents {
-            has_pod_block: block.exists().await.context("the pod block cannot be read")?,
-            has_gate: self.gates(prefixes.clone()).exist().await.context("the gate cannot be read")?,
-            holds: self.holds().names().await.context("the holds cannot be read")?,
-            keys: all_keys.unsigned_abs().saturating_sub(has_marker.into()),
+            keys: (all_keys - hold_records).unsigned_abs().saturating_sub(has_marker.into()),
             saved: count_saved(standby, keys).await?,
             waiting: waiting_keys(standby, keys).await?.len() as u64,
         };
@@ -89,6 +82,7 @@ impl Change for Unlink {
             scope: own.and_then(|found| found.scope.clone()),
             prefixes,
             contents,
+            guards: guards.context("the guards cannot be read")?,
             now_ms: now_ms(),
             record,
         })
@@ -120,47 +114,20 @@ impl Change for Unlink {
         {
             return refuse(UnlinkRefusal::Changed { link: link.clone() });
         }
-        let on_site = self.site.after("on");
-        let prefixes = facts.prefixes.unwrap_or_default();
-        let block = PodBlock::of_recorded(standby, &prefixes);
-        with_retries(|| Box::pin(block.lift(&[]))).await.with_context(|| {
-            format!(
-                "the guards were not removed; run `{LIFT_COMMAND}` and `{REMOVE_COMMAND}`{on_site}, and then \
-                 this command again"
-            )
-        })?;
-        let gates = self.gates(Some(prefixes.clone()));
-        let removal = with_retries(|| Box::pin(gates.remove(&[]))).await;
-        removal.with_context(|| {
-            format!("the gate was not removed; run `{REMOVE_COMMAND}`{on_site}, and then this command again")
-        })?;
-        // The records name the holds, so release them first.
-        self.holds().release(&[]).await.context("the holds were not released; run the command again")?;
-        let cleared = clear(standby, KeyRange::prefix(&keys.root), &self.marker()).await;
-        cleared.context("part of the record was not removed; run the command again")?;
-        report.is_removed = true;
-        // The flags of this command may describe another link.
-        if facts.contents.has_pod_block
-            && let Ok(scope) = &Scope::new(&ScopeConfig { prefixes, ..ScopeConfig::default() })
-        {
-            Pods { etcd: standby, scope, encryption: &self.encryption }.wake_workloads(&[]).await;
+        // The records of the holds stay, so that a later pair of this name releases them at its promotion.
+        for range in KeyRange::prefix(&keys.root).without(&[KeyRange::prefix(&keys.holds_prefix)]) {
+            let cleared = clear(standby, range, &self.marker()).await;
+            cleared.context("part of the record was not removed; run the command again")?;
         }
+        report.is_removed = true;
         Ok(CommandOutcome::Success)
     }
 }
 
 impl Unlink {
-    /// The one key that stays. It keeps replicas of an earlier release from starting the link again.
+    /// A key that stays. It keeps replicas of an earlier release from starting the link again.
     fn marker(&self) -> Bytes {
         link_role_key(&self.keys)
-    }
-
-    fn holds(&self) -> Holds<'_> {
-        Holds { etcd: &self.standby, keys: &self.keys, encryption: &self.encryption }
-    }
-
-    fn gates(&self, prefixes: Option<Vec<String>>) -> Gates<'_> {
-        Gates::of_recorded(&self.standby, &self.keys, &self.encryption, &prefixes.unwrap_or_default())
     }
 }
 

@@ -5,9 +5,10 @@ use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_model::status::GuardStatus;
 use serde::Serialize;
 
-use crate::output::guards::holds::listed;
+use crate::output::guards::staying_text;
 use crate::output::site::Site;
 
 /// The reason why nothing is removed.
@@ -40,10 +41,11 @@ pub struct Facts {
     pub scope: Option<KeyValue>,
     pub prefixes: Option<Vec<String>>,
     pub contents: Contents,
+    pub guards: GuardStatus,
     pub now_ms: UnixMs,
 }
 
-/// The keys and the guards that belong to a link.
+/// The keys that belong to a link.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Contents {
     /// The number of keys in the record, including saved and waiting values.
@@ -52,13 +54,6 @@ pub struct Contents {
     pub saved: u64,
     #[serde(rename = "waitingValues")]
     pub waiting: u64,
-    /// The names of the holds, which are released.
-    pub holds: Vec<String>,
-    /// The cluster has the platform's gate, which is removed.
-    #[serde(rename = "gate")]
-    pub has_gate: bool,
-    #[serde(rename = "podBlock")]
-    pub has_pod_block: bool,
 }
 
 /// The record that `unlink` would remove.
@@ -73,6 +68,7 @@ pub struct UnlinkPlan {
     /// The other links of the cluster.
     pub others: Vec<String>,
     pub contents: Contents,
+    pub guards: GuardStatus,
     pub now_ms: UnixMs,
 }
 
@@ -102,6 +98,7 @@ impl UnlinkPlan {
             role: facts.record.role(),
             others: facts.known.iter().map(|(name, _)| name.clone()).filter(|name| *name != link).collect(),
             contents: facts.contents.clone(),
+            guards: facts.guards.clone(),
             now_ms: facts.now_ms,
             link,
         })
@@ -115,7 +112,7 @@ impl UnlinkPlan {
     pub fn text(&self) -> String {
         let UnlinkPlan { link, contents, others, .. } = self;
         let cluster = self.site.or("this cluster");
-        let Contents { keys, saved, waiting, holds, .. } = contents;
+        let Contents { keys, saved, waiting } = contents;
         let prefixes = self.prefixes.as_deref().unwrap_or("no prefixes on record");
         let mut lines = vec![format!("Pair {link}: {prefixes}")];
         lines.push(match &self.checkpoint {
@@ -150,29 +147,6 @@ impl UnlinkPlan {
                  pair is running, it has them and nothing is lost. If it is gone, {rest}"
             ));
         }
-        if !holds.is_empty() {
-            lines.push(format!(
-                "This also releases {}. These controllers then start to act on the objects in this cluster, and on \
-                 whatever they manage outside it: {}.",
-                count(holds.len() as u64, "hold"),
-                listed(holds)
-            ));
-        }
-        if contents.has_pod_block {
-            lines.push(format!(
-                "This also lifts the pod block. All copied workloads then start in {cluster}. Their programs act on \
-                 whatever they manage outside it, and take the deleted waiting objects for unwanted. If the primary \
-                 serves, delete those workloads {} first.",
-                self.site.place()
-            ));
-        }
-        if contents.has_gate {
-            lines.push(
-                "This also removes the gate kube-public/etcd-sync. If this cluster runs Alauda Container Platform, its \
-                 controllers then start to act on the workload clusters."
-                    .to_owned(),
-            );
-        }
         if self.role == Role::Primary && self.checkpoint.is_some() {
             lines.push(
                 "This cluster was promoted: without this record the old primary cannot rejoin on this pair.".to_owned(),
@@ -183,7 +157,7 @@ impl UnlinkPlan {
             (true, false) => "This is the last pair. The cluster keeps its role.".to_owned(),
             (false, _) => format!("Remaining pairs: {}.", others.join(", ")),
         });
-        lines.join("\n") + "\n"
+        lines.join("\n") + "\n" + &staying_text(&self.guards)
     }
 
     pub fn json(&self, removed: bool) -> PlanJson<'_> {
@@ -192,6 +166,9 @@ impl UnlinkPlan {
             prefixes: self.prefixes.as_deref(),
             checkpoint: self.checkpoint.as_ref(),
             contents: &self.contents,
+            holds: &self.guards.holds,
+            gate: self.guards.has_gate,
+            pod_block: self.guards.has_pod_block,
             ends_role: self.ends_role(),
             others: &self.others,
             removed,
@@ -208,6 +185,10 @@ pub struct PlanJson<'a> {
     checkpoint: Option<&'a Checkpoint>,
     #[serde(flatten)]
     contents: &'a Contents,
+    /// The guards, which stay.
+    holds: &'a [String],
+    gate: bool,
+    pod_block: bool,
     ends_role: bool,
     others: &'a [String],
     removed: bool,
@@ -221,7 +202,7 @@ mod tests {
     use super::*;
 
     fn contents(saved: u64, waiting: u64) -> Contents {
-        Contents { keys: 12, saved, waiting, ..Contents::default() }
+        Contents { keys: 12, saved, waiting }
     }
 
     fn plan(role: Role, others: &[&str]) -> UnlinkPlan {
@@ -233,6 +214,7 @@ mod tests {
             role,
             others: others.iter().map(|&name| name.to_owned()).collect(),
             contents: contents(0, 0),
+            guards: GuardStatus::default(),
             now_ms: UnixMs(2_000),
         }
     }

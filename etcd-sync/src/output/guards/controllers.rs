@@ -17,15 +17,13 @@ use crate::output::text::labelled;
 /// The primary's Leases as `NAMESPACE/LEASE`, by their treatment on the standby.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Controllers {
-    pub passive_standby: bool,
     pub with_hold: Vec<String>,
-    /// Leases that a passive standby would hold, and that this one does not.
+    /// Leases that the standby should hold, and does not.
     pub without_hold: Vec<String>,
     pub run_by_setting: Vec<String>,
     pub run_by_profile: Vec<String>,
     pub in_excluded_namespaces: Vec<String>,
-    /// `None` unless the standby is passive.
-    pub pods: Option<Running>,
+    pub pods: Running,
     /// Whether the lists describe the state after the next copy, and not the holds in place.
     #[serde(skip)]
     pub is_forecast: bool,
@@ -40,11 +38,10 @@ impl Controllers {
         leases: &BTreeSet<Bytes>,
         holds: Option<&BTreeSet<Bytes>>,
     ) -> Controllers {
-        let mut found =
-            Controllers { passive_standby: scope.is_passive(), is_forecast: holds.is_none(), ..Controllers::default() };
+        let mut found = Controllers { is_forecast: holds.is_none(), ..Controllers::default() };
         for key in leases {
             let has_room = found.with_hold.len() < HOLDS_MAX;
-            let has_hold = scope.is_passive() && holds.map_or(has_room, |holds| holds.contains(key));
+            let has_hold = holds.map_or(has_room, |holds| holds.contains(key));
             let list = match scope.controller(key) {
                 Controller::Held if has_hold => &mut found.with_hold,
                 Controller::Held => &mut found.without_hold,
@@ -56,7 +53,7 @@ impl Controllers {
             list.push(name(key));
         }
         let not_held = [&found.without_hold[..], &found.run_by_setting, &found.run_by_profile].concat();
-        found.pods = scope.is_passive().then(|| Running::new(scope, namespaces, &found.with_hold, &not_held));
+        found.pods = Running::new(scope, namespaces, &found.with_hold, &not_held);
         found
     }
 
@@ -69,19 +66,11 @@ impl Controllers {
 
     /// The findings of the check `outside`. Only a guard that should exist and does not is a warning.
     pub fn findings(&self) -> Vec<Finding> {
-        let mut findings = self.guards();
-        if self.passive_standby {
-            findings.extend(self.exemptions());
-        }
-        findings
+        self.guards().into_iter().chain(self.exemptions()).collect()
     }
 
     /// The state of the pod block and of the holds.
     fn guards(&self) -> Vec<Finding> {
-        if !self.passive_standby {
-            let why = "because the standby is not passive (--passive-standby holds them)";
-            return running(&self.without_hold, why).into_iter().collect();
-        }
         let missing = (!self.without_hold.is_empty()).then(|| {
             let evidence = format!("these controllers have no hold, so they can act: {}", listed(&self.without_hold));
             let fix = format!(
@@ -93,8 +82,7 @@ impl Controllers {
         let held = count(self.with_hold.len() as u64, "controller");
         let verb = if self.is_forecast { "will hold" } else { "holds" };
         let summary = Finding::pass(Check::Outside, format!("the standby {verb} {held}"));
-        let pods = self.pods.iter().map(Running::finding);
-        pods.chain(missing).chain([summary]).collect()
+        [self.pods.finding()].into_iter().chain(missing).chain([summary]).collect()
     }
 
     /// The controllers that a passive standby lets run on purpose.
@@ -127,7 +115,7 @@ mod tests {
     fn planned_holds_are_not_reported_as_in_place() {
         for (is_forecast, expected) in [(true, "will hold 1 controller"), (false, "holds 1 controller")] {
             let with_hold = vec!["shop/operator".to_owned()];
-            let controllers = Controllers { passive_standby: true, with_hold, is_forecast, ..Controllers::default() };
+            let controllers = Controllers { with_hold, is_forecast, ..Controllers::default() };
             let text = controllers.text(false);
             assert!(text.contains(expected), "{text}");
         }

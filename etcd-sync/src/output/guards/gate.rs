@@ -13,11 +13,3 @@ pub fn left_after_promotion() -> String {
          finish the promotion, or run `etcd-sync activate`. If that is not possible, run: {REMOVE_COMMAND}"
     )
 }
-
-/// The notice for an uninstallation that could not remove the gate.
-pub fn not_removed() -> String {
-    format!(
-        "The gate kube-public/etcd-sync was not removed. While it exists, the controllers of Alauda Container Platform \
-         leave the workload clusters alone. If this cluster takes over, run: {REMOVE_COMMAND}\n"
-    )
-}

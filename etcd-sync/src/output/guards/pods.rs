@@ -14,11 +14,10 @@ use crate::output::text::paragraph;
 const NAMED_MAX: usize = 20;
 
 /// The synchronized namespaces whose pods run on a passive standby.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case", tag = "run", content = "namespaces")]
 pub enum Running {
-    /// The link is from a release without a pod block.
-    AllByDefault,
+    #[default]
     AllBySetting,
     Only(Vec<RunningNamespace>),
 }
@@ -26,7 +25,7 @@ pub enum Running {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct RunningNamespace {
     pub name: String,
-    /// A profile names it. Otherwise the link's list does.
+    /// A profile names it. Otherwise the link's list does, or only the standby has it.
     pub by_profile: bool,
     /// The number of its controllers that are held, and of those that elect a leader and are not.
     pub held: u64,
@@ -37,14 +36,13 @@ impl Running {
     /// Classifies namespaces, each given with its Kubernetes prefix. The other lists name Leases as
     /// `NAMESPACE/LEASE`.
     pub fn new(scope: &Scope, namespaces: &[(String, String)], held: &[String], not_held: &[String]) -> Running {
-        let rules = scope.pod_rules();
-        if rules.limited_to().is_none() {
-            return if rules.run_namespaces.is_some() { Running::AllBySetting } else { Running::AllByDefault };
+        if scope.pod_rules().runs_all() {
+            return Running::AllBySetting;
         }
         let running = namespaces.iter().filter_map(|(prefix, name)| {
             let by_profile = match scope.namespace_pods(prefix, name) {
                 NamespacePods::RunByProfile => true,
-                NamespacePods::RunByList => false,
+                NamespacePods::RunByList | NamespacePods::RunAsOwn => false,
                 NamespacePods::Blocked | NamespacePods::Local => return None,
             };
             let is_inside = |lease: &&String| lease.split_once('/').is_some_and(|(namespace, _)| namespace == name);
@@ -58,18 +56,13 @@ impl Running {
     pub fn finding(&self) -> Finding {
         let all = "all copied pods run on the standby, and a program that elects no leader can act on production";
         let namespaces = match self {
-            Running::AllByDefault => {
-                let fix = "name the namespaces that must run with --run-namespace, or set it to none \
-                           (docs/scope.md). --run-namespace '*' keeps all of them running";
-                return Finding::warn(Check::Outside, WarningId::NoPodBlock.about(&[]), all.to_owned(), fix);
-            }
             Running::AllBySetting => return Finding::pass(Check::Outside, format!("{all} (--run-namespace '*')")),
             Running::Only(namespaces) => namespaces,
         };
-        let mut text = "copied pods start at the promotion, except those of DaemonSets".to_owned();
+        let mut text = "copied pods start at the promotion".to_owned();
         if !namespaces.is_empty() {
             let names: Vec<String> = namespaces.iter().map(RunningNamespace::text).collect();
-            text += &format!(" and those in these namespaces: {}", first(&names, names.len() as u64, NAMED_MAX));
+            text += &format!(", except in these namespaces: {}", first(&names, names.len() as u64, NAMED_MAX));
         }
         Finding::pass(Check::Outside, text)
     }
@@ -111,12 +104,10 @@ pub fn ending_text(cluster: &str, pods: &PodList) -> String {
 
 /// The row of `status` for a standby that has the block.
 pub fn status_text(rules: &PodRules) -> String {
-    match rules.limited_to() {
+    match &rules.run_namespaces[..] {
         _ if rules.is_restarting => "blocked until all objects are in place".to_owned(),
-        None | Some([]) => "blocked until the promotion".to_owned(),
-        Some(names) => {
-            format!("blocked until the promotion, except in {}", first(names, names.len() as u64, NAMED_MAX))
-        }
+        [] => "blocked until the promotion".to_owned(),
+        names => format!("blocked until the promotion, except in {}", first(names, names.len() as u64, NAMED_MAX)),
     }
 }
 
@@ -132,14 +123,12 @@ pub fn left_after_promotion() -> String {
 #[cfg(test)]
 mod tests {
     use etcd_sync_core::scope::ScopeConfig;
-    use etcd_sync_model::findings::Level;
 
     use super::*;
 
-    fn finding(run: Option<&[&str]>) -> Finding {
-        let run_namespaces = run.map(|names| names.iter().map(ToString::to_string).collect());
+    fn finding(run: &str) -> Finding {
         let scope = Scope::new(&ScopeConfig::default()).unwrap();
-        let scope = scope.with_pod_rules(PodRules { run_namespaces, is_restarting: false });
+        let scope = scope.with_pod_rules(PodRules::running(vec![run.to_owned()]));
         let namespaces = ["kube-system", "metallb-system", "monitoring", "shop"];
         let namespaces = namespaces.map(|name| ("/registry/".to_owned(), name.to_owned()));
         let held = ["monitoring/operator".to_owned(), "shop/operator".to_owned()];
@@ -147,10 +136,9 @@ mod tests {
     }
 
     #[test]
-    fn only_a_link_without_a_choice_gets_a_warning() {
-        assert_eq!(finding(None).level, Level::Warn);
-        assert_eq!(finding(Some(&["*"])).level, Level::Pass);
-        let text = finding(Some(&["monitoring"])).text();
+    fn running_namespaces_are_named_with_their_controllers() {
+        assert!(finding("*").text().contains("all copied pods run"));
+        let text = finding("monitoring").text();
         let expected =
             "metallb-system (by a profile; no controller to hold), monitoring (1 controller held, 1 not held)";
         assert!(text.contains(expected) && !text.contains("shop") && !text.contains("kube-system"), "{text}");

@@ -2,17 +2,21 @@
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::request::Op;
-use etcd_sync_core::link::format;
+use etcd_sync_core::link::format::Completeness;
 use etcd_sync_core::link::history::HistoryRecord;
-use etcd_sync_core::link::paused::{Pause, Paused};
+use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_undo_log::Moment;
 
 /// The operations that stop replication. A running synchronizer's next commit fails on the changed checkpoint, and no
 /// release starts a session from it.
 pub fn stop_ops(keys: &StateKeys, checkpoint: &Checkpoint, history: Option<HistoryRecord>, target: Moment) -> Vec<Op> {
-    let stopped = Checkpoint { phase: Phase::Resync, writes: checkpoint.writes + 1, ..checkpoint.clone() }
-        .with_format(checkpoint.mode, format::REWINDING);
+    let stopped = Checkpoint {
+        completeness: Completeness::Rewinding,
+        phase: Phase::Resync,
+        writes: checkpoint.writes + 1,
+        ..checkpoint.clone()
+    };
     // A later resync must treat the primary's changes after the target as new, and not as a rollback of the primary.
     let history =
         history.map(|history| HistoryRecord { consistent: history.consistent.min(target.revision), ..history });
@@ -29,7 +33,7 @@ pub fn finished(stopped: &Checkpoint, paused: &Paused, target: Moment) -> Checkp
     Checkpoint { phase: Phase::Streaming, revision, at_ms, ..abandoned(stopped, paused) }
 }
 
-/// The checkpoint of an abandoned rewind, from which any release continues with a resync.
+/// The checkpoint of an abandoned rewind, from which replication continues with a resync.
 pub fn abandoned(stopped: &Checkpoint, paused: &Paused) -> Checkpoint {
     Checkpoint {
         phase: Phase::Resync,
@@ -42,9 +46,8 @@ pub fn abandoned(stopped: &Checkpoint, paused: &Paused) -> Checkpoint {
 
 /// The checkpoint from before the stop, for a rewind that is abandoned before it has changed a key.
 pub fn resumed(stopped: &Checkpoint, paused: &Paused) -> Checkpoint {
-    let format = paused.0.values().map(Pause::format).max().unwrap_or(format::FIRST);
-    Checkpoint { phase: Phase::Streaming, writes: stopped.writes + 1, ..stopped.clone() }
-        .with_format(stopped.mode, format)
+    let completeness = paused.completeness();
+    Checkpoint { completeness, phase: Phase::Streaming, writes: stopped.writes + 1, ..stopped.clone() }
 }
 
 fn put(key: &Bytes, value: Bytes) -> Op {

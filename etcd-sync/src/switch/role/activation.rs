@@ -14,17 +14,18 @@ use etcd_sync_core::etcd::request::{ReadRange, TxnReply};
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::state::{ROLE_PRIMARY, StateKeys};
 use etcd_sync_core::link::waiting::{WaitUntil, kind_of, volume_of};
+use etcd_sync_core::migrate::autoscalers::is_in_place;
 use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_model::journal::Details;
 use etcd_sync_model::recovery::families::{GENERATION_DELAY, Item, order};
-use etcd_sync_pair::cluster::space::{SpaceGuard, growth_by};
+use etcd_sync_model::status::GuardStatus;
+use etcd_sync_pair::cluster::space::{SpaceBudget, growth_by};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use serde::Serialize;
 use tokio::time::sleep;
 
-use super::removable::is_in_place;
 use crate::output::guards::gate;
 use etcd_sync_model::recovery::activation::{
     ActivationDecision, Blocker, activation_txn, decide, is_bound_elsewhere, required_claim,
@@ -40,20 +41,12 @@ const NAMED_MAX: usize = 5;
 
 const NOT_ACTIVATED: &str = "cannot activate the waiting objects (none are lost; run the command again)";
 
-/// The guards that a promotion has lifted.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Released {
-    pub holds: u64,
-    pub had_gate: bool,
-    pub had_pod_block: bool,
-}
-
 /// The result of an activation.
 #[derive(Debug, Default)]
 pub struct Activated {
     activated: u64,
     dropped: u64,
-    pub(super) released: Released,
+    pub(super) lifted: GuardStatus,
     kept: BTreeMap<Blocker, (u64, Vec<String>)>,
 }
 
@@ -65,7 +58,7 @@ impl Activated {
 
     /// Whether there were no waiting objects, no holds and no pod block.
     pub fn is_empty(&self) -> bool {
-        self.is_complete() && !self.released.had_pod_block && self.activated + self.dropped + self.released.holds == 0
+        self.is_complete() && !self.lifted.stops_programs() && self.activated + self.dropped == 0
     }
 
     pub fn details(&self, other_links: Vec<String>) -> Details {
@@ -74,7 +67,7 @@ impl Activated {
             activated: self.activated,
             discarded: self.dropped,
             waiting,
-            released: self.released.holds,
+            released: self.lifted.holds.len() as u64,
             other_links,
         }
     }
@@ -87,15 +80,15 @@ impl Activated {
             activated: self.activated,
             discarded: self.dropped,
             waiting: waiting.collect::<Vec<_>>(),
-            released_holds: self.released.holds,
-            removed_gate: self.released.had_gate,
-            lifted_pod_block: self.released.had_pod_block,
+            released_holds: self.lifted.holds.len() as u64,
+            removed_gate: self.lifted.has_gate,
+            lifted_pod_block: self.lifted.has_pod_block,
         }
     }
 
     /// The line about the gate. Empty if there was none.
     pub fn gate_text(&self) -> &'static str {
-        if self.released.had_gate { gate::REMOVED } else { "" }
+        if self.lifted.has_gate { gate::REMOVED } else { "" }
     }
 
     fn count(&mut self, kv: &KeyValue, decision: ActivationDecision) {
@@ -119,10 +112,10 @@ impl fmt::Display for Activated {
         if self.dropped > 0 {
             write!(f, "; {} discarded (already present in this cluster)", count(self.dropped, "object"))?;
         }
-        if self.released.holds > 0 {
-            write!(f, "; {} released", count(self.released.holds, "hold"))?;
+        if !self.lifted.holds.is_empty() {
+            write!(f, "; {} released", count(self.lifted.holds.len() as u64, "hold"))?;
         }
-        if self.released.had_pod_block {
+        if self.lifted.has_pod_block {
             write!(f, "; pods unblocked")?;
         }
         for (blocker, (number, keys)) in &self.kept {
@@ -138,14 +131,15 @@ pub(super) struct Activation<'a> {
     pub keys: &'a StateKeys,
     pub scope: &'a Scope,
     pub encryption: &'a Encryption,
-    pub space: SpaceGuard<'a>,
+    pub space: SpaceBudget<'a>,
+    /// Whether `scope` has the pair's settings. Otherwise no object is discarded for its kind.
+    pub has_settings: bool,
 }
 
 impl Activation<'_> {
-    /// Activates claims, then volumes, then deferred objects, dependents and finished Jobs. Fails unless the cluster is
-    /// a primary.
-    pub async fn run(&self) -> Result<Activated> {
-        let mut done = Activated::default();
+    /// Activates claims, then volumes, then deferred objects, dependents and finished Jobs. CRDs come last, so that no
+    /// program lists a part of their objects. Fails unless the cluster is a primary.
+    pub async fn run(&self, done: &mut Activated) -> Result<()> {
         let mut remaining = Vec::new();
         for volumes in [false, true] {
             let range = KeyRange::prefix(&self.keys.waiting_prefix);
@@ -158,14 +152,15 @@ impl Activation<'_> {
                 };
                 let (kinds, others): (Vec<_>, Vec<_>) = page.into_iter().partition(of_storage);
                 let now = kinds.into_iter().filter(|kv| self.is_volume(kv) == volumes).collect();
-                self.move_all(now, &mut done).await?;
+                self.move_all(now, done).await?;
                 if volumes {
                     remaining.extend(others);
                 }
             }
         }
-        self.move_by_generation(remaining, &mut done).await?;
-        Ok(done)
+        let definitions = remaining.extract_if(.., |kv| content::crd_name(self.scope, &kv.key).is_some()).collect();
+        self.move_by_generation(remaining, done).await?;
+        self.move_all(definitions, done).await
     }
 
     /// Activates objects one ownership level at a time, because the garbage collector must see owners before their
@@ -228,7 +223,11 @@ impl Activation<'_> {
 
     /// The reason to keep an object waiting if its key has a different live value. `None` drops the object.
     fn conflict_reason(&self, kv: &KeyValue) -> Option<Blocker> {
-        match kind_of(self.scope, &kv.key)?.until {
+        let Some(kind) = kind_of(self.scope, &kv.key) else {
+            let is_definition = content::crd_name(self.scope, &kv.key).is_some();
+            return (is_definition || !self.has_settings).then_some(Blocker::ObjectNameTaken);
+        };
+        match kind.until {
             WaitUntil::Promotion => Some(Blocker::VolumeNameTaken),
             WaitUntil::Deferred | WaitUntil::BackendRuns => Some(Blocker::ObjectNameTaken),
             WaitUntil::Bound => None,
@@ -275,7 +274,7 @@ impl Activation<'_> {
     async fn decide(&self, kv: KeyValue) -> Result<(KeyValue, ActivationDecision)> {
         let keyring = &self.encryption.keyring;
         // An earlier release stored this value before a profile made its resource local.
-        if self.scope.is_local_add_on(&kv.key) {
+        if self.has_settings && self.scope.is_local_add_on(&kv.key) {
             return Ok((kv, ActivationDecision::Discard));
         }
         let live = self.live(&kv.key).await?;

@@ -1,20 +1,21 @@
 //! Guards a demoted primary, so that nothing acts there if its API servers return before the rejoin.
 
-use anyhow::Result;
+use std::slice::from_ref;
+
+use anyhow::{Context, Result};
 use common_kms::Encryption;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::addresses::PrimaryAddresses;
-use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::rejoining::role_unchanged;
+use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_pair::guards::holds::Holds;
-use etcd_sync_pair::guards::pods::Pods;
+use etcd_sync_pair::dependents::{Dependents, Removal};
+use etcd_sync_pair::guards::Guards;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::addresses::completed;
 
-use super::BecomeStandby;
-use super::primary::release;
+use super::{BecomeStandby, with_retries};
 
 /// The operations on `pair.primary` while it has a demotion mark.
 #[derive(Clone, Copy)]
@@ -25,12 +26,20 @@ pub struct DemotedPrimary<'a> {
 }
 
 impl DemotedPrimary<'_> {
-    /// Sets the gate, the pod block and the holds, and voids the copied pods. A link that is not passive gets only
-    /// the gate. All these keys are out of scope, so none counts as a lost write.
-    pub async fn guard(&self, demoted: &ClusterSnapshot, guards: &Guards) -> Result<()> {
-        let DemotedPrimary { config, pair, encryption } = *self;
-        let operation = BecomeStandby { config, pair: &pair.reversed(), encryption, guards };
-        operation.guard_stopped(role_unchanged(&pair.keys, demoted.role_entry.as_ref())).await
+    /// Sets all guards, after the promotion of `run`. Their keys are out of scope, so none counts as a lost write. The
+    /// objects that the ending pods own are saved first.
+    pub async fn guard(&self, demoted: &ClusterSnapshot, rules: &PodRules, run: &str) -> Result<()> {
+        let DemotedPrimary { config, encryption, .. } = *self;
+        let pair = &self.pair.reversed();
+        let fence = role_unchanged(&pair.keys, demoted.role_entry.as_ref());
+        let guards = self.guards();
+        let scope = &guards.scope_for(&config.scope, rules).await?;
+        with_retries(|| Box::pin(guards.set_objects(scope, from_ref(&fence)))).await?;
+        let mut removal = Removal::default();
+        let pods = guards.pods(scope);
+        pods.for_each_unwanted(|pod| removal.pods.extend(pod.header().map(|header| header.uid.clone()))).await?;
+        Box::pin(Dependents { pair, scope, encryption }.save(&removal, &fence, run)).await?;
+        BecomeStandby { config, pair, encryption, rules }.stop_programs(fence).await
     }
 
     /// Records the addresses of the standby, so that `undo --reclaim` has the same evidence as a failover.
@@ -55,17 +64,22 @@ impl DemotedPrimary<'_> {
         Ok(members?)
     }
 
-    /// Lifts these guards. Call it before the mark is cleared, so that an interrupted command can be repeated. Returns
-    /// whether pods were blocked, and [`DemotedPrimary::wake_workloads`] must follow.
+    /// Lifts the guards of all pairs. Call it before the mark is cleared, so that an interrupted command can be repeated.
+    /// Returns whether pods were blocked, and [`DemotedPrimary::wake_workloads`] must follow.
     pub async fn lift_guards(&self, demoted: &ClusterSnapshot) -> Result<bool> {
-        let DemotedPrimary { config, pair, encryption } = *self;
-        let holds = Holds { etcd: &pair.primary, keys: &pair.keys, encryption };
-        let guard = [role_unchanged(&pair.keys, demoted.role_entry.as_ref())];
-        Ok(release(holds, &config.scope, &guard).await?.had_pod_block)
+        let guards = self.guards();
+        let fence = [role_unchanged(&self.pair.keys, demoted.role_entry.as_ref())];
+        let lifted = with_retries(|| Box::pin(guards.lift_for_all_links(&fence))).await;
+        Ok(lifted
+            .context("the guards cannot be lifted, so copied programs do not run (run the command again)")?
+            .has_pod_block)
     }
 
     pub async fn wake_workloads(&self) {
-        let DemotedPrimary { config, pair, encryption } = *self;
-        Pods { etcd: &pair.primary, scope: &config.scope, encryption }.wake_workloads(&[]).await;
+        self.guards().wake_workloads(&self.config.scope, &PodRules::all_running(), &[]).await;
+    }
+
+    fn guards(&self) -> Guards<'_> {
+        Guards::new(&self.pair.primary, &self.pair.keys, self.encryption, &self.config.scope)
     }
 }

@@ -1,16 +1,15 @@
 //! The two operations that change whether a cluster acts: [`BecomePrimary`] and [`BecomeStandby`]. Each changes the role
-//! with the one guarded commit, and sets or lifts the pod block, the holds and the gate.
+//! with the one fenced commit, and sets or lifts the pod block, the holds and the gate.
 
 mod activation;
 mod demoted;
 mod primary;
-pub mod removable;
 mod standby;
 
 use std::time::Duration;
 
 use common_runtime::retry::{self, Retryable};
-use etcd_sync_pair::guards::holds::GuardError;
+use etcd_sync_pair::guards::GuardError;
 
 pub use self::activation::Activated;
 pub use self::demoted::DemotedPrimary;
@@ -21,7 +20,7 @@ const RETRIES: usize = 3;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Changes a guard, and tries again after a transient failure.
-pub async fn with_retries<T, F>(change: impl FnMut() -> F) -> Result<T, GuardError>
+async fn with_retries<T, F>(change: impl FnMut() -> F) -> Result<T, GuardError>
 where
     F: Future<Output = Result<T, GuardError>>,
 {

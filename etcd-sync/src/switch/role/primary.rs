@@ -1,4 +1,4 @@
-//! Makes a cluster the primary: the role first, then the waiting objects, then the pod block, the gate and the holds.
+//! Makes a cluster the primary: the role first, then the waiting objects, then the guards.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -13,19 +13,20 @@ use common_text::count;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::request::{Compare, Op};
 use etcd_sync_core::link::fence::{is_primary, other_role};
+use etcd_sync_core::link::overlap::kubernetes_prefixes;
 use etcd_sync_core::link::reclaim::Reclaim;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
+use etcd_sync_core::migrate::roles::promotion_ops;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::pods::PodRules;
+use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_model::journal::{Details, LateWrites, StepOutcome, StepStatus};
 use etcd_sync_model::role_change::RoleChange;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_pair::cluster::space::SpaceGuard;
-use etcd_sync_pair::compat::roles::promotion_ops;
-use etcd_sync_pair::guards::gate::Gates;
-use etcd_sync_pair::guards::holds::{GuardError, Holds, RENEWAL_INTERVAL};
-use etcd_sync_pair::guards::pods::{PodBlock, Pods};
+use etcd_sync_pair::cluster::space::SpaceBudget;
+use etcd_sync_pair::guards::holds::{Holds, RENEWAL_INTERVAL};
+use etcd_sync_pair::guards::{GuardError, Guards};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::links::{Link, leaders, links};
 use etcd_sync_pair::record::role_change::{Committed, commit, migrated};
@@ -34,7 +35,7 @@ use etcd_sync_undo_log::Moment;
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::activation::{Activated, Activation, Released};
+use super::activation::{Activated, Activation};
 use super::with_retries;
 use crate::output::refuse;
 use crate::switch::plan::{SwitchRefusal, rewind_record};
@@ -98,7 +99,6 @@ impl<'a> BecomePrimary<'a> {
             }
             let checkpoint = record.checkpoint.get()?.context("this standby was never synchronized")?;
             validate(&record, &checkpoint).await?;
-            // Migrate only now, because a replica of an earlier release must be able to drain the primary first.
             let Some(decided) = migrated(self.etcd, self.keys, &record).await? else { continue };
             let (change, last) = self.promotion(request, &record, checkpoint).await?;
             match commit(self.etcd, &decided, &change).await {
@@ -141,23 +141,41 @@ impl<'a> BecomePrimary<'a> {
     /// Activates the waiting objects, and then lets the pods and the controllers start. Objects that must keep waiting
     /// do not keep the guards, because the cluster could not serve with them. [`BecomePrimary::waking`] must follow.
     pub async fn activate(&self) -> Result<Activated> {
-        let BecomePrimary { config, etcd, keys, encryption } = *self;
-        let scope = &applied_scope(etcd, keys, &config.scope).await.context("cannot read the pair's record")?;
-        let holds = Holds { etcd, keys, encryption };
-        let guard = [is_primary(keys)];
-        let activation = Activation { etcd, keys, scope, encryption, space: SpaceGuard::for_promotion(etcd) };
-        let mut done = tokio::select! {
-            done = Box::pin(activation.run()) => done?,
-            never = Box::pin(keep_renewing(holds, scope, &guard)) => match never {},
-        };
-        done.released = release(holds, scope, &guard).await?;
+        let BecomePrimary { config, etcd, keys, .. } = *self;
+        let scope = applied_scope(etcd, keys, &config.scope).await.context("cannot read the pair's record")?;
+        let others = pairs_of_same_primary(etcd, keys).await.context("cannot read the other pairs' records")?;
+        let mut done = Activated::default();
+        self.activate_pair(keys, &scope, &mut done).await?;
+        for (keys, scope) in &others {
+            self.activate_pair(keys, scope, &mut done).await?;
+        }
         Ok(done)
+    }
+
+    async fn activate_pair(&self, keys: &StateKeys, scope: &Scope, done: &mut Activated) -> Result<()> {
+        let BecomePrimary { etcd, encryption, .. } = *self;
+        let guards = Guards::new(etcd, keys, encryption, scope);
+        let fence = [is_primary(keys)];
+        let space = SpaceBudget::for_promotion(etcd);
+        let activation = Activation { etcd, keys, scope, encryption, space, has_settings: keys == self.keys };
+        tokio::select! {
+            activated = Box::pin(activation.run(done)) => activated?,
+            never = Box::pin(keep_renewing(guards.holds(), scope, &fence)) => match never {},
+        }
+        let lifted = match with_retries(|| Box::pin(guards.lift(&fence))).await {
+            Err(GuardError::Fenced) => bail!("this cluster is not the primary; its guards are lifted by the promotion"),
+            lifted => {
+                lifted.context("cannot lift the guards, so copied programs do not run (run the command again)")?
+            }
+        };
+        done.lifted.add(lifted);
+        Ok(())
     }
 
     /// Like [`BecomePrimary::activate`], for a command that ends here. A switch expires the undo log after its last step.
     pub async fn activate_and_finish(&self) -> Result<Activated> {
         let done = self.activate().await?;
-        tokio::join!(self.waking(done.released.had_pod_block), expire_if_promoted(self.config, self.etcd));
+        tokio::join!(self.waking(done.lifted.has_pod_block), expire_if_promoted(self.config, self.etcd));
         Ok(done)
     }
 
@@ -173,9 +191,13 @@ impl<'a> BecomePrimary<'a> {
                 let checkpoint = read_checkpoint(&etcd, &keys).await;
                 checkpoint.is_ok_and(|found| found.known().is_some_and(|checkpoint| !checkpoint.pods.has_block()))
             };
+            let mut pairs = pairs_of_same_primary(&etcd, &keys).await.unwrap_or_default();
             if was_blocked || !is_known_unblocked().await {
-                let pods = Pods { etcd: &etcd, scope: &scope, encryption: &encryption };
-                pods.wake_workloads(&[is_primary(&keys)]).await;
+                pairs.push((keys, Scope::clone(&scope)));
+            }
+            for (keys, scope) in &pairs {
+                let guards = Guards::new(&etcd, keys, &encryption, scope);
+                guards.wake_workloads(scope, &PodRules::all_running(), &[is_primary(keys)]).await;
             }
         }
     }
@@ -268,30 +290,27 @@ fn promotion_outcome(
     StepOutcome::done(details, message)
 }
 
-/// Lifts the pod block, removes the gate, and releases the holds.
-pub(super) async fn release(holds: Holds<'_>, scope: &Scope, guard: &[Compare]) -> Result<Released> {
-    let block = PodBlock::new(holds.etcd, scope);
-    let had_pod_block = match with_retries(|| Box::pin(block.lift(guard))).await {
-        Err(GuardError::Fenced) => bail!("this cluster is not the primary; its pod block is lifted by the promotion"),
-        result => result.context("cannot lift the pod block, so no copied pod starts (run the command again)")?,
+/// The other complete Kubernetes pairs that have copied from the same primary, which a promotion has replaced for them too.
+/// Their settings are not recorded, so each gets the default scope of its prefixes.
+async fn pairs_of_same_primary(etcd: &Etcd, keys: &StateKeys) -> Result<Vec<(StateKeys, Scope)>> {
+    let (own, others): (Vec<Link>, _) =
+        links(etcd).await?.into_iter().partition(|link| StateKeys::new(&link.name) == *keys);
+    let primary = own.first().and_then(|link| link.checkpoint.known()).map(|checkpoint| checkpoint.primary);
+    let with_scope = |link: &Link| {
+        let is_complete = |checkpoint: &Checkpoint| checkpoint.phase == Phase::Streaming && !checkpoint.is_rewinding();
+        link.checkpoint.known().filter(|checkpoint| is_complete(checkpoint) && Some(checkpoint.primary) == primary)?;
+        let prefixes = kubernetes_prefixes(&link.prefix_list()?).cloned().collect();
+        let scope = Scope::new(&ScopeConfig { prefixes, ..ScopeConfig::default() }).ok()?;
+        Some((StateKeys::new(&link.name), scope))
     };
-    let gates = Gates::new(holds.etcd, holds.keys, holds.encryption, scope);
-    let had_gate = match with_retries(|| Box::pin(gates.remove(guard))).await {
-        Err(GuardError::Fenced) => bail!("this cluster is not the primary; its gate is removed by the promotion"),
-        result => result.context("cannot remove the gate, so the controllers do not run (run the command again)")?,
-    };
-    let released = match with_retries(|| Box::pin(holds.release(guard))).await {
-        Err(GuardError::Fenced) => bail!("this cluster is not the primary; its holds are released by the promotion"),
-        result => result.context("cannot release the holds, so the controllers do not run (run the command again)")?,
-    };
-    Ok(Released { holds: released, had_gate, had_pod_block })
+    Ok(others.iter().filter_map(with_scope).collect())
 }
 
 /// No synchronizer renews the holds after the promotion, and older clients would take them during a long activation.
-async fn keep_renewing(holds: Holds<'_>, scope: &Scope, guard: &[Compare]) -> Infallible {
+async fn keep_renewing(holds: Holds<'_>, scope: &Scope, fence: &[Compare]) -> Infallible {
     loop {
         sleep(RENEWAL_INTERVAL).await;
-        if let Err(error) = holds.renew(scope, guard).await {
+        if let Err(error) = holds.renew(scope, fence).await {
             warn!(%error, "cannot renew the holds during the activation");
         }
     }

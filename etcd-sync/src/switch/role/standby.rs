@@ -1,23 +1,22 @@
 //! Makes a cluster that was the primary a standby, which acts on nothing outside itself.
 
 use std::slice::from_ref;
-use std::sync::Arc;
 
-use anyhow::{Context, Result, anyhow};
-use common_etcd::{Etcd, WriteError};
+use anyhow::{Context, Result, anyhow, ensure};
+use bytes::Bytes;
+use common_etcd::WriteError;
 use common_kms::Encryption;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::request::Compare;
-use etcd_sync_core::link::passive::Guards;
+use etcd_sync_core::link::guards::Readers;
 use etcd_sync_core::link::pods::PodList;
+use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::role_change::RoleChange;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_pair::guards::gate::Gates;
-use etcd_sync_pair::guards::holds::{GuardError, Holds, Keeper};
-use etcd_sync_pair::guards::pods::Pods;
+use etcd_sync_pair::guards::{Guards, HeldLeases};
 use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::record::ledgers::local_keys;
 use etcd_sync_pair::record::role_change::{Committed, commit, migrated};
-use tracing::warn;
 
 use super::with_retries;
 
@@ -27,12 +26,12 @@ pub struct BecomeStandby<'a> {
     pub config: &'a Config,
     pub pair: &'a Pair,
     pub encryption: &'a Encryption,
-    /// The guards with which the standby begins.
-    pub guards: &'a Guards,
+    /// The rules with which the standby begins.
+    pub rules: &'a PodRules,
 }
 
 impl BecomeStandby<'_> {
-    /// Migrates the roles of an earlier release. Returns the snapshot that guards all writes until the role changes.
+    /// Returns the snapshot that fences all writes until the role changes.
     pub async fn prepare(&self, decided: &ClusterSnapshot) -> Result<ClusterSnapshot> {
         let prepared = migrated(&self.pair.standby, &self.pair.keys, decided).await?;
         prepared.ok_or_else(|| anyhow!("another client changed this cluster's role"))
@@ -49,70 +48,53 @@ impl BecomeStandby<'_> {
         }
     }
 
-    /// Sets the gate while `guard` is true. On a passive link, also ends the copied pods and holds the controllers. It
-    /// returns when no program that could miss its objects acts any more.
-    pub async fn stop_programs(&self, guard: Compare) -> Result<()> {
-        let guard = from_ref(&guard);
-        let scope = self.guards.apply(&self.config.scope);
-        let pods = Pods { etcd: &self.pair.standby, scope: &scope, encryption: self.encryption };
-        self.set_gate_and_block(pods, guard).await?;
-        if self.guards.mode.is_acting() {
-            // The demotion has set holds if the link was passive then.
-            let holds = Holds { etcd: pods.etcd, keys: &self.pair.keys, encryption: pods.encryption };
-            let released = with_retries(|| Box::pin(holds.release(guard))).await;
-            return released.map(drop).context("the holds of the new standby cannot be released");
-        }
-        let hold = || async { Box::pin(self.keeper(guard).hold_former_primary(&self.pair.primary)).await };
-        let (held, ended) = tokio::join!(with_retries(hold), with_retries(|| Box::pin(pods.end(guard))));
-        held.context("the controllers of the new standby cannot be held")?;
-        ended.context("the pods of the new standby have not ended")
-    }
-
-    /// Like [`BecomeStandby::stop_programs`], for a cluster whose objects stay live for now. It does not wait.
-    pub(super) async fn guard_stopped(&self, guard: Compare) -> Result<()> {
-        let guard = from_ref(&guard);
-        let scope = self.guards.apply(&self.config.scope);
-        let pods = Pods { etcd: &self.pair.standby, scope: &scope, encryption: self.encryption };
-        self.set_gate_and_block(pods, guard).await?;
-        if self.guards.mode.is_acting() {
+    /// Sets all guards while `fence` is true. It returns when no program that could miss its objects acts any more.
+    pub async fn stop_programs(&self, fence: Compare) -> Result<()> {
+        let BecomeStandby { config, pair, encryption, rules } = *self;
+        if !config.scope.has_kubernetes() {
             return Ok(());
         }
-        let hold = || async { Box::pin(self.keeper(guard).hold_stopped_primary(&self.pair.primary)).await };
-        with_retries(hold).await.context("the controllers cannot be held")?;
-        with_retries(|| Box::pin(pods.void(guard))).await.context("the Pods cannot be deleted")
+        let guards = &Guards::new(&pair.standby, &pair.keys, encryption, &config.scope);
+        let set = || async {
+            let fence = from_ref(&fence);
+            // The gate and the block must not depend on an answer of the primary.
+            Box::pin(guards.set_objects(&guards.scope_for(&config.scope, rules).await?, fence)).await?;
+            let scope = Box::pin(guards.scope_beside(&pair.primary, &config.scope, rules)).await?;
+            Box::pin(guards.record_origins(&scope, fence)).await?;
+            Box::pin(guards.set(&scope, HeldLeases::OfBoth(&pair.primary), fence)).await
+        };
+        with_retries(set).await.context("the programs of the new standby have not stopped")
     }
 
-    async fn set_gate_and_block(&self, pods: Pods<'_>, guard: &[Compare]) -> Result<()> {
-        let gates = Gates::new(pods.etcd, &self.pair.keys, pods.encryption, pods.scope);
-        match with_retries(|| Box::pin(gates.set(guard))).await {
-            // A link can run without the keys, and its rejoin must then work too.
-            Err(error @ GuardError::UnencryptableGate) => {
-                warn!(%error, "the new standby has no gate kube-public/etcd-sync");
-            }
-            Err(error) => return Err(error).context("the gate of the new standby cannot be set"),
-            Ok(_) => {}
-        }
-        let applied = with_retries(|| Box::pin(pods.apply_block(guard))).await;
-        applied.map(drop).context("the pods of the new standby cannot be blocked")
+    /// The programs that would miss objects, and that the operator has not allowed.
+    pub async fn readers(&self) -> Result<Readers> {
+        let BecomeStandby { config, pair, encryption, rules } = *self;
+        let guards = &Guards::new(&pair.standby, &pair.keys, encryption, &config.scope);
+        let read = async {
+            let scope = guards.scope_beside(&pair.primary, &config.scope, rules).await?;
+            let local = local_keys(&pair.standby, &pair.keys).await?;
+            let found = guards.may_wait(&scope).await?.into_iter().map(|kv| kv.key);
+            let hidden = guards.unfiltered(&scope, found.filter(|key| !local.contains(key)).collect()).await?;
+            guards.plan_hiding(&scope, hidden).await
+        };
+        Ok(Box::pin(read).await.context("the permissions of the new standby's programs cannot be read")?.readers)
     }
 
-    fn keeper(&self, guard: &[Compare]) -> Keeper {
-        let Pair { standby, keys, .. } = self.pair;
-        Keeper::new(
-            standby.clone(),
-            keys.clone(),
-            Arc::clone(&self.config.scope),
-            self.encryption.clone(),
-            guard.to_vec(),
-        )
+    /// Prepares the cluster for the waiting of the live objects with these keys, while `fence` is true.
+    pub async fn begin_hiding(&self, keys: &[Bytes], fence: Compare) -> Result<()> {
+        const NOT_BEGUN: &str = "the objects cannot begin to wait (none are lost; run this command again)";
+        let BecomeStandby { config, pair, encryption, rules } = *self;
+        let guards = &Guards::new(&pair.standby, &pair.keys, encryption, &config.scope);
+        let scope = &guards.scope_for(&config.scope, rules).await.context(NOT_BEGUN)?;
+        let hiding = &Box::pin(guards.plan_hiding(scope, keys.to_vec())).await.context(NOT_BEGUN)?;
+        ensure!(hiding.readers.0.is_empty(), "{}", hiding.readers);
+        with_retries(|| Box::pin(guards.begin_hiding(scope, hiding, from_ref(&fence)))).await.context(NOT_BEGUN)
     }
 }
 
-/// The pods that end when `etcd` gets these guards, for a plan.
-pub async fn ending_pods(config: &Config, etcd: &Etcd, encryption: &Encryption, guards: &Guards) -> Result<PodList> {
-    if !guards.pods.has_block() {
-        return Ok(PodList::default());
-    }
-    let pods = Pods { etcd, scope: &guards.apply(&config.scope), encryption };
-    Box::pin(pods.unwanted()).await.context("the pods that would end cannot be read")
+/// The pods that end when the standby of `pair` gets these rules, for a plan.
+pub async fn ending_pods(config: &Config, pair: &Pair, encryption: &Encryption, rules: &PodRules) -> Result<PodList> {
+    let guards = Guards::new(&pair.standby, &pair.keys, encryption, &config.scope);
+    let read = async { guards.pods(&guards.scope_beside(&pair.primary, &config.scope, rules).await?).unwanted().await };
+    Box::pin(read).await.context("the pods that would end cannot be read")
 }

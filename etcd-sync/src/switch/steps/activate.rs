@@ -4,9 +4,7 @@ use anyhow::{Context as _, Result};
 use common_kms::Encryption;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_model::journal::StepOutcome;
-use etcd_sync_pair::guards::gate::Gates;
-use etcd_sync_pair::guards::holds::Holds;
-use etcd_sync_pair::guards::pods::PodBlock;
+use etcd_sync_pair::guards::Guards;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::ledgers::waiting_keys;
 use etcd_sync_pair::record::links::others;
@@ -15,6 +13,7 @@ use crate::switch::Context;
 
 pub async fn activate(context: &Context<'_>) -> Result<StepOutcome> {
     let Context { pair, encryption, .. } = context;
+    context.promoted.notify_one();
     let done = context.become_primary().activate().await?;
     context.start_waking();
     let left =
@@ -42,12 +41,8 @@ async fn other_links_to_activate(pair: &Pair, encryption: &Encryption) -> Result
     let mut left = Vec::new();
     for link in others(&pair.standby, &pair.keys).await? {
         let keys = &StateKeys::new(&link.name);
-        let holds = Holds { etcd: &pair.standby, keys, encryption };
-        let prefixes = link.prefix_list().unwrap_or_default();
-        let block = PodBlock::of_recorded(&pair.standby, &prefixes);
-        let gates = Gates::of_recorded(&pair.standby, keys, encryption, &prefixes);
-        let is_held = !holds.list().await?.is_empty() || gates.exist().await? || block.exists().await?;
-        if is_held || !waiting_keys(&pair.standby, keys).await?.is_empty() {
+        let has_guards = !Guards::of_link(&pair.standby, &link, encryption).read().await?.is_empty();
+        if has_guards || !waiting_keys(&pair.standby, keys).await?.is_empty() {
             left.push(link.name);
         }
     }

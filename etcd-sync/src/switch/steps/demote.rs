@@ -6,13 +6,14 @@ use anyhow::{Context, Result};
 use common_etcd::{Error, Etcd, WriteError};
 use common_runtime::retry::{self, Retryable};
 use etcd_sync_core::etcd::kv::printable;
-use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::role::Role;
+use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::journal::{Action, Details, SkipReason, StepOutcome};
 use etcd_sync_model::role_change::RoleChange;
 use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::migrate::RoleError;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::record::role_change::commit;
+use etcd_sync_pair::record::role_change::{commit, migrated};
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use tracing::warn;
 
@@ -24,14 +25,6 @@ const TRIES: usize = 5;
 
 const READ_RETRIES: usize = 2;
 const READ_PAUSE: Duration = Duration::from_millis(200);
-
-/// A mark that an earlier release put on the primary, with the command that removes it.
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "an earlier release marked the primary as demoted, and this release cannot clear that mark. Run `{0}` on the \
-     primary"
-)]
-pub struct EarlierMark(String);
 
 /// Plans the step. Without `flags`, the plan shows the defaults.
 pub fn plan(context: &super::Context<'_>, flags: Option<&WriterFlags>) -> Result<Action, SkipReason> {
@@ -101,7 +94,17 @@ async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<StepOutc
         if open.is_none_or(|open| open.value != token) {
             return Ok(StepOutcome::failed(Details::Abandoned, "this run was abandoned"));
         }
-        match write(primary, &found, &RoleChange::demote(keys, &token)).await? {
+        let written = match migrated(primary, keys, &found).await {
+            Ok(Some(decided)) => write(primary, &decided, &RoleChange::demote(keys, &token)).await?,
+            Ok(None) => WriteResult::Sent,
+            Err(RoleError::Etcd(Error::NoSpace { .. })) => WriteResult::Full,
+            Err(error) => {
+                return Err(error).context(
+                    "the primary's role must be migrated first, which needs a user that may write /etcd-sync/",
+                );
+            }
+        };
+        match written {
             WriteResult::Sent => {}
             WriteResult::Forbidden => {
                 let message = format!(
@@ -124,24 +127,24 @@ async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<StepOutc
     }
 }
 
-/// The guards that the primary gets with its demotion. It has none on a link that is not passive.
-pub async fn guards_of_demoted(context: &super::Context<'_>) -> Result<Guards> {
-    let checkpoint = context.record().await?.checkpoint.get()?;
-    let passive = checkpoint.filter(|checkpoint| checkpoint.mode.is_passive());
-    Ok(passive.map_or_else(Guards::default, |checkpoint| Guards::of(&checkpoint).restarting()))
+/// The rules that the primary gets after a switchover.
+pub async fn rules_of_demoted(context: &super::Context<'_>) -> Result<PodRules> {
+    Ok(PodRules::of_new_standby(context.scope, context.record().await?.checkpoint.get()?.as_ref()))
 }
 
-/// Guards the primary, if this run has demoted it. Call it just before the promotion, so that a switch that fails
-/// earlier ends no pod. A failure does not stop the switch, because users are waiting and the rejoin sets the guards too.
-pub(super) async fn guard_demoted(context: &super::Context<'_>, run: &str) {
+/// Guards the old primary, if `run` has demoted it and promoted the standby. Before that, the old primary may have to
+/// serve again, so none of its pods may end. A failure only warns, because the rejoin sets the guards too.
+pub async fn guard_demoted(context: &super::Context<'_>, run: &str) {
     let guard = async {
-        let guards = guards_of_demoted(context).await?;
-        if !guards.mode.is_passive() {
+        let record = context.record().await?;
+        let is_from_run = record.promotion.get()?.is_some_and(|promotion| promotion.run == run);
+        if !context.scope.has_kubernetes() || record.role() != Role::Primary || !is_from_run {
             return Ok(());
         }
+        let rules = PodRules::of_new_standby(context.scope, record.checkpoint.get()?.as_ref());
         let found = read(&context.pair).await?;
         match found.role() {
-            Role::Demoted { token } if token == run => context.demoted_primary().guard(&found, &guards).await,
+            Role::Demoted { token } if token == run => context.demoted_primary().guard(&found, &rules, run).await,
             _ => Ok(()),
         }
     };
@@ -170,12 +173,9 @@ pub async fn clear_without_waking(demoted: DemotedPrimary<'_>, token: &str) -> R
     let keys = &pair.keys;
     for _ in 0..TRIES {
         let found = read(pair).await?;
-        match (&found.role_entry, found.role()) {
-            (Some(mark), Role::Demoted { token: other }) if other == token => {
-                if mark.key != keys.role {
-                    let (verb, value) = if found.promotion.exists() { ("put", " primary") } else { ("del", "") };
-                    return Err(EarlierMark(format!("etcdctl {verb} {}{value}", printable(&mark.key))).into());
-                }
+        match found.role() {
+            Role::Demoted { token: other } if other == token => {
+                let Some(found) = migrated(primary, keys, &found).await? else { continue };
                 was_blocked |= Box::pin(demoted.lift_guards(&found)).await?;
                 match write(primary, &found, &RoleChange::clear_demotion(keys, &found)).await? {
                     WriteResult::Sent => {}
@@ -188,7 +188,7 @@ pub async fn clear_without_waking(demoted: DemotedPrimary<'_>, token: &str) -> R
                     }
                 }
             }
-            (_, role) => return Ok((role, was_blocked)),
+            role => return Ok((role, was_blocked)),
         }
     }
     anyhow::bail!("another client keeps changing the primary's role")

@@ -32,7 +32,7 @@ use super::journal::Journal;
 use super::plan::decide;
 use super::{Context, Steps};
 
-pub use demote::{EarlierMark, clear_demoted, clear_without_waking, demoted_by, guards_of_demoted};
+pub use demote::{clear_demoted, clear_without_waking, demoted_by, guard_demoted, rules_of_demoted};
 pub use dns::await_lookup_in_pod;
 pub use promote::is_promoted;
 pub use rewind::{Planned, Released, RewindSteps, release_rewind};

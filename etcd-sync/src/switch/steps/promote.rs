@@ -10,7 +10,7 @@ use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::damage::Scanner;
 
 use super::compare::{ComparedRevisions, compared_revisions};
-use super::demote::{demoted_by, guard_demoted};
+use super::demote::demoted_by;
 use super::since::{check_no_new_deletions, deleted_since, written_since};
 use super::takeover::Takeover;
 use crate::checks::liveness::position::record_with_checkpoint;
@@ -29,10 +29,6 @@ pub async fn promote_for_switchover(context: &Context<'_>, journal: &mut Journal
         compared_revisions(journal).context("the journal has no result of the comparison")?;
     let run = journal.run();
     let has_demoted = run.outcome(Step::MarkPrimaryDemoted).is_some_and(|outcome| outcome.details == Details::Demoted);
-    // A primary that has received writes stays the primary, so its pods must not end.
-    if has_demoted && written_since(context, verified).await?.is_none() {
-        guard_demoted(context, &run.id).await;
-    }
     let mut takeover = Takeover::new(&context.pair);
     let outcome = context
         .become_primary()

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result};
 use common_runtime::countdown::Countdown;
 use etcd_sync_model::journal::{Details, StepOutcome};
-use etcd_sync_pair::cluster::api_servers::{RENEWAL_TIMEOUT, await_renewal, is_serving};
+use etcd_sync_pair::cluster::api_servers::{RENEWAL_TIMEOUT, await_renewal, is_running};
 
 use crate::checks::liveness::evidence::Liveness;
 use crate::checks::liveness::{PRIMARY_TIMEOUT, probe_api_server};
@@ -30,7 +30,7 @@ async fn has_api_server(context: &Context<'_>) -> Result<bool> {
             Liveness::Unknown(_) | Liveness::Unreachable => {}
         }
     }
-    if !is_serving(&pair.standby, scope, encryption, 0).await? {
+    if !is_running(&pair.standby, scope, encryption, 0).await? {
         return Ok(false);
     }
     let _countdown = Countdown::start("waiting for a sign of an API server, at most", RENEWAL_TIMEOUT);

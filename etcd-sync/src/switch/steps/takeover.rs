@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result};
 use common_etcd::election::{Leadership, campaign};
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
-use etcd_sync_core::link::format;
+use etcd_sync_core::link::format::ELECTION_SUFFIX;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::pair::Pair;
 use tokio::sync::Notify;
@@ -81,8 +81,8 @@ async fn take_leadership(pair: &Pair) -> Result<Leadership> {
         }
     };
     let prefix = &pair.keys.leader_prefix;
-    let suffix = format::suffix(format::NEWEST);
-    let elected = campaign(&pair.standby, prefix, &suffix, HOLDER, LEASE_TTL, || queued.notify_one(), give_up).await?;
+    let elected =
+        campaign(&pair.standby, prefix, ELECTION_SUFFIX, HOLDER, LEASE_TTL, || queued.notify_one(), give_up).await?;
     removal?;
     elected.context("the election timed out")
 }

@@ -192,6 +192,13 @@ impl Cluster {
         self.write(Op::Put { key, value, lease: 0 }).await
     }
 
+    /// Writes a key with an etcd lease of an hour.
+    pub async fn put_leased(&self, key: &str, value: &str) -> Result<()> {
+        let granted = self.etcdctl(&["lease", "grant", "3600"]).await?;
+        let lease = granted.split_whitespace().nth(1).context("no lease was granted")?;
+        self.etcdctl(&["put", "--lease", lease, key, value]).await.map(drop)
+    }
+
     /// Deletes a key and returns the resulting revision.
     pub async fn delete(&self, key: impl AsRef<[u8]>) -> Result<Revision> {
         self.write(Op::Delete { key: Bytes::copy_from_slice(key.as_ref()) }).await

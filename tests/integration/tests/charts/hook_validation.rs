@@ -20,13 +20,12 @@ async fn validate(values: &[&str]) -> Result<Output> {
     for (name, text) in object(&objects, "ConfigMap", HOOK)?["data"].as_object().context("no files")? {
         fs::write(helm.home().join(name), text.as_str().context("no text")?.replace("/etc/etcd-sync/", &folder))?;
     }
-    let variables = &template(object(&objects, "Job", HOOK)?)["spec"]["containers"][0]["env"];
-    let variables: Vec<(&str, String)> = (variables.as_array().context("no variables")?.iter())
-        .filter_map(|one| Some((one["name"].as_str()?, one["value"].as_str()?.replace("/etc/etcd-sync/", &folder))))
-        .collect();
-    let mut environment = vec![("ETCD_SYNC_STANDBY_ENDPOINTS", "127.0.0.1"), ("ETCD_SYNC_SILENT_FOR", "")];
-    environment.extend(variables.iter().map(|(name, value)| (*name, value.as_str())));
-    let args = ["bootstrap".to_owned(), "--skip-preflight".to_owned(), format!("--config={folder}config.yaml")];
+    let container = &template(object(&objects, "Job", HOOK)?)["spec"]["containers"][0];
+    let rendered: Vec<String> = serde_json::from_value(container["args"].clone())?;
+    let is_validation = |arg: &&String| arg.starts_with("--pod-command=") || arg.starts_with("--required-token-file=");
+    let mut args = vec!["bootstrap".to_owned(), "--skip-preflight".to_owned(), format!("--config={folder}config.yaml")];
+    args.extend(rendered.iter().filter(is_validation).map(|arg| arg.replace("/etc/etcd-sync/", &folder)));
+    let environment = [("ETCD_SYNC_STANDBY_ENDPOINTS", "127.0.0.1"), ("ETCD_SYNC_SILENT_FOR", "")];
     run_command_with(&args, &environment, WAIT_TIMEOUT).await
 }
 
@@ -45,7 +44,7 @@ async fn refusal_names_the_command_the_key_and_the_limit() -> Result<()> {
         ("config.rewind-window=30d", ["`etcd-sync run`", "rewind-window", "expected a duration from"]),
         ("config.deep-check-interval=1s", ["`etcd-sync-monitor`", "deep-check-interval", "from 10s to 7d"]),
         ("console.flags.silent-for=1h", ["`etcd-sync failover`", "silent-for", "from 1s to 10m"]),
-        ("console.flags.domian=example.com", ["`etcd-sync failover`", "domian", "domain"]),
+        ("console.flags.domian=example.com", ["`etcd-sync switchover`", "domian", "domain"]),
         ("console.flags.domain=example.com", ["`etcd-sync failover`", "dns-address", "every address"]),
         ("monitor.tokenSecret=typo", ["could not start", "monitor.tokenSecret", "`token`"]),
         ("drill.enabled=true,drill.flags.colour=red", ["`etcd-sync drill`", "--colour", "unexpected"]),

@@ -82,18 +82,25 @@ fn every_chart_uses_an_image_that_is_mirrored_under_another_name() -> Result<()>
 #[test]
 fn upgrade_with_reused_defaults_changes_the_image() -> Result<()> {
     // `helm upgrade --reuse-values` renders the new templates with the defaults of the previous chart.
-    let first_version = "--set=global.images.etcdSync.tag=0.1.0,image.defaultTag=null";
-    let later_version = "--set=global.images.etcdSync.tag=0.4.0,image.defaultTag=0.4.0";
+    let reused = "--set=global.images.etcdSync.tag=0.7.0,image.defaultTag=0.7.0";
     for chart in [SYNCHRONIZER, CATALOG, FLEET] {
-        let expected = format!("{}:{VERSION}", chart.default_repository);
-        chart.ensure_image(&[first_version], &expected)?;
-        chart.ensure_image(&[later_version], &expected)?;
+        chart.ensure_image(&[reused], &format!("{}:{VERSION}", chart.default_repository))?;
+    }
+    Ok(())
+}
+
+#[test]
+fn upgrade_is_refused_if_the_reused_values_do_not_name_their_default_tag() -> Result<()> {
+    let reused = "--set=global.images.etcdSync.tag=0.1.0,image.defaultTag=null";
+    for chart in [SYNCHRONIZER, CATALOG, FLEET] {
+        let namespace = format!("--namespace={}", chart.namespace);
+        let printed = Helm::new()?.for_chart(chart.path).render_error(&[chart.required, &namespace, reused])?;
+        ensure!(printed.contains("Upgrade with --reset-then-reuse-values"), "{}: {printed}", chart.path);
     }
     Ok(())
 }
 
 #[test]
 fn upgrade_keeps_a_tag_that_the_user_chose() -> Result<()> {
-    SYNCHRONIZER.ensure_image(&["--set=global.images.etcdSync.tag=0.1.0"], "etcd-sync:0.1.0")?;
-    SYNCHRONIZER.ensure_image(&["--set=global.images.etcdSync.tag=own,image.defaultTag=null"], "etcd-sync:own")
+    SYNCHRONIZER.ensure_image(&["--set=global.images.etcdSync.tag=own,image.defaultTag=0.7.0"], "etcd-sync:own")
 }

@@ -79,13 +79,13 @@ async fn fail_over_by_uninstalling(sites: &mut Sites) -> Result<()> {
 
 /// The charts before 0.6.0 have their configuration under the name of the second gate.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn renamed_configuration_survives_an_upgrade_and_a_rollback() -> Result<()> {
+async fn upgrade_replaces_an_earlier_charts_configuration_with_the_gate() -> Result<()> {
     let sites = Sites::start().await?;
-    let outcome = upgrade_and_roll_back(&sites).await;
+    let outcome = upgrade_earlier_chart(&sites).await;
     sites.pair.explain(None, outcome)
 }
 
-async fn upgrade_and_roll_back(sites: &Sites) -> Result<()> {
+async fn upgrade_earlier_chart(sites: &Sites) -> Result<()> {
     let helm = Helm::new()?;
     let standby = LiveCluster::start_without_workloads(&sites.pair.standby, &sites.standby).await?;
     let api = standby.plane.api();
@@ -94,12 +94,10 @@ async fn upgrade_and_roll_back(sites: &Sites) -> Result<()> {
     let copy = r#"cp -RL "$0" "$1" && sed -i 's/etcd-sync-config/etcd-sync/' "$1"/templates/*"#;
     succeeded(Command::new("sh").args(["-c", copy]).arg(file(CHART)).arg(&earlier).output()?)?;
     let values = helm.write_values_file("form.json", &form(sites)?.to_string())?;
-    let run = async |args: &[&str]| {
-        let command = helm.command_for_cluster(&standby.plane, &[args, &["--timeout=4m"]].concat())?;
-        succeeded(tokio::process::Command::from(command).kill_on_drop(true).output().await?)
-    };
     let install = ["install", "etcd-sync", &earlier.to_string_lossy(), "--values", &values.to_string_lossy()];
-    run(&[&install[..], validation_flags()].concat()).await?;
+    let args = [&install[..], validation_flags(), &["--timeout=4m"]].concat();
+    let command = helm.command_for_cluster(&standby.plane, &args)?;
+    succeeded(tokio::process::Command::from(command).kill_on_drop(true).output().await?)?;
     standby.await_consistent().await?;
     let config = api.need(GATES[1]).await?["data"]["config.yaml"].take();
     ensure!(config.is_string(), "the synchronizer has replaced its own configuration");
@@ -110,13 +108,9 @@ async fn upgrade_and_roll_back(sites: &Sites) -> Result<()> {
     let renamed = api.need(&format!("{}-config", GATES[1])).await?;
     ensure!(renamed["data"]["config.yaml"] == config, "{renamed}");
 
-    run(&["rollback", "etcd-sync", "1", "--wait"]).await?;
-    ensure!(api.need(GATES[1]).await?["data"]["config.yaml"] == config);
-    standby.await_consistent().await?;
-
-    // The synchronizer is still running when the hook removes the gate.
+    // The gates do not belong to the release, and stay beside a serving primary.
     standby.uninstall(&helm).await?;
-    await_gates(api, false).await
+    await_gates(api, true).await
 }
 
 /// The values of the platform's form, and a short wait for a primary that is down.

@@ -13,7 +13,7 @@ use crate::schemas::Schemas;
 use crate::{CHART, NAMESPACE, documents, file, object};
 
 /// Display name and value key.
-const PARAMETERS: [(&str, &str); 7] = [
+const PARAMETERS: [(&str, &str); 10] = [
     ("Active Global Cluster VIP", "active_cluster_vip"),
     ("Active Global Cluster ETCD Endpoints", "active_cluster_etcd_endpoints"),
     ("Standby Cluster ETCD Endpoints", "standby_cluster_etcd_endpoints"),
@@ -21,6 +21,9 @@ const PARAMETERS: [(&str, &str); 7] = [
     ("Data Check Interval", "monitor_check_interval"),
     ("Print detail logs", "detail"),
     ("Synchronize Workload Clusters", "workload_clusters"),
+    ("Namespaces to Keep", "keep_namespaces"),
+    ("Namespaces to Copy and Block", "block_namespaces"),
+    ("Namespaces to Copy and Run", "run_namespaces"),
 ];
 const DISPLAY_NAME: &str = "Alauda Container Platform etcd Synchronizer";
 /// The plugin's manifests. The first is a symlink to [`PLUGIN`], and the second is generated from [`PLUGIN`] and
@@ -207,6 +210,9 @@ fn form_values_reach_the_chart() -> Result<()> {
     filled["config"]["monitor_check_interval"] = json!(5);
     filled["config"]["detail"] = json!(true);
     filled["config"]["active_cluster_token_secret_ref"] = json!("primary-global-token");
+    filled["config"]["keep_namespaces"] = json!("dns, mail");
+    filled["config"]["block_namespaces"] = json!("shop");
+    filled["config"]["run_namespaces"] = json!("monitoring");
     let map = config_file_text(&rendered(&filled)?)?;
     for expected in [
         "https://192.0.2.11:2379",
@@ -216,6 +222,9 @@ fn form_values_reach_the_chart() -> Result<()> {
         "check-interval: 5m",
         "detail: true",
         "workload-clusters: true",
+        "exclude-namespace:\n- dns\n- mail\n",
+        "block-namespace:\n- shop\n",
+        "run-namespace:\n- monitoring\n",
         "encryption-config",
     ] {
         ensure!(map.contains(expected), "{expected} is missing:\n{map}");

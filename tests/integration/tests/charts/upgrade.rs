@@ -75,7 +75,7 @@ async fn install_upgrade_and_uninstall(sites: &Sites, helm: &Helm) -> Result<()>
 
     let (output, job) = uninstall(sites, helm).await?;
     ensure!(
-        output.status.success() && output_text(&job).contains("there are no waiting objects"),
+        output.status.success() && output_text(&job).contains("this cluster stays a standby"),
         "{output:?} {}",
         output_text(&job)
     );

@@ -1,4 +1,4 @@
-//! Autoscalers wait on a standby: after an upgrade, an uninstallation, a rejoin and a discard.
+//! Autoscalers wait on a standby: after an upgrade, a rejoin and a discard.
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::compare::await_true;
@@ -56,12 +56,13 @@ async fn await_waiting_with_ten_replicas(link: &Link) -> Result<()> {
     await_true("the workload has the primary's replicas", WAIT_TIMEOUT, has_ten).await
 }
 
+/// Leaves the autoscalers live and waiting, as the uninstall hook of 0.7.0 did.
 async fn uninstall(link: &Link, daemon: Daemon) -> Result<()> {
-    let hook = link.run("before-uninstall", &[]).await?;
-    ensure!(hook.code == Some(0) && hook.contains_text("Now live here: 2 autoscalers"), "{hook:?}");
     daemon.terminate(WAIT_TIMEOUT).await?;
-    ensure!(all_in_state(link, (true, true)).await?, "a switch by hand would lack the autoscalers");
-    ensure!(link.standby.get(&link.keys.role).await?.is_some_and(|role| role.value == "standby"));
+    for (key, ..) in AUTOSCALERS {
+        let waiting = link.standby.get(link.keys.waiting_entry(key.as_bytes())).await?;
+        link.standby.put(key, waiting.context("it does not wait")?.value).await?;
+    }
     Ok(())
 }
 
@@ -81,16 +82,13 @@ async fn live_autoscalers_of_existing_link_become_deferred() -> Result<()> {
 }
 
 #[tokio::test]
-async fn autoscalers_do_not_block_uninstall_and_are_deferred_after_reinstall() -> Result<()> {
+async fn autoscalers_that_an_earlier_release_made_live_wait_again_and_block_an_uninstallation() -> Result<()> {
     let (link, daemon) = start_streaming_link(&[]).await?;
     uninstall(&link, daemon).await?;
     scale(&link.standby, 2).await?;
     let daemon = link.daemon(&[])?;
     await_waiting_with_ten_replicas(&link).await.with_context(|| daemon.tail())?;
 
-    let volume = object("v1", "PersistentVolume", json!({}), json!({}));
-    link.primary.put("/registry/persistentvolumes/a", volume).await?;
-    link.await_caught_up(WAIT_TIMEOUT).await?;
     let hook = link.run("before-uninstall", &[]).await?;
     ensure!(hook.code == Some(1) && all_in_state(&link, (false, true)).await?, "{hook:?}");
     Ok(())

@@ -76,7 +76,6 @@ async fn accept(link: &Link, request: &ApprovalRequest) -> Result<()> {
     let groups = request.losses.clone().context("what would be lost")?.groups.into_keys().collect();
     let approval = Approval {
         format: Approval::FORMAT,
-        losses_max: None,
         resync: false,
         topic: request.topic,
         evidence: request.evidence.clone(),

@@ -10,7 +10,7 @@ use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::link::Link;
+use etcd_sync_harness::link::{LIVE_OBJECTS, Link};
 use serde_json::{Value, json};
 
 const JOBS: &str = "/registry/jobs/apps/";
@@ -18,7 +18,7 @@ const JOBS: &str = "/registry/jobs/apps/";
 async fn start_streaming_link() -> Result<(Link, Daemon)> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     link.primary.put("/registry/configmaps/apps/first", "1").await?;
-    let daemon = link.daemon(&["--checkpoint-interval=100ms", "--passive-standby=false"])?;
+    let daemon = link.daemon(&["--checkpoint-interval=100ms", LIVE_OBJECTS])?;
     daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
     Ok((link, daemon))
 }

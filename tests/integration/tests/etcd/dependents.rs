@@ -62,7 +62,8 @@ fn verify_named(output: &Output) -> Result<()> {
 async fn verify_command(link: &Link, command: &str, flags: &[&str]) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("saved");
-    let backup = format!("--backup={}", file.display());
+    let flag = if command == "discard" { "--save-to" } else { "--backup" };
+    let backup = format!("{flag}={}", file.display());
     let flags = [flags, &[RULE, &backup]].concat();
     let is_journaled = !matches!(command, "prune" | "accept");
     let output = if is_journaled { run(link, command, None, &flags).await? } else { link.run(command, &flags).await? };

@@ -1,16 +1,9 @@
 //! The oldest supported versions of etcd, and 3.7, whose key-only reads have no leases.
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::{WAIT_TIMEOUT, single};
 use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_harness::tools::EtcdVersion;
-
-async fn put_with_lease(cluster: &Cluster, key: &str) -> Result<()> {
-    let granted = cluster.etcdctl(&["lease", "grant", "3600"]).await?;
-    let lease = granted.split_whitespace().nth(1).context("the ID of the lease")?;
-    cluster.etcdctl(&["put", key, "leased", &format!("--lease={lease}")]).await.map(drop)
-}
 
 async fn check_leased_keys_are_detected(primary: EtcdVersion, standby: EtcdVersion) -> Result<()> {
     let (gains_lease, local) = ("/registry/configmaps/team-a/settings-0000", "/registry/configmaps/team-a/local");
@@ -22,8 +15,8 @@ async fn check_leased_keys_are_detected(primary: EtcdVersion, standby: EtcdVersi
     link.await_equal(WAIT_TIMEOUT).await?;
     ensure!(daemon.terminate(WAIT_TIMEOUT).await?.success());
 
-    put_with_lease(&link.primary, gains_lease).await?;
-    put_with_lease(&link.standby, local).await?;
+    link.primary.put_leased(gains_lease, "leased").await?;
+    link.standby.put_leased(local, "leased").await?;
     link.primary.compact(link.primary.put("/elsewhere", "x").await?).await?;
     let daemon = link.daemon(&[])?;
     link.await_equal(WAIT_TIMEOUT).await.with_context(|| daemon.tail())?;

@@ -27,7 +27,7 @@ const OWN_KEYS: [&str; 8] = [
     "/registry/configmaps/kube-system/kubeadm-config",
     "/registry/minions/192.168.10.1",
     "/registry/masterleases/192.168.10.1",
-    "/registry/pods/standby-team/web-0",
+    "/registry/pods/kube-system/web-0",
     "/registry/secrets/cpaas-system/platform-token",
     "/registry/ranges/serviceips",
 ];

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::link::{Link, await_ready};
+use etcd_sync_harness::link::Link;
 use serde_json::{Value, json};
 
 const RELEASES: &str = "/registry/helm.toolkit.fluxcd.io/helmreleases/flux-system";
@@ -67,28 +67,26 @@ async fn each_cluster_keeps_exactly_its_installers_through_streaming_and_a_switc
         (format!("{APPLICATIONS}/several"), json!({"sources": [{"ref": "values"}, source]}), true),
         (format!("{APPLICATIONS}/remote"), json!({"source": source, "destination": {"server": "https://b"}}), false),
     ];
-    for mode in ["--passive-standby=true", "--passive-standby=false"] {
-        let link = start_pair().await?;
-        let daemon = link.daemon(&[mode])?;
-        daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
-        for (key, spec, is_installer) in &objects {
-            if *is_installer {
-                put(&link.standby, key, "b", &json!({"spec": spec})).await?;
-            }
-            put(&link.primary, key, "a", &json!({"spec": spec})).await?;
+    let link = start_pair().await?;
+    let daemon = link.daemon(&[])?;
+    daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
+    for (key, spec, is_installer) in &objects {
+        if *is_installer {
+            put(&link.standby, key, "b", &json!({"spec": spec})).await?;
         }
-        link.await_caught_up(WAIT_TIMEOUT).await?;
-        let check = link.run("check", &["--deep"]).await?;
-        ensure!(check.code == Some(0), "{mode}: {check:?}");
-        let preflight = link.run("preflight", &["-o=json"]).await?;
-        ensure!(preflight.contains_text("argocd/dr installs etcd-sync on the primary"), "{mode}: {preflight:?}");
-        daemon.terminate(WAIT_TIMEOUT).await?;
-        switch(&link).await?;
-        for (key, _, is_installer) in &objects {
-            let expected = if *is_installer { "b" } else { "a" };
-            ensure!(uid(&link.standby, key).await?.as_deref() == Some(expected), "{mode}: {key}");
-            ensure!(!is_installer || uid(&link.primary, key).await?.as_deref() == Some("a"), "{mode}: {key}");
-        }
+        put(&link.primary, key, "a", &json!({"spec": spec})).await?;
+    }
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    let check = link.run("check", &["--deep"]).await?;
+    ensure!(check.code == Some(0), "{check:?}");
+    let preflight = link.run("preflight", &["-o=json"]).await?;
+    ensure!(preflight.contains_text("argocd/dr installs etcd-sync on the primary"), "{preflight:?}");
+    daemon.terminate(WAIT_TIMEOUT).await?;
+    switch(&link).await?;
+    for (key, _, is_installer) in &objects {
+        let expected = if *is_installer { "b" } else { "a" };
+        ensure!(uid(&link.standby, key).await?.as_deref() == Some(expected), "{key}");
+        ensure!(!is_installer || uid(&link.primary, key).await?.as_deref() == Some("a"), "{key}");
     }
     Ok(())
 }
@@ -109,23 +107,12 @@ async fn waiting_object_that_turns_out_to_be_an_installer_is_not_activated() -> 
 }
 
 #[tokio::test]
-async fn other_object_of_the_same_name_waits_or_needs_the_printed_rule() -> Result<()> {
-    for is_passive in [true, false] {
-        let link = start_pair().await?;
-        put(&link.standby, ROOT, "b", &applying_the_release()).await?;
-        put(&link.primary, ROOT, "a", &json!({})).await?;
-        let mut flags = vec![format!("--passive-standby={is_passive}")];
-        if !is_passive {
-            let paused = link.daemon(&[&flags[0]])?;
-            await_ready(&paused, 503, "installs etcd-sync", WAIT_TIMEOUT).await?;
-            paused.terminate(WAIT_TIMEOUT).await?;
-            let report = link.run("preflight", &["-o=json", &flags[0]]).await?.stdout;
-            let rules = report.split('`').filter(|part| part.starts_with("exclude "));
-            flags.extend(rules.map(|rule| format!("--rule={rule}")));
-        }
-        let daemon = link.daemon(&Vec::from_iter(flags.iter().map(String::as_str)))?;
-        daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
-        ensure!(uid(&link.standby, ROOT).await?.as_deref() == Some("b"), "{flags:?}");
-    }
+async fn other_object_of_the_same_name_waits() -> Result<()> {
+    let link = start_pair().await?;
+    put(&link.standby, ROOT, "b", &applying_the_release()).await?;
+    put(&link.primary, ROOT, "a", &json!({})).await?;
+    let daemon = link.daemon(&[])?;
+    daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
+    ensure!(uid(&link.standby, ROOT).await?.as_deref() == Some("b"));
     Ok(())
 }

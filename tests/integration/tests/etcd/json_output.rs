@@ -125,14 +125,15 @@ impl Results {
 #[tokio::test]
 async fn every_command_prints_one_document_if_it_fails() -> Result<()> {
     let commands = Commands::from_help().await?;
-    let config = commands.folder.path().join("config.yaml");
-    std::fs::write(&config, "no-such-key: 1\noutput: json\n")?;
-    let config = format!("--config={}", config.display());
+    let file = commands.folder.path().join("config.yaml");
+    std::fs::write(&file, "link: [")?;
+    let config = format!("--config={}", file.display());
     let invalid = commands.run(std::slice::from_ref(&config)).await?;
     invalid.assert(&invalid.names_except(&[]), 2, "error")?;
 
     // The invalid file itself requests JSON.
-    let (_, document) = parse(&run_command(&["status".to_owned(), config]).await?)?;
+    std::fs::write(&file, "no-such-key: 1\noutput: json\n")?;
+    let (_, document) = parse(&run_command(&["check".to_owned(), config]).await?)?;
     ensure!(document["error"].as_str().is_some_and(|error| error.contains("no-such-key")), "{document}");
     let usage = run_command(&["status", "-o", "json", "--no-such-flag"].map(str::to_owned)).await?;
     ensure!(usage.code == Some(2) && usage.stdout.is_empty(), "{usage:?}");

@@ -118,7 +118,7 @@ fn profiles_file(folder: &tempfile::TempDir, entry: &str) -> Result<String> {
 
 #[tokio::test]
 async fn kind_without_profile_is_reported_until_one_is_added() -> Result<()> {
-    let (link, folder) = (with_live_widget(&["--passive-standby=false"]).await?, tempfile::tempdir()?);
+    let (link, folder) = (with_live_widget(&["--run-namespace=*"]).await?, tempfile::tempdir()?);
     ensure!(profiles_in_plan(&link, &[]).await?["without_profile"] == json!({"widgets.acme.io": 1}));
     let preflight = link.run("preflight", &[]).await?;
     ensure!(preflight.contains_text("widgets.acme.io have no profile"), "{preflight:?}");
@@ -126,7 +126,7 @@ async fn kind_without_profile_is_reported_until_one_is_added() -> Result<()> {
     let flag = profiles_file(&folder, "{resources: ['*.acme.io'], class: acts-outside}")?;
     ensure!(profiles_in_plan(&link, &[&flag]).await?["without_profile"] == json!({}));
     let preflight = link.run("preflight", &[&flag]).await?;
-    ensure!(preflight.contains_text("widgets.acme.io (1) act there too"), "{preflight:?}");
+    ensure!(!preflight.contains_text("widgets.acme.io have no profile"), "{preflight:?}");
 
     let refused = link.run("plan", &[&profiles_file(&folder, "{resources: [Widget], class: local}")?]).await?;
     ensure!(
@@ -138,9 +138,9 @@ async fn kind_without_profile_is_reported_until_one_is_added() -> Result<()> {
 
 /// Gives the Widgets a class, changes the Widget on the primary, and checks that both copies stay and that `plan` lists them. Returns
 /// whether the change has arrived.
-async fn check_copies_survive_reclassification(link: &Link, flag: &str, list: &str) -> Result<bool> {
+async fn check_copies_survive_reclassification(link: &Link, flag: &str) -> Result<bool> {
     let listed = profiles_in_plan(link, &[flag]).await?;
-    let copies = &listed[list]["widgets.acme.io"];
+    let copies = &listed["now_local"]["widgets.acme.io"];
     ensure!(
         copies["objects"]["keys"] == json!([WIDGET]) && copies["dependents"]["keys"] == json!([DEPENDENT]),
         "{listed}"
@@ -163,52 +163,7 @@ async fn check_copies_survive_reclassification(link: &Link, flag: &str, list: &s
 async fn kind_reclassified_as_local_stops_replicating_but_stays_on_standby() -> Result<()> {
     let (link, folder) = (with_live_widget(&[]).await?, tempfile::tempdir()?);
     let flag = profiles_file(&folder, "{resources: [widgets.acme.io], class: local}")?;
-    ensure!(!check_copies_survive_reclassification(&link, &flag, "now_local").await?, "it is still written");
-    Ok(())
-}
-
-#[tokio::test]
-async fn profile_change_does_not_defer_already_replicated_objects_without_defer_flag() -> Result<()> {
-    let (link, folder) = (with_live_widget(&[]).await?, tempfile::tempdir()?);
-    let flag = profiles_file(&folder, "{resources: [widgets.acme.io], class: wait}")?;
-    ensure!(check_copies_survive_reclassification(&link, &flag, "stays_live").await?, "the live copy is stale");
-
-    // A restore on the primary gives the object another UID.
-    link.primary.put(WIDGET, object("acme.io/v1", "Widget", "restored").to_string()).await?;
-    let daemon = link.daemon(&[&flag])?;
-    link.await_equal(WAIT_TIMEOUT).await?;
-    ensure!(daemon.terminate(WAIT_TIMEOUT).await?.success() && link.standby.get(WIDGET).await?.is_some());
-
-    let _daemon = link.daemon(&[&flag, "--defer=widgets.acme.io"])?;
-    let waits = || async {
-        let entry = link.standby.get(link.keys.waiting_entry(WIDGET.as_bytes())).await?;
-        Ok(entry.is_some() && link.standby.get(WIDGET).await?.is_none())
-    };
-    await_true("it waits", WAIT_TIMEOUT, waits).await
-}
-
-#[tokio::test]
-async fn defer_moves_the_live_copies_of_a_resource_that_a_new_profile_calls_acting() -> Result<()> {
-    let link = with_live_widget(&[]).await?;
-    let folder = tempfile::tempdir()?;
-    let flag = profiles_file(&folder, "{resources: ['*.acme.io'], class: acts-outside}")?;
-    let listed = profiles_in_plan(&link, &[&flag]).await?;
-    ensure!(listed["stays_live"]["widgets.acme.io"]["objects"]["keys"] == json!([WIDGET]), "{listed}");
-    let warning = "widgets.acme.io should wait for the promotion, but have live copies";
-    let preflight = link.run("preflight", &[&flag]).await?;
-    ensure!(preflight.contains_text(warning), "{preflight:?}");
-
-    let flags = [flag.as_str(), "--defer=widgets.acme.io"];
-    let _daemon = link.daemon(&flags)?;
-    for key in [WIDGET, DEPENDENT] {
-        let waits = || async {
-            let entry = link.standby.get(link.keys.waiting_entry(key.as_bytes())).await?;
-            Ok(entry.is_some() && link.standby.get(key).await?.is_none())
-        };
-        await_true(&format!("{key} waits"), WAIT_TIMEOUT, waits).await?;
-    }
-    let preflight = link.run("preflight", &[&flags[..], &["--verbose"]].concat()).await?;
-    ensure!(preflight.contains_text("outside") && !preflight.contains_text(warning), "{preflight:?}");
+    ensure!(!check_copies_survive_reclassification(&link, &flag).await?, "it is still written");
     Ok(())
 }
 

@@ -65,9 +65,7 @@ struct Pair {
 
 /// Writes the key that a running API server renews.
 async fn renew_lease(cluster: &Cluster) -> Result<()> {
-    let granted = cluster.etcdctl(&["lease", "grant", "3600"]).await?;
-    let id = granted.split_whitespace().nth(1).context("no lease was granted")?;
-    cluster.etcdctl(&["put", "--lease", id, API_SERVER, "running"]).await.map(drop)
+    cluster.put_leased(API_SERVER, "running").await
 }
 
 fn leader() -> Vec<u8> {

@@ -1,11 +1,9 @@
-//! Rolling replacement of replicas with different state formats, and trace export. `etcd-sync/crates/pair/tests` tests the
-//! real releases.
+//! Rolling replacement of replicas, and trace export. `etcd-sync/crates/pair/tests` tests the real releases.
 
 use std::convert::Infallible;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::{Keys, WAIT_TIMEOUT, put_all};
 use etcd_sync_harness::link::{Link, await_ready, config_keys};
@@ -20,21 +18,17 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-fn start_old_format_daemon(link: &Link) -> Result<Daemon> {
-    link.daemon(&["--state-format=1"])
-}
-
 #[tokio::test(flavor = "multi_thread")]
-async fn replicas_with_old_and_new_state_formats_alternate_leadership_under_load() -> Result<()> {
+async fn replicas_are_replaced_under_load() -> Result<()> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     let keys = config_keys(200);
     put_all(&link.primary, &keys).await?;
     let writer = Writer::start(link.primary.client(), WriterOptions::new(keys));
-    let mut leader = start_old_format_daemon(&link)?;
+    let mut leader = link.daemon(&[])?;
     leader.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
-    for is_upgrade in [true, false, true] {
+    for _ in 0..2 {
         // As a Deployment rolls: the new pod is ready before the old one goes.
-        let next = if is_upgrade { link.daemon(&[])? } else { start_old_format_daemon(&link)? };
+        let next = link.daemon(&[])?;
         await_ready(&next, 200, "standing by", WAIT_TIMEOUT).await?;
         leader.terminate(WAIT_TIMEOUT).await?;
         leader = next;

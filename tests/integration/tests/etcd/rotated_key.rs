@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use aws_lc_rs::cipher::{AES_256, DecryptionContext, PaddedBlockEncryptingKey, UnboundCipherKey};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use etcd_sync_harness::compare::{await_true, await_until};
+use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
@@ -103,70 +103,6 @@ async fn start_link() -> Result<Link> {
 
 fn logged_pause_count(daemon: &Daemon) -> usize {
     daemon.lines().iter().filter(|line| line.contains("paused: ")).count()
-}
-
-/// Replicas that use state format 2 (release c497b89) cannot pause a single resource.
-#[tokio::test(flavor = "multi_thread")]
-async fn unknown_encryption_key_pauses_whole_link_with_state_format_2() -> Result<()> {
-    let fixture = Fixture::start().await?;
-    let link = &fixture.link;
-    link.primary.put(name("old"), encrypted(1, "old")?).await?;
-    for key in config_keys(10) {
-        link.primary.put(key, "first").await?;
-    }
-    let daemon = fixture.daemon_with(&["--state-format=2"])?;
-    daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
-    crate::rewind::await_recording(link).await?;
-
-    link.primary.put(name("new"), encrypted(2, "new")?).await?;
-    link.primary.put(&config_keys(1)[0], "second").await?;
-    await_ready(&daemon, 503, UNDECRYPTABLE, WAIT_TIMEOUT).await?;
-    await_until("the condition is recorded", WAIT_TIMEOUT, || async {
-        let condition = link.standby.get(&link.keys.condition).await?;
-        Ok(condition.is_none().then(|| "no condition".to_owned()))
-    })
-    .await?;
-    daemon.wait_line("Replication is paused.", WAIT_TIMEOUT).await?;
-    await_until("repair has started", WAIT_TIMEOUT, || async {
-        Ok(link.standby.get(&link.keys.repaired).await?.is_none().then(|| "no recorded position".to_owned()))
-    })
-    .await?;
-    daemon.wait_line("repairing changes made on the standby", WAIT_TIMEOUT).await?;
-    // Retries log nothing, write nothing and never report readiness.
-    let (lines, revision) = (daemon.mark(), link.standby.revision().await?);
-    let quiet = async {
-        loop {
-            let (status, body) = daemon.http("/readyz").await?;
-            ensure!(status == 503 && body.contains(UNDECRYPTABLE) && body.contains("key-2"), "{status}: {body}");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    if let Ok(ended) = tokio::time::timeout(TIME_FOR_TWO_RETRIES, quiet).await {
-        return ended;
-    }
-    ensure!(daemon.mark() == lines && logged_pause_count(&daemon) == 1, "{}", daemon.tail());
-    // The undo log stores its last changes a few seconds after the pause.
-    let written = link.standby_history(revision + 1).await?;
-    let is_undo_log = |key: &[u8]| key.starts_with(b"/etcd-sync/default/undo-log/");
-    ensure!(written.iter().all(|event| is_undo_log(event.key())), "the standby was written while paused");
-
-    // An invalid file is reported, and replication stays paused.
-    std::fs::write(fixture.file(), "nonsense")?;
-    await_ready(&daemon, 503, "--encryption-config", WAIT_TIMEOUT).await?;
-    fixture.write_config(&[2, 1])?;
-    await_ready(&daemon, 200, "", WAIT_TIMEOUT).await?;
-    link.await_equal(WAIT_TIMEOUT).await?;
-    ensure!(link.standby.get(&link.keys.condition).await?.is_none(), "the condition stays");
-    let output = link.run("check", &["--deep", &fixture.flag()]).await?;
-    ensure!(output.code == Some(0), "{output:?}");
-
-    // Replication does not pause if the configuration file is updated before the new key is used.
-    let paused = logged_pause_count(&daemon);
-    fixture.write_config(&[3, 2, 1])?;
-    link.primary.put(name("newest"), encrypted(3, "newest")?).await?;
-    link.await_equal(WAIT_TIMEOUT).await?;
-    ensure!(logged_pause_count(&daemon) == paused, "{}", daemon.tail());
-    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

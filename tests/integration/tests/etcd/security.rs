@@ -93,7 +93,7 @@ async fn documented_permissions_are_sufficient_and_minimal() -> Result<()> {
     link.primary.etcdctl(&["role", "delete", "restorer"]).await?;
     link.await_equal(WAIT_TIMEOUT).await?;
     // A switchover marks the primary; the daemon is the same user.
-    let more = ["--yes", "--stop-writers-command=true"].map(str::to_owned);
+    let more = ["--yes", "--stop-writers-command=true", "--accept=outside"].map(str::to_owned);
     let journal = format!("--journal-folder={}", folder.path().display());
     let args = std::iter::once("switchover".to_owned()).chain(flags.clone()).chain(more).chain([journal]);
     let output = run_command_with(&args.collect::<Vec<_>>(), &[], WAIT_TIMEOUT).await?;
@@ -131,6 +131,36 @@ async fn check_rights_for_opposite_direction(link: &Link, flags: &[String]) -> R
     let granted = finding().await?;
     ensure!(granted["level"] == "pass" && link.primary.revision().await? == revision, "{granted}");
     link.primary.etcdctl(&["role", "delete", "etcd-sync-writer"]).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn switchover_stops_nothing_until_the_primary_can_get_its_guards() -> Result<()> {
+    let primary = ClusterOptions { auth: true, ..ClusterOptions::default() };
+    let link = Link::start(primary, ClusterOptions::default()).await?;
+    let folder = tempfile::tempdir()?;
+    let namespace = r#"{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "kube-system"}}"#;
+    link.primary.put("/registry/namespaces/kube-system", namespace).await?;
+    link.primary.put(&config_keys(1)[0], "first").await?;
+    let roles = ["etcd-sync-reader", "etcd-sync-demoter"];
+    let mut flags = user(&link.primary, Side::Primary, "grants-primary", &roles, "/registry/", folder.path()).await?;
+    flags.extend(link.standby.flags(Side::Standby));
+    let daemon = Daemon::start(&flags, &[])?;
+    daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
+
+    let stopped = folder.path().join("stopped");
+    let stop = format!("--stop-writers-command=touch {}", stopped.display());
+    let journal = format!("--journal-folder={}", folder.path().display());
+    let args =
+        [&["switchover", "--yes", "--accept=revisions", &stop, &journal].map(str::to_owned)[..], &flags].concat();
+    let refused = run_command_with(&args, &[], WAIT_TIMEOUT).await?;
+    ensure!(refused.contains_text("cannot get its guards") && !stopped.exists(), "{refused:?}");
+
+    user(&link.primary, Side::Primary, "grants-standby", &[], "/registry/", folder.path()).await?;
+    link.primary.etcdctl(&["user", "grant-role", "grants-primary-user", "etcd-sync-writer"]).await?;
+    let switched = run_command_with(&args, &[], WAIT_TIMEOUT).await?;
+    let policy = link.primary.get("/registry/validatingadmissionpolicies/etcd-sync-pod-block").await?;
+    ensure!(switched.is_complete() && policy.is_some(), "{switched:?}");
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

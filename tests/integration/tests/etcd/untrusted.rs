@@ -177,10 +177,6 @@ async fn https_server_reloads_replaced_certificate() -> Result<()> {
     let login = curl_text(&["--cacert", &authority, "-d", "token=correct horse", &format!("{url}/login")]).await?;
     assert!(login.contains("; Secure"), "{login}");
 
-    // A plain HTTP request gets a hint.
-    let plain = curl_text(&[&format!("http://localhost:{}/check", monitor.port())]).await?;
-    assert!(plain.contains(&format!("HTTPS only: {url}/check")), "{plain}");
-
     // A new certificate without its key is not used.
     Authority::create(&file("new-ca"))?.issue("monitor", None, &cert, &file("new.key"))?;
     let mark = monitor.mark();

@@ -37,11 +37,11 @@ async fn filtered_user_data_is_reported_until_marked_reviewed() -> Result<()> {
         ensure!(output.code == Some(1) && output.contains_text(text), "{text}: {output:?}");
     }
     let reviewed =
-        [scope, "--reviewed=revisions", "--reviewed=filtered:namespace default", "--reviewed=filtered:/other/"];
+        [scope, "--reviewed=revisions", "--reviewed=filtered:default-namespace", "--reviewed=filtered:/other/"];
     let output = link.run("preflight", &reviewed).await?;
     ensure!(output.code == Some(1) && output.contains_text("Nothing failed. Warnings: filtered."), "{output:?}");
     let output =
-        link.run("preflight", &[&reviewed[..], &["--reviewed=filtered:with a lease", "--verbose"]].concat()).await?;
+        link.run("preflight", &[&reviewed[..], &["--reviewed=filtered:leased-keys", "--verbose"]].concat()).await?;
     ensure!(output.code == Some(0) && output.contains_text("reviewed: not synchronized: 20 keys"), "{output:?}");
 
     let journal = format!("--journal-folder={}", folder.path().display());
@@ -86,7 +86,7 @@ async fn objects_excluded_by_label_or_owner_are_named() -> Result<()> {
     let output = link.run("preflight", &rules).await?;
     ensure!(output.code == Some(1) && expected_messages.iter().all(|text| output.contains_text(text)), "{output:?}");
     ensure!(output.contains_text("to include them, remove or narrow that rule"), "{output:?}");
-    let output = link.run("preflight", &[&rules[..], &["--reviewed=filtered:by the rule"]].concat()).await?;
+    let output = link.run("preflight", &[&rules[..], &["--reviewed=filtered:content-rule"]].concat()).await?;
     ensure!(output.code == Some(0), "{output:?}");
 
     let journal = format!("--journal-folder={}", folder.path().display());
@@ -140,13 +140,13 @@ async fn preflight_reports_add_ons_with_external_or_unknown_side_effects() -> Re
     for resource in known.iter().chain(&["acme.io/widgets"]) {
         link.primary.put(format!("/registry/{resource}/team-a/one"), "{}").await?;
     }
-    let acting = "--passive-standby=false";
+    let acting = "--run-namespace=*";
     let _daemon = link.daemon(&[acting])?;
     link.await_equal(WAIT_TIMEOUT).await?;
     link.record_check_result(&[]).await?;
     let output = link.run("preflight", &[acting, "--verbose"]).await?;
     for (group, plural) in known.iter().filter_map(|resource| resource.split_once('/')) {
-        ensure!(output.contains_text(&format!("{plural}.{group} (1)")), "{output:?}");
+        ensure!(!output.contains_text(&format!("{plural}.{group} have no profile")), "{output:?}");
     }
     ensure!(output.code == Some(1) && output.contains_text("widgets.acme.io have no profile"), "{output:?}");
     let output = link.run("preflight", &[acting, "--reviewed=outside:widgets.acme.io"]).await?;

@@ -366,6 +366,8 @@ async fn fill(fixture: &Fixture) -> Result<()> {
         json!({"apiVersion": role, "kind": "Role", "metadata": meta, "rules": []}),
         json!({"apiVersion": "v1", "kind": "Event", "metadata": meta, "reason": "Tried", "type": "Normal",
                "involvedObject": {"kind": "Service", "name": "web", "namespace": APPS}}),
+        // The garbage collector deletes the other Apples when the CRD of their owners is gone.
+        json!({"apiVersion": format!("{GROUP}/v1"), "kind": "Apple", "metadata": meta}),
     ];
     api.create_all(&objects).await.map(drop)
 }

@@ -56,7 +56,7 @@ async fn failover(fixture: &Fixture) -> Result<()> {
         ensure!(printed.contains(part), "no {part:?} in {}", output.stdout);
     }
     let journal = sites.command("journal", a, b, &["-o", "json"]).await?;
-    ensure!(journal.stdout.contains("before Elasticsearch run `echo …`"), "the plan lacks the command: {journal:?}");
+    ensure!(journal.stdout.contains(r#""command": "`echo …`"#), "the plan lacks the command: {journal:?}");
     ensure!(!printed.contains("ensure-asm-template.sh"), "{}", output.stdout);
     ensure!(await_ready(b.plane.api(), ES, 2).await?.is_disjoint(&before), "{}", output.stdout);
     ensure!(std::fs::read_to_string(&asked)?.lines().count() == 1, "the command was run twice");

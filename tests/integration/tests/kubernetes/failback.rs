@@ -95,7 +95,7 @@ async fn fail_over_and_rejoin(sites: &Sites<'_>, written: &ClientWrites) -> Resu
     let output = sites.command("failover", a, b, &["--yes", "--accept-unchecked", "-o", "json"]).await?;
     ensure!(output.is_complete(), "{output:?}");
     let report: Value = serde_json::from_str(&output.stdout)?;
-    let loss = &report["run"]["loss"];
+    let loss = &report["run"]["account"]["position"];
     let (applied, offset) = (loss["appliedRevision"].as_i64().context("a revision")?, &loss["offset"]);
     ensure!(*offset == 0, "{loss}");
     print_times("failover", &report);

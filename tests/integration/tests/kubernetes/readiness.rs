@@ -169,7 +169,7 @@ async fn preflight_checks_api_servers_and_machines() -> Result<()> {
         pair.primary.api().create_all(&objects_with_external_effects()).await?;
         pair.caught_up().await?;
         let outside = run_check(&args, "outside").await?;
-        let live = "machines.platform.tkestack.io (2), services of type LoadBalancer (1) are live";
+        let live = "machines.platform.tkestack.io (2) are live";
         assert_found(&outside, "pass", &[live]);
         assert!(!outside.1.contains("cronjobs"), "the CronJob does not wait: {outside:?}");
 

@@ -6,7 +6,6 @@ use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::objects::{APPS, GROUP, config_map, crd, create_namespace_if_missing, custom, namespace};
 use etcd_sync_harness::kube::{ControlPlane, KubePair, PairOptions, path};
-use etcd_sync_harness::link::await_ready;
 use serde_json::{Value, json};
 
 /// A CRD whose first version is its storage version.
@@ -133,23 +132,17 @@ async fn version_not_served_by_standby_pauses_only_that_kind() -> Result<()> {
 
 async fn check_unserved_version(pair: &KubePair, daemon: &Daemon) -> Result<()> {
     const KEY: &str = "/registry/horizontalpodautoscalers/apps/web";
-    let format = async || anyhow::Ok(pair.link.checkpoint().await?.map(|checkpoint| checkpoint.base_format()));
-    // If a replica cannot read the record of paused kinds, the whole link is paused.
-    let older = pair.sync(&["--state-format=1"]).await?;
     let scaler = json!({
         "apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "web", "namespace": APPS},
         "spec": {"maxReplicas": 2, "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}},
     });
     pair.primary.api().create(&scaler).await?;
-    await_ready(daemon, 503, "a replica is older", WAIT_TIMEOUT).await?;
-    ensure!(format().await? == Some(1));
-    older.terminate(WAIT_TIMEOUT).await?;
 
     let other = pair.primary.api().create(&config_map(APPS, "goes-on", &[])).await?;
     await_paused(pair, &["horizontalpodautoscalers".to_owned()]).await?;
     pair.caught_up().await?;
     pair.standby.api().need(&path(&other)?).await?;
-    ensure!(format().await? == Some(2) && daemon.metric("etcd_sync_paused_kinds").await == Some(1.0));
+    ensure!(daemon.metric("etcd_sync_paused_kinds").await == Some(1.0));
     let check = pair.link.run("check", &[]).await?.stdout;
     ensure!(
         check.contains("PAUSED KIND: horizontalpodautoscalers are stored as autoscaling/v2") && check.contains(KEY),
@@ -161,6 +154,5 @@ async fn check_unserved_version(pair: &KubePair, daemon: &Daemon) -> Result<()> 
     let entry = pair.link.keys.waiting_entry(KEY.as_bytes());
     await_true("the kind comes", WAIT_TIMEOUT, || async { Ok(pair.link.standby.get(&entry).await?.is_some()) }).await?;
     await_paused(pair, &[]).await?;
-    ensure!(format().await? == Some(1), "a rollback is not possible again");
     Ok(())
 }

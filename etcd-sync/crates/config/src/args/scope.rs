@@ -7,8 +7,6 @@ use common_runtime::flags::{Switch, non_empty_text};
 use etcd_sync_core::scope::rules::SYSTEM_NAMESPACES;
 use etcd_sync_core::scope::{EXCLUDED_NAMESPACES, ScopeConfig};
 
-use crate::deprecated::scope::ScopeFlags;
-
 /// The flag value for an empty list.
 const NONE: &str = "none";
 
@@ -89,20 +87,26 @@ pub struct ScopeArgs {
     #[arg(long, global = true, value_name = "RESOURCE,...", value_delimiter = ',', value_parser = non_empty_text)]
     pub defer: Vec<String>,
 
-    /// Keep the standby from acting until it is promoted.
-    ///
-    /// Copied workloads get no pods, controllers are held by their Leases, and resources that act outside the cluster
-    /// wait. The pair records the choice. Default: the recorded choice, which is true for a new pair and false for one from 0.5.0 or earlier.
-    #[arg(long, global = true, switch = false, default_value = None)]
-    pub passive_standby: Option<bool>,
-
     /// Namespaces whose pods run on a passive standby.
     ///
-    /// `*` matches any characters, and `none` is the empty list. The pair records the list. Default: the recorded list.
-    /// For a new pair, that has the namespaces in which the standby has pods of its own. On a pair from 0.6.0, all
-    /// namespaces run. Comma-separated or repeated.
+    /// `*` matches any characters, and `none` is the empty list. The pair records the list. Default: the recorded list,
+    /// or none. Comma-separated or repeated.
     #[arg(long, global = true, value_name = "NAMESPACE,...", value_delimiter = ',', value_parser = list_entry)]
     pub run_namespace: Vec<String>,
+
+    /// Copied namespaces in which the standby's own workloads may be ended and replaced.
+    ///
+    /// The copies get their pods at the promotion. Without this, a pair pauses before it ends or replaces a workload of the
+    /// standby. `*` matches any characters. Comma-separated or repeated.
+    #[arg(long, global = true, value_name = "NAMESPACE,...", value_delimiter = ',', value_parser = non_empty_text)]
+    pub block_namespace: Vec<String>,
+
+    /// Service accounts whose programs destroy nothing when objects disappear.
+    ///
+    /// Before live objects begin to wait, a pair pauses if another running program may read them. `*` matches any
+    /// characters. Comma-separated or repeated.
+    #[arg(long, global = true, value_name = "NAMESPACE/NAME,...", value_delimiter = ',', value_parser = non_empty_text)]
+    pub allow_reader: Vec<String>,
 
     /// Controllers that run on a passive standby.
     ///
@@ -116,10 +120,6 @@ pub struct ScopeArgs {
     /// Name their Leases, as in `kube-system/cert-manager-controller`. Comma-separated or repeated.
     #[arg(long, global = true, value_name = "NAMESPACE/LEASE,...", value_delimiter = ',', value_parser = non_empty_text)]
     pub hold_controller: Vec<String>,
-
-    /// Flags of an earlier release.
-    #[command(flatten)]
-    pub deprecated: ScopeFlags,
 }
 
 impl From<ScopeArgs> for ScopeConfig {
@@ -134,7 +134,7 @@ impl From<ScopeArgs> for ScopeConfig {
         }
         let covers_all_keys = args.all_keys || args.plain_prefix.iter().any(|prefix| prefix == "/");
         let is_default = args.prefix == ScopeConfig::default().prefixes;
-        args.deprecated.apply(ScopeConfig {
+        ScopeConfig {
             prefixes: if covers_all_keys && is_default { Vec::new() } else { or_none(args.prefix) },
             all_keys: args.all_keys,
             plain_prefixes: args.plain_prefix,
@@ -144,12 +144,13 @@ impl From<ScopeArgs> for ScopeConfig {
             workload_clusters: args.workload_clusters,
             live_volumes: args.live_volumes,
             deferred: args.defer,
-            passive_standby: args.passive_standby,
             run_namespaces: (!args.run_namespace.is_empty()).then(|| or_none(args.run_namespace)),
+            blocked_namespaces: args.block_namespace,
+            allowed_readers: args.allow_reader,
             running_controllers: args.run_controller,
             held_controllers: args.hold_controller,
             ..ScopeConfig::default()
-        })
+        }
     }
 }
 

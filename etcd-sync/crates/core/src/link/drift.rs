@@ -1,6 +1,6 @@
 //! Compares two values of a key, ignoring the fields that the controllers of a running standby write.
 
-use aws_lc_rs::digest::{Context, Digest, SHA256, digest};
+use aws_lc_rs::digest::{Context, SHA256, digest};
 use bytes::Bytes;
 
 use crate::named_enum;
@@ -103,16 +103,12 @@ pub fn content_digest(profiles: &Profiles, value: &[u8]) -> String {
         Some(DesiredState::Json(object)) => hash.update(object.to_string().as_bytes()),
         None => return value_digest(value),
     }
-    hexadecimal(hash.finish())
+    hex::encode(hash.finish())
 }
 
 /// Hashes a stored value with its status.
-pub(super) fn value_digest(value: &[u8]) -> String {
-    hexadecimal(digest(&SHA256, value))
-}
-
-fn hexadecimal(digest: Digest) -> String {
-    digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+pub(crate) fn value_digest(value: &[u8]) -> String {
+    hex::encode(digest(&SHA256, value))
 }
 
 /// An object without the fields that controllers write.

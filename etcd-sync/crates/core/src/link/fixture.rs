@@ -1,6 +1,5 @@
 //! Records for the unit tests of this crate, and of those above it.
 
-use super::mode::StandbyMode;
 use super::own_revisions::OwnRevisions;
 use super::state::{Checkpoint, Phase};
 use crate::etcd::cluster_id::ClusterId;
@@ -26,8 +25,8 @@ pub fn checkpoint() -> Checkpoint {
         accepted_deletions: None,
         installed_until: None,
         is_only_installation: false,
-        base_format: None,
-        mode: StandbyMode::Acting,
+        completeness: Default::default(),
+        mode: Default::default(),
         pods: Default::default(),
     }
 }

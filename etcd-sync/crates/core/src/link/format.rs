@@ -1,33 +1,61 @@
-//! Format versions of a link's state. The checkpoint names the format of all the link's keys. Each replica announces
-//! the newest format that it reads in its election key. See docs/development/design.md.
+//! The format of a link's state. The checkpoint names it for all keys of the link. See docs/development/formats.md.
 
-/// The original format, in which every change up to the checkpoint is applied.
-pub const FIRST: u32 = 1;
+use serde::{Deserialize, Serialize};
 
-/// Adds [paused kinds](super::paused), whose changes are skipped. An older program would resume and never copy them.
-pub const PAUSED_KINDS: u32 = 2;
+use crate::scope::pods::PodRules;
 
-/// Adds pauses for resources that the standby cannot decrypt. Their deletions are skipped too.
-pub const UNREADABLE_KINDS: u32 = 3;
+/// The end of each election key. It names the format that the replica reads, without which a leader of 0.7.0 would
+/// pause the whole pair instead of one kind.
+pub const ELECTION_SUFFIX: &str = ".format-6";
 
-/// The format while a failover rewinds the standby. Earlier releases refuse it, so they neither replicate nor promote.
-pub const REWINDING: u32 = 4;
-/// The format while the standby may have [holds](super::holds). Earlier releases cannot release them, so they must not
-/// promote. The checkpoint then has one of the formats above as its `base_format`.
-pub const HOLDS: u32 = 5;
-/// Like [`HOLDS`], while the standby may also have a [pod block](super::pod_block).
-pub const POD_BLOCK: u32 = 6;
-/// The newest format that this program reads. All older ones are supported.
-pub const NEWEST: u32 = POD_BLOCK;
-
-const MARK: &str = ".format-";
-
-/// The election key suffix of a replica that reads formats up to `newest`.
-pub fn suffix(newest: u32) -> String {
-    format!("{MARK}{newest}")
+/// Whether the standby has every change up to its checkpoint.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "u32", into = "u32")]
+pub enum Completeness {
+    #[default]
+    Complete = 1,
+    /// The changes of [paused kinds](super::paused) are skipped.
+    PausedKinds = 2,
+    /// A failover has stopped replication to rewind the standby, and has not finished.
+    Rewinding = 4,
 }
 
-/// The newest format that the replica with this election key reads.
-pub fn read_by(candidate: &[u8]) -> u32 {
-    String::from_utf8_lossy(candidate).rsplit_once(MARK).and_then(|(_, newest)| newest.parse().ok()).unwrap_or(FIRST)
+impl From<Completeness> for u32 {
+    fn from(completeness: Completeness) -> u32 {
+        completeness as u32
+    }
+}
+
+impl TryFrom<u32> for Completeness {
+    type Error = &'static str;
+
+    fn try_from(stored: u32) -> Result<Completeness, Self::Error> {
+        match stored {
+            1 => Ok(Completeness::Complete),
+            // With 3, the cause of a pause is a missing encryption key.
+            2 | 3 => Ok(Completeness::PausedKinds),
+            4 => Ok(Completeness::Rewinding),
+            _ => Err("base_format must be between 1 and 4"),
+        }
+    }
+}
+
+/// A field of the checkpoint that only release 0.7.0 reads. Its replicas would lift the guards without it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Mode {
+    #[default]
+    Acting,
+    Changing,
+    Passive,
+}
+
+impl Mode {
+    pub(super) fn of(rules: &PodRules) -> Mode {
+        if rules.is_decided { Mode::Passive } else { Mode::Acting }
+    }
+
+    pub(super) fn is_default(&self) -> bool {
+        *self == Mode::default()
+    }
 }

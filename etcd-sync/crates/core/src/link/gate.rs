@@ -15,7 +15,7 @@ use super::own_object::{encrypt, new_uid};
 use crate::etcd::kv::KeyValue;
 use crate::object::config_map;
 use crate::object::encryption::Keyring;
-use crate::scope::content::{self, NAMESPACES};
+use crate::scope::content::NAMESPACES;
 use crate::scope::platform;
 
 /// The name of the ConfigMap.
@@ -66,15 +66,6 @@ impl<'a> Gate<'a> {
         format!("{}{NAMESPACES}{}", self.prefix, self.namespace()).into()
     }
 
-    /// Whether the value under [`Gate::key`] may be removed. The charts before 0.6.0 keep their configuration under the
-    /// name of the platform's gate, and their pods need it.
-    pub fn is_removable(&self, keyring: &Keyring, stored: &KeyValue) -> bool {
-        let is_of_chart = || {
-            content::header(keyring, stored).is_some_and(|found| found.label("app.kubernetes.io/name") == Some(NAME))
-        };
-        self.place == Place::Public || !is_of_chart()
-    }
-
     /// Whether the stored gate lists other namespaces than `local_namespaces`. One with data of others stays as it is.
     pub fn is_outdated(&self, keyring: &Keyring, stored: &KeyValue, local_namespaces: &[&str]) -> bool {
         let Ok(plain) = keyring.decrypt(&stored.key, &stored.value) else { return false };
@@ -120,17 +111,6 @@ mod tests {
 
     fn stored(key: Bytes, value: Bytes) -> KeyValue {
         KeyValue { key, value, create_revision: 1, mod_revision: 1, lease: 0 }
-    }
-
-    #[test]
-    fn configuration_of_an_earlier_chart_is_never_removed() {
-        let keyring = Keyring::none();
-        let of_chart = r#"{"kind": "ConfigMap", "metadata": {"labels": {"app.kubernetes.io/name": "etcd-sync"}}}"#;
-        for gate in Gate::all(&["/registry/".to_owned()]) {
-            let under_gate = |value| stored(gate.key(), value);
-            assert!(gate.is_removable(&keyring, &under_gate(gate.value(&keyring, None, &[], UnixMs(1)).unwrap())));
-            assert_eq!(gate.is_removable(&keyring, &under_gate(of_chart.into())), gate.place == Place::Public);
-        }
     }
 
     #[test]

@@ -25,6 +25,6 @@ pub(super) fn encrypt(
 /// A UID in the form of a UUID, from a hash of the key and the time.
 pub(super) fn new_uid(key: &[u8], now_ms: UnixMs) -> String {
     let hash = digest(&SHA256, &[key, &now_ms.get().to_be_bytes()].concat());
-    let hex: String = hash.as_ref()[..16].iter().map(|byte| format!("{byte:02x}")).collect();
+    let hex = hex::encode(&hash.as_ref()[..16]);
     [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::format;
+use super::format::Completeness;
 use crate::object::Header;
 use crate::object::definition::{Version, version_name};
 use crate::scope::Scope;
@@ -73,7 +73,7 @@ impl From<Vec<String>> for KeptCrd {
 pub struct Served(BTreeMap<String, Version>);
 
 /// The version skew between the clusters, and the pauses that it causes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Skew {
     /// The versions that the standby's API server serves, or `None` if it is unavailable.
     pub served: Option<Served>,
@@ -81,14 +81,6 @@ pub struct Skew {
     pub recorded: Paused,
     /// The pauses in effect. A stored pause may be absent here only if the session begins with a copy.
     pub paused: Paused,
-    /// The newest [`format`] that every replica reads.
-    pub format: u32,
-}
-
-impl Default for Skew {
-    fn default() -> Self {
-        Skew { served: None, recorded: Paused::default(), paused: Paused::default(), format: format::NEWEST }
-    }
 }
 
 impl Skew {
@@ -98,11 +90,6 @@ impl Skew {
             .0
             .iter()
             .any(|(resource, was)| self.paused.0.get(resource).is_none_or(|now| now.admits_more_versions_than(was)))
-    }
-
-    /// The oldest state format that can hold the recorded pauses.
-    pub fn format_needed(&self) -> u32 {
-        self.recorded.0.values().map(Pause::format).max().unwrap_or(format::FIRST)
     }
 }
 
@@ -124,6 +111,11 @@ impl Served {
 impl Paused {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// The completeness of a standby with these pauses.
+    pub fn completeness(&self) -> Completeness {
+        if self.is_empty() { Completeness::Complete } else { Completeness::PausedKinds }
     }
 
     /// The names of the paused resources, sorted.
@@ -181,11 +173,6 @@ impl Paused {
 }
 
 impl Pause {
-    /// The oldest state format that can hold this pause.
-    pub fn format(&self) -> u32 {
-        if matches!(self, Pause::Unreadable { .. }) { format::UNREADABLE_KINDS } else { format::PAUSED_KINDS }
-    }
-
     /// Whether this pause admits objects that `before` skipped.
     pub fn admits_more_versions_than(&self, before: &Pause) -> bool {
         let kept_pair = self.kept().zip(before.kept());

@@ -8,17 +8,19 @@ use common_text::{UnixMs, moment};
 use serde_json::{Value, json};
 
 use super::own_object::new_uid;
-use super::pods::{EXEMPT_OWNERS, OWN_PROGRAMS};
+use super::pods::{EXEMPT_OWNER, OWN_PROGRAMS};
 use crate::etcd::kv::KeyValue;
 use crate::object::encryption::Keyring;
 use crate::object::{header, pod};
+use crate::scope::content::NAMESPACES;
+use crate::scope::pods::NamespacePods;
 use crate::scope::{POD_BLOCK, Scope};
 
 /// The name of both objects.
 pub const NAME: &str = "etcd-sync-pod-block";
 /// The commands that lift the block without etcd-sync, and wake the controllers that have backed off.
 pub const LIFT_COMMAND: &str = "kubectl delete validatingadmissionpolicybindings,validatingadmissionpolicies -l \
-    etcd-sync.io/pod-block && sleep 3 && kubectl annotate replicasets,statefulsets --all --all-namespaces --overwrite \
+    etcd-sync.io/pod-block && sleep 3 && kubectl annotate replicasets,statefulsets,daemonsets --all --all-namespaces --overwrite \
     etcd-sync.io/woken=$(date +%s)";
 
 const GROUP: &str = "admissionregistration.k8s.io";
@@ -48,9 +50,14 @@ pub fn keys(prefix: &str) -> [Bytes; 2] {
 /// The policy and the binding for the rules of `scope`. The policy lists the exempt ones among `namespaces`, so it also
 /// applies to every namespace that is copied later.
 pub fn objects(scope: &Scope, prefix: &str, namespaces: &[String]) -> [BlockObject; 2] {
-    let named = scope.pod_rules().run_namespaces.iter().flatten().chain(scope.profiles().running_namespaces());
+    let named = scope.pod_rules().run_namespaces.iter().chain(scope.profiles().running_namespaces());
     let known = namespaces.iter().chain(scope.excluded_namespaces()).chain(named.filter(|name| !name.contains('*')));
-    let exempt: BTreeSet<&String> = known.filter(|namespace| !scope.blocks_pods(prefix, namespace)).collect();
+    let running = known.filter(|namespace| !scope.blocks_pods(prefix, namespace));
+    let (own, exempt): (BTreeSet<&String>, _) =
+        running.partition(|namespace| scope.namespace_pods(prefix, namespace) == NamespacePods::RunAsOwn);
+    // The UID changes when the primary's namespace of that name is copied, so its workloads never get a pod.
+    let uid = |namespace: &&String| scope.origins().own.get(&format!("{prefix}{NAMESPACES}{namespace}"));
+    let own_uids: Vec<&String> = own.iter().filter_map(uid).collect();
     let message = if scope.pod_rules().is_restarting { UNTIL_IN_PLACE } else { UNTIL_PROMOTION };
     let policy = json!({
         "failurePolicy": "Fail",
@@ -64,7 +71,7 @@ pub fn objects(scope: &Scope, prefix: &str, namespaces: &[String]) -> [BlockObje
                 {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"], "scope": "*"},
             ],
         },
-        "validations": [{"expression": exemption(), "message": message, "reason": "Forbidden"}],
+        "validations": [{"expression": exemption(&own_uids), "message": message, "reason": "Forbidden"}],
     });
     let binding = json!({"policyName": NAME, "validationActions": ["Deny"]});
     let [policy_key, binding_key] = keys(prefix);
@@ -84,15 +91,44 @@ pub fn objects(scope: &Scope, prefix: &str, namespaces: &[String]) -> [BlockObje
     ]
 }
 
-/// The rule of [`is_exempt`](super::pods::is_exempt), in CEL.
-fn exemption() -> String {
+/// The namespaces that a stored policy exempts.
+#[derive(Clone, Debug)]
+pub struct Exemptions {
+    names: BTreeSet<String>,
+    rule: String,
+}
+
+impl Exemptions {
+    /// Returns `None` for any other object, and for a policy that the API server has written.
+    pub fn of(keyring: &Keyring, stored: &KeyValue) -> Option<Exemptions> {
+        let policy: Value = serde_json::from_slice(&keyring.decrypt(&stored.key, &stored.value).ok()?).ok()?;
+        let names = policy.pointer("/spec/matchConstraints/namespaceSelector/matchExpressions/0/values")?;
+        let rule = policy.pointer("/spec/validations/0/expression")?.as_str()?;
+        Some(Exemptions { names: serde_json::from_value(names.clone()).ok()?, rule: rule.to_owned() })
+    }
+
+    pub fn has_name(&self, namespace: &str) -> bool {
+        self.names.contains(namespace)
+    }
+
+    pub fn has_uid(&self, uid: &str) -> bool {
+        self.rule.contains(&json!(uid).to_string())
+    }
+}
+
+/// The rule of [`is_exempt`](super::pods::is_exempt) in CEL, and the exemption of the namespaces with these UIDs.
+fn exemption(namespace_uids: &[&String]) -> String {
     let (label, name) = OWN_PROGRAMS;
-    let kinds = json!(EXEMPT_OWNERS);
-    format!(
-        "(has(object.metadata.ownerReferences) && object.metadata.ownerReferences.exists(owner, owner.kind in {kinds})) \
-         || (has(object.metadata.labels) && '{label}' in object.metadata.labels && \
+    let mut rule = format!(
+        "(has(object.metadata.ownerReferences) && object.metadata.ownerReferences.exists(owner, owner.kind == \
+         '{EXEMPT_OWNER}')) || (has(object.metadata.labels) && '{label}' in object.metadata.labels && \
          object.metadata.labels['{label}'] == '{name}')"
-    )
+    );
+    if !namespace_uids.is_empty() {
+        // The declared type of `namespaceObject` misspells this field.
+        rule += &format!(" || dyn(namespaceObject).metadata.uid in {}", json!(namespace_uids));
+    }
+    rule
 }
 
 impl BlockObject {

@@ -15,10 +15,10 @@ use crate::object::encryption::Keyring;
 use crate::object::pod::{Pod, mark_for_deletion};
 use crate::scope::Scope;
 
-/// The owners of the pods that belong to a node: those of DaemonSets, and static pods.
-pub(super) const EXEMPT_OWNERS: [&str; 2] = ["DaemonSet", "Node"];
+/// The owner of static pods, which are never copied.
+pub(super) const EXEMPT_OWNER: &str = "Node";
 /// The label of our own programs' pods. They can be installed in any namespace.
-pub(super) const OWN_PROGRAMS: (&str, &str) = ("app.kubernetes.io/name", "etcd-sync");
+pub const OWN_PROGRAMS: (&str, &str) = ("app.kubernetes.io/name", "etcd-sync");
 
 /// Maximum number of pods in a [`PodList`].
 const NAMED_MAX: usize = 10;
@@ -59,7 +59,7 @@ pub fn is_in_blocked_namespace(scope: &Scope, key: &[u8]) -> bool {
 /// Whether a pod may run in any namespace.
 pub fn is_exempt(header: &Header) -> bool {
     let (label, name) = OWN_PROGRAMS;
-    header.owners.iter().any(|owner| EXEMPT_OWNERS.contains(&owner.kind.as_str())) || header.label(label) == Some(name)
+    header.owners.iter().any(|owner| owner.kind == EXEMPT_OWNER) || header.label(label) == Some(name)
 }
 
 impl PodList {
@@ -102,6 +102,16 @@ impl UnwantedPod {
 
     pub fn key(&self) -> &Bytes {
         &self.stored.key
+    }
+
+    /// `None` if the Pod cannot be read.
+    pub fn header(&self) -> Option<&Header> {
+        self.pod.as_ref().map(|pod| &pod.header)
+    }
+
+    /// Whether other pods may need this one to end, as they need the agents of their network and storage.
+    pub fn is_node_agent(&self) -> bool {
+        self.header().is_some_and(|header| header.owners.iter().any(|owner| owner.kind == "DaemonSet"))
     }
 
     pub fn revision(&self) -> Revision {
@@ -147,9 +157,7 @@ mod tests {
     #[test]
     fn pods_of_nodes_our_own_and_finished_ones_stay() {
         let owned_by = |kind| json!({"ownerReferences": [{"apiVersion": "v1", "kind": kind, "name": "a", "uid": "u"}]});
-        for metadata in
-            [owned_by("DaemonSet"), owned_by("Node"), json!({"labels": {"app.kubernetes.io/name": "etcd-sync"}})]
-        {
+        for metadata in [owned_by("Node"), json!({"labels": {"app.kubernetes.io/name": "etcd-sync"}})] {
             assert_eq!(unwanted(metadata, "node-1", "Running"), None);
         }
         assert_eq!(unwanted(owned_by("Job"), "node-1", "Succeeded"), None);

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::etcd::cluster_id::ClusterId;
 use crate::etcd::kv::KeyValue;
 use crate::etcd::request::{Compare, Op, Txn};
-use crate::link::mode::StandbyMode;
+use crate::link::format::{Completeness, Mode};
 use crate::link::own_revisions::OwnRevisions;
 use crate::link::state::{Checkpoint, Phase, StateKeys};
 use crate::revision::{PrimaryRevision, StandbyRevision};
@@ -44,9 +44,6 @@ pub struct Resync {
     pub writes: u64,
     /// The approved number of deletions.
     pub deletions: u64,
-    /// The mode that the link had before its promotion.
-    #[serde(default)]
-    pub mode: StandbyMode,
     #[serde(default, skip_serializing_if = "PodRules::is_default")]
     pub pods: PodRules,
 }
@@ -73,11 +70,10 @@ impl Resync {
             accepted_deletions: Some(self.deletions),
             installed_until: None,
             is_only_installation: false,
-            base_format: None,
-            mode: StandbyMode::Acting,
+            completeness: Completeness::Complete,
+            mode: Mode::of(&self.pods),
             pods: self.pods.clone(),
         }
-        .with_format(self.mode, Checkpoint::FORMAT)
     }
 }
 

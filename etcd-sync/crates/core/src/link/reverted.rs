@@ -43,7 +43,7 @@ impl Marker {
 
     /// Whether `value` is still the one that the repair wrote, apart from its status.
     pub fn matches(&self, profiles: &Profiles, value: &[u8]) -> bool {
-        // Earlier releases hash the whole value of an object in CBOR.
+        // A stored marker may have the digest of the whole value, for an object in CBOR.
         self.repaired_digest == content_digest(profiles, value) || self.repaired_digest == value_digest(value)
     }
 }

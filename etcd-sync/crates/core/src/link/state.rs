@@ -5,8 +5,7 @@ use common_text::UnixMs;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::format;
-use super::mode::StandbyMode;
+use super::format::{Completeness, Mode};
 use super::own_revisions::OwnRevisions;
 use super::pause_reason::PauseReason;
 use super::witness::Witness;
@@ -51,7 +50,7 @@ pub struct StateKeys {
     pub rejoin: Bytes,
     /// The leader's last contact with the primary ([`PrimaryContact`]).
     pub primary_contact: Bytes,
-    /// The [`super::addresses::PrimaryAddresses`]. Releases before 0.5.0 do not write them.
+    /// The [`super::addresses::PrimaryAddresses`].
     pub primary_addresses: Bytes,
     /// The [`super::silence::PrimarySilence`].
     pub primary_silence: Bytes,
@@ -63,9 +62,8 @@ pub struct StateKeys {
     pub leased_keys: Bytes,
     /// The result of the chart's last uninstall hook.
     pub uninstall_hook: Bytes,
-    /// Keeps running synchronizers from restoring the [gate](super::gate) and the pod block that the uninstall hook has
-    /// removed. It expires.
-    pub gate_removed: Bytes,
+    /// The [`NamespaceOrigins::left_behind`](crate::scope::pods::NamespaceOrigins::left_behind), as JSON.
+    pub left_behind: Bytes,
     pub history: Bytes,
     /// The pending approval request, if any.
     pub approval_request: Bytes,
@@ -129,7 +127,7 @@ impl StateKeys {
             hold_fault: name("hold-fault"),
             leased_keys: name("leased-keys"),
             uninstall_hook: name("uninstall-hook"),
-            gate_removed: name("gate-removed"),
+            left_behind: name("left-behind"),
             history: name("history"),
             approval_request: name("question"),
             approval: name("acceptance"),
@@ -218,11 +216,10 @@ named_enum! {
 pub struct Checkpoint {
     /// The [format](super::format) of all state keys of the link.
     pub format: u32,
-    /// From [`format::HOLDS`]: the format that the link would have without holds and without a pod block.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub base_format: Option<u32>,
-    #[serde(default, skip_serializing_if = "StandbyMode::is_acting")]
-    pub mode: StandbyMode,
+    #[serde(default, rename = "base_format")]
+    pub completeness: Completeness,
+    #[serde(default, skip_serializing_if = "Mode::is_default")]
+    pub mode: Mode,
     #[serde(default, skip_serializing_if = "PodRules::is_default")]
     pub pods: PodRules,
     /// The primary's cluster id.
@@ -264,27 +261,12 @@ pub struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// The format that a link begins with.
-    pub const FORMAT: u32 = format::FIRST;
+    /// The format that is written. Releases that cannot lift every guard refuse it.
+    pub const FORMAT: u32 = 6;
 
     /// Whether a failover has stopped replication to rewind the standby, and has not finished.
     pub fn is_rewinding(&self) -> bool {
-        self.base_format() == format::REWINDING
-    }
-
-    /// The format apart from the holds and the pod block.
-    pub fn base_format(&self) -> u32 {
-        self.base_format.unwrap_or(self.format)
-    }
-
-    /// Sets the mode, and the format that follows from it, from the rules for pods, and from `base_format`.
-    pub fn with_format(self, mode: StandbyMode, base_format: u32) -> Checkpoint {
-        if mode.is_acting() {
-            Checkpoint { mode, format: base_format, base_format: None, ..self }
-        } else {
-            let format = if self.pods.has_block() { format::POD_BLOCK } else { format::HOLDS };
-            Checkpoint { mode, format, base_format: Some(base_format), ..self }
-        }
+        self.completeness == Completeness::Rewinding
     }
 
     /// The last revision of the primary that is completely applied.
@@ -294,11 +276,6 @@ impl Checkpoint {
 
     pub fn encode(&self) -> Bytes {
         serde_json::to_vec(self).expect("a checkpoint has only plain fields").into()
-    }
-
-    /// Decodes a copy of the value. Read a cluster's key with [`Checkpoint::read`].
-    pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
-        BadRecord::decode("checkpoint", format::NEWEST, value)
     }
 }
 
@@ -352,7 +329,7 @@ impl BadRecord {
 pub struct Condition {
     #[serde(default)]
     pub reason: PauseReason,
-    /// The cause and the fix, for display. Earlier releases read only this.
+    /// The cause and the fix, for display.
     pub paused: String,
     /// Start of the pause.
     pub since_ms: UnixMs,
@@ -382,15 +359,13 @@ mod tests {
     #[test]
     fn a_checkpoint_survives_the_round_trip() {
         assert_eq!(Checkpoint::decode(&checkpoint().encode()), Ok(checkpoint()));
-        // The field is omitted unless a rejoin sets it, for the sake of older programs.
-        assert!(!String::from_utf8_lossy(&checkpoint().encode()).contains("accepted"));
         let accepted = Checkpoint { accepted_deletions: Some(7), ..checkpoint() };
         assert_eq!(Checkpoint::decode(&accepted.encode()), Ok(accepted));
     }
 
     #[test]
     fn newer_format_and_invalid_json_give_different_errors() {
-        let newer = String::from_utf8(checkpoint().encode().to_vec()).unwrap().replace("\"format\":1", "\"format\":7");
+        let newer = String::from_utf8(checkpoint().encode().to_vec()).unwrap().replace("\"format\":6", "\"format\":7");
         assert_eq!(
             Checkpoint::decode(newer.as_bytes()),
             Err(BadRecord::OtherFormat { what: "checkpoint", found: 7, known: 6 })

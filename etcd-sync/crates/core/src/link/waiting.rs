@@ -15,7 +15,7 @@ use crate::object::{Header, Owner};
 use crate::revision::StandbyRevision;
 use crate::scope::Scope;
 use crate::scope::content::{self, Kinds};
-use crate::scope::pods::NamespacePods;
+use crate::scope::pods::ROUTES;
 
 /// The directories of the mutating and the validating webhook configurations.
 pub const WEBHOOK_DIRECTORIES: [&str; 2] = ["mutatingwebhookconfigurations/", "validatingwebhookconfigurations/"];
@@ -25,6 +25,9 @@ pub const WAITING_KEYS_MAX: usize = 100_000;
 /// Directory of PersistentVolumes, relative to the Kubernetes prefix.
 pub const VOLUMES: &str = "persistentvolumes/";
 
+/// Directory of Services, relative to the Kubernetes prefix.
+const SERVICES: &str = "services/specs/";
+
 /// The event that activates the waiting objects of a kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WaitUntil {
@@ -33,8 +36,8 @@ pub enum WaitUntil {
     Bound,
     /// Until the promotion, because of `--defer` or the resource's profile.
     Deferred,
-    /// Until the promotion, if the object makes the API server call a Service whose pods are blocked. Such a call
-    /// would fail, and could refuse the standby's own requests.
+    /// Until the promotion, if the object sends requests to pods that are blocked. A call of the API server would fail,
+    /// and could refuse the standby's own requests. A cloud controller would take over the primary's load balancer.
     BackendRuns,
 }
 
@@ -54,7 +57,8 @@ pub const KINDS: [WaitingKind; 2] = [
     WaitingKind { kind: "PersistentVolumeClaim", directory: "persistentvolumeclaims/", until: WaitUntil::Bound },
 ];
 
-const CALLING_KINDS: [WaitingKind; 3] = [
+const CALLING_KINDS: [WaitingKind; 4] = [
+    calling("Service", SERVICES),
     calling("APIService", "apiregistration.k8s.io/apiservices/"),
     calling("MutatingWebhookConfiguration", WEBHOOK_DIRECTORIES[0]),
     calling("ValidatingWebhookConfiguration", WEBHOOK_DIRECTORIES[1]),
@@ -74,14 +78,36 @@ pub fn kind_of(scope: &Scope, key: &[u8]) -> Option<&'static WaitingKind> {
 }
 
 fn calling_kind(scope: &Scope, key: &[u8]) -> Option<&'static WaitingKind> {
-    scope.pod_rules().limited_to().filter(|_| scope.is_passive())?;
-    let (_, relative) = scope.split(key)?;
+    let (_, relative) = scope.split(key).filter(|_| !scope.pod_rules().runs_all())?;
     CALLING_KINDS.iter().find(|kind| relative.starts_with(kind.directory.as_bytes()))
 }
 
 fn has_blocked_backend(scope: &Scope, key: &[u8], header: &Header) -> bool {
-    let is_blocked = |prefix, namespace: &String| scope.namespace_pods(prefix, namespace) == NamespacePods::Blocked;
-    scope.split(key).is_some_and(|(prefix, _)| header.backend_namespaces.iter().any(|name| is_blocked(prefix, name)))
+    scope
+        .split(key)
+        .is_some_and(|(prefix, _)| header.backend_namespaces.iter().any(|name| scope.blocks_copies(prefix, name)))
+}
+
+/// Whether a key is that of a Service, an Ingress or a Gateway.
+pub fn is_entry_point(scope: &Scope, key: &[u8]) -> bool {
+    let is_in = |relative: &[u8], directory: &str| relative.starts_with(directory.as_bytes());
+    scope
+        .split(key)
+        .is_some_and(|(_, relative)| ROUTES.iter().chain(&[SERVICES]).any(|directory| is_in(relative, directory)))
+}
+
+/// Whether any object in the directory of a resource may wait. `directory` begins with the Kubernetes prefix.
+pub fn may_wait_in_directory(scope: &Scope, directory: &[u8]) -> bool {
+    // A workload waits only in an excluded namespace.
+    let sample = [directory, b"kube-node-lease/name"].concat();
+    kind_of(scope, &sample).is_some() || is_entry_point(scope, directory)
+}
+
+/// Whether a key is that of a CRD whose copied objects all wait. Such a CRD keeps waiting once it has begun to.
+pub fn is_waiting_definition(scope: &Scope, key: &[u8]) -> bool {
+    let Some(((prefix, _), name)) = scope.split(key).zip(content::crd_name(scope, key)) else { return false };
+    let Some((resource, group)) = name.split_once('.') else { return false };
+    scope.is_deferred(format!("{prefix}{group}/{resource}/kube-node-lease/name").as_bytes())
 }
 
 fn volume_kind(scope: &Scope, key: &[u8]) -> Option<&'static WaitingKind> {
@@ -205,6 +231,7 @@ fn hash(value: &[u8]) -> [u8; 16] {
 mod tests {
     use super::*;
     use crate::scope::ScopeConfig;
+    use crate::scope::pods::PodRules;
 
     fn scope(live_volumes: bool) -> Scope {
         Scope::new(&ScopeConfig { live_volumes, ..ScopeConfig::default() }).unwrap()
@@ -247,11 +274,10 @@ mod tests {
 
     #[test]
     fn deferred_objects_and_their_dependents_wait() {
-        let scope = Scope::new(&ScopeConfig { deferred: vec!["cronjobs.batch".into()], ..ScopeConfig::default() });
+        let scope = Scope::new(&ScopeConfig { deferred: vec!["podtemplates".into()], ..ScopeConfig::default() });
         let scope = scope.unwrap();
         let kinds = Kinds::default();
-        assert!(value_waits(&scope, &Keyring::none(), &kv("/registry/cronjobs/apps/a", "unreadable")));
-        assert!(!value_waits(&scope, &Keyring::none(), &kv("/registry/jobs/apps/a", "unreadable")));
+        assert!(value_waits(&scope, &Keyring::none(), &kv("/registry/podtemplates/apps/a", "unreadable")));
         let job = |kinds_of_owners: &[&str]| {
             let owner = |kind: &&str| format!(r#"{{"apiVersion":"batch/v1","kind":"{kind}","name":"a","uid":"u"}}"#);
             let owners: Vec<String> = kinds_of_owners.iter().map(owner).collect();
@@ -268,8 +294,8 @@ mod tests {
 
     #[test]
     fn webhooks_and_api_services_wait_only_if_a_backend_is_blocked() {
-        let rules = crate::scope::pods::PodRules::running(vec!["runs".to_owned()]);
-        let blocking = scope(false).with_passive(true).with_pod_rules(rules);
+        let rules = PodRules::running(vec!["runs".to_owned()]);
+        let blocking = scope(false).with_pod_rules(rules);
         let webhooks = |namespaces: &[&str]| {
             let calls =
                 namespaces.iter().map(|name| serde_json::json!({"clientConfig": {"service": {"namespace": name}}}));
@@ -287,8 +313,27 @@ mod tests {
             (kv("/registry/apiregistration.k8s.io/apiservices/v1.a", api_service), true),
         ] {
             assert_eq!(value_waits(&blocking, &Keyring::none(), &object), expected);
-            assert!(!value_waits(&scope(false).with_passive(true), &Keyring::none(), &object));
+            assert!(!value_waits(&scope(false).with_pod_rules(PodRules::all_running()), &Keyring::none(), &object));
         }
+    }
+
+    #[test]
+    fn entry_points_wait_unless_their_namespace_runs() {
+        let scope = scope(false).with_pod_rules(PodRules::running(vec!["runs".to_owned()]));
+        let waits = |directory: &str, namespace: &str, service_type: &str| {
+            let object = serde_json::json!({
+                "kind": "Service", "metadata": {"namespace": namespace}, "spec": {"type": service_type},
+            });
+            value_waits(
+                &scope,
+                &Keyring::none(),
+                &kv(&format!("/registry/{directory}{namespace}/a"), &object.to_string()),
+            )
+        };
+        for directory in ROUTES.into_iter().chain([SERVICES]) {
+            assert!(waits(directory, "shop", "LoadBalancer") && !waits(directory, "runs", "LoadBalancer"));
+        }
+        assert!(!waits(SERVICES, "shop", "NodePort"));
     }
 
     #[test]

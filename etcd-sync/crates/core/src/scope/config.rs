@@ -43,10 +43,12 @@ pub struct ScopeConfig {
     pub live_volumes: bool,
     /// Resources whose objects wait for the promotion, as kubectl names them: `cronjobs.batch`.
     pub deferred: Vec<String>,
-    /// Whether the standby shall be passive. `None` keeps the link's [mode](crate::link::mode).
-    pub passive_standby: Option<bool>,
     /// Patterns of the namespaces whose pods run on a passive standby. `None` keeps the link's list.
     pub run_namespaces: Option<Vec<String>>,
+    /// Patterns of the namespaces in which a copy may end and replace the standby's own workloads.
+    pub blocked_namespaces: Vec<String>,
+    /// Service accounts whose programs tolerate objects that begin to wait, as `NAMESPACE/NAME` with wildcards.
+    pub allowed_readers: Vec<String>,
     /// Leases that a passive standby does not hold, as `NAMESPACE/LEASE` with wildcards.
     pub running_controllers: Vec<String>,
     /// Leases that a passive standby holds in addition to those in synchronized namespaces.
@@ -57,21 +59,6 @@ pub struct ScopeConfig {
     pub all_keys: bool,
     /// The operator's resource profiles, which come before the built-in ones.
     pub profiles: Vec<Profile>,
-    /// Keys to include, before all rules. They are compared literally, so they may contain spaces and stars.
-    pub included_keys: Vec<String>,
-    /// Keys to exclude, before all rules and before `included_keys`.
-    pub excluded_keys: Vec<String>,
-    /// Patterns to add to the cluster-local policy.
-    pub policy_additions: Vec<String>,
-    /// Patterns of the cluster-local policy that do not apply.
-    pub policy_removals: Vec<String>,
-    /// Fingerprints that an earlier release computed from the same flags. Ignored if rules are set, because that
-    /// release had no rules.
-    pub earlier_fingerprints: Vec<String>,
-    /// The cluster-local patterns of each earlier release that used the current fingerprint algorithm.
-    pub earlier_policies: Vec<Vec<String>>,
-    /// Directories below a Kubernetes prefix that were out of scope under the earlier fingerprints.
-    pub added_directories: Vec<String>,
 }
 
 impl Default for ScopeConfig {
@@ -85,20 +72,14 @@ impl Default for ScopeConfig {
             workload_clusters: false,
             live_volumes: false,
             deferred: Vec::new(),
-            passive_standby: None,
             run_namespaces: None,
+            blocked_namespaces: Vec::new(),
+            allowed_readers: Vec::new(),
             running_controllers: Vec::new(),
             held_controllers: Vec::new(),
             absent_rules_file: None,
             all_keys: false,
             profiles: Vec::new(),
-            earlier_policies: Vec::new(),
-            included_keys: Vec::new(),
-            excluded_keys: Vec::new(),
-            policy_additions: Vec::new(),
-            policy_removals: Vec::new(),
-            earlier_fingerprints: Vec::new(),
-            added_directories: Vec::new(),
         }
     }
 }

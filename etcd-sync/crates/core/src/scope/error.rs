@@ -42,14 +42,9 @@ pub enum ScopeError {
     BadRule { rule: String, source: RuleError },
     #[error("there are {0} rules, and the limit is {RULES_MAX}: combine them with patterns, like name=team-*")]
     TooManyRules(usize),
-    /// A malformed addition to the cluster-local policy.
+    /// A malformed pattern in a profile.
     #[error("the pattern {pattern:?}: {source}")]
     BadPattern { pattern: String, source: PatternError },
-    #[error(
-        "the pattern {0:?} is not in the cluster-local policy: write it exactly as in docs/reference/scope.md, or \
-         use --rule"
-    )]
-    UnknownPattern(String),
     #[error("{0:?} is not a resource: name it as kubectl does, like cronjobs.batch or machines.cluster.x-k8s.io")]
     BadResource(String),
     #[error("the namespace {0} is both included and excluded: keep one of them")]
@@ -59,15 +54,23 @@ pub enum ScopeError {
          flux-system/kustomize-controller-leader-election. `*` matches any characters"
     )]
     BadController(String),
+    #[error(
+        "{0:?} does not name a service account: write NAMESPACE/NAME, like kube-system/cilium. `*` matches \
+         any characters"
+    )]
+    BadReader(String),
+    #[error("there are {0} patterns, and the limit is {PATTERNS_MAX}: combine them, like cert-manager/*")]
+    TooManyReaders(usize),
     #[error("there are {0} patterns, and the limit is {PATTERNS_MAX}: combine them, like flux-system/*")]
     TooManyControllers(usize),
     #[error("{0} cannot be held, because the standby does not work without it: remove it from the list")]
     EssentialController(String),
     #[error(
-        "{0:?} does not name a namespace: use at most 63 lower-case letters, digits and dashes. `*` matches any \
+        "{1:?} does not name a namespace: use at most 63 lower-case letters, digits and dashes. `*` matches any \
          characters"
     )]
-    BadRunNamespace(String),
-    #[error("there are {0} namespaces, and the limit is {RUN_NAMESPACES_MAX}: combine them, like monitoring-*")]
-    TooManyRunNamespaces(usize),
+    /// Both of these have the name of the flag first.
+    BadNamespacePattern(&'static str, String),
+    #[error("there are {1} namespaces, and the limit is {RUN_NAMESPACES_MAX}: combine them, like monitoring-*")]
+    TooManyNamespacePatterns(&'static str, usize),
 }

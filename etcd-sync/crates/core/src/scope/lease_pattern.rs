@@ -1,4 +1,4 @@
-//! Patterns that name Leases as `NAMESPACE/LEASE`.
+//! Patterns that name Leases or service accounts as `NAMESPACE/NAME`.
 
 use crate::scope::policy::glob_matches;
 

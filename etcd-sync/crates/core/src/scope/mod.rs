@@ -22,7 +22,8 @@ mod reason;
 pub mod rules;
 mod settings;
 mod snapshot;
-mod upgrade;
+
+use std::sync::Arc;
 
 pub use self::config::{EXCLUDED_NAMESPACES, ScopeConfig};
 pub use self::error::ScopeError;
@@ -30,16 +31,15 @@ pub use self::fingerprint::Fingerprint;
 pub use self::prefixes::{STATE_ROOT, with_slashes};
 pub use self::reason::{Decision, Reason};
 
-use self::rules::RuleError;
-use self::upgrade::Upgrade;
+use self::fingerprint::FingerprintSource;
 use crate::etcd::kv::{KeyRange, KeyValue};
 use crate::object::Header;
 use crate::object::object_key::ObjectKey;
 use crate::object::object_key::{Parts, resource_of};
 use crate::scope::controllers::ControllerSettings;
 use crate::scope::directory::directory_of;
-use crate::scope::pods::PodRules;
-use crate::scope::policy::{Line, MatchLevel, Policy, lines_with};
+use crate::scope::pods::{NamespaceOrigins, PodRules};
+use crate::scope::policy::{Line, MatchLevel, Policy};
 use crate::scope::prefixes::{Prefix, check_key, prefixes};
 use crate::scope::profiles::{Profiles, local_lines};
 use crate::scope::rules::{RULES_MAX, Rule, Rules, SYSTEM_NAMESPACES};
@@ -72,17 +72,15 @@ pub struct Scope {
     includes_global: bool,
     /// Directories relative to a Kubernetes prefix.
     deferred: Vec<String>,
-    passive_setting: Option<bool>,
-    /// Resources that act outside the cluster wait. The checkpoint records this, so the fingerprint omits it.
-    is_passive: bool,
     run_setting: Option<Vec<String>>,
-    /// Like `is_passive`, these rules come from the checkpoint.
+    blocked_namespaces: Vec<String>,
+    allowed_readers: Vec<String>,
+    /// These two come from the standby's record, so the fingerprint omits them.
     pod_rules: PodRules,
+    origins: NamespaceOrigins,
     controllers: ControllerSettings,
     fingerprint: Fingerprint,
-    /// Fingerprints of the same flags with an earlier, shorter cluster-local policy.
-    wider_fingerprints: Vec<String>,
-    upgrade: Upgrade,
+    fingerprint_source: Arc<FingerprintSource>,
     absent_rules_file: Option<String>,
 }
 
@@ -92,12 +90,9 @@ impl Scope {
         let prefixes = prefixes(config)?;
         let excluded_namespaces = excluded_namespaces(config)?;
         let mut rules = rules(config, &prefixes)?;
-        let lines = lines_with(
-            local_lines(&config.profiles),
-            &sorted(&config.policy_additions),
-            &sorted(&config.policy_removals),
-        )?;
-        let patterns = sorted(lines.iter().map(|line| &line.pattern));
+        let lines = local_lines(&config.profiles);
+        let is_hashed = |pattern: &String| !profiles::UNHASHED_PATTERNS.contains(&pattern.as_str());
+        let patterns = lines.iter().map(|line| line.pattern.clone()).filter(is_hashed).collect();
         let mut policy = Policy::default();
         for line in lines {
             let pattern = line.pattern.clone();
@@ -107,52 +102,20 @@ impl Scope {
 
         let directory = |name: &String| directory_of(name).ok_or_else(|| ScopeError::BadResource(name.clone()));
         let deferred = sorted(&config.deferred.iter().map(directory).collect::<Result<Vec<_>, _>>()?);
-        let hash = |patterns: &[String], platform_patterns: &[&str]| {
-            let mut fingerprint = Fingerprint::default();
-            for kind in [false, true] {
-                let prefixes = prefixes.iter().filter(|prefix| prefix.plain == kind);
-                fingerprint.list(prefixes.map(|prefix| prefix.text.as_str()));
-            }
-            fingerprint.list(excluded_namespaces.iter().map(String::as_str));
-            fingerprint.list(rules.iter().map(Rule::text));
-            fingerprint.list(patterns.iter().map(String::as_str));
-            if config.live_volumes {
-                fingerprint.list(std::iter::once("live volumes"));
-            }
-            if config.workload_clusters {
-                fingerprint.list(std::iter::once("workload clusters").chain(platform_patterns.iter().copied()));
-            }
-            if !deferred.is_empty() {
-                fingerprint.list(std::iter::once("deferred").chain(deferred.iter().map(String::as_str)));
-            }
-            fingerprint
-        };
-        let platform_patterns = Vec::from_iter(platform::added_patterns());
-        let fingerprint_with = |patterns: &[String]| hash(patterns, &platform_patterns);
-        let hashed = sorted(patterns.iter().filter(|pattern| !profiles::UNHASHED_PATTERNS.contains(&pattern.as_str())));
-        let fingerprint = fingerprint_with(&hashed);
-        let wider_fingerprints =
-            (config.earlier_policies.iter().chain(&profiles::earlier_local_patterns(&config.profiles)))
-                .map(|earlier| {
-                    sorted(
-                        earlier
-                            .iter()
-                            .filter(|pattern| !config.policy_removals.contains(pattern))
-                            .chain(&config.policy_additions),
-                    )
-                })
-                .filter(|earlier| earlier.iter().all(|pattern| patterns.binary_search(pattern).is_ok()))
-                .filter(|earlier| *earlier != hashed)
-                .map(|earlier| fingerprint_with(&earlier).to_string())
-                .collect();
+        let mut selection = Fingerprint::default();
+        for is_plain in [false, true] {
+            let prefixes = prefixes.iter().filter(|prefix| prefix.plain == is_plain);
+            selection.list(prefixes.map(|prefix| prefix.text.as_str()));
+        }
+        selection.list(excluded_namespaces.iter().map(String::as_str));
+        selection.list(rules.iter().map(Rule::text));
+        let source = FingerprintSource { config: config.clone(), selection, patterns, deferred: deferred.clone() };
+        let fingerprint = source.with_patterns(&source.patterns, &Vec::from_iter(platform::copied_patterns()));
 
+        let run_setting =
+            config.run_namespaces.as_ref().map(|list| pods::patterns("--run-namespace", list)).transpose()?;
         let ranges = prefixes.iter().flat_map(Prefix::ranges).collect();
         let is_default = |name: &String| EXCLUDED_NAMESPACES.contains(&name.as_str());
-        let upgrade = if config.workload_clusters {
-            Upgrade::of_workload_clusters(hash(&hashed, &[]), &excluded_namespaces)
-        } else {
-            Upgrade::of_first_release(config)
-        };
         Ok(Scope {
             prefixes,
             ranges,
@@ -161,18 +124,18 @@ impl Scope {
             rules: rules.into_iter().collect(),
             policy,
             profiles: Profiles::new(&config.profiles, config.live_volumes),
-            wider_fingerprints,
             live_volumes: config.live_volumes,
             workload_clusters: config.workload_clusters,
             includes_global: false,
             deferred,
-            passive_setting: config.passive_standby,
-            is_passive: false,
-            run_setting: pods::run_setting(config)?,
-            pod_rules: PodRules::default(),
+            pod_rules: PodRules::running(run_setting.clone().unwrap_or_default()),
+            run_setting,
+            blocked_namespaces: pods::patterns("--block-namespace", &config.blocked_namespaces)?,
+            allowed_readers: pods::reader_patterns(&config.allowed_readers)?,
+            origins: NamespaceOrigins::default(),
             controllers: ControllerSettings::new(config)?,
             fingerprint,
-            upgrade,
+            fingerprint_source: Arc::new(source),
             absent_rules_file: config.absent_rules_file.clone(),
         })
     }
@@ -186,7 +149,7 @@ impl Scope {
         let object = Parts::of(relative);
         let rule = self.rules.first_match(key, relative, object.as_ref(), None).map(|index| &self.rules[index]);
         if let Some(rule) = rule.filter(|rule| !rule.includes()) {
-            return Decision::Out(if rule.is_literal() { Reason::ExcludedKey } else { Reason::Rule(rule.text()) });
+            return Decision::Out(Reason::Rule(rule.text()));
         }
         if prefix.plain {
             return Decision::InScope;
@@ -260,6 +223,11 @@ impl Scope {
         self.prefixes.iter().filter(|prefix| !prefix.plain).map(|prefix| &prefix.text[..])
     }
 
+    /// Whether any prefix has Kubernetes objects. Only such a pair has guards.
+    pub fn has_kubernetes(&self) -> bool {
+        self.kubernetes_prefixes().next().is_some()
+    }
+
     /// The range of a directory, such as `namespaces/`, below each Kubernetes prefix.
     pub fn ranges_below(&self, directory: &str) -> Vec<KeyRange> {
         let directory_range = |prefix| KeyRange::prefix(format!("{prefix}{directory}").as_bytes());
@@ -290,27 +258,17 @@ impl Scope {
         &self.profiles
     }
 
-    /// A copy of this scope that ignores the `wait` profiles of `resources`, because the standby has live copies of
-    /// them. `--defer` still applies.
-    pub fn keeping_live(&self, resources: &[String]) -> Scope {
-        let mut scope = self.clone();
-        scope.profiles.keep_live(resources);
-        scope
-    }
-
     pub fn has_live_volumes(&self) -> bool {
         self.live_volumes
     }
 
-    /// Whether `--defer` or the link's mode makes resources wait.
-    pub fn has_deferred(&self) -> bool {
-        !self.deferred.is_empty() || self.is_passive
-    }
-
-    /// Whether the key's resource waits for the promotion, because of `--defer`, its profile or the link's mode.
+    /// Whether a key waits for the promotion, whatever its value is.
     pub fn is_deferred(&self, key: &[u8]) -> bool {
-        let waits = |directory| self.profiles.is_waiting(directory, self.is_passive);
-        self.split(key).is_some_and(|(_, relative)| self.defers(relative) || resource_of(relative).is_some_and(waits))
+        self.split(key).is_some_and(|(prefix, relative)| {
+            self.defers(relative)
+                || resource_of(relative).is_some_and(|directory| self.profiles.is_waiting(directory))
+                || self.waits_for_namespace(prefix, relative)
+        })
     }
 
     /// Whether `--defer` names the resource of a key, given relative to the Kubernetes prefix.
@@ -357,22 +315,22 @@ impl Scope {
     pub fn fingerprint(&self) -> String {
         self.fingerprint.to_string()
     }
+
+    pub(crate) fn fingerprint_source(&self) -> &FingerprintSource {
+        &self.fingerprint_source
+    }
 }
 
-/// The literal keys, then the operator's rules.
+/// The operator's rules.
 fn rules(config: &ScopeConfig, prefixes: &[Prefix]) -> Result<Vec<Rule>, ScopeError> {
     if config.rules.len() > RULES_MAX {
         return Err(ScopeError::TooManyRules(config.rules.len()));
     }
-    let excluded = sorted(&config.excluded_keys).into_iter().map(|key| Rule::literal(false, key));
-    let included = sorted(&config.included_keys).into_iter().map(|key| Rule::literal(true, key));
-    let literal = excluded.chain(included).map(|rule| (rule.text().to_owned(), Ok(rule)));
-    let parsed = config.rules.iter().map(|text| (text.clone(), Rule::parse(text)));
-    let validate = |(text, rule): (String, Result<Rule, RuleError>)| {
-        let rule = rule.and_then(|rule| check_key(&rule, prefixes).map(|()| rule));
-        rule.map_err(|source| ScopeError::BadRule { rule: text, source })
+    let parse = |text: &String| {
+        let rule = Rule::parse(text).and_then(|rule| check_key(&rule, prefixes).map(|()| rule));
+        rule.map_err(|source| ScopeError::BadRule { rule: text.clone(), source })
     };
-    literal.chain(parsed).map(validate).collect()
+    config.rules.iter().map(parse).collect()
 }
 
 /// The default list, with the operator's additions and removals.

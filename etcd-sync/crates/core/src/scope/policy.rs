@@ -5,7 +5,6 @@ use memchr::memmem::Finder;
 use memchr::memrchr;
 use thiserror::Error;
 
-use super::ScopeError;
 use super::by_resource::ByResource;
 use crate::object::object_key::split_first;
 
@@ -32,26 +31,6 @@ pub enum PatternError {
     RestNotLast,
     #[error("it must begin with the name of a resource or a group, otherwise it matches every key")]
     Everything,
-}
-
-/// `lines` without `removals` and followed by `additions`. Fails if a removal matches no line.
-pub(super) fn lines_with(
-    mut lines: Vec<Line>,
-    additions: &[String],
-    removals: &[String],
-) -> Result<Vec<Line>, ScopeError> {
-    let has_pattern = |lines: &[Line], pattern: &String| lines.iter().any(|line| line.pattern == *pattern);
-    if let Some(unknown) = removals.iter().find(|pattern| !has_pattern(&lines, pattern)) {
-        return Err(ScopeError::UnknownPattern(unknown.clone()));
-    }
-    lines.retain(|line| !removals.contains(&line.pattern));
-    for pattern in additions {
-        if !has_pattern(&lines, pattern) {
-            let reason_text = format!("Added by the operator: {pattern}.");
-            lines.push(Line { pattern: pattern.clone(), reason: "configured".into(), why: reason_text });
-        }
-    }
-    Ok(lines)
 }
 
 /// The level at which a pattern selects keys.

@@ -70,14 +70,11 @@ pub(super) fn prefixes(config: &ScopeConfig) -> Result<Vec<Prefix>, ScopeError> 
 /// Validates a `key=` rule against the prefixes.
 pub(super) fn check_key(rule: &Rule, prefixes: &[Prefix]) -> Result<(), RuleError> {
     let Some(key) = rule.key() else { return Ok(()) };
-    if rule.is_literal() && !rule.includes() {
-        return Ok(());
-    }
     let prefix = prefixes.iter().find(|prefix| key.starts_with(&prefix.text)).ok_or(RuleError::KeyOutsidePrefixes)?;
     if prefix.plain {
         return Ok(());
     }
-    if key.contains('*') && !rule.is_literal() {
+    if key.contains('*') {
         return Err(RuleError::KeyPattern);
     }
     match key[prefix.text.len()..].strip_prefix("namespaces/") {

@@ -23,13 +23,11 @@ pub enum Class {
     Local,
     /// The objects wait for the promotion.
     Wait,
-    /// The controllers of the objects change resources outside the cluster. On a passive standby, the objects wait.
+    /// The controllers of the objects change resources outside the cluster. The objects wait.
     ActsOutside,
     /// The objects are live, and have no effect outside the cluster.
-    ///
-    /// Profiles call this class `inert`. Earlier releases know only `passive`, so that is still read and written.
-    #[serde(rename(serialize = "passive", deserialize = "inert"), alias = "passive")]
-    Passive,
+    #[serde(alias = "passive")]
+    Inert,
 }
 
 /// Describes how a set of resources behaves on a standby.
@@ -50,8 +48,8 @@ pub struct Profile {
     pub expected_surplus: bool,
     /// The objects are credentials or bindings. Deleting one revokes access, so restoring it needs its own confirmation.
     pub grants_access: bool,
-    /// With `class: wait`: the objects represent no real resource, so a live copy is moved to the waiting objects
-    /// without approval.
+    /// With `class: wait`: the objects represent no real resource, so the standby's own object is removed if
+    /// it has the name of a waiting one.
     pub removable: bool,
     /// With `class: acts-outside`: the reason why the objects are live even on a passive standby.
     pub stays_live: Option<String>,
@@ -163,7 +161,7 @@ impl Profile {
     }
 
     /// The patterns of all keys that the entry names.
-    pub(super) fn patterns(&self) -> Vec<String> {
+    pub(crate) fn patterns(&self) -> Vec<String> {
         let of_resource = |name: &String| match name.strip_prefix("*.") {
             Some(group) => vec![format!("{group}/**"), format!("{name}/**")],
             None => directory_of(name).map(|directory| directory + "**").into_iter().collect(),
@@ -241,12 +239,11 @@ mod tests {
     }
 
     #[test]
-    fn inert_class_keeps_its_released_name_in_files_and_json() {
+    fn inert_class_also_has_the_name_passive() {
         for name in ["inert", "passive"] {
             let profiles = parse(&format!("- {{resources: [widgets.example.com], class: {name}}}")).unwrap();
-            assert_eq!(profiles[0].class, Some(Class::Passive), "{name}");
+            assert_eq!(profiles[0].class, Some(Class::Inert), "{name}");
         }
-        assert_eq!(serde_json::to_string(&Class::Passive).unwrap(), r#""passive""#);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The table of resource profiles, ready for lookups: the operator's entries, then the built-in ones.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::object::{Header, LOCK_KINDS};
 use crate::scope::by_resource::ByResource;
@@ -8,17 +8,9 @@ use crate::scope::directory::directory_of;
 use crate::scope::policy::{ADD_ON, Line};
 use crate::scope::profile::{BUILT_IN, Class, Profile};
 
-/// The local patterns that each release added, oldest first. List new patterns here, so that the links of earlier
-/// releases resume without a resync.
-const ADDED_PATTERNS: [&[&str]; 3] = [
-    &["configmaps/*/etcd-sync-role", "apiregistration.k8s.io/apiservices/v1beta1.clusterpedia.io"],
-    &["namespaces/clusternet-system*", "*/clusternet-system*/**", "*/*/clusternet-system*/**"],
-    UNHASHED_PATTERNS,
-];
-
 /// Local patterns that the fingerprint omits. Few clusters have these resources, and a new fingerprint would
-/// affect every link: the commands of earlier releases refuse it, and a rollback resyncs and loses the undo log.
-pub(super) const UNHASHED_PATTERNS: &[&str] = &[
+/// affect every pair: during an upgrade, each change of the leader would start a resync.
+pub(crate) const UNHASHED_PATTERNS: &[&str] = &[
     "cluster.alauda.io/moduleinfoes/global-*",
     "compositepodgroups/**",
     "evictionrequests/**",
@@ -38,9 +30,7 @@ pub struct Profiles {
     running_namespaces: Vec<String>,
     /// The patterns of `running_namespaces` whose pods are never ended.
     namespaces_keeping_pods: Vec<String>,
-    /// The names of the resources that wait, by directory.
-    waiting: BTreeMap<Vec<u8>, String>,
-    /// Directories of the waiting resources whose live copies may be removed.
+    /// See [`Profiles::is_removable`].
     removable: BTreeSet<String>,
     own_fields: Vec<Profile>,
     /// The annotations of each type of lock.
@@ -54,8 +44,6 @@ struct Facts {
     class: Option<ClassEntry>,
     /// The name in that entry, unless this is a group.
     name: Option<String>,
-    /// Whether the resource is in [`Profiles::waiting`].
-    waits: bool,
     turnover: bool,
     expected_surplus: bool,
     grants_access: bool,
@@ -66,7 +54,7 @@ struct ClassEntry {
     /// The entry's position. The first one that matches a resource applies.
     position: usize,
     class: Class,
-    waits_if_passive: bool,
+    waits: bool,
 }
 
 impl Profiles {
@@ -81,9 +69,10 @@ impl Profiles {
                 }
                 class => class,
             };
-            let waits_if_passive = profile.class == Some(Class::ActsOutside) && profile.stays_live.is_none();
+            let acts_outside = profile.class == Some(Class::ActsOutside) && profile.stays_live.is_none();
+            let waits = acts_outside || class == Some(Class::Wait);
             for name in &profile.resources {
-                table.add(name, profile, class.map(|class| ClassEntry { position: index, class, waits_if_passive }));
+                table.add(name, profile, class.map(|class| ClassEntry { position: index, class, waits }));
             }
             table.controllers.extend(profile.controllers.iter().cloned());
             table.running_namespaces.extend(profile.run_namespaces.iter().cloned());
@@ -101,15 +90,10 @@ impl Profiles {
         let directory = directory_of(name).map(|directory| directory.trim_end_matches('/').to_owned());
         let facts = match &directory {
             Some(directory) => {
-                let waits =
-                    entry.is_some_and(|entry| entry.class == Class::Wait) && self.class(directory.as_bytes()).is_none();
-                if waits {
-                    self.waiting.insert(directory.clone().into_bytes(), name.to_owned());
-                    self.removable.extend(profile.removable.then(|| directory.clone()));
+                if profile.removable && self.class(directory.as_bytes()).is_none() {
+                    self.removable.insert(directory.clone());
                 }
-                let facts = self.resources.of_directory(directory.as_bytes());
-                facts.waits |= waits;
-                facts
+                self.resources.of_directory(directory.as_bytes())
             }
             None => self.resources.of_group(name.trim_start_matches("*.").as_bytes()),
         };
@@ -151,16 +135,9 @@ impl Profiles {
         self.resources.matching(directory).any(|facts| facts.grants_access)
     }
 
-    /// Whether a resource waits on a passive standby, because it acts outside the cluster.
-    pub fn waits_if_passive(&self, directory: &[u8]) -> bool {
-        self.class_entry(directory).is_some_and(|entry| entry.waits_if_passive)
-    }
-
-    /// Whether a resource waits, because of its class or the standby's mode.
-    pub(super) fn is_waiting(&self, directory: &[u8], is_passive: bool) -> bool {
-        let with_class = self.resources.matching(directory).filter_map(|facts| Some((facts, facts.class?)));
-        let first = with_class.min_by_key(|(_, entry)| entry.position);
-        first.is_some_and(|(facts, entry)| facts.waits || (is_passive && entry.waits_if_passive))
+    /// Whether the objects of a resource wait for the promotion.
+    pub fn is_waiting(&self, directory: &[u8]) -> bool {
+        self.class_entry(directory).is_some_and(|entry| entry.waits)
     }
 
     pub(super) fn controllers(&self) -> &[String] {
@@ -177,17 +154,7 @@ impl Profiles {
         &self.namespaces_keeping_pods
     }
 
-    /// The names of the resources that wait, and whose live copies must not be removed without the operator.
-    pub fn waiting(&self) -> impl Iterator<Item = &str> {
-        self.waiting.iter().filter(|(directory, _)| !self.is_removable(directory)).map(|(_, name)| name.as_str())
-    }
-
-    /// The directories of the resources that wait, and whose live copies may be removed.
-    pub fn removable(&self) -> impl Iterator<Item = &str> {
-        self.removable.iter().map(String::as_str)
-    }
-
-    /// Whether a resource is one of [`Profiles::removable`].
+    /// Whether a resource waits, and the standby's own objects with the name of a waiting one are removed.
     pub fn is_removable(&self, directory: &[u8]) -> bool {
         std::str::from_utf8(directory).is_ok_and(|directory| self.removable.contains(directory))
     }
@@ -195,13 +162,6 @@ impl Profiles {
     pub fn is_lock(&self, header: &Header) -> bool {
         LOCK_KINDS.contains(&header.kind.as_str())
             && self.locks.iter().any(|names| names.iter().all(|name| header.has_annotation(name)))
-    }
-
-    /// Keeps the objects of these resources live, whatever their profile says.
-    pub(super) fn keep_live(&mut self, resources: &[String]) {
-        for (directory, _) in self.waiting.extract_if(.., |_, name| resources.contains(name)) {
-            self.resources.of_directory(&directory).waits = false;
-        }
     }
 
     /// The profiles that list cluster-specific fields for the object's kind.
@@ -230,17 +190,6 @@ pub fn local_lines(own: &[Profile]) -> Vec<Line> {
     lines
 }
 
-/// For each earlier release that had resource profiles, the patterns that [`local_lines`] returned in it.
-pub(super) fn earlier_local_patterns(own: &[Profile]) -> Vec<Vec<String>> {
-    let of_operator: Vec<String> = own.iter().flat_map(Profile::patterns).collect();
-    let mut patterns: Vec<String> = local_lines(own).into_iter().map(|line| line.pattern).collect();
-    let before = |added: &&[&str]| {
-        patterns.retain(|pattern| !added.contains(&pattern.as_str()) || of_operator.contains(pattern));
-        patterns.clone()
-    };
-    ADDED_PATTERNS.iter().rev().map(before).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -248,8 +197,8 @@ mod tests {
     use crate::scope::profile::parse;
     use crate::scope::{Scope, ScopeConfig};
 
-    fn passive_scope() -> Scope {
-        Scope::new(&ScopeConfig::default()).unwrap().with_passive(true)
+    fn default_scope() -> Scope {
+        Scope::new(&ScopeConfig::default()).unwrap()
     }
 
     fn key(directory: &str) -> Vec<u8> {
@@ -295,7 +244,7 @@ mod tests {
 
     #[test]
     fn needed_controllers_in_known_namespaces_have_pods() {
-        let scope = passive_scope();
+        let scope = default_scope();
         let table = scope.profiles();
         for lease in table.controllers() {
             let (namespace, _) = lease.split_once('/').unwrap();
@@ -307,7 +256,7 @@ mod tests {
 
     #[test]
     fn only_advertisements_of_metallb_wait() {
-        let scope = passive_scope();
+        let scope = default_scope();
         for (resource, waits) in
             [("ipaddresspools", false), ("bgppeers", false), ("l2advertisements", true), ("bgpadvertisements", true)]
         {
@@ -319,7 +268,7 @@ mod tests {
 
     #[test]
     fn managed_resources_of_crossplane_wait_but_owners_of_crds_do_not() {
-        let scope = passive_scope();
+        let scope = default_scope();
         for (directory, waits) in [
             ("helm.crossplane.io/releases", true),
             ("helm.m.crossplane.io/releases/shop", true),
@@ -339,7 +288,7 @@ mod tests {
 
     #[test]
     fn node_claims_are_local_and_do_not_change_the_fingerprint() {
-        let scope = passive_scope();
+        let scope = default_scope();
         assert!(scope.is_local_add_on(&key("karpenter.sh/nodeclaims")));
         assert!(scope.in_scope(&key("karpenter.sh/nodepools")));
         assert_eq!(scope.fingerprint(), "06db55f43b04d9f2", "the fingerprint of 0.6.0");
@@ -364,13 +313,11 @@ mod tests {
     fn autoscalers_are_deferred_despite_live_volumes_unless_overridden() {
         let table = Profiles::new(&[], true);
         for directory in [&b"horizontalpodautoscalers"[..], b"keda.sh/scaledobjects"] {
-            assert!(table.is_waiting(directory, false) && table.is_removable(directory));
+            assert!(table.is_waiting(directory) && table.is_removable(directory));
         }
         let own = parse("- {resources: [horizontalpodautoscalers], class: inert}").unwrap();
         let table = Profiles::new(&own, false);
-        assert!(
-            !table.is_waiting(b"horizontalpodautoscalers", false) && !table.is_removable(b"horizontalpodautoscalers")
-        );
+        assert!(!table.is_waiting(b"horizontalpodautoscalers") && !table.is_removable(b"horizontalpodautoscalers"));
     }
 
     #[test]
@@ -382,10 +329,10 @@ mod tests {
         .unwrap();
         let table = Profiles::new(&own, true);
         for directory in ["cronjobs", "velero.io/schedules", "infrastructure.cluster.x-k8s.io/awsmachines"] {
-            assert!(table.waits_if_passive(directory.as_bytes()), "{directory}");
+            assert!(table.is_waiting(directory.as_bytes()), "{directory}");
         }
         for directory in ["jobs", "velero.io/backups", "longhorn.io/volumes", "example.com/widgets", "secrets"] {
-            assert!(!table.waits_if_passive(directory.as_bytes()), "{directory}");
+            assert!(!table.is_waiting(directory.as_bytes()), "{directory}");
         }
     }
 
@@ -397,10 +344,10 @@ mod tests {
         )
         .unwrap();
         let table = Profiles::new(&own, false);
-        assert!(table.is_waiting(b"velero.io/schedules", false) && table.is_waiting(b"longhorn.io/engines", false));
-        assert!(!table.is_waiting(b"longhorn.io/volumes", false));
+        assert!(table.is_waiting(b"velero.io/schedules") && table.is_waiting(b"longhorn.io/engines"));
+        assert!(!table.is_waiting(b"longhorn.io/volumes"));
         let is_local = |own| local_lines(own).iter().any(|line| line.pattern == "cilium.io/ciliumnodes/**");
         assert!(is_local(&[]) && !is_local(&own));
-        assert_eq!(Profiles::new(&own, true).waiting().collect::<Vec<_>>(), ["schedules.velero.io"]);
+        assert!(Profiles::new(&own, true).is_waiting(b"velero.io/schedules"));
     }
 }

@@ -1219,6 +1219,7 @@
 # Gateway API
 - resources: [gateways.gateway.networking.k8s.io]
   class: acts-outside
+  stays-live: Like an Ingress, a Gateway is live only in a namespace that runs.
   why: Depending on the GatewayClass, each cluster creates or configures an external load balancer for it.
   source: https://github.com/kubernetes-sigs/gateway-api/blob/17122bd1b65c/site-src/api-types/gateway.md
 

@@ -24,8 +24,6 @@ pub enum Reason<'a> {
     },
     /// A rule of the operator, as it was given.
     Rule(&'a str),
-    /// One of [`ScopeConfig::excluded_keys`](super::ScopeConfig::excluded_keys).
-    ExcludedKey,
     /// The key has an etcd lease, and leases cannot be copied.
     LeaseBound,
     /// The object's labels show that the local API server writes it (see [`crate::scope::content`]).
@@ -65,7 +63,6 @@ impl Reason<'_> {
             Reason::ExcludedNamespace(_) => "excluded_namespace",
             Reason::ClusterLocal { .. } => "cluster_local",
             Reason::Rule(_) => "rule",
-            Reason::ExcludedKey => "excluded_key",
             Reason::LeaseBound => "lease_bound",
             Reason::RewrittenLocally => "rewritten_locally",
             Reason::ElectionLock => "election_lock",
@@ -89,7 +86,6 @@ impl fmt::Display for Reason<'_> {
             Reason::ExcludedNamespace(name) => write!(f, "namespace {name} is excluded (--exclude-namespace)"),
             Reason::ClusterLocal { reason, why } => write!(f, "belongs to one cluster ({reason}): {why}"),
             Reason::Rule(rule) => write!(f, "excluded by the rule: {rule}"),
-            Reason::ExcludedKey => f.write_str("this key is excluded (--exclude-key)"),
             Reason::LeaseBound => f.write_str("bound to an etcd lease, which exists in its own cluster only"),
             Reason::RewrittenLocally => f.write_str("written by the local API server itself (see its labels)"),
             Reason::ElectionLock => {

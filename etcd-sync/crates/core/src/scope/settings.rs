@@ -47,21 +47,6 @@ impl Scope {
         &self.deferred
     }
 
-    /// The value of `--passive-standby`, if it is set.
-    pub fn passive_setting(&self) -> Option<bool> {
-        self.passive_setting
-    }
-
-    /// Whether the resources that act outside the cluster wait. False unless it was set with [`Scope::with_passive`].
-    pub fn is_passive(&self) -> bool {
-        self.is_passive
-    }
-
-    /// A copy of this scope in which the resources that act outside the cluster wait, or are live.
-    pub fn with_passive(&self, is_passive: bool) -> Scope {
-        Scope { is_passive, ..self.clone() }
-    }
-
     /// Whether the key belongs to a waiting resource whose live copies may be removed.
     pub fn is_removable(&self, key: &[u8]) -> bool {
         let directory = self.split(key).and_then(|(_, relative)| resource_of(relative));

@@ -424,23 +424,3 @@ proptest! {
         }
     }
 }
-
-#[test]
-fn links_of_earlier_releases_resume_without_a_resync() {
-    let other_flags = ScopeConfig { excluded_namespaces: strings(&["team"]), ..ScopeConfig::default() };
-    assert_eq!(scope().fingerprint(), "06db55f43b04d9f2", "releases 082be663 and 35ce0624 accept no other");
-    // The default fingerprints before the catalog (commit d2ea7533) and before the fleet (67a9466d).
-    for recorded in ["15deb0a43802c04a", "0b19876f25ce2039"] {
-        assert!(scope().narrows(recorded));
-        assert!(!Scope::new(&other_flags).unwrap().matches(recorded));
-    }
-}
-
-#[test]
-fn earlier_policies_include_the_operators_profiles() {
-    let own = profile::parse("- {keys: [configmaps/*/etcd-sync-role, secrets/team/a], class: local}").unwrap();
-    let earlier = profiles::earlier_local_patterns(&own).pop().unwrap();
-    let has_pattern = |pattern: &str| earlier.iter().any(|earlier| earlier == pattern);
-    assert!(has_pattern("secrets/team/a") && has_pattern("configmaps/*/etcd-sync-role"));
-    assert!(!has_pattern("apiregistration.k8s.io/apiservices/v1beta1.clusterpedia.io"));
-}

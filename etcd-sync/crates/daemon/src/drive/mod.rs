@@ -29,7 +29,7 @@ use crate::condition::ConditionKey;
 use crate::health::Health;
 use crate::leased_keys::LeasedKeyTracker;
 use crate::notes::NoteLimit;
-use crate::quota::QuotaGuard;
+use crate::quota::QuotaReserve;
 use crate::repair::InheritedWatch;
 use crate::time::clocks;
 use crate::undo_log::Feed;
@@ -74,7 +74,7 @@ pub struct Driver<'a> {
     pub encryption_config: Option<&'a Path>,
     pub condition: ConditionKey<'a>,
     pub(super) notes: &'a NoteLimit,
-    pub(super) quota: &'a QuotaGuard,
+    pub(super) quota: &'a QuotaReserve,
     /// `None` if the link has no undo log.
     pub(super) undo_feed: Option<&'a Feed>,
     pub(super) leased_keys: &'a LeasedKeyTracker,
@@ -124,7 +124,7 @@ impl Driver<'_> {
             }
             let LoopState { session, tasks, watches } = state;
             self.health.update_session(session);
-            if session.has_changed_guards() {
+            if session.has_placed_objects() {
                 return restart("the standby's guards change");
             }
             // Clear the pause only now, because the session's initial checks may pause again.

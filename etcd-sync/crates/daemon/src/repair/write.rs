@@ -11,7 +11,7 @@ use etcd_sync_core::link::foreign::{self, Damage};
 use etcd_sync_model::damage::{Damaged, repair_txn};
 use etcd_sync_model::recovery::families::Item;
 use etcd_sync_model::recovery::reverted::{partition_by_backup_capacity, record_edits_txn};
-use etcd_sync_pair::cluster::space::SpaceGuard;
+use etcd_sync_pair::cluster::space::SpaceBudget;
 use etcd_sync_pair::damage::History;
 use etcd_sync_pair::saved::write::SavedStore;
 use etcd_sync_pair::write_back::{Fence, Sent, Write, WriteOutcome, Writer};
@@ -21,7 +21,7 @@ use etcd_sync_pair::write_back::{Fence, Sent, Write, WriteOutcome, Writer};
 pub async fn repair_keys(
     history: &History<'_>,
     store: &mut SavedStore,
-    space: Option<&SpaceGuard<'_>>,
+    space: Option<&SpaceBudget<'_>>,
     damaged: Vec<Damaged>,
 ) -> Result<Vec<Damaged>> {
     if damaged.iter().any(|one| one.edit.is_some()) {
@@ -52,7 +52,7 @@ pub(super) async fn record(history: &History<'_>, mut entries: &[(Bytes, Option<
 }
 
 /// Writes the earlier values. Returns the edits that the standby refuses to save because of their size.
-async fn write(history: &History<'_>, space: Option<&SpaceGuard<'_>>, damaged: &[Damaged]) -> Result<Vec<Damaged>> {
+async fn write(history: &History<'_>, space: Option<&SpaceBudget<'_>>, damaged: &[Damaged]) -> Result<Vec<Damaged>> {
     let History { standby, scope, encryption, .. } = *history;
     let items: Vec<Item> = damaged.iter().map(|one| Item::new(scope, &encryption.keyring, &one.before)).collect();
     let fence = Repair { history, damaged, skipped: Mutex::default() };

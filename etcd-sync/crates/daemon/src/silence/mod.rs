@@ -19,7 +19,7 @@ use tracing::debug;
 
 use self::sightings::Sightings;
 use super::health::Health;
-use super::quota::QuotaGuard;
+use super::quota::QuotaReserve;
 
 /// The pause between two probes of a silent site.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -48,7 +48,7 @@ pub(super) struct SilenceRecorder<'a, P> {
     pub config: &'a Config,
     pub pair: Pair,
     pub health: &'a Health,
-    pub quota: QuotaGuard,
+    pub quota: QuotaReserve,
     pub probe: P,
 }
 

@@ -24,7 +24,7 @@ use super::feed::{Feed, SEGMENT_BYTES, Unwritten};
 use super::idle::IdleHead;
 use super::space::Space;
 use crate::health::Health;
-use crate::quota::QuotaGuard;
+use crate::quota::QuotaReserve;
 use crate::settings::RewindConfig;
 
 /// The interval between two segments, and between two checks of the limits.
@@ -39,7 +39,7 @@ pub(crate) struct Writer {
     pub(crate) fence: Fence,
     pub(crate) scope: Arc<Scope>,
     pub(crate) config: RewindConfig,
-    pub(crate) quota: QuotaGuard,
+    pub(crate) quota: QuotaReserve,
     pub(crate) feed: Arc<Feed>,
     pub(crate) health: Arc<Health>,
 }

@@ -160,11 +160,6 @@ impl CopyPlan {
         std::mem::replace(&mut self.conflicts, Conflicts::new(Limits::default())).finish(scope, served)
     }
 
-    /// Tells the plan that the link is passive and stays so, so that it reports live copies of acting resources.
-    pub fn set_stays_passive(&mut self, stays_passive: bool) {
-        self.profiled.stays_passive = stays_passive;
-    }
-
     /// The findings about resource profiles for the keys seen so far.
     pub fn profiled(&self) -> ProfileFindings {
         self.profiled.report()

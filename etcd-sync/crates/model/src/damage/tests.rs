@@ -116,7 +116,7 @@ fn repair_of_a_replaced_object_removes_it_from_the_ledger_of_local_keys() {
 }
 
 #[test]
-fn repair_txn_is_guarded_by_role_and_revision() {
+fn repair_txn_depends_on_role_and_revision() {
     let scope = Scope::new(&ScopeConfig::default()).unwrap();
     let keys = StateKeys::new("default");
     let Event::Put(before) = put("/registry/namespaces/apps", 3) else { unreachable!() };

@@ -38,7 +38,7 @@ pub struct Finding {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
     pub id: WarningId,
-    /// The variable parts of the warning, such as a resource or an error. `compat::reviewed` relies on their order.
+    /// The variable parts of the warning, such as a resource or an error.
     pub subjects: Vec<String>,
 }
 

@@ -8,19 +8,19 @@ use common_text::count;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_undo_log::Moment;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 use super::Step;
 
-/// One step of a plan. Its JSON also has the action's text, as `what`.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+/// One step of a plan.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedStep {
     pub step: Step,
     pub action: Action,
 }
 
-/// A step whose plan a later attempt changed. Its JSON also has the previous action's text, as `was`.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+/// A step whose plan a later attempt changed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replanned {
     pub step: Step,
     /// The index of that attempt.
@@ -203,35 +203,4 @@ impl fmt::Display for Action {
             Self::Described { text } => f.write_str(text),
         }
     }
-}
-
-impl Serialize for PlannedStep {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        PlannedStepJson { step: &self.step, what: self.action.to_string(), action: &self.action }.serialize(serializer)
-    }
-}
-
-impl Serialize for Replanned {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Replanned { step, attempt, previous } = self;
-        let fields = ReplannedJson { step, attempt, was: previous.to_string(), previous };
-        fields.serialize(serializer)
-    }
-}
-
-/// A stored [`PlannedStep`]. Earlier releases read `what`.
-#[derive(Serialize)]
-struct PlannedStepJson<'a> {
-    step: &'a Step,
-    what: String,
-    action: &'a Action,
-}
-
-/// A stored [`Replanned`]. Earlier releases read `was`.
-#[derive(Serialize)]
-struct ReplannedJson<'a> {
-    step: &'a Step,
-    attempt: &'a usize,
-    was: String,
-    previous: &'a Action,
 }

@@ -7,13 +7,13 @@ use bytes::Bytes;
 use common_text::UnixMs;
 use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::link::state::BadRecord;
-use etcd_sync_core::named_enum;
+use etcd_sync_core::{migrate, named_enum};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::account::{Account, Cause};
 use super::{
-    Action, Command, Details, Loss, PlannedStep, Replanned, RewindTarget, Step, StepOutcome, StepStatus, VolumePods,
+    Action, Command, Details, PlannedStep, Replanned, RewindTarget, Step, StepOutcome, StepStatus, VolumePods,
 };
 
 /// The maximum size of the lost keys' names in a journal entry, which must fit into one etcd request.
@@ -38,10 +38,7 @@ pub struct Run {
     /// The steps whose plan a later attempt changed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replanned: Vec<Replanned>,
-    /// A copy of [`Account::position`], for earlier releases and scripts.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub loss: Option<Loss>,
-    /// The stored account of the loss. Earlier releases store none, so read it with [`Run::account()`].
+    /// The stored account of the loss. [`Run::account()`] adds the results of the steps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub account: Option<Account>,
     #[serde(default, skip_serializing_if = "AcceptedRisks::is_empty")]
@@ -52,12 +49,6 @@ pub struct Run {
     /// The standby has no Kubernetes data, so advice about API servers is omitted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub without_kubernetes: bool,
-    /// The preflight's warnings about user data that is not synchronized. Earlier releases and scripts read this field.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub filtered: Vec<String>,
-    /// Other data that is not synchronized or not compared: excluded on purpose, or reviewed.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub excluded: Vec<String>,
     /// The primary's pods that used waiting volumes at the preflight. They are unknown if the primary was down.
     #[serde(default, skip_serializing_if = "VolumePods::is_empty")]
     pub volume_pods: VolumePods,
@@ -162,27 +153,12 @@ impl StepRecord {
 }
 
 impl Run {
-    /// The format of a run that every release can read.
-    pub const FORMAT: u32 = 1;
-
-    /// The journal format version for `discard`. Earlier releases do not know its steps, so they reject this version.
-    const DISCARD_FORMAT: u32 = 2;
-
-    /// The journal format version for `failover --to`. An earlier release must not resume it as a plain failover.
-    const REWIND_FORMAT: u32 = 3;
-
-    /// The journal format version for `undo`, whose steps earlier releases do not know.
-    const UNDO_FORMAT: u32 = 4;
+    /// The format that is written.
+    pub const FORMAT: u32 = 4;
 
     pub fn new(id: String, command: Command, link: &str, plan: Vec<PlannedStep>) -> Run {
-        let format = match command {
-            Command::Discard => Self::DISCARD_FORMAT,
-            Command::Undo => Self::UNDO_FORMAT,
-            _ if plan.iter().any(|planned| planned.step == Step::Rewind) => Self::REWIND_FORMAT,
-            _ => Self::FORMAT,
-        };
         Run {
-            format,
+            format: Run::FORMAT,
             id,
             command,
             link: link.to_owned(),
@@ -190,13 +166,10 @@ impl Run {
             standby_name: None,
             plan,
             replanned: Vec::new(),
-            loss: None,
             account: None,
             accepted: AcceptedRisks::default(),
             without_platform: false,
             without_kubernetes: false,
-            filtered: Vec::new(),
-            excluded: Vec::new(),
             volume_pods: VolumePods::default(),
             unstopped_pods: VolumePods::default(),
             leased_keys: LeasedKeys::default(),
@@ -206,7 +179,6 @@ impl Run {
         }
     }
 
-    /// Encodes the run. The journal adds the phrases that earlier releases compare; see `etcd_sync_pair::compat::plans`.
     pub fn encode(&self) -> Bytes {
         let mut stored = self.clone();
         stored.account.iter_mut().for_each(|account| account.truncate(STORED_NAMES_BYTES));
@@ -215,7 +187,7 @@ impl Run {
 
     /// Returns the loss account. For a switchover, it is incomplete until the comparison and the promotion are done.
     pub fn account(&self) -> Account {
-        let mut account = self.account.clone().unwrap_or_else(|| self.account_of_earlier_release());
+        let mut account = self.account.clone().unwrap_or_default();
         if account.position.is_none() {
             let is_compared = match self.status(Step::Compare) {
                 Some(StepStatus::Done) => true,
@@ -235,27 +207,15 @@ impl Run {
         if let Some(position) = &mut account.position {
             position.is_rewound = self.rewind_target().is_some();
         }
-        self.loss.clone_from(&account.position);
         self.account = Some(account);
     }
 
-    fn account_of_earlier_release(&self) -> Account {
-        let mut account = Account { position: self.loss.clone(), entries: Vec::new() };
-        account.add_counted(Cause::Missing, self.accepted.missed, self.accepted.missed_keys.iter().cloned());
-        for (texts, reviewed) in [(&self.filtered, false), (&self.excluded, true)] {
-            texts.iter().for_each(|text| account.add(Cause::Described { text: text.clone(), reviewed }));
-        }
-        if self.accepted.unchecked {
-            account.add(Cause::NotCompared);
-        }
-        if self.accepted.live_primary {
-            account.add(Cause::LivePrimary);
-        }
-        account
-    }
-
     pub fn decode(value: &[u8]) -> Result<Run, BadRecord> {
-        BadRecord::decode("journal", Self::UNDO_FORMAT, value)
+        let mut stored = BadRecord::decode("journal", Run::FORMAT, value)?;
+        migrate::run(&mut stored);
+        let unreadable =
+            |error: serde_json::Error| BadRecord::Unreadable { what: "journal", problem: error.to_string() };
+        Ok(Run { format: Run::FORMAT, ..serde_json::from_value(stored).map_err(unreadable)? })
     }
 
     /// The target of a `failover --to`.
@@ -289,9 +249,11 @@ impl Run {
         if is_rewind != plan.iter().any(|planned| planned.step == Step::Rewind) {
             return Err(Step::Rewind);
         }
-        // The primary may fail or return between the attempts of a rewind, which must be able to finish either way.
         let may_change = |step| {
-            is_rewind && matches!(step, Step::MarkPrimaryDemoted | Step::StopWriters) && !self.is_finished(change)
+            // The primary may fail or return between the attempts of a rewind, which must be able to finish either way.
+            let depends_on_primary = is_rewind && matches!(step, Step::MarkPrimaryDemoted | Step::StopWriters);
+            // A restart does not decide which cluster is promoted, or with which data.
+            (depends_on_primary || step == Step::RestartFirst) && !self.is_finished(change)
         };
         let mut changes = Vec::new();
         for stored in &self.plan {

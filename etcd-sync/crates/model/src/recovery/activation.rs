@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn activation_txn_is_guarded_by_role_and_revisions() {
+    fn activation_txn_depends_on_role_and_revisions() {
         let keys = StateKeys::new("default");
         let txn = activation_txn(
             &keys,

@@ -29,7 +29,6 @@ impl Grant<'_> {
         let ApprovalRequest { topic, evidence, primary, .. } = self.request.clone();
         Approval {
             format: Approval::FORMAT,
-            losses_max: None,
             resync: false,
             earlier: self.earlier_approvals(),
             groups: self.covered(found).into_iter().collect(),

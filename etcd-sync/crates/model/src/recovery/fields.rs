@@ -33,13 +33,20 @@ impl Fields {
     pub fn of(keyring: &Keyring, kv: &KeyValue) -> Option<Fields> {
         let plain = keyring.decrypt(&kv.key, &kv.value).ok()?;
         match Encoding::of(&plain)? {
-            Encoding::Protobuf => Fields::Bytes(plain.slice(MAGIC_BYTES..)).with_tag(RAW).pop(),
+            Encoding::Protobuf => Fields::Bytes(plain.slice(MAGIC_BYTES..)).all(Path("", &[RAW])).pop(),
             Encoding::Json | Encoding::Cbor => document::parse(&plain).map(Fields::Json),
         }
     }
 
     /// The value of a field, or the elements of a list. An empty string counts as absent.
-    pub fn all(&self, Path(pointer, tags): Path) -> Vec<Fields> {
+    pub fn all(&self, path: Path) -> Vec<Fields> {
+        let mut found = self.all_with_empty(path);
+        found.retain(|one| !matches!(one, Fields::Bytes(bytes) if bytes.is_empty()));
+        found
+    }
+
+    /// Like [`Fields::all`], but keeps the empty strings of a list, such as the name of the core API group.
+    pub fn all_with_empty(&self, Path(pointer, tags): Path) -> Vec<Fields> {
         let Fields::Json(object) = self else {
             let descend = |found: Vec<Fields>, tag: &u32| found.iter().flat_map(|one| one.with_tag(*tag)).collect();
             return tags.iter().fold(vec![self.clone()], descend);
@@ -93,7 +100,7 @@ impl Fields {
         let Fields::Bytes(message) = self else { return Vec::new() };
         let found = fields(message).map_while(Result::ok).filter(|(tag, _)| *tag == wanted);
         let decode = |(_, field)| match field {
-            Field::Bytes([]) | Field::Fixed => None,
+            Field::Fixed => None,
             Field::Bytes(bytes) => Some(Fields::Bytes(message.slice_ref(bytes))),
             Field::Number(number) => Some(Fields::Number(number)),
         };

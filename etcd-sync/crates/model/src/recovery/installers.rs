@@ -1,7 +1,5 @@
 //! Recognizes the GitOps objects that install etcd-sync into their own cluster.
-//!
-//! The primary's are never copied. But on a standby that is not passive, any other object of the primary with the same
-//! name would replace the standby's.
+//! They are never copied.
 
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::object::encryption::Keyring;
@@ -9,7 +7,7 @@ use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Reason, Scope};
 
 use super::object;
-use crate::findings::{Check, Finding, WarningId};
+use crate::findings::{Check, Finding};
 
 /// The directories of these objects, relative to the Kubernetes prefix.
 pub const DIRECTORIES: [&str; 3] = [
@@ -49,24 +47,5 @@ impl Installer {
              its own"
         );
         Finding::pass(Check::Rules, evidence)
-    }
-
-    /// Names the object, and the rule that keeps it local.
-    pub fn finding(&self, is_failure: bool) -> Finding {
-        let Installer { resource, namespace, name } = self;
-        let subject = format!("{namespace}/{name}");
-        let evidence = format!(
-            "{resource} {subject} installs etcd-sync on the standby, and an object of that name on the primary would \
-             replace it"
-        );
-        let fix = format!(
-            "set --passive-standby, or keep it local with the rule `exclude {resource} namespace={namespace} name={name}` \
-             (config.rule in the chart)"
-        );
-        if is_failure {
-            Finding::fail(Check::Rules, evidence, fix)
-        } else {
-            Finding::warn(Check::Rules, WarningId::Installer.about(&[&subject]), evidence, fix)
-        }
     }
 }

@@ -21,7 +21,7 @@ pub fn is_real(scope: &Scope, keyring: &Keyring, key: &[u8], value: &Bytes) -> b
         _ if directory == SERVICES => keyring.decrypt(key, value).map_or(true, |plain| is_load_balancer(&plain)),
         Some(Class::ActsOutside) => !JOBS.contains(&directory),
         Some(Class::Wait) => !profiles.is_removable(directory),
-        Some(Class::Local | Class::Passive) | None => false,
+        Some(Class::Local | Class::Inert) | None => false,
     }
 }
 

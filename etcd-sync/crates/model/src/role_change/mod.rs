@@ -1,4 +1,4 @@
-//! Changes of a cluster's role. Every change has the same guard: it applies only if the role, the checkpoint, the
+//! Changes of a cluster's role. Every change has the same fence: it applies only if the role, the checkpoint, the
 //! promotion, the reclaim and the open run are still those of the snapshot on which it was decided.
 
 #[cfg(test)]
@@ -7,15 +7,15 @@ mod tests;
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
-use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::reclaim::{RECLAIM, Reclaim};
 use etcd_sync_core::link::rejoining::{Rejoining, Resync};
 use etcd_sync_core::link::role::{DEMOTED, Promotion};
 use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_PRIMARY, ROLE_STANDBY, StateKeys};
+use etcd_sync_core::scope::pods::PodRules;
 
 use crate::snapshot::ClusterSnapshot;
 
-/// The writes of one role change, without their guard.
+/// The writes of one role change, without their fence.
 #[derive(Clone, Debug)]
 pub struct RoleChange {
     keys: Box<StateKeys>,
@@ -62,16 +62,14 @@ impl RoleChange {
 
     /// Undoes [`RoleChange::demote`]. A cluster that was promoted or reclaimed had the role primary, and others had none.
     pub fn clear_demotion(keys: &StateKeys, demoted: &ClusterSnapshot) -> RoleChange {
-        // Release 14450b8 recorded a promotion for each link, and gave the cluster no role.
-        let was_promoted = demoted.promotion.entry().is_some_and(|entry| entry.key == keys.promotion);
-        let had_role = was_promoted || demoted.reclaim.exists();
+        let had_role = demoted.promotion.exists() || demoted.reclaim.exists();
         RoleChange::new(keys, vec![if had_role { put(&keys.role, ROLE_PRIMARY) } else { delete(&keys.role) }])
     }
 
     /// Makes a promoted cluster the standby again, for the run of an undo. It starts with a resync from its last `checkpoint`.
-    pub fn revert_promotion(keys: &StateKeys, run: &str, checkpoint: &Checkpoint) -> RoleChange {
+    pub fn revert_promotion(keys: &StateKeys, run: &str, checkpoint: &Checkpoint, rules: &PodRules) -> RoleChange {
         let next = Checkpoint { phase: Phase::Resync, writes: checkpoint.writes + 1, ..checkpoint.clone() };
-        let next = Guards::of(checkpoint).restarting().record_in(next, checkpoint.base_format());
+        let next = rules.record_in(next);
         let change = RoleChange { open_run: OpenRun::Own(run.to_owned()), ..RoleChange::to_standby(keys) };
         change.with_writes([put(&keys.checkpoint, next.encode()), delete(&keys.verdict)])
     }
@@ -98,7 +96,7 @@ impl RoleChange {
     pub fn unlink(keys: &StateKeys, scope: Option<&KeyValue>, ends_role: bool) -> RoleChange {
         let removed = [&keys.scope, &keys.checkpoint].into_iter().chain(ends_role.then_some(&keys.role));
         let mut change = RoleChange::new(keys, removed.map(delete).collect());
-        change.conditions.extend(unchanged(&keys.scope, scope));
+        change.conditions.push(unchanged(&keys.scope, scope));
         change
     }
 
@@ -136,7 +134,7 @@ impl RoleChange {
     pub fn txn(&self, decided: &ClusterSnapshot, leaders: &[Bytes]) -> Txn {
         let keys = &self.keys;
         let open_run = match &self.open_run {
-            OpenRun::Own(run) => vec![is_open(keys, run)],
+            OpenRun::Own(run) => is_open(keys, run),
             OpenRun::None => unchanged(&keys.open_run, None),
             OpenRun::AsInSnapshot => unchanged(&keys.open_run, decided.open_run.as_ref()),
         };
@@ -146,9 +144,8 @@ impl RoleChange {
             unchanged(&keys.promotion, decided.promotion.entry()),
             unchanged(&RECLAIM.into(), decided.reclaim.entry()),
             open_run,
-            self.conditions.clone(),
         ];
-        Txn { compares: compares.concat(), success: self.ops(leaders), failure: Vec::new() }
+        Txn { compares: [&compares[..], &self.conditions].concat(), success: self.ops(leaders), failure: Vec::new() }
     }
 
     fn new(keys: &StateKeys, marks: Vec<Op>) -> RoleChange {
@@ -179,11 +176,9 @@ fn forget_primary(keys: &StateKeys) -> [Op; 6] {
     [copied, condition, primary_contact, history, approval_request, approval].map(delete)
 }
 
-/// Compares `key` with its `entry`. An entry of an earlier release has another key, and `key` must then stay absent.
-fn unchanged(key: &Bytes, entry: Option<&KeyValue>) -> Vec<Compare> {
-    let stored = entry.map(|entry| Compare::ModRevision { key: entry.key.clone(), revision: entry.mod_revision });
-    let is_absent = entry.is_none_or(|entry| entry.key != key);
-    stored.into_iter().chain(is_absent.then(|| Compare::ModRevision { key: key.clone(), revision: 0 })).collect()
+/// Compares `key` with its `entry`, or with its absence.
+fn unchanged(key: &Bytes, entry: Option<&KeyValue>) -> Compare {
+    Compare::ModRevision { key: key.clone(), revision: entry.map_or(0, |entry| entry.mod_revision) }
 }
 
 fn is_open(keys: &StateKeys, run: &str) -> Compare {

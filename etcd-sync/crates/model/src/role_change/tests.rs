@@ -4,7 +4,6 @@ use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::fixture::checkpoint;
-use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::role::PromotionKind;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
@@ -45,7 +44,7 @@ fn rejoining() -> Rejoining {
 }
 
 fn resync() -> Resync {
-    Resync { scope: "s".to_owned(), writes: 3, deletions: 7, mode: StandbyMode::Acting, pods: Default::default() }
+    Resync { scope: "s".to_owned(), writes: 3, deletions: 7, pods: Default::default() }
 }
 
 fn rejoin() -> RoleChange {
@@ -60,7 +59,7 @@ fn every_change() -> Vec<RoleChange> {
         RoleChange::reclaim(keys, &Reclaim::new("r1", "ada", UnixMs(1))),
         RoleChange::demote(keys, "r1"),
         RoleChange::clear_demotion(keys, &ClusterSnapshot::default()),
-        RoleChange::revert_promotion(keys, "r1", &checkpoint()),
+        RoleChange::revert_promotion(keys, "r1", &checkpoint(), &Default::default()),
         rejoin().with_reset_of(&StateKeys::new("other")),
         rejoin().with_rejoin_of(&StateKeys::new("other"), "r2", &rejoining(), &resync()),
         RoleChange::unlink(keys, None, true),
@@ -90,15 +89,6 @@ fn every_change_compares_the_facts_of_its_snapshot_and_writes_each_key_once() {
 }
 
 #[test]
-fn role_of_an_earlier_release_is_compared_under_both_keys() {
-    let link_role = Bytes::from_static(b"/etcd-sync/default/role");
-    let decided = ClusterSnapshot { role_entry: entry(&link_role, "primary", 9), ..ClusterSnapshot::default() };
-    let compares = RoleChange::demote(&keys(), "r1").txn(&decided, &[]).compares;
-    assert!(compares.contains(&Compare::ModRevision { key: link_role, revision: 9 }));
-    assert!(compares.contains(&Compare::ModRevision { key: keys().role, revision: 0 }));
-}
-
-#[test]
 fn every_change_to_a_standby_deletes_the_records_of_the_primary() {
     let keys = keys();
     let to_standby = |change: &RoleChange| change.marks.contains(&put(&keys.role, ROLE_STANDBY));
@@ -118,9 +108,6 @@ fn cleared_demotion_restores_the_earlier_role() {
     assert_eq!(cleared(ClusterSnapshot::default()), [delete(&keys.role)]);
     let promotion = Fact::decode(entry(&keys.promotion, promotion("r0").encode(), 4), Promotion::decode);
     assert_eq!(cleared(ClusterSnapshot { promotion, ..ClusterSnapshot::default() }), [put(&keys.role, ROLE_PRIMARY)]);
-    let of_link =
-        Fact::decode(entry(&"/a link's promotion".into(), self::promotion("r0").encode(), 4), Promotion::decode);
-    assert_eq!(cleared(ClusterSnapshot { promotion: of_link, ..ClusterSnapshot::default() }), [delete(&keys.role)]);
     let reclaim =
         Fact::decode(entry(&RECLAIM.into(), Reclaim::new("r0", "ada", UnixMs(1)).encode(), 4), Reclaim::decode);
     assert_eq!(cleared(ClusterSnapshot { reclaim, ..ClusterSnapshot::default() }), [put(&keys.role, ROLE_PRIMARY)]);

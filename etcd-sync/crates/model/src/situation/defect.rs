@@ -13,6 +13,8 @@ pub enum Defect {
     Unreadable,
     /// The objects of some kind are skipped, because the standby does not serve their version.
     SkippedKinds,
+    /// An earlier release has set the guards, and no synchronizer has completed them.
+    IncompleteGuards,
     /// A pod runs in spite of the pod block.
     BlockedPods,
     HoldsFailing,
@@ -27,6 +29,7 @@ impl Defect {
             Defect::Undecryptable => "the standby cannot decrypt a resource",
             Defect::Unreadable => "the standby's API server cannot read a resource",
             Defect::SkippedKinds => "the standby lacks the objects of a paused kind",
+            Defect::IncompleteGuards => "the standby lacks some of its guards",
             Defect::BlockedPods => "a copied program runs on the standby",
             Defect::HoldsFailing => "the standby's controllers cannot be held",
             Defect::TooManyHolds => "some of the standby's controllers are not held",
@@ -42,6 +45,9 @@ impl Defect {
             Defect::Undecryptable => format!("{standby} gets no changes of a resource that it cannot decrypt"),
             Defect::Unreadable => format!("the API server of {standby} cannot read some of the copies"),
             Defect::SkippedKinds => format!("{standby} gets no objects of a kind whose version it does not serve"),
+            Defect::IncompleteGuards => {
+                format!("{standby} has only the guards of an earlier release, so copied programs can act on production")
+            }
             Defect::BlockedPods => {
                 format!("pods run on {standby} in spite of the pod block, and can act on production")
             }
@@ -63,6 +69,7 @@ impl Defect {
                 format!("Give the API servers of {standby} the primary's encryption configuration, and restart them")
             }
             Defect::SkippedKinds => format!("Upgrade {standby}. `etcd-sync status` lists the kinds"),
+            Defect::IncompleteGuards => format!("Upgrade the synchronizer that writes to {standby}"),
             Defect::BlockedPods => {
                 format!(
                     "Delete these pods on {standby}, or add their namespaces to --run-namespace. `etcd-sync preflight` names them"

@@ -290,7 +290,7 @@ fn task_text(task: Task, this: &str, other: &str) -> String {
         ),
         Task::RestoreRole => format!(
             "Find out who changed /etcd-sync/role on {this}. To complete a promotion, see \"Promotion by hand\" in \
-             docs/runbook.md. Otherwise, restore the earlier value."
+             docs/manual-steps.md. Otherwise, restore the earlier value."
         ),
         Task::UseNewerRelease => {
             "Use the release that started the run. `etcd-sync journal --abandon` explains why this one cannot.".into()

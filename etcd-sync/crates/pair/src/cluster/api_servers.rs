@@ -40,35 +40,25 @@ pub async fn endpoint_leases(etcd: &Etcd, prefixes: &[&str]) -> Result<Vec<Endpo
     for prefix in prefixes {
         let directory = format!("{prefix}{ENDPOINT_LEASES}");
         let range = KeyRange::prefix(directory.as_bytes());
-        for kv in etcd.read(ReadRange { range, limit: SERVERS_MAX, keys_only: true, revision: 0 }).await?.kvs {
+        let found = etcd.read(ReadRange { range, limit: SERVERS_MAX, keys_only: false, revision: 0 }).await?.kvs;
+        // Other tools copy these keys without their etcd leases, so they never expire.
+        for kv in found.into_iter().filter(|kv| kv.lease != 0) {
             leases.push(EndpointLease { address: printable(&kv.key[directory.len()..]), renewed: kv.mod_revision });
         }
     }
     Ok(leases)
 }
 
-/// Whether an API server uses this etcd. One that has stopped may count for another 15 seconds.
-pub async fn is_running(etcd: &Etcd, scope: &Scope, encryption: &Encryption) -> Result<bool, Error> {
-    if !endpoint_leases(etcd, &Vec::from_iter(scope.kubernetes_prefixes())).await?.is_empty() {
-        return Ok(true);
-    }
-    has_renewed_identity(etcd, scope, encryption, IDENTITY_AGE_MAX_SECONDS).await
-}
-
-/// Whether an API server is known to renew its leases in this etcd. `grace_seconds` allows for its restart.
-///
-/// Unlike [`is_running`], this ignores a key below `masterleases/` that never expires. Other tools copy such keys.
-pub async fn is_serving(
+/// Whether an API server uses this etcd. One that has stopped may count for another 15 seconds, and for `grace_seconds`,
+/// which allow for its restart.
+pub async fn is_running(
     etcd: &Etcd,
     scope: &Scope,
     encryption: &Encryption,
     grace_seconds: u64,
 ) -> Result<bool, Error> {
-    for range in scope.ranges_below(ENDPOINT_LEASES) {
-        let found = etcd.read(ReadRange { range, limit: SERVERS_MAX, keys_only: false, revision: 0 }).await?.kvs;
-        if found.iter().any(|stored| stored.lease != 0) {
-            return Ok(true);
-        }
+    if !endpoint_leases(etcd, &Vec::from_iter(scope.kubernetes_prefixes())).await?.is_empty() {
+        return Ok(true);
     }
     has_renewed_identity(etcd, scope, encryption, IDENTITY_AGE_MAX_SECONDS + grace_seconds).await
 }

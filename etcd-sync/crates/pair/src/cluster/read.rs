@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, Pages};
 use common_kms::Encryption;
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision, prefix_end, printable, successor};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
+use etcd_sync_core::scope::STATE_ROOT;
 use futures_util::TryStreamExt;
 
 /// Reads ranges one after the other, each with [`Etcd::pages`].
@@ -104,4 +105,24 @@ pub async fn get_at(etcd: &Etcd, key: Bytes, revision: Revision) -> Result<Optio
 pub async fn get_existing(etcd: &Etcd, keys: Vec<Bytes>, revision: Revision) -> Result<Vec<KeyValue>, Error> {
     let found: Vec<Option<KeyValue>> = etcd.get_many(keys, revision).try_collect().await?;
     Ok(found.into_iter().flatten().collect())
+}
+
+/// The names of all links that have keys in a cluster, at a revision (0: the newest). Takes one read for each, whatever its size.
+pub async fn link_names(etcd: &Etcd, revision: Revision) -> Result<Vec<String>, Error> {
+    let mut names = Vec::new();
+    let mut range = KeyRange::prefix(STATE_ROOT);
+    while let Some(first) =
+        etcd.read(ReadRange { range: range.clone(), limit: 1, keys_only: true, revision }).await?.kvs.pop()
+    {
+        let relative_key = &first.key[STATE_ROOT.len()..];
+        range = match relative_key.iter().position(|&byte| byte == b'/') {
+            Some(slash) => {
+                names.push(printable(&relative_key[..slash]));
+                range.from(prefix_end(&first.key[..=STATE_ROOT.len() + slash]))
+            }
+            // A key without a second slash belongs to the cluster.
+            None => range.from(successor(&first.key)),
+        };
+    }
+    Ok(names)
 }

@@ -105,7 +105,7 @@ pub struct NoSpace {
 }
 
 /// Watches the space of one cluster during one command.
-pub struct SpaceGuard<'a> {
+pub struct SpaceBudget<'a> {
     etcd: &'a Etcd,
     rules: Rules,
     allowance: Mutex<Allowance>,
@@ -118,19 +118,19 @@ struct Allowance {
     read_at: Option<Instant>,
 }
 
-impl<'a> SpaceGuard<'a> {
+impl<'a> SpaceBudget<'a> {
     pub fn new(etcd: &'a Etcd) -> Self {
-        SpaceGuard::with_reserve(etcd, RESERVE_PERCENT)
+        SpaceBudget::with_reserve(etcd, RESERVE_PERCENT)
     }
 
-    /// The guard for the activation of the waiting objects. A guess at the quota must not keep a cluster from serving.
+    /// The budget for the activation of the waiting objects. A guess at the quota must not keep a cluster from serving.
     pub fn for_promotion(etcd: &'a Etcd) -> Self {
-        let mut guard = SpaceGuard::with_reserve(etcd, PROMOTION_RESERVE_PERCENT);
-        guard.rules.trusts_assumed_quota = false;
-        guard
+        let mut budget = SpaceBudget::with_reserve(etcd, PROMOTION_RESERVE_PERCENT);
+        budget.rules.trusts_assumed_quota = false;
+        budget
     }
 
-    /// The same guard, whose refusal does not advise a compaction.
+    /// The same budget, whose refusal does not advise a compaction.
     pub fn keeping_history(mut self) -> Self {
         self.rules.needs_history = true;
         self
@@ -139,7 +139,7 @@ impl<'a> SpaceGuard<'a> {
     pub fn with_reserve(etcd: &'a Etcd, reserve_percent: u64) -> Self {
         let allowance = Allowance { bytes: NEGLIGIBLE_GROWTH_BYTES, read_at: None };
         let rules = Rules { reserve_percent, trusts_assumed_quota: true, needs_history: false };
-        SpaceGuard { etcd, rules, allowance: Mutex::new(allowance) }
+        SpaceBudget { etcd, rules, allowance: Mutex::new(allowance) }
     }
 
     pub async fn estimate(&self, growth_bytes: u64) -> SpaceEstimate {
@@ -156,7 +156,7 @@ impl<'a> SpaceGuard<'a> {
         SpaceEstimate { growth_bytes, database, rules: self.rules }
     }
 
-    /// Like [`SpaceGuard::estimate`], but returns `None` for a negligible growth.
+    /// Like [`SpaceBudget::estimate`], but returns `None` for a negligible growth.
     pub async fn estimate_unless_negligible(&self, growth_bytes: u64) -> Option<SpaceEstimate> {
         if growth_bytes <= NEGLIGIBLE_GROWTH_BYTES {
             return None;

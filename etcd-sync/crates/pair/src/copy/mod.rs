@@ -2,7 +2,6 @@
 
 pub mod conversion;
 pub mod installers;
-pub mod live_kinds;
 pub mod names;
 pub mod overwrites;
 pub mod plan;

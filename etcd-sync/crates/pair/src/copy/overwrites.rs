@@ -23,7 +23,7 @@ const BATCHES_AT_ONCE: usize = 8;
 
 /// Counts the values that the link's first sync would replace. Reads nothing if the first sync is complete.
 pub async fn count(pair: &Pair, scope: &Scope, encryption: &Encryption, start: &Start) -> Result<Overwrites, Error> {
-    let scope = start.applied_scope(scope);
+    let scope = start.guards.apply(scope);
     let Some(mut counter) = OverwriteCounter::new(start, &scope, &encryption.keyring) else {
         return Ok(Overwrites::default());
     };

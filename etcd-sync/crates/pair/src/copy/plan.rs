@@ -10,20 +10,19 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, successor};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::provenance::{Origin, OriginBounds};
-use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_core::link::side::Side;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::CRDS;
+use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_core::walk::{Chunk, Walk, WalkOptions};
 use etcd_sync_model::compare::plan::CopyPlan;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use futures_util::future::try_join_all;
 use tokio::sync::Mutex;
 
-use super::live_kinds::live_kinds;
 use super::names;
 use super::skew::SkewReader;
 use crate::cluster::workload_clusters;
-use crate::guards::pods::wanted_guards;
 use crate::pair::Pair;
 use crate::record::ledgers::local_keys;
 
@@ -55,15 +54,12 @@ impl<'a> Planning<'a> {
         record: &ClusterSnapshot,
         keys_max: usize,
     ) -> Result<Planning<'a>, Error> {
-        let sides = Sides { primary: &pair.primary, standby: &pair.standby };
-        let (mut planning, live, names) = tokio::try_join!(
+        let (mut planning, names) = tokio::try_join!(
             Planning::without_primary(config, pair, encryption, record, keys_max),
-            live_kinds(sides, &pair.keys, &config.scope),
             names::of_primary(config, pair)
         )?;
         planning.plan.set_primary_names(names);
         planning.plan.set_platform(workload_clusters::read_pair(pair, &config.scope, encryption).await?);
-        planning.scope = Arc::new(planning.scope.keeping_live(&live));
         let skew =
             SkewReader { pair: pair.clone(), scope: Arc::clone(&planning.scope), encryption: encryption.clone() };
         let mut walk = Walk::new(&planning.scope.ranges_below(CRDS), walk_options());
@@ -76,7 +72,7 @@ impl<'a> Planning<'a> {
         Ok(planning)
     }
 
-    /// Like [`Planning::start`], but reads only the standby once it has a checkpoint.
+    /// Like [`Planning::start`], but reads only the standby.
     pub async fn without_primary(
         config: &Config,
         pair: &Pair,
@@ -89,11 +85,8 @@ impl<'a> Planning<'a> {
         let mut plan = CopyPlan::new(keys_max);
         plan.pause(record.paused_kinds.clone());
         let local = local_keys(&pair.standby, &pair.keys).await?;
-        let sides = Sides { primary: &pair.primary, standby: &pair.standby };
-        let guards = wanted_guards(sides, &config.scope, checkpoint.as_ref()).await?;
-        let is_passive = guards.mode.is_passive();
-        plan.set_stays_passive(is_passive && checkpoint.is_some_and(|checkpoint| checkpoint.mode.is_passive()));
-        Ok(Planning { plan, scope: Arc::new(guards.apply(&config.scope)), encryption, origin_bounds: bounds, local })
+        let scope = PodRules::wanted(&config.scope, checkpoint.as_ref()).apply(&config.scope);
+        Ok(Planning { plan, scope: Arc::new(scope), encryption, origin_bounds: bounds, local })
     }
 
     /// Adds a chunk of keys and values, in which `lead` is the primary. The caller must first unwrap any KMS data keys.

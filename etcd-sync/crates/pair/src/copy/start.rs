@@ -1,16 +1,15 @@
 //! Reads the state of both clusters before a session begins.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, WatchMessage};
+use common_kms::Encryption;
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::fence::Fence;
-use etcd_sync_core::link::format;
-use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::paused::Skew;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Sides;
@@ -25,15 +24,15 @@ use etcd_sync_session::{
 };
 use tokio::time::timeout;
 
-use super::live_kinds::live_kinds;
 use crate::SampleTarget;
 use crate::cluster::read::has_any;
 use crate::cluster::sample::read_sample;
-use crate::guards::pods::wanted_guards;
+use crate::guards::Guards;
+use crate::guards::change::Survey;
 use crate::pair::Pair;
 use crate::record::ledgers::{commit_log, damaged_keys, edited_keys, finished_keys, local_keys, verify_witness};
 use crate::record::snapshot::read_snapshot;
-use crate::record::waiting::{has_live_volume_copies, has_removable_copies, waiting};
+use crate::record::waiting::waiting;
 use crate::record::{history, identity, links};
 
 /// Minimum backlog, in revisions, for which the number of changes is estimated.
@@ -49,7 +48,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// [`super::overwrites::count`].
 pub async fn gather(
     Sides { primary, standby }: Sides<&Etcd>,
-    scope: &Scope,
+    (scope, encryption): (&Scope, &Encryption),
     fence: Fence,
     force_copy: bool,
     carried: &CarryOver,
@@ -68,14 +67,6 @@ pub async fn gather(
     let checkpoint = record.checkpoint.known();
     let cluster = source.cluster_id;
     let at = checkpoint.as_ref().map_or(0, |record| record.revision.get());
-    let is_local = |kv: &KeyValue| local_keys.contains(&kv.key);
-    // Live copies of volumes force a resync, which makes them waiting objects.
-    let has_volumes = has_live_volume_copies(standby, scope, checkpoint.as_ref(), is_local).await?;
-    // Do not force a resync for these copies while a kind is paused. A resync cannot move the objects of a paused kind,
-    // and refuses to begin if one is unreadable.
-    let has_removable = record.paused_kinds.is_empty()
-        && has_removable_copies(standby, &keys, scope, checkpoint.as_ref(), is_local).await?;
-    let live_kinds = live_kinds(Sides { primary, standby }, &keys, scope).await?;
     let witness = async {
         match checkpoint.as_ref().and_then(|checkpoint| checkpoint.witness.as_ref()) {
             Some(witness) => verify_witness(primary, witness).await,
@@ -92,6 +83,11 @@ pub async fn gather(
         identity::shared(primary, standby),
         async { Ok(!record.checkpoint.exists() && are_swapped(primary, standby, scope).await?) },
     )?;
+    let survey =
+        Survey { guards: Guards::new(standby, &keys, encryption, scope), primary, record: &record, local: &local_keys };
+    let guards = Box::pin(survey.plan(scope)).await?;
+    let own_namespaces = guards.origins.own.keys().map(|key| Bytes::from(key.clone()));
+    let local_keys: HashSet<Bytes> = local_keys.into_iter().chain(own_namespaces).collect();
     let behind = checkpoint.as_ref().filter(|record| record.phase == Phase::Streaming);
     let behind = behind.map_or(0, |record| PrimaryRevision(source.revision) - record.revision);
     let mut carried = carried.clone();
@@ -102,15 +98,10 @@ pub async fn gather(
         if carried.catch_up.changes(behind) >= backlog_min { Some(count(standby, scope).await?) } else { None };
     let standby_revision = record.revision;
     let target = standby.identity().await?;
-    let format = record.candidates.iter().map(|replica| format::read_by(&replica.key)).fold(format::NEWEST, u32::min);
     let paused = record.paused_kinds.clone();
-    let guards = match &checkpoint {
-        Some(checkpoint) => Guards::next(scope, checkpoint),
-        None => wanted_guards(Sides { primary, standby }, scope, None).await?,
-    };
     Ok(Start {
         guards,
-        skew: Skew { served: None, recorded: paused.clone(), paused, format },
+        skew: Skew { served: None, recorded: paused.clone(), paused },
         fence,
         last_write: record.last_write(),
         copied_revision: record.copied.as_ref().map_or(StandbyRevision::ZERO, |kv| StandbyRevision(kv.mod_revision)),
@@ -138,8 +129,7 @@ pub async fn gather(
         diverged,
         previous_links,
         carried,
-        force_copy: force_copy || has_volumes || has_removable,
-        live_kinds,
+        force_copy,
         platform: PlatformObjects::default(),
         is_narrowed: checkpoint.as_ref().is_some_and(|checkpoint| scope.narrows(&checkpoint.scope)),
         is_upgrade: checkpoint.is_some_and(|checkpoint| scope.is_upgrade_of(&checkpoint.scope)),
@@ -148,16 +138,24 @@ pub async fn gather(
 }
 
 /// The reason why `run` would pause immediately, if any.
-pub async fn refusal(pair: &Pair, scope: &Scope) -> Result<Option<SessionRefusal>, Error> {
-    Ok(decide_start(&preview(pair, scope).await?, &scope.fingerprint()).err())
+pub async fn refusal(pair: &Pair, scope: &Scope, encryption: &Encryption) -> Result<Option<SessionRefusal>, Error> {
+    Ok(decide_start(&preview(pair, scope, encryption).await?, &scope.fingerprint()).err())
 }
 
 /// Reads the facts that a new leader would start with, without joining the election.
-pub async fn preview(pair: &Pair, scope: &Scope) -> Result<Start, Error> {
+pub async fn preview(pair: &Pair, scope: &Scope, encryption: &Encryption) -> Result<Start, Error> {
     let sides = Sides { primary: &pair.primary, standby: &pair.standby };
     let no_leader = Fence { keys: pair.keys.clone(), leader_key: Bytes::new(), epoch: StandbyRevision::ZERO };
-    gather(sides, scope, no_leader, false, &CarryOver::default(), RESYNC_BACKLOG_MIN, Now { ms: 0, unix_ms: now_ms() })
-        .await
+    gather(
+        sides,
+        (scope, encryption),
+        no_leader,
+        false,
+        &CarryOver::default(),
+        RESYNC_BACKLOG_MIN,
+        Now { ms: 0, unix_ms: now_ms() },
+    )
+    .await
 }
 
 /// Whether a cluster has no key below the synchronized prefixes. etcd counts every key of a requested range, so the

@@ -1,6 +1,168 @@
-//! The guards that keep a standby passive: the pod block, the holds and the gate.
+//! The guards that keep a standby from acting: the gate, the pod block and the holds. Only [`Guards`] sets and lifts them.
 
-pub mod gate;
-pub mod guarded_write;
+mod block;
+pub mod change;
+mod error;
+mod gate;
+pub mod hiding;
 pub mod holds;
+mod origins;
 pub mod pods;
+
+use std::sync::Arc;
+
+use common_etcd::{Error, Etcd};
+use common_kms::Encryption;
+use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::etcd::request::{Compare, Op, Txn};
+use etcd_sync_core::link::overlap::kubernetes_prefixes;
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::pods::{PODS, PodRules};
+use etcd_sync_model::status::GuardStatus;
+use tracing::warn;
+
+use self::holds::{Holds, Keeper};
+use self::pods::Pods;
+use crate::cluster::prefixes::other_prefixes;
+use crate::cluster::read::link_names;
+use crate::record::links::Link;
+
+pub use self::error::GuardError;
+pub use self::holds::HeldLeases;
+
+/// The guards of one link in one cluster. Each change takes a `fence`: the conditions of all its writes.
+#[derive(Clone)]
+pub struct Guards<'a> {
+    etcd: &'a Etcd,
+    encryption: &'a Encryption,
+    keys: StateKeys,
+    /// The link's Kubernetes prefixes. Links cannot overlap, so the objects below them belong to no other link.
+    prefixes: Vec<String>,
+}
+
+impl<'a> Guards<'a> {
+    pub fn new(etcd: &'a Etcd, keys: &StateKeys, encryption: &'a Encryption, scope: &Scope) -> Self {
+        let prefixes = scope.kubernetes_prefixes().map(str::to_owned).collect();
+        Guards { etcd, encryption, keys: keys.clone(), prefixes }
+    }
+
+    /// The guards of a link whose settings are not known.
+    pub fn of_link(etcd: &'a Etcd, link: &Link, encryption: &'a Encryption) -> Self {
+        let prefixes = kubernetes_prefixes(&link.prefix_list().unwrap_or_default()).cloned().collect();
+        Guards { etcd, encryption, keys: StateKeys::new(&link.name), prefixes }
+    }
+
+    /// Finds the guards that are in place.
+    pub async fn read(&self) -> Result<GuardStatus, Error> {
+        let holds = self.holds();
+        let (gates, block, holds) = tokio::try_join!(self.stored_gates(), self.stored_block(), holds.names())?;
+        Ok(GuardStatus { holds, has_gate: !gates.is_empty(), has_pod_block: !block.is_empty() })
+    }
+
+    /// The scope as the guards apply it with these rules.
+    pub async fn scope_for(&self, scope: &Scope, rules: &PodRules) -> Result<Scope, Error> {
+        Ok(rules.apply(scope).with_origins(self.origins(scope).await?))
+    }
+
+    /// Sets all guards, and returns when no program acts any more that they stop. `scope` is from [`Guards::scope_for`].
+    pub async fn set(&self, scope: &Scope, leases: HeldLeases<'_>, fence: &[Compare]) -> Result<(), GuardError> {
+        self.set_objects(scope, fence).await?;
+        let mut keeper = self.keeper(scope, fence);
+        let pods = self.pods(scope);
+        tokio::try_join!(Box::pin(keeper.hold_controllers(leases)), Box::pin(pods.end(fence))).map(drop)
+    }
+
+    /// The first part of [`Guards::set`], which ends and holds nothing.
+    pub async fn set_objects(&self, scope: &Scope, fence: &[Compare]) -> Result<(), GuardError> {
+        match self.restore(scope, fence).await {
+            // The operator has allowed values that cannot be decrypted, and the link must work without the keys.
+            Err(error @ GuardError::UnencryptableGate) => warn!(%error, "the gate kube-public/etcd-sync is not set"),
+            result => drop(result?),
+        }
+        Ok(())
+    }
+
+    /// Writes the gate and the block where they are missing or differ. Returns whether it has written anything.
+    pub async fn restore(&self, scope: &Scope, fence: &[Compare]) -> Result<bool, GuardError> {
+        let gate = Box::pin(self.write_gates(scope, fence)).await;
+        let block = Box::pin(self.write_block(scope, fence)).await?;
+        Ok(gate? || block)
+    }
+
+    /// Sends the writes of [`Guards::set`] behind a false fence. etcd checks their permissions, and applies none.
+    pub async fn rehearse(&self, scope: &Scope) -> Result<(), GuardError> {
+        let never = &[Compare::ModRevision { key: self.keys.role.clone(), revision: -1 }];
+        let pods = self.prefixes.iter().map(|prefix| Op::Delete { key: format!("{prefix}{PODS}any").into() });
+        let mut keeper = self.keeper(scope, never);
+        let results = [
+            Box::pin(self.write_gates(scope, never)).await.map(drop),
+            Box::pin(self.write_block(scope, never)).await.map(drop),
+            Box::pin(keeper.hold_controllers(HeldLeases::OfPrimary(self.etcd))).await,
+            self.commit(never, pods.collect()).await.map(drop),
+        ];
+        results.into_iter().filter(|result| !matches!(result, Err(GuardError::Fenced))).collect()
+    }
+
+    /// Lifts all guards, and returns those that were in place. The holds go last, so that a controller which leads finds
+    /// everything else ready.
+    pub async fn lift(&self, fence: &[Compare]) -> Result<GuardStatus, GuardError> {
+        Ok(GuardStatus {
+            has_pod_block: self.delete(fence, self.stored_block().await?).await?,
+            has_gate: self.delete(fence, self.stored_gates().await?).await?,
+            holds: self.holds().release(fence).await?,
+        })
+    }
+
+    /// Lifts the guards of every link of a demoted cluster. It does not record their prefixes, so they are searched.
+    pub async fn lift_for_all_links(&self, fence: &[Compare]) -> Result<GuardStatus, GuardError> {
+        let mut lifted = self.lift(fence).await?;
+        let mut others: Vec<StateKeys> =
+            link_names(self.etcd, 0).await?.iter().map(|name| StateKeys::new(name)).collect();
+        others.retain(|keys| *keys != self.keys);
+        for keys in others {
+            let known = Vec::from_iter(self.prefixes.iter().map(String::as_str));
+            let prefixes = other_prefixes(self.etcd, &known).await?;
+            lifted.add(Guards { keys, prefixes, ..*self }.lift(fence).await?);
+        }
+        Ok(lifted)
+    }
+
+    /// Wakes the controllers of the workloads that may have pods under `rules`, after the block has refused those.
+    pub async fn wake_workloads(&self, scope: &Scope, rules: &PodRules, fence: &[Compare]) {
+        // Without the origins, only a namespace that was left behind is missed.
+        let scope = &self.scope_for(scope, rules).await.unwrap_or_else(|_| rules.apply(scope));
+        self.pods(scope).wake_workloads(fence).await;
+    }
+
+    pub fn holds(&self) -> Holds<'_> {
+        Holds { etcd: self.etcd, keys: &self.keys, encryption: self.encryption }
+    }
+
+    pub fn pods<'s>(&self, scope: &'s Scope) -> Pods<'s>
+    where
+        'a: 's,
+    {
+        Pods { etcd: self.etcd, scope, encryption: self.encryption }
+    }
+
+    /// The object that renews the holds, and follows the primary's Leases.
+    pub fn keeper(&self, scope: &Scope, fence: &[Compare]) -> Keeper {
+        let scope = Arc::new(scope.clone());
+        Keeper::new(self.etcd.clone(), self.keys.clone(), scope, self.encryption.clone(), fence.to_vec())
+    }
+
+    async fn delete(&self, fence: &[Compare], stored: Vec<KeyValue>) -> Result<bool, GuardError> {
+        self.commit(fence, stored.into_iter().map(|object| Op::Delete { key: object.key }).collect()).await
+    }
+
+    /// Writes in one transaction. Returns whether there was anything to write.
+    async fn commit(&self, fence: &[Compare], success: Vec<Op>) -> Result<bool, GuardError> {
+        if success.is_empty() {
+            return Ok(false);
+        }
+        let txn = Txn { compares: fence.to_vec(), success, failure: Vec::new() };
+        let reply = self.etcd.txn(txn).await.map_err(|failure| failure.error().clone())?;
+        if reply.succeeded { Ok(true) } else { Err(GuardError::Fenced) }
+    }
+}

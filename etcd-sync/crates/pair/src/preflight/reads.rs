@@ -126,15 +126,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unfinished_check_warning_maps_to_its_legacy_text() {
-        let mut findings = Vec::new();
-        let cause = ReadFailure::Failed("refused".into());
-        report_unfinished(&mut findings, &[Unfinished { check: Check::Quota, cause }], true);
-        let text = findings[0].warning.as_ref().and_then(crate::compat::reviewed::released_text);
-        assert_eq!(text.as_deref(), Some("the quota check could not run (refused)"));
-    }
-
-    #[test]
     fn timeout_affects_only_its_own_check() {
         for (is_failover, level) in [(false, Level::Fail), (true, Level::Warn)] {
             let mut findings = vec![Finding::pass(Check::Encryption, "fine"), Finding::pass(Check::Quota, "fine")];

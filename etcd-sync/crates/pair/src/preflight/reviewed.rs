@@ -2,8 +2,6 @@
 
 use etcd_sync_model::findings::{Check, Finding, Level, Warning, WarningId};
 
-use crate::compat::reviewed::released_text;
-
 /// Turns the warnings that an entry `CHECK[:ID][:SUBJECT]` selects into passes. Failures cannot be reviewed. An entry
 /// that names no check causes a warning.
 pub fn apply_reviews(findings: &mut Vec<Finding>, reviewed: &[String]) {
@@ -36,9 +34,7 @@ pub fn is_reviewed(reviewed: &[String], check: Check, warning: &Warning) -> bool
 fn selects(selector: &str, warning: &Warning) -> bool {
     let (id, after_id) = selector.split_once(':').unwrap_or((selector, ""));
     let subject = if id.trim() == warning.id.name() { after_id.trim() } else { selector };
-    subject.is_empty()
-        || warning.subjects.iter().any(|candidate| has_words(candidate, subject))
-        || released_text(warning).is_some_and(|text| has_words(&text, selector))
+    subject.is_empty() || warning.subjects.iter().any(|candidate| has_words(candidate, subject))
 }
 
 /// Whether `text` contains `part` at word boundaries.
@@ -78,12 +74,14 @@ mod tests {
     }
 
     #[test]
-    fn selector_matches_warnings_by_id_subject_or_legacy_text() {
+    fn selector_matches_warnings_by_id_or_subject() {
         let warning = WarningId::NoProfile.about(&[&"widgets.acme.io"]);
-        for selector in ["", "no-profile", "acme.io", "no-profile:widgets.acme.io", "acme.io have no profile"] {
+        for selector in ["", "no-profile", "acme.io", "no-profile:widgets.acme.io"] {
             assert!(selects(selector, &warning), "{selector}");
         }
-        for selector in ["live-copies", "live-copies:widgets", "no-profile:gadgets", "gadgets have no", "no prof"] {
+        for selector in
+            ["live-copies", "live-copies:widgets", "no-profile:gadgets", "acme.io have no profile", "no prof"]
+        {
             assert!(!selects(selector, &warning), "{selector}");
         }
     }

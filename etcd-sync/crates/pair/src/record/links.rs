@@ -16,8 +16,9 @@ use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_model::status::former_primary_text;
 use futures_util::future::try_join_all;
 
-use super::role::{former_primary, link_names, role};
+use super::role::{former_primary, role};
 use super::snapshot::{read_checkpoint, read_snapshot};
+use crate::cluster::read::link_names;
 use crate::pair::Pair;
 
 #[derive(Clone, Debug)]

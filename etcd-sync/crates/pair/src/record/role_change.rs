@@ -1,4 +1,4 @@
-//! The one guarded commit of a [`RoleChange`].
+//! The one fenced commit of a [`RoleChange`].
 
 use common_etcd::{Error, Etcd, WriteError};
 use etcd_sync_core::etcd::request::Op;
@@ -7,8 +7,8 @@ use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_model::role_change::RoleChange;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 
-use super::role::{RoleError, migrate};
 use super::snapshot::read_snapshot;
+use crate::migrate::{RoleError, move_roles};
 
 /// The result of a role change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,14 +36,14 @@ pub async fn commit(etcd: &Etcd, decided: &ClusterSnapshot, change: &RoleChange)
     }
 }
 
-/// Migrates the roles of an earlier release, which moves the keys that a change compares. Returns the same facts under
-/// their current keys, or `None` if they have changed since `decided` was read.
+/// Calls [`move_roles`], which must precede a commit. Returns the same facts under the keys that a change compares, or
+/// `None` if they have changed since `decided` was read.
 pub async fn migrated(
     etcd: &Etcd,
     keys: &StateKeys,
     decided: &ClusterSnapshot,
 ) -> Result<Option<ClusterSnapshot>, RoleError> {
-    if !migrate(etcd).await? {
+    if !move_roles(etcd).await? {
         return Ok(Some(decided.clone()));
     }
     let now = read_snapshot(etcd, keys).await?;

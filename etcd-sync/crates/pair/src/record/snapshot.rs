@@ -10,29 +10,26 @@ use common_runtime::retry::{self, Retryable};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
+use etcd_sync_core::link::approval::{Approval, ApprovalRequest};
 use etcd_sync_core::link::band::BandMark;
 use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::history::HistoryRecord;
 use etcd_sync_core::link::holds::HoldFaultRecord;
-use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::reclaim::{RECLAIM, Reclaim};
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::Promotion;
-use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::sighting::Sighting;
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, Condition, StateKeys};
+use etcd_sync_core::migrate::roles::{StoredRoles, is_unmigrated, link_role_key};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::snapshot::{Candidate, ClusterSnapshot};
 use etcd_sync_model::verdict::CheckRecord;
 use futures_util::future::try_join_all;
 
-use super::role::stored_roles;
-use crate::compat::roles::{StoredRoles, is_unmigrated, link_role_key};
-use crate::compat::{approvals, records};
-use crate::guards::pods::wanted_guards;
-use crate::pair::Pair;
+use crate::migrate::stored_roles;
 
 /// Time limit and delay for retrying a read after a compaction.
 const COMPACTIONS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -66,20 +63,7 @@ pub async fn read_checkpoint(etcd: &Etcd, keys: &StateKeys) -> Result<Fact<Check
 /// Reads the checkpoint, and returns the scope as the link applies it.
 pub async fn applied_scope(standby: &Etcd, keys: &StateKeys, scope: &Scope) -> Result<Scope, RecordError> {
     let checkpoint = read_checkpoint(standby, keys).await?.get()?;
-    Ok(Guards::current(scope, checkpoint.as_ref()).apply(scope))
-}
-
-/// Like [`applied_scope`], with a checkpoint that is already read. Before the first sync, it reads both clusters to find the namespaces that will run.
-pub async fn expected_scope(
-    Pair { primary, standby, .. }: &Pair,
-    scope: &Scope,
-    checkpoint: &Fact<Checkpoint>,
-) -> Result<Scope, RecordError> {
-    let guards = match checkpoint.get()? {
-        Some(checkpoint) => Guards::of(&checkpoint),
-        None => wanted_guards(Sides { primary, standby }, scope, None).await?,
-    };
-    Ok(guards.apply(scope))
+    Ok(PodRules::current(scope, checkpoint.as_ref()).apply(scope))
 }
 
 async fn read_once(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterSnapshot, Error> {
@@ -144,14 +128,14 @@ async fn read_once(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterSnapshot, Err
         rejoin: Fact::decode(take(&keys.rejoin), Rejoining::decode),
         verdict: Fact::decode(take(&keys.verdict), CheckRecord::decode),
         history: Fact::decode(take(&keys.history), HistoryRecord::decode),
-        approval_request: Fact::decode(take(&keys.approval_request), approvals::decode_request),
-        approval: Fact::decode(take(&keys.approval), approvals::decode_approval),
+        approval_request: Fact::decode(take(&keys.approval_request), ApprovalRequest::decode),
+        approval: Fact::decode(take(&keys.approval), Approval::decode),
         revision_bump_marker: Fact::decode(take(&keys.revision_bump_marker), BandMark::decode),
         sighting: Fact::decode(take(&keys.primary_sighting), Sighting::decode),
         primary_addresses: Fact::decode(take(&keys.primary_addresses), PrimaryAddresses::decode),
         hold_fault: Fact::decode(take(&keys.hold_fault), HoldFaultRecord::decode),
         copied: take(&keys.copied),
-        condition: conflict.or_else(|| records::condition(&condition.as_ref()?.value)),
+        condition: conflict.or_else(|| Condition::decode(&condition.as_ref()?.value).ok()),
         condition_revision: condition.map_or(StandbyRevision::ZERO, |kv| StandbyRevision(kv.mod_revision)),
         primary_contact: (contact.as_ref().or(roles.primary_contact(keys)))
             .and_then(|kv| serde_json::from_slice(&kv.value).ok()),

@@ -16,7 +16,7 @@ use futures_util::TryStreamExt;
 
 use super::reverted::{saved_data_keys, saved_entries};
 use super::saved_by_runs;
-use crate::cluster::space::{RESERVE_PERCENT, SpaceGuard, growth};
+use crate::cluster::space::{RESERVE_PERCENT, SpaceBudget, growth};
 use crate::pair::Pair;
 use crate::record::ledgers::saved_values;
 use crate::undo_log::{apply_all, read_head};
@@ -83,12 +83,12 @@ pub async fn save_for_run(
     Ok(SaveOutcome::Done)
 }
 
-/// The guard of saved values. It keeps the synchronizer's reserve, if that is recorded.
-pub async fn space_for_saving(pair: &Pair) -> Result<SpaceGuard<'_>> {
+/// The budget of saved values. It keeps the synchronizer's reserve, if that is recorded.
+pub async fn space_for_saving(pair: &Pair) -> Result<SpaceBudget<'_>> {
     let head = read_head(&pair.standby, &LogKeys::new(&pair.keys), 0).await;
     let head = head.context("the quota reserve cannot be read")?;
     let reserve = head.and_then(|stored| stored.head.reserve_percent).unwrap_or(RESERVE_PERCENT);
-    Ok(SpaceGuard::with_reserve(&pair.standby, reserve))
+    Ok(SpaceBudget::with_reserve(&pair.standby, reserve))
 }
 
 fn growth_of(puts: &[Op]) -> u64 {

@@ -22,7 +22,6 @@ use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_model::verdict::is_old;
 use tokio::time::timeout;
 
-use crate::compat::records;
 use crate::pair::Pair;
 use crate::record::links::others;
 use crate::record::role::{former_primary, role};
@@ -230,7 +229,7 @@ impl<'a> ClusterReading<'a> {
     }
 
     async fn read_journal_run(&self, id: &str, keys: &StateKeys) -> Result<Option<Run>, Error> {
-        Ok(self.etcd.get(&keys.journal_entry(id)).await?.0.and_then(|entry| records::run(&entry.value).ok()))
+        Ok(self.etcd.get(&keys.journal_entry(id)).await?.0.and_then(|entry| Run::decode(&entry.value).ok()))
     }
 
     fn is_stalled(&self, record: &ClusterSnapshot, peer: Option<&ClusterReading<'_>>) -> bool {

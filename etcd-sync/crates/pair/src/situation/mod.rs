@@ -137,16 +137,12 @@ impl Observer {
                 return Ok(false);
             }
             let encryption = Encryption::load(encryption_config).unwrap_or_else(|_| Encryption::none());
-            Ok(!api_servers::is_serving(standby, &self.scope, &encryption, GRACE_SECONDS).await?)
+            Ok(!api_servers::is_running(standby, &self.scope, &encryption, GRACE_SECONDS).await?)
         };
-        let runs_pods = self.unwanted_pods.read(standby, &self.pair.keys, &self.scope, encryption_config);
-        let found = within(RECORD_TIMEOUT, try_join(lacks_api_server, runs_pods)).await;
-        *cluster = found.map(|(lacks_api_server, runs_pods)| {
-            let defects = [
-                known.defect,
-                lacks_api_server.then_some(Defect::NoApiServer),
-                runs_pods.then_some(Defect::BlockedPods),
-            ];
+        let of_pods = self.unwanted_pods.read(standby, &self.pair.keys, &self.scope, encryption_config);
+        let found = within(RECORD_TIMEOUT, try_join(lacks_api_server, of_pods)).await;
+        *cluster = found.map(|(lacks_api_server, of_pods)| {
+            let defects = [known.defect, lacks_api_server.then_some(Defect::NoApiServer), of_pods];
             ClusterState { defect: defects.into_iter().flatten().min(), ..known }
         });
         state

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
-use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_model::situation::Defect;
 
-use crate::guards::pods::Pods;
+use crate::guards::Guards;
 use crate::record::snapshot::read_checkpoint;
 
 /// A server reuses a result for this time.
@@ -17,33 +17,37 @@ const CACHE_TTL: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(super) struct UnwantedPodsCache {
-    last: Option<(Instant, bool)>,
+    last: Option<(Instant, Option<Defect>)>,
 }
 
 impl UnwantedPodsCache {
-    /// Whether the standby has a pod that its block would refuse.
+    /// The defect of a standby that has, or may have, a pod that its block should refuse.
     pub(super) async fn read(
         &mut self,
         standby: &Etcd,
         keys: &StateKeys,
         scope: &Scope,
         encryption_config: Option<&Path>,
-    ) -> Result<bool, Error> {
+    ) -> Result<Option<Defect>, Error> {
         if scope.kubernetes_prefixes().next().is_none() {
-            return Ok(false);
+            return Ok(None);
         }
         if let Some((_, found)) = self.last.filter(|(read_at, _)| read_at.elapsed() < CACHE_TTL) {
             return Ok(found);
         }
-        let Some(checkpoint) = read_checkpoint(standby, keys).await?.known() else { return Ok(false) };
+        let Some(checkpoint) = read_checkpoint(standby, keys).await?.known() else { return Ok(None) };
+        if !checkpoint.pods.is_decided {
+            return Ok(Some(Defect::IncompleteGuards));
+        }
         // During a change of the guards, the synchronizer itself ends the pods, or pauses.
         if checkpoint.pods.is_restarting || !checkpoint.pods.has_block() {
-            return Ok(false);
+            return Ok(None);
         }
-        let scope = &Guards::of(&checkpoint).apply(scope);
         // A Pod that cannot be decrypted counts as unwanted.
         let encryption = &Encryption::load(encryption_config).unwrap_or_else(|_| Encryption::none());
-        let found = !Pods { etcd: standby, scope, encryption }.unwanted().await?.is_empty();
+        let guards = Guards::new(standby, keys, encryption, scope);
+        let scope = &guards.scope_for(scope, &checkpoint.pods).await?;
+        let found = (!guards.pods(scope).unwanted().await?.is_empty()).then_some(Defect::BlockedPods);
         self.last = Some((Instant::now(), found));
         Ok(found)
     }

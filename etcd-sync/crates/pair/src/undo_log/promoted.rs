@@ -17,7 +17,7 @@ use super::history::record_since;
 use super::write::{NewSegment, apply_all, commit};
 use super::{LogError, read_head, segment_keys};
 use crate::cluster::history_size;
-use crate::cluster::space::{SpaceGuard, growth, growth_by};
+use crate::cluster::space::{SpaceBudget, growth, growth_by};
 
 /// Segment keys that get the lease at once.
 const PARTS_PAGE: i64 = 16;
@@ -37,7 +37,7 @@ pub async fn expire_after_window(etcd: &Etcd, keys: &StateKeys, scope: &Arc<Scop
     let mut log = Retention::new(stored.head.clone(), segments);
     let last = end_span(etcd, keys, scope, &mut log, StandbyRevision(role.mod_revision)).await?;
     if let Some(last) = &last {
-        SpaceGuard::new(etcd).check(growth([last.info.bytes as usize])).await?;
+        SpaceBudget::new(etcd).check(growth([last.info.bytes as usize])).await?;
     }
     let mut head = log.head;
     head.gap = None;
@@ -91,7 +91,7 @@ async fn end_span(
 async fn attach_lease(etcd: &Etcd, keys: &StateKeys, seconds: u64) -> Result<(), LogError> {
     let range = KeyRange::prefix(&LogKeys::new(keys).segments_prefix);
     let mut pages = etcd.pages(ReadRange { range, limit: PARTS_PAGE, keys_only: false, revision: 0 });
-    let space = SpaceGuard::new(etcd);
+    let space = SpaceBudget::new(etcd);
     let mut lease = 0;
     while let Some(mut page) = pages.next().await? {
         page.kvs.retain(|kv| kv.lease == 0);

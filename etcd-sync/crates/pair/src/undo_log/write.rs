@@ -28,7 +28,7 @@ impl NewSegment {
 }
 
 /// Stores a segment and the head that includes it, if the head's `mod_revision` is still `head_revision`. The compares of
-/// `txn` guard every write, and its operations are applied together with the head. Returns the revision of that
+/// `txn` fence every write, and its operations are applied together with the head. Returns the revision of that
 /// transaction, or `None` if a compare failed.
 pub async fn commit(
     standby: &Etcd,
@@ -62,14 +62,14 @@ pub async fn delete_keys(
 }
 
 /// Deletes the whole log.
-pub async fn clear(standby: &Etcd, keys: &LogKeys, guard: &[Compare]) -> Result<(), LogError> {
+pub async fn clear(standby: &Etcd, keys: &LogKeys, fence: &[Compare]) -> Result<(), LogError> {
     let (head, mut stored) = tokio::try_join!(standby.get(&keys.head), segment_keys(standby, keys, 0))?;
     if head.0.is_none() && stored.is_empty() {
         return Ok(());
     }
     stored.insert(0, keys.head.clone());
     stored.push(keys.manifest.clone());
-    delete_keys(standby, guard, &stored).await?;
+    delete_keys(standby, fence, &stored).await?;
     Ok(())
 }
 

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use tracing::warn;
 
 use super::fence::{Collected, Fence, Write, WriteOutcome};
-use crate::cluster::space::{SpaceGuard, growth};
+use crate::cluster::space::{SpaceBudget, growth};
 
 /// The time that controllers get to finish deletions that they have begun. The garbage collector acts within two seconds.
 pub const SETTLE_TIME: Duration = Duration::from_secs(4);
@@ -31,8 +31,8 @@ pub struct Writer<'a, F> {
     pub scope: &'a Scope,
     pub items: &'a [Item],
     pub fence: &'a F,
-    /// `None` for the synchronizer, which has its own guard.
-    pub space: Option<&'a SpaceGuard<'a>>,
+    /// `None` for the synchronizer, which has its own budget.
+    pub space: Option<&'a SpaceBudget<'a>>,
 }
 
 impl<F: Fence> Writer<'_, F> {

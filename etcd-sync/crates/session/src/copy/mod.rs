@@ -200,16 +200,15 @@ impl Copying {
         self.findings.key_sets.add(&chunk.range, &chunk.lead, shared.ctx.config.part_keys_max);
         let done = self.finish_read_ahead(&chunk);
         let is_barrier = self.barriers.contains(&chunk.range.end);
-        shared.loss_guard().on_surplus_waiting(&chunk.range, &chunk.lead)?;
+        shared.loss_counter().on_surplus_waiting(&chunk.range, &chunk.lead)?;
         for joined in join(chunk) {
             match joined {
                 Joined::Lead(kv) | Joined::Both(kv, _) if done.contains(&kv.key) => {}
                 Joined::Lead(kv) => self.on_difference(shared, kv, None)?,
                 Joined::Both(primary, standby)
                     if primary.value != standby.value
-                        || kind_of(&shared.ctx.scope, &primary.key).is_some()
-                        // Even an equal object must start to wait if its owner was deferred after the last copy.
-                        || shared.ctx.scope.has_deferred() =>
+                        // Even an equal object must start to wait if it or its owner was deferred after the last copy.
+                        || shared.ctx.scope.has_kubernetes() =>
                 {
                     self.on_difference(shared, primary, Some(&standby))?;
                 }
@@ -218,7 +217,7 @@ impl Copying {
                     shared.schema.learn_kind(&shared.ctx, &primary);
                 }
                 Joined::Follow(standby) => {
-                    shared.loss_guard().on_surplus(&standby)?;
+                    shared.loss_counter().on_surplus(&standby)?;
                     self.move_volume_to_waiting(shared, &standby);
                 }
             }
@@ -238,7 +237,7 @@ impl Copying {
         if matches!(action, ValueAction::Filtered | ValueAction::LeavesScope)
             && shared.standby.waiting.contains(&kv.key)
         {
-            shared.loss_guard().on_waiting_replaced(&kv)?;
+            shared.loss_counter().on_waiting_replaced(&kv)?;
             self.outbox.enqueue(vec![Write::DeleteWaiting { key: Bytes::copy_from_slice(&kv.key) }]);
         }
         let is_synchronized = |standby| shared.standby.is_synchronized(&shared.ctx, Some(&kv), standby);
@@ -251,7 +250,7 @@ impl Copying {
             ValueAction::Waits => return self.on_waiting(shared, &kv, standby),
             ValueAction::LeavesScope if standby.is_some() => {
                 self.findings.leaving_scope.insert(Bytes::copy_from_slice(&kv.key));
-                return standby.map_or(Ok(()), |standby| shared.loss_guard().on_surplus(standby));
+                return standby.map_or(Ok(()), |standby| shared.loss_counter().on_surplus(standby));
             }
             ValueAction::Paused if standby.is_none_or(is_synchronized) => return Ok(()),
             ValueAction::Filtered | ValueAction::Paused if standby.is_some() => {
@@ -261,8 +260,8 @@ impl Copying {
             }
             ValueAction::Filtered | ValueAction::Paused | ValueAction::LeavesScope => return Ok(()),
         };
-        shared.loss_guard().on_overwrite(&kv, standby)?;
-        shared.loss_guard().on_waiting_replaced(&kv)?;
+        shared.loss_counter().on_overwrite(&kv, standby)?;
+        shared.loss_counter().on_waiting_replaced(&kv)?;
         match header.and_then(|header| member(&shared.ctx.scope, &kv, &header)) {
             Some(member) => self.families.buffer(member),
             None => self.outbox.enqueue_put(&kv),
@@ -289,12 +288,12 @@ impl Copying {
         };
         if live == LiveAction::Delete {
             // Replacing an equal value loses nothing.
-            shared.loss_guard().on_overwrite(kv, standby.filter(|standby| standby.value != kv.value))?;
+            shared.loss_counter().on_overwrite(kv, standby.filter(|standby| standby.value != kv.value))?;
         } else if shared.standby.waiting.get(&kv.key).is_some_and(|entry| entry.has_value(&kv.value)) {
             shared.out.stats.equal += 1;
             return Ok(());
         }
-        shared.loss_guard().on_waiting_replaced(kv)?;
+        shared.loss_counter().on_waiting_replaced(kv)?;
         self.enqueue_waiting(kv, live);
         shared.standby.check_limits()
     }

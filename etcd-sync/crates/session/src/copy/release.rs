@@ -203,8 +203,8 @@ impl Copying {
         read.handled_revision = PrimaryRevision(kv.mod_revision);
         read.uid = header.uid.clone();
         if !equal {
-            shared.loss_guard().on_overwrite(&kv, standby.as_ref())?;
-            shared.loss_guard().on_waiting_replaced(&kv)?;
+            shared.loss_counter().on_overwrite(&kv, standby.as_ref())?;
+            shared.loss_counter().on_waiting_replaced(&kv)?;
             self.families.buffer(member_of(&kv, &header, content::owners(&header)));
         }
         self.findings.update_newest(&kv.key, PrimaryRevision(kv.mod_revision), Some(&kv.value));

@@ -126,7 +126,7 @@ impl Copying {
     /// The write for a change between pages, or `None` if it is filtered or buffered with its family.
     fn write_for(&mut self, shared: &mut Shared, event: Event, decision: Decision<'_>) -> Result<Option<Write>, Ended> {
         let change = shared.classifier().classify_change(event, decision)?;
-        shared.loss_guard().on_change(&change)?;
+        shared.loss_counter().on_change(&change)?;
         if let Change::Put(kv, Some(header)) = &change
             && !self.complete
             && let Some(member) = member(&shared.ctx.scope, kv, header)

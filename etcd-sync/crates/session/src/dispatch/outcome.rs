@@ -55,7 +55,7 @@ impl Session {
                     (Stage::Streaming(streaming), Purpose::RepairDeletions) => {
                         streaming.deletion_repair.on_committed(&shared.ctx, &mut shared.out, &writes)
                     }
-                    (Stage::Streaming(streaming), Purpose::Guarded) => streaming.name_conflicts.on_applied(),
+                    (Stage::Streaming(streaming), Purpose::Conditional) => streaming.name_conflicts.on_applied(),
                     (_, Purpose::RepairEdits | Purpose::SaveAndRepair) => shared.repair().on_repair_committed(&writes),
                     _ => {}
                 }
@@ -96,13 +96,15 @@ impl Session {
             (_, Purpose::SaveAndRepair) => shared.repair().on_saving_refused(&batch.writes),
             (Stage::Sweeping(sweeping), Purpose::Sweep) => sweeping.restart(shared)?,
             (Stage::Streaming(streaming), Purpose::RepairDeletions) => streaming.deletion_repair.end_round(),
-            (Stage::Streaming(streaming), Purpose::Guarded) => streaming.on_batch_refused(&shared.ctx, &mut shared.out),
+            (Stage::Streaming(streaming), Purpose::Conditional) => {
+                streaming.on_batch_refused(&shared.ctx, &mut shared.out)
+            }
             // The dependents changed after they were read, and will be checked again.
             (Stage::Streaming(_), Purpose::DeleteSurplusDependents) => {}
             // The copy is already gone.
             (Stage::Streaming(_), Purpose::DeleteStale) => {}
             (Stage::Streaming(streaming), Purpose::DeleteConflicts) => {
-                streaming.name_conflicts.reread_guarded(&shared.ctx, &mut shared.out);
+                streaming.name_conflicts.reread_expected_absent(&shared.ctx, &mut shared.out);
             }
             _ => return Err(Ended::CHECKPOINT_MOVED),
         }

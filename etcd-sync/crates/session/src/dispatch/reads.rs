@@ -21,7 +21,7 @@ impl Session {
         }
         match (&mut self.stage, purpose) {
             (_, ReadFor::Checkpoint(commit)) => self.on_checkpoint_read(commit, result),
-            (_, ReadFor::Waiting(key)) => shared.loss_guard().on_waiting_read(key, result),
+            (_, ReadFor::Waiting(key)) => shared.loss_counter().on_waiting_read(key, result),
             (Stage::Planning(planning), ReadFor::Walk(ticket)) => planning.on_page(shared, ticket, result),
             (Stage::Copying(copying), ReadFor::Walk(ticket)) => copying.on_page(shared, ticket, result),
             (Stage::Copying(copying), ReadFor::Owner(side, key)) => copying.on_owner(shared, side, &key, result),

@@ -37,7 +37,7 @@ impl RepairHandler<'_> {
         if let (Some(resource), Some(wanted)) = (content::crd_name(&self.ctx.scope, &key), &wanted)
             && let Some(newer) = foreign::upgraded(keyring, &key, wanted, &now.value)
         {
-            self.schema.pause_kind(self.out, resource, Pause::NewerDefinition { kept: newer.versions.into() })?;
+            self.schema.pause_kind(self.out, resource, Pause::NewerDefinition { kept: newer.versions.into() });
         }
         // The operator may edit the CRD of a paused kind, to remove the cause of the pause.
         let is_own =

@@ -19,8 +19,8 @@ use etcd_sync_core::scope::Scope;
 pub use self::installation::NotNew;
 pub(crate) use self::installation::{InstallationEvidence, installed_at};
 use crate::batch::BatchLimits;
-use crate::deletion_guard::DeletionGuard;
-pub use crate::deletion_guard::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
+use crate::deletion_limits::DeletionLimits;
+pub use crate::deletion_limits::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 use crate::refusal::SessionRefusal;
 
 /// The values that a first sync would replace.
@@ -57,16 +57,16 @@ pub struct ValueCount {
 
 impl Overwrites {
     /// Saves the installer's objects too if that needs no approval, because the evidence for a new standby can be wrong.
-    pub fn prefer_saving(&mut self, guard: DeletionGuard, saved: (u64, u64)) {
+    pub fn prefer_saving(&mut self, limits: DeletionLimits, saved: (u64, u64)) {
         let mut all = Overwrites { installer_objects: ValueCount::default(), installed_until: None, ..self.clone() };
         all.replaced += self.installer_objects;
-        if self.is_first_count && all.check(guard, saved).is_ok() {
+        if self.is_first_count && all.check(limits, saved).is_ok() {
             *self = all;
         }
     }
 
     /// Refuses if an application uses the standby, or if the counted values exceed the limits. `saved` is the number and size of the values saved so far.
-    pub fn check(&self, guard: DeletionGuard, saved: (u64, u64)) -> Result<(), SessionRefusal> {
+    pub fn check(&self, limits: DeletionLimits, saved: (u64, u64)) -> Result<(), SessionRefusal> {
         let prefixes = self.leased.names();
         if !prefixes.is_empty() {
             return Err(SessionRefusal::LeasedKeys { prefixes });
@@ -74,17 +74,17 @@ impl Overwrites {
         if self.replaced.keys == 0 {
             return Ok(());
         }
-        if guard.is_nearly_all(saved.0 + self.replaced.keys, self.keys) || !self.allows(guard, saved, self.replaced) {
+        if limits.is_nearly_all(saved.0 + self.replaced.keys, self.keys) || !self.allows(limits, saved, self.replaced) {
             return Err(SessionRefusal::Overwrites { replaced: self.replaced.keys, keys: self.keys });
         }
         Ok(())
     }
 
     /// Whether `more` values may be replaced and saved. The saved ones count too, so that a restart does not renew the limit.
-    pub(crate) fn allows(&self, guard: DeletionGuard, saved: (u64, u64), more: ValueCount) -> bool {
+    pub(crate) fn allows(&self, limits: DeletionLimits, saved: (u64, u64), more: ValueCount) -> bool {
         let keys = saved.0 + more.keys;
         let bytes = saved.1 + more.bytes;
-        guard.allows(keys, self.keys) && keys <= SAVED_KEYS_MAX && bytes <= SAVED_BYTES_MAX && !more.has_oversized
+        limits.allows(keys, self.keys) && keys <= SAVED_KEYS_MAX && bytes <= SAVED_BYTES_MAX && !more.has_oversized
     }
 
     /// Whether a value is the standby's own data: not a copy, an edit of a copy, or a controller's reaction to one. `base` is the

@@ -13,7 +13,6 @@ use etcd_sync_core::etcd::kv::{Event, KeyValue, printable};
 use etcd_sync_core::link::approval::{Evidence, Topic};
 use etcd_sync_core::link::fence::{Fenced, other_role};
 use etcd_sync_core::link::finished::Finished;
-use etcd_sync_core::link::format;
 use etcd_sync_core::link::provenance::{ForeignChange, Tracker};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
@@ -267,8 +266,7 @@ impl Streaming {
         let prefix = &keys.leader_prefix;
         let own = &shared.ctx.fence.leader_key;
         let joined = |event: &Event| matches!(event, Event::Put(kv) if kv.key.starts_with(prefix) && kv.create_revision == kv.mod_revision);
-        for event in events.iter().filter(|event| joined(event) && event.key() != own) {
-            shared.schema.skew.format = shared.schema.skew.format.min(format::read_by(event.key()));
+        if events.iter().any(|event| joined(event) && event.key() != own) {
             self.request_audit();
         }
         shared.standby.check_limits()

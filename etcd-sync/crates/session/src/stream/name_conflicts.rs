@@ -28,7 +28,7 @@ const RESOURCES: [&str; 2] = ["jobs", "replicasets"];
 const DELETIONS_PER_KEY_MAX: u32 = 2;
 
 /// etcd allows 128 compares, and the fence uses three.
-const GUARDED_MAX: usize = 125;
+const EXPECTED_ABSENT_MAX: usize = 125;
 
 /// Tracks the keys that must be absent on the standby when the current batch creates them.
 #[derive(Debug, Default)]
@@ -38,7 +38,7 @@ pub(crate) struct NameConflicts {
     /// A copy queued the changes up to this revision, and did not record which are creations.
     unknown_until: PrimaryRevision,
     /// Keys that the batch writes only if they are absent.
-    guarded: BTreeMap<Bytes, Guarded>,
+    expected_absent: BTreeMap<Bytes, NewObject>,
     reads_due: usize,
     /// Key and `create_revision` of each conflicting object.
     found: Vec<(Bytes, StandbyRevision)>,
@@ -50,7 +50,7 @@ pub(crate) struct NameConflicts {
 }
 
 #[derive(Debug)]
-struct Guarded {
+struct NewObject {
     /// UID of the primary's object.
     uid: String,
     /// Number of conflicting objects deleted so far.
@@ -95,9 +95,9 @@ impl NameConflicts {
         self.is_clearing
     }
 
-    /// Selects the keys of a new batch that need a guard, and reads those that may already have a conflict.
+    /// Selects the keys of a new batch that must be absent on the standby, and reads those that may already have a conflict.
     pub(super) fn on_taken(&mut self, ctx: &Context, standby: &StandbyState, out: &mut Output, batch: &Batch) {
-        self.guarded.clear();
+        self.expected_absent.clear();
         let mut created = HashSet::new();
         while self.creations.front().is_some_and(|(revision, _)| *revision <= batch.revision) {
             created.extend(self.creations.pop_front().map(|(_, key)| key));
@@ -107,11 +107,11 @@ impl NameConflicts {
             let Write::Put { key, value } = write else { continue };
             let is_suspect = standby.may_have_other_object(key) || batch.revision <= self.unknown_until;
             let must_read = is_suspect && can_conflict(&ctx.scope, key);
-            if !(created.remove(key) || must_read) || self.guarded.len() == GUARDED_MAX {
+            if !(created.remove(key) || must_read) || self.expected_absent.len() == EXPECTED_ABSENT_MAX {
                 continue;
             }
             let Some(Header { uid, .. }) = header(&ctx.config.keyring, key, value) else { continue };
-            self.guarded.insert(key.clone(), Guarded { uid, times: 0 });
+            self.expected_absent.insert(key.clone(), NewObject { uid, times: 0 });
             suspects.extend(must_read.then(|| key.clone()));
         }
         if batch.offset > 0 {
@@ -130,7 +130,7 @@ impl NameConflicts {
         }
     }
 
-    /// Handles the standby's value of a guarded key.
+    /// Handles the standby's value of a key that was expected to be absent.
     pub(crate) fn on_read(
         &mut self,
         ctx: &Context,
@@ -140,19 +140,19 @@ impl NameConflicts {
     ) -> Result<(), Ended> {
         self.reads_due = self.reads_due.saturating_sub(1);
         let found = result.ok().and_then(|page| page.kvs.into_iter().next());
-        if let (Some(found), Some(guarded)) = (found, self.guarded.get_mut(key)) {
+        if let (Some(found), Some(object)) = (found, self.expected_absent.get_mut(key)) {
             self.is_unexplained = false;
-            let other = header(&ctx.config.keyring, key, &found.value).filter(|header| header.uid != guarded.uid);
+            let other = header(&ctx.config.keyring, key, &found.value).filter(|header| header.uid != object.uid);
             let is_deletable = other.as_ref().is_some_and(|header| header.finalizers.is_empty());
-            if is_deletable && guarded.times < DELETIONS_PER_KEY_MAX {
-                guarded.times += 1;
+            if is_deletable && object.times < DELETIONS_PER_KEY_MAX {
+                object.times += 1;
                 self.found.push((key.clone(), StandbyRevision(found.create_revision)));
             } else {
-                // Drop the guard: the object is already the primary's, or has to be overwritten.
+                // Drop the condition: the object is already the primary's, or has to be overwritten.
                 if other.is_some() {
                     out.note(Note::OverwroteNameConflict { key: key.clone() });
                 }
-                self.guarded.remove(key);
+                self.expected_absent.remove(key);
             }
         }
         if self.reads_due == 0 && std::mem::take(&mut self.is_unexplained) {
@@ -185,27 +185,27 @@ impl NameConflicts {
     /// Records that the batch is being sent, and returns its compares.
     pub(super) fn on_sent(&mut self, batch: &Batch) -> Vec<Compare> {
         self.is_clearing = false;
-        let compares: Vec<Compare> = self.guarded.keys().map(|key| Compare::absent(key.clone())).collect();
+        let compares: Vec<Compare> = self.expected_absent.keys().map(|key| Compare::absent(key.clone())).collect();
         self.sent = (!compares.is_empty()).then(|| batch.clone());
         compares
     }
 
-    /// Returns a refused batch for a retry, and reads its guarded keys to find the conflict.
+    /// Returns a refused batch for a retry, and reads the keys that it expects to be absent to find the conflict.
     pub(super) fn on_refused(&mut self, ctx: &Context, out: &mut Output) -> Option<Batch> {
         self.is_unexplained = true;
-        self.reread_guarded(ctx, out);
+        self.reread_expected_absent(ctx, out);
         self.sent.take()
     }
 
-    /// Reads the guarded keys again, because they have changed.
-    pub(crate) fn reread_guarded(&mut self, ctx: &Context, out: &mut Output) {
-        let keys = self.guarded.keys().cloned().collect();
+    /// Reads the keys that were expected to be absent again, because they have changed.
+    pub(crate) fn reread_expected_absent(&mut self, ctx: &Context, out: &mut Output) {
+        let keys = self.expected_absent.keys().cloned().collect();
         self.read_keys(ctx, out, keys);
     }
 
     pub(crate) fn on_applied(&mut self) {
         self.sent = None;
         self.is_clearing = false;
-        self.guarded.clear();
+        self.expected_absent.clear();
     }
 }

@@ -132,7 +132,7 @@ impl Streaming {
         Some(batch)
     }
 
-    /// Defers a refused batch until its guarded keys have been read.
+    /// Defers a refused batch until the keys that it expects to be absent have been read.
     pub(crate) fn on_batch_refused(&mut self, ctx: &Context, out: &mut Output) {
         self.deferred = self.name_conflicts.on_refused(ctx, out);
     }

@@ -40,8 +40,8 @@ impl Sweeping {
             let revision = kv.mod_revision;
             let value = kv.value.clone();
             let object = shared.ctx.object_key(&key);
-            shared.loss_guard().guard_deletion(&object)?;
-            shared.loss_guard().count_saved(&value)?;
+            shared.loss_counter().count_deletion(&object)?;
+            shared.loss_counter().count_saved(&value)?;
             shared.out.note(Note::Saved { key: object.clone() });
             changes.compares.push(Compare::ModRevision { key: key.clone(), revision });
             changes.ops.push(save_op(&shared.ctx, &object, value));

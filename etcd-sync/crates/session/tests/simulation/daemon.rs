@@ -12,8 +12,8 @@ use etcd_sync_core::link::commit_log::CommitLog;
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::finished::Finished;
 use etcd_sync_core::link::foreign::Damage;
+use etcd_sync_core::link::guards::GuardChange;
 use etcd_sync_core::link::history::{HistoryRecord, KeyState, Observer, RaftMark};
-use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::link::waiting::Waiting;
@@ -22,8 +22,8 @@ use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_session::batch::BatchLimits;
 use etcd_sync_session::{
-    BUFFERED_BYTES_MAX, BrakeLimits, CarryOver, DeletionGuard, Diverged, Effect, Ended, HistoryFacts, Input, Note, Now,
-    OverwriteCounter, Overwrites, PART_KEYS_MAX, RESYNC_BACKLOG_MIN, RaftFacts, ReadFailure, RequestId, Session,
+    BUFFERED_BYTES_MAX, BrakeLimits, CarryOver, DeletionLimits, Diverged, Effect, Ended, HistoryFacts, Input, Note,
+    Now, OverwriteCounter, Overwrites, PART_KEYS_MAX, RESYNC_BACKLOG_MIN, RaftFacts, ReadFailure, RequestId, Session,
     SessionConfig, SessionRefusal, Start, init_role,
 };
 
@@ -119,7 +119,7 @@ pub struct Daemon {
     pub carried: CarryOver,
     pub brake: BrakeLimits,
     pub backlog_min: u64,
-    pub deletion_guard: DeletionGuard,
+    pub deletion_limits: DeletionLimits,
     /// Size of the family buffer in the sessions that use a small one.
     pub small_buffer_bytes: usize,
     /// Number of completed audits.
@@ -151,7 +151,7 @@ impl Daemon {
             brake: BrakeLimits::OFF,
             small_buffer_bytes: 2_000,
             backlog_min: RESYNC_BACKLOG_MIN,
-            deletion_guard: DeletionGuard { count: 1_000, percent: 10 },
+            deletion_limits: DeletionLimits { count: 1_000, percent: 10 },
             audits: 0,
             undo_log: false,
         }
@@ -203,9 +203,8 @@ impl Daemon {
             overwrites: Overwrites::default(),
             is_upgrade: false,
             is_narrowed: false,
-            live_kinds: vec![],
             platform: Default::default(),
-            guards: Guards::default(),
+            guards: GuardChange::default(),
             skew: Default::default(),
             fence: Fence { keys: self.keys.clone(), leader_key, epoch: StandbyRevision(epoch) },
             role: record(&self.keys.role).map(|kv| kv.value),
@@ -272,7 +271,7 @@ impl Daemon {
             // Some seeds resync even for short backlogs.
             backlog_min: self.backlog_min,
             checkpoint_interval_ms: 2_000,
-            deletion_guard: self.deletion_guard,
+            deletion_limits: self.deletion_limits,
             brake: self.brake,
             keyring: Arc::new(Keyring::none()),
             accept_undecryptable: false,
@@ -455,7 +454,6 @@ pub fn approval_of(request: ApprovalRequest, groups: Vec<Group>, given_ms: u64) 
         primary: request.primary,
         primary_raft: None,
         groups,
-        losses_max: None,
         resync: false,
         earlier: vec![],
         given_ms: UnixMs(given_ms),

@@ -9,7 +9,7 @@ use etcd_sync_core::link::approval::{ApprovalRequest, Group};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::scope::ScopeConfig;
-use etcd_sync_session::{CarryOver, DeletionGuard, Input, SessionRefusal};
+use etcd_sync_session::{CarryOver, DeletionLimits, Input, SessionRefusal};
 
 use crate::daemon::{Commit, approval_of};
 use crate::model::Model;
@@ -78,7 +78,7 @@ fn own_keys(seed: u64) -> Counts {
 
 fn overwrites(seed: u64) -> Counts {
     let mut run = Run::new(seed);
-    run.pair.daemon.deletion_guard = DeletionGuard { count: LIMIT, percent: 10 };
+    run.pair.daemon.deletion_limits = DeletionLimits { count: LIMIT, percent: 10 };
     // The standby has the primary's keys. Some of its values are newer, and users change more of them between the kills.
     (0..KEYS).for_each(|number| run.pair.standby.write(vec![put(&name(number), "primary")]));
     let mut newer = BTreeMap::new();
@@ -122,7 +122,7 @@ fn overwrites(seed: u64) -> Counts {
 #[test]
 fn overwrite_limit_applies_to_standby_edits_made_during_the_copy() {
     let mut run = Run::new(0);
-    run.pair.daemon.deletion_guard = DeletionGuard { count: LIMIT, percent: 10 };
+    run.pair.daemon.deletion_limits = DeletionLimits { count: LIMIT, percent: 10 };
     (0..KEYS).for_each(|number| run.pair.standby.write(vec![put(&name(number), "primary")]));
     run.begin();
     (0..KEYS).for_each(|number| run.pair.standby.write(vec![put(&name(number), "production")]));

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::scope::ScopeConfig;
-use etcd_sync_session::{DeletionGuard, SessionRefusal};
+use etcd_sync_session::{DeletionLimits, SessionRefusal};
 use serde_json::{Value, json};
 
 use crate::model::Model;
@@ -140,7 +140,7 @@ fn first_sync_pauses_for_a_recently_rebuilt_cluster_that_serves_users() {
 fn small_first_sync_backs_up_all_overwritten_values_and_needs_review_only_if_edited() {
     for (standby_age, is_edited) in [(2 * DAY, false), (30 * DAY, false), (2 * DAY, true)] {
         let mut pair = pair(30 * DAY, standby_age);
-        pair.daemon.deletion_guard = DeletionGuard { count: OBJECTS, percent: 100 };
+        pair.daemon.deletion_limits = DeletionLimits { count: OBJECTS, percent: 100 };
         if is_edited {
             write(&mut pair.standby, &with_writer(object("Widget", 7, "standby", standby_age), "", 0));
         }
@@ -201,7 +201,7 @@ fn new_standby_stays_exempt_from_overwrite_limit_after_leader_change() {
 /// Returns two clusters with the same object names. The ages of their installations are in seconds.
 fn pair(primary_age: u64, standby_age: u64) -> Pair {
     let mut pair = Pair::new(&ScopeConfig::default());
-    (pair.now_ms, pair.daemon.deletion_guard) = (NOW * 1_000, DeletionGuard { count: 20, percent: 10 });
+    (pair.now_ms, pair.daemon.deletion_limits) = (NOW * 1_000, DeletionLimits { count: 20, percent: 10 });
     for number in 0..OBJECTS {
         write(&mut pair.primary, &object("Widget", number, "primary", primary_age));
         write(&mut pair.standby, &object("Widget", number, "standby", standby_age));

@@ -10,7 +10,7 @@ use etcd_sync_core::etcd::request::{Op, Page};
 use etcd_sync_core::link::approval::Losses;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_core::scope::{Scope, ScopeConfig};
+use etcd_sync_core::scope::{Scope, ScopeConfig, profile};
 use etcd_sync_session::{BrakeLimits, CarryOver, Input, ReadFailure, RequestId, SessionRefusal};
 
 use crate::daemon::{Commit, Daemon, Read, Watch};
@@ -24,6 +24,12 @@ pub struct Pair {
     pub now_ms: u64,
     /// Maximum number of events per watch message. Larger revisions are fragmented.
     pub events_per_message_max: usize,
+}
+
+/// The settings with which the standby's controllers create and delete Jobs.
+pub fn live_jobs() -> ScopeConfig {
+    let profiles = profile::parse("- {resources: [jobs.batch, cronjobs.batch], class: inert}").expect("it is valid");
+    ScopeConfig { profiles, ..ScopeConfig::default() }
 }
 
 impl Pair {
@@ -41,7 +47,7 @@ impl Pair {
 
     /// A standby that has caught up with a primary that holds these objects.
     pub fn with(limits: BrakeLimits, objects: impl IntoIterator<Item = String>) -> Pair {
-        let mut pair = Pair::new(&ScopeConfig::default());
+        let mut pair = Pair::new(&live_jobs());
         pair.daemon.brake = limits;
         for key in objects {
             pair.put(&key, false);

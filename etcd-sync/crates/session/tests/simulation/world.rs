@@ -9,14 +9,13 @@ use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Op, TxnReply};
 use etcd_sync_core::link::foreign::{self, Damage, DamageKind};
-use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::rejoining::{Rejoining, Resync};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::link::waiting::value_waits;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_core::scope::{Scope, ScopeConfig};
+use etcd_sync_core::scope::Scope;
 use etcd_sync_model::damage::{Damaged, repair_txn};
 use etcd_sync_model::findings::comparison::Comparison;
 use etcd_sync_model::role_change::RoleChange;
@@ -25,6 +24,7 @@ use etcd_sync_session::{CarryOver, Input, Now, ReadFailure};
 use crate::daemon::{BACKLOGS, Commit, Daemon, Read, Sent};
 use crate::mass_deletion::{self, MassDeletion};
 use crate::model::Model;
+use crate::pair::live_jobs;
 use crate::random::Random;
 use crate::rewind::Recording;
 use crate::{digest, loss, objects};
@@ -214,7 +214,7 @@ fn local_key(name: u64) -> Bytes {
 impl World {
     pub fn new(seed: u64) -> Self {
         let mut random = Random(seed);
-        let scope = Arc::new(Scope::new(&ScopeConfig::default()).expect("the default scope is valid"));
+        let scope = Arc::new(Scope::new(&live_jobs()).expect("the scope is valid"));
         let mut world = World {
             in_flight_max: 1 + random.below(4) as usize,
             fault_one_in: random.pick(&[25, 100, 400, 3_000]),
@@ -294,13 +294,7 @@ impl World {
             done: false,
         };
         let keys = &self.daemons[0].keys;
-        let resync = Resync {
-            scope: self.scope.fingerprint(),
-            writes: 0,
-            deletions: 1_000,
-            mode: StandbyMode::Acting,
-            pods: Default::default(),
-        };
+        let resync = Resync { scope: self.scope.fingerprint(), writes: 0, deletions: 1_000, pods: Default::default() };
         self.standby.write(RoleChange::rejoin(keys, "r", &rejoining, &resync).ops(&[]));
     }
 

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context, Result, bail};
 use aws_lc_rs::digest::{SHA256, digest};
 use common_kube::Cluster;
+use common_runtime::pem;
 use etcd_sync_config::Config;
 use futures_util::future::join_all;
 use rcgen::KeyPair;
@@ -27,10 +28,9 @@ const POD_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// Signs a client certificate for `key`.
 pub fn sign_with_ca(authority: &TlsPair, key: &KeyPair) -> Result<Identity> {
-    let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok().context("it is not in PEM format");
     let error_context = || format!("the CA in the Secret {}", authority.secret_name);
-    let ca = text(&authority.cert).with_context(error_context)?;
-    let ca_key = text(&authority.key).map(Zeroizing::new);
+    let ca = pem::text(&authority.cert).with_context(error_context)?;
+    let ca_key = pem::text(&authority.key).map(Zeroizing::new);
     let cert = sign::sign(&key.public_key_pem(), &ca, &ca_key.with_context(error_context)?, SystemTime::now());
     Ok(Identity { cert: cert.with_context(error_context)?, ca, key: Zeroizing::new(key.serialize_pem()) })
 }

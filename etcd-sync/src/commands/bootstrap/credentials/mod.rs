@@ -14,6 +14,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Error, Result, bail};
 use common_kube::{Cluster, Error as ClusterError};
 use common_runtime::clock::now_ms;
+use common_runtime::pem;
 use common_text::causes;
 use etcd_sync_config::{Config, Connection, ConnectionFiles, certificates};
 use rcgen::KeyPair;
@@ -39,7 +40,7 @@ struct Identity {
 impl Identity {
     fn of(ca: &StoredSecret, client: &StoredSecret) -> Identity {
         let text = |found: &StoredSecret, key: &str| {
-            found.content.get(key).map(|bytes| String::from_utf8_lossy(&bytes.0).into_owned()).unwrap_or_default()
+            found.content.get(key).and_then(|bytes| pem::text(&bytes.0).ok()).unwrap_or_default()
         };
         Identity { ca: text(ca, "ca.crt"), cert: text(client, "tls.crt"), key: text(client, "tls.key").into() }
     }

@@ -62,7 +62,8 @@ pub enum DiscardRefusal {
     /// The scope has changed since the promotion.
     #[error(
         "the scope differs from the one that the promoted cluster was synchronized with, so the clusters cannot be \
-         compared. Use the same configuration as its synchronizer did"
+         compared. Use the same configuration as its synchronizer did. If its settings are lost or no longer exist, \
+         pass --accept-other-scope"
     )]
     OtherScope,
     #[error("{kept} has no keys to synchronize, so the promoted cluster has the only copy of the data")]

@@ -3,7 +3,6 @@ use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::fixture;
-use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::journal::{Command, Details, Run, Step, StepOutcome};
 
@@ -176,6 +175,4 @@ fn discard_interrupted_before_the_role_change_repeats_earlier_steps() {
         assert_eq!(resumed.next(), Some(next));
     }
     assert_eq!(Run::decode(&run.encode()).as_ref(), Ok(&run));
-    let by_earlier_release = BadRecord::decode::<Run>("journal", Run::FORMAT, &run.encode());
-    assert!(matches!(by_earlier_release, Err(BadRecord::OtherFormat { found: 2, .. })));
 }

@@ -14,14 +14,9 @@ pub(super) fn text(found: &ProfileFindings, has_pod_block: bool) -> String {
                  (docs/scope.md):\n";
         text.extend(found.without_profile.iter().map(|(resource, count)| format!("{count:>9}  {resource}\n")));
     }
-    text += &copies(
+    text + &copies(
         "Copies of resources that are now cluster-local. They are no longer updated, and are not deleted:",
         &found.now_local,
-    );
-    text + &copies(
-        "Live copies of resources that should wait for the promotion. They stay live until you use --defer \
-         (docs/concepts.md):",
-        &found.stays_live,
     )
 }
 

@@ -176,7 +176,7 @@ fn crds_claims_and_finalizers_cause_warnings() {
 }
 
 #[test]
-fn delete_txn_has_fencing_and_revision_guards() {
+fn delete_txn_has_fencing_and_revision_compares() {
     let keys = StateKeys::new("default");
     let key = Bytes::from_static(b"/registry/configmaps/apps/a");
     let txn = deletion_txn(&keys, &key, 7);

@@ -16,6 +16,7 @@ mod text;
 use common_text::{UnixMs, moment};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::link::guards::Readers;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
@@ -171,7 +172,8 @@ pub enum RejoinRefusal {
     #[error(
         "the scope differs from the one that the new primary was synchronized with, so the clusters cannot be \
          compared. Use the same --prefix, --plain-prefix, --rule, --exclude-namespace, --include-namespace, \
-         --live-volumes and --defer (one --config file works for all commands)"
+         --live-volumes and --defer (one --config file works for all commands). If those settings are lost or no \
+         longer exist, pass --accept-other-scope"
     )]
     OtherScope,
     #[error(
@@ -185,6 +187,8 @@ pub enum RejoinRefusal {
     HoldsLeft { site: Site, holds: Vec<String> },
     #[error("on {}, {}", site.or("the new primary"), crate::output::guards::pods::left_after_promotion())]
     PodBlockLeft { site: Site },
+    #[error("{0}")]
+    Readers(Readers),
     #[error(
         "the cluster that would become the standby is the one that became the primary last. Check `etcd-sync status`"
     )]
@@ -221,6 +225,7 @@ impl RejoinRefusal {
             | RejoinRefusal::NoPromotion { .. }
             | RejoinRefusal::HoldsLeft { .. }
             | RejoinRefusal::PodBlockLeft { .. }
+            | RejoinRefusal::Readers(_)
             | RejoinRefusal::OtherLink
             | RejoinRefusal::OtherPrimary { .. }
             | RejoinRefusal::UnknownRole { .. }

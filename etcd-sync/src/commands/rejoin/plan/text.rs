@@ -201,7 +201,7 @@ impl RejoinResult {
         let synchronizer = if self.synchronizer {
             "A synchronizer is already running there."
         } else {
-            "It receives changes only while a synchronizer runs for the new direction (docs/runbook.md#rejoin)."
+            "It receives changes only while a synchronizer runs for the new direction (docs/way-back.md#rejoin)."
         };
         format!("{} {synchronizer}", self.start_api_servers())
     }

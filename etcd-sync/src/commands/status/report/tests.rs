@@ -177,7 +177,6 @@ fn status_shows_approvals_and_saved_values() {
     };
     let approval = Approval {
         format: Approval::FORMAT,
-        losses_max: None,
         resync: false,
         topic: Topic::OtherHistory,
         evidence: Evidence::WitnessMissing { key: "/a".into(), revision: PrimaryRevision(1) },

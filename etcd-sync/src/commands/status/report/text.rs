@@ -121,7 +121,8 @@ impl Status {
         rows.extend(self.record.paused_kinds.lines().map(|line| row("Paused kind", line)));
         let on_site =
             |text: String| self.standby_name.as_ref().map(|name| format!("on {name}, ")).unwrap_or_default() + &text;
-        let needs_guards = matches!(self.record.role(), Role::Standby | Role::Demoted { .. });
+        // A cluster without a role keeps the guards of a pair that was removed.
+        let needs_guards = self.record.role() != Role::Primary;
         if !self.guards.holds.is_empty() && !needs_guards {
             rows.push(bad("HOLDS LEFT", on_site(left_after_promotion(&self.guards.holds))));
         }

@@ -5,6 +5,7 @@ pub mod reclaim;
 use common_text::{count, wrap};
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::foreign::{DamageKind, classify_damage, manager};
+use etcd_sync_core::link::guards::Readers;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
@@ -91,6 +92,8 @@ pub enum UndoRefusal {
         "other clients wrote to this cluster after the list was shown. Run this command again and read the new list"
     )]
     WrittenMeanwhile,
+    #[error("{0}")]
+    Readers(Readers),
     #[error(
         "another client changed the role or the checkpoint of this cluster. Check `etcd-sync status`, then run this \
          command again"
@@ -109,7 +112,7 @@ impl UndoRefusal {
             UndoRefusal::NewPrimaryUnavailable(_) => Obstacle::Roles,
             UndoRefusal::OldPrimaryChanged(DiscardRefusal::OtherHistory { .. }) => Obstacle::NoUndo,
             UndoRefusal::OtherPrimary | UndoRefusal::OldPrimaryChanged(_) => Obstacle::OldPrimaryReplaced,
-            UndoRefusal::WrittenMeanwhile | UndoRefusal::Changed => Obstacle::Unspecified,
+            UndoRefusal::WrittenMeanwhile | UndoRefusal::Readers(_) | UndoRefusal::Changed => Obstacle::Unspecified,
         }
     }
 }

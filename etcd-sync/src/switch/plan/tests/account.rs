@@ -135,12 +135,13 @@ fn journal_truncates_long_key_lists_but_keeps_the_loss_counts() {
 
 #[test]
 fn data_loss_is_reported_for_journals_of_older_and_newer_releases() {
-    let mut earlier = completed(Command::Failover, None);
-    earlier.loss = caught_up().position;
-    assert!(run_report::recovery_point(&earlier).contains("None are known."));
-    earlier.accepted.missed = 2;
-    earlier.accepted.missed_keys = vec!["/a".into()];
-    let text = run_report::recovery_point(&earlier);
+    let recovery_point =
+        |stored: &serde_json::Value| run_report::recovery_point(&Run::decode(stored.to_string().as_bytes()).unwrap());
+    let mut earlier = json!(completed(Command::Failover, None));
+    earlier["loss"] = json!(caught_up().position);
+    assert!(recovery_point(&earlier).contains("None are known."));
+    earlier["accepted"] = json!({"missed": 2, "missedKeys": ["/a"]});
+    let text = recovery_point(&earlier);
     assert!(text.contains("2 missed keys") && !text.contains("None are known"), "{text}");
 
     let mut newer = json!(completed(Command::Switchover, None));

@@ -238,7 +238,7 @@ fn procedure_output_fits_the_terminal_width() {
         UnixMs(412),
     );
     finish_until(&mut run, None);
-    run.loss = Some(Loss {
+    run.set_account(Account::at(Loss {
         offset: 3,
         applied_ms: UnixMs(1_767_323_045_000),
         seen: Some(PrimaryContact {
@@ -248,7 +248,7 @@ fn procedure_output_fits_the_terminal_width() {
         }),
         now_ms: UnixMs(1_767_323_176_000),
         ..loss_at(PrimaryRevision(48_211))
-    });
+    }));
     for text in [run_report::plan_text(&run), run_report::text(&run, PLAIN), run_report::end_text(&run)] {
         assert_fits_terminal(&text);
     }
@@ -295,15 +295,6 @@ fn data_loss_report_gives_a_cutoff_time_only_if_the_standby_had_caught_up() {
     ] {
         assert_eq!(loss_report::statement(&Account::at(loss)).unwrap(), expected);
     }
-}
-
-#[test]
-fn stored_step_descriptions_are_ignored_when_plans_are_compared() {
-    let run = run(Command::Switchover);
-    let mut stored = serde_json::json!(run);
-    assert_eq!(stored["plan"][4]["what"], "wait until the standby has caught up");
-    stored["plan"][4]["what"] = "skipped: other wording".into();
-    assert_eq!(Run::decode(stored.to_string().as_bytes()), Ok(run));
 }
 
 #[test]

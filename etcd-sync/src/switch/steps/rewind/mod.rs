@@ -301,9 +301,6 @@ impl<'a> RewindSteps<'a> {
             decide::check_primary_still_down(Site::primary(context.config), alive, serves_nothing).or_else(refuse)
         };
         let run = journal.run().id.clone();
-        if self.stops_primary() {
-            demote::guard_demoted(context, &run).await;
-        }
         let request = PromotionRequest {
             rewound: Some(self.target.moment),
             ..PromotionRequest::new(PromotionKind::Failover, &run)

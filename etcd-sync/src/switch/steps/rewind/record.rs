@@ -5,8 +5,8 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_model::journal::{Details, StepOutcome};
+use etcd_sync_pair::migrate::move_roles;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::record::role::migrate;
 use etcd_sync_pair::undo_log::{LoadedLog, LogPart, NewSegment, commit};
 use etcd_sync_undo_log::{LogKeys, Moment, Target};
 
@@ -37,7 +37,7 @@ async fn commit_stop(
     takeover: &mut Takeover<'_>,
 ) -> Result<StepOutcome> {
     let Pair { standby, keys, .. } = &context.pair;
-    migrate(standby).await?;
+    move_roles(standby).await?;
     for _ in 0..TRIES {
         let LoadedLog { log, record, head: stored, recorder, .. } =
             undo_log::load_part(context.config, &context.pair, LogPart::Unstored).await?;

@@ -10,7 +10,7 @@ use etcd_sync_core::link::fence::{is_standby, mark};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_model::recovery::families::Item;
 use etcd_sync_model::rewind::Change;
-use etcd_sync_pair::cluster::space::SpaceGuard;
+use etcd_sync_pair::cluster::space::SpaceBudget;
 use etcd_sync_pair::record::ledgers::commit_log;
 use etcd_sync_pair::write_back::{Fence, Sent, Write, WriteOutcome, Writer};
 
@@ -53,7 +53,7 @@ impl<'a> StoppedStandby<'a> {
         let items: Vec<Item> = changes.iter().map(item).collect();
         let (puts, deletions): (Vec<usize>, Vec<usize>) =
             (0..changes.len()).partition(|&index| changes[index].wanted.is_some());
-        let space = SpaceGuard::for_promotion(&pair.standby);
+        let space = SpaceBudget::for_promotion(&pair.standby);
         let writer = Writer {
             etcd: &pair.standby,
             scope,

@@ -72,18 +72,6 @@ fn the_defaults_have_no_token_and_no_access_to_the_proxy() -> Result<()> {
 }
 
 #[test]
-fn a_hub_in_a_pair_needs_the_catalog_only_on_request() -> Result<()> {
-    for (more, expected) in [("", "--role-from=gate"), (",hub.config.role-from=configmap", "--role-from=configmap")] {
-        let objects = helm()?.render(NAMESPACE, &[BOTH, &format!("--set=hub.pair.namespace=sync{more}")])?;
-        let container = &template(object(&objects, "Deployment", "etcd-sync-hub")?)["spec"]["containers"][0];
-        let mut args: Vec<String> = serde_json::from_value(container["args"].clone())?;
-        args.retain(|arg| arg.starts_with("--role-"));
-        ensure!(args == [expected, "--role-namespace=sync"], "{args:?}");
-    }
-    Ok(())
-}
-
-#[test]
 fn two_agents_in_one_cluster_share_no_object() -> Result<()> {
     let render = |namespace| helm()?.render(namespace, &[&values_flag("agent")]);
     let name = |object: &Value| {
@@ -130,6 +118,7 @@ fn wrong_values_are_refused_with_the_reason() -> Result<()> {
         ("--namespace=apps", "must start with clusternet-system"),
         ("--set=hub.bootstrapToken=confidential", "kubeadm token generate"),
         ("--set=hub.pair.peerClusterID=3f2b8c1e-5d4a-4e6f-9a7b-0c1d2e3f4a5b", "needs hub.pair.namespace"),
+        ("--set=hub.config.role-from=configmap", "hub.config.role-from must be gate or none"),
         ("--set=hub.tls.existingSecret=absent", "hub.tls.caBundle is not set"),
         (
             "--set=hub.tls.existingSecret=own,hub.tls.caBundle=-----BEGIN CERTIFICATE-----,hub.connect.enabled=true",

@@ -40,17 +40,12 @@ async fn metrics_documentation_lists_every_metric_and_alert() -> Result<()> {
             ensure!(generated == stored, "{path} is out of date. Write it with: {UPDATE}=1 scripts/suite alerts::");
         }
     }
-    for (name, metric) in exported.monitor.metrics.iter().chain(&exported.daemon.metrics).filter(is_current) {
+    for (name, metric) in exported.monitor.metrics.iter().chain(&exported.daemon.metrics) {
         let (unit, nan) = kept.get(name).with_context(|| format!("{PAGE} has no row of {name}"))?;
         ensure!(!unit.is_empty() && !nan.is_empty(), "{PAGE}: say the unit of {name}, and when it is NaN (or {NEVER})");
         ensure!(!metric.nan || nan != NEVER, "{PAGE} says that {name} is never NaN, but it was");
     }
     Ok(())
-}
-
-/// Whether a metric is not deprecated. Deprecated ones are listed in etcd-sync/crates/pair/src/compat/README.md.
-fn is_current((_, metric): &(&String, &Metric)) -> bool {
-    !metric.help.starts_with("Deprecated")
 }
 
 /// Replaces the text between the markers of a generated section.
@@ -72,7 +67,7 @@ fn manual_columns(page: &str) -> BTreeMap<String, (String, String)> {
 }
 
 fn metrics_table(exposition: &Exposition, kept: &BTreeMap<String, (String, String)>) -> String {
-    let rows = exposition.metrics.iter().filter(is_current).map(|(name, metric)| {
+    let rows = exposition.metrics.iter().map(|(name, metric)| {
         let (unit, nan) = kept.get(name).cloned().unwrap_or_default();
         format!("| `{name}` | {} | {} | {unit} | {nan} |\n", labels(metric), metric.help)
     });

@@ -12,7 +12,8 @@ const FAILOVER: [&str; 3] = ["--yes", "--accept-unchecked", "--despite-live-prim
 async fn ensure_saves_to_stdout(link: &Link, name: &str, more: &[&str]) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let mut args = vec![name.to_owned()];
-    args.extend(link.flags(&[&["--yes", "--backup", "-"], more].concat()));
+    let flag = if name == "discard" { "--save-to" } else { "--backup" };
+    args.extend(link.flags(&[&["--yes", flag, "-"], more].concat()));
     let environment = [("KUBERNETES_SERVICE_HOST", "127.0.0.1"), ("HOME", &folder.path().to_string_lossy())];
     let output = run_command_with(&args, &environment, WAIT_TIMEOUT).await?;
     // Remove a wrong file first, so that a failure leaves nothing behind.

@@ -3,7 +3,7 @@
 use anyhow::{bail, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::Revision;
-use etcd_sync_core::link::format;
+use etcd_sync_core::link::format::ELECTION_SUFFIX;
 use etcd_sync_core::link::role::Promotion;
 use etcd_sync_harness::compare::{Difference, await_true, dump, dump_standby};
 use etcd_sync_harness::daemon::run_command;
@@ -108,7 +108,7 @@ async fn switchover_succeeds_while_keys_outside_the_scope_are_written() -> Resul
 async fn failover_succeeds_despite_a_busy_primary_and_more_candidates_than_fit_into_a_transaction() -> Result<()> {
     let (link, _replicas) = start_link().await?;
     for index in 0..130 {
-        let name = format!("{index:016x}{}", format::suffix(format::NEWEST));
+        let name = format!("{index:016x}{ELECTION_SUFFIX}");
         link.standby.put([&link.keys.leader_prefix, name.as_bytes()].concat(), "replica").await?;
     }
     switch_under_load(&link, config_keys(10), &FAILOVER).await?;

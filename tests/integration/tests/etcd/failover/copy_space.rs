@@ -56,7 +56,7 @@ async fn discard_stops_a_copy_that_has_grown_since_its_plan() -> Result<()> {
     let flags = [
         "--yes",
         &format!("--cluster={}", link.standby.endpoint(0)),
-        &format!("--backup={}", folder.path().join("saved").display()),
+        &format!("--save-to={}", folder.path().join("saved").display()),
         &format!("--stop-discarded-command=touch '{0}'; while [ -e '{0}' ]; do sleep 0.1; done", gate.display()),
     ];
     let grow = async {

@@ -161,7 +161,7 @@ async fn failover_during_resync_needs_override() -> Result<()> {
     }
     ensure!(!printed.contains("consistent with revision"), "{}", output.stdout);
     let runs = journal(&link).await?;
-    let loss: Loss = runs[0].loss.clone().context("the loss is not recorded")?;
+    let loss: Loss = runs[0].account().position.context("the loss is not recorded")?;
     ensure!(loss.phase == Phase::Resync && !runs[0].has_lost_nothing(), "{:?}", runs[0]);
     ensure!(runs[0].accepted.unchecked && runs[0].accepted.checks == ["synchronizer"], "{:?}", runs[0]);
     ensure!(runs[0].state == State::Completed && role(&link.standby, &link).await? == "primary");

@@ -142,7 +142,7 @@ async fn key_that_ends_with_its_lease_after_the_comparison_is_no_write() -> Resu
 }
 
 #[tokio::test]
-async fn abandoning_a_run_that_has_guarded_the_primary_lifts_the_guards() -> Result<()> {
+async fn switchover_that_fails_to_promote_leaves_the_primary_without_guards() -> Result<()> {
     let [_, binding] = etcd_sync_core::link::pod_block::keys("/registry/");
     let (link, daemon) = start_caught_up_link().await?;
     for cluster in [&link.primary, &link.standby] {
@@ -151,14 +151,13 @@ async fn abandoning_a_run_that_has_guarded_the_primary_lifts_the_guards() -> Res
     let folder = tempfile::tempdir()?;
     let flags = ["--yes", "--stop-writers-command=true", "--accept=revisions"];
     let mut switch = KillableSwitch::new(&link, command(&link, "switchover", folder.path(), &flags)).await?;
-    // This deletion makes the promotion fail after the primary is guarded.
+    // This deletion makes the promotion fail.
     let damage = async {
-        ensure!(link.primary.get(&binding).await?.is_none(), "the guards precede the comparison");
         kill_leader(&link, &daemon).await?;
         link.standby.delete(&config_keys(1)[0]).await.map(drop)
     };
     let output = switch.run_with_action_at(Step::Promote, damage).await?;
-    ensure!(output.code == Some(1) && link.primary.get(&binding).await?.is_some(), "{output:?}");
+    ensure!(output.code == Some(1) && link.primary.get(&binding).await?.is_none(), "{output:?}");
 
     let abandoned = run(&link, "journal", folder.path(), &["--abandon"]).await?;
     ensure!(abandoned.code == Some(0) && link.primary.get(&binding).await?.is_none(), "{abandoned:?}");

@@ -1,8 +1,8 @@
 //! Kills a command at an exact point, while a relay holds one of its requests for the journal.
 
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
-use etcd_sync_harness::daemon::run_command;
+use etcd_sync_harness::daemon::{clean_command, run_command};
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::relay::{Breakpoint, HeldMessage, Relay, RelayOptions};
 use etcd_sync_harness::tools;
@@ -90,9 +90,7 @@ impl<'a> KillableSwitch<'a> {
     }
 
     fn spawn(&self) -> Result<Process> {
-        let mut program = Command::new(tools::etcd_sync()?);
-        // Every attempt of a failover observes the primary again, for 30 seconds by default.
-        program.env("ETCD_SYNC_SILENT_FOR", "1s");
+        let mut program = clean_command(&tools::etcd_sync()?, &[]);
         program.args(&self.args).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         Process::spawn("etcd-sync", program)
     }

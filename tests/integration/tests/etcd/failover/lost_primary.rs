@@ -41,7 +41,7 @@ async fn a_failover_says_what_is_lost_and_promotes() -> Result<()> {
     let is_loss = |line: &str| line.starts_with("Writes after ") && line.ends_with(unknown);
     ensure!(output.stdout.lines().any(is_loss), "{}", output.stdout);
     let runs = journal(&link).await?;
-    let loss: Loss = runs[0].loss.clone().context("the loss is not recorded")?;
+    let loss: Loss = runs[0].account().position.context("the loss is not recorded")?;
     ensure!(
         (loss.applied_revision, loss.offset) == (PrimaryRevision(seen), 0),
         "{loss:?}, and the primary was at {seen}"

@@ -101,7 +101,7 @@ async fn failover_and_rejoin_agree_on_changes_lost_from_partly_replicated_transa
     let shown = json(&run(&link, "journal", folder.path(), &["-o", "json"]).await?)?;
     ensure!(shown["runs"][0]["nothingLost"] == false, "{shown:#}");
     let runs = journal(&link).await?;
-    let loss: Loss = runs[0].loss.clone().context("the loss is not recorded")?;
+    let loss: Loss = runs[0].account().position.context("the loss is not recorded")?;
     ensure!((loss.applied_revision, loss.offset) == (PrimaryRevision(revision), record.offset), "{loss:?}");
     ensure!(loss.revisions_behind().is_none_or(|known| known >= 1), "{loss:?}");
     ensure!(runs[0].state == State::Completed && role(&link.standby, &link).await? == "primary");

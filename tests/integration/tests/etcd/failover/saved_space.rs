@@ -37,8 +37,9 @@ async fn ensure_plan_refuses(link: &Link, command: &[&str]) -> Result<()> {
     };
     let refused = dry_run(&[]).await?;
     ensure!(refused.contains_text("Saving the values adds up to 21 MiB to the database"), "{refused:?}");
-    ensure!(refused.code == Some(1) && refused.contains_text("Pass `--backup -`"), "{refused:?}");
-    let advised = dry_run(&["--backup=-"]).await?;
+    let flag = if command[0] == "discard" { "--save-to" } else { "--backup" };
+    ensure!(refused.code == Some(1) && refused.contains_text(&format!("Pass `{flag} -`")), "{refused:?}");
+    let advised = dry_run(&[flag, "-"]).await?;
     ensure!(advised.code == Some(0) && !advised.contains_text("Saving the values adds"), "{advised:?}");
     Ok(())
 }

@@ -1,7 +1,6 @@
 //! One writer for each volume: the pods and cordons of a switch. `kubernetes::live` has the same with real objects.
 
 use anyhow::ensure;
-use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::terminal::Terminal;
 use serde_json::json;
@@ -87,21 +86,20 @@ async fn deleted_pods_need_no_confirmation_and_undo_stops_the_new_ones_before_th
 
 #[tokio::test]
 async fn pods_that_outlive_an_unattended_switchover_are_named_until_they_are_gone() -> Result<()> {
-    // On a passive link, the switchover deletes the Pod.
-    let (link, daemon) = start_pair().await?;
-    daemon.terminate(WAIT_TIMEOUT).await?;
-    let _daemon = link.daemon(&["--passive-standby=false"])?;
-    let is_acting = async || Ok(link.checkpoint().await?.is_some_and(|found| found.mode.is_acting()));
-    await_true("the link is not passive", WAIT_TIMEOUT, is_acting).await?;
+    let (link, _daemon) = start_pair().await?;
     let folder = tempfile::tempdir()?;
-    let flags = ["--yes", STOP, "--reviewed=volumes:primary-pods:apps/other"];
+    // The Pods of a demoted primary would end.
+    let flags = ["--yes", STOP, "--mark-primary-demoted=false", "--reviewed=volumes:primary-pods:apps/other"];
     let output = run(&link, "switchover", folder.path(), &flags).await?;
     ensure!(output.code == Some(3) && output.contains_text("NOW: Stop these pods"), "{output:?}");
     ensure!(output.contains_text("their volumes: apps/db-0 on n1"), "{output:?}");
     assert_fits(&output.stdout)?;
 
     let rejoin = run(&link, "rejoin", folder.path(), &["--yes"]).await?;
-    ensure!(rejoin.code == Some(0) && rejoin.contains_text(DELETE) && rejoin.contains_text(UNCORDON), "{rejoin:?}");
+    ensure!(rejoin.code == Some(0) && link.primary.get(POD).await?.is_none(), "{rejoin:?}");
+    ensure!(rejoin.contains_text("volumes: apps/db-0 on n1") && rejoin.contains_text(UNCORDON), "{rejoin:?}");
+
+    start_pod(&link.primary).await?;
     let preflight = link.run("preflight", &["--follow-roles"]).await?;
     ensure!(preflight.contains_text(DELETE) && preflight.contains_text(UNCORDON), "{preflight:?}");
     let status = link.run("status", &["--follow-roles"]).await?;

@@ -28,7 +28,7 @@ async fn last_write(cluster: &Cluster, key: &str) -> Result<Revision> {
 
 /// Waits for the next renewal of the operator's hold, and so for a whole pass over all holds.
 async fn await_renewal(cluster: &Cluster) -> Result<()> {
-    cluster.put(API_SERVER, "").await?;
+    cluster.put_leased(API_SERVER, "").await?;
     cluster.put(POD, pod("DaemonSet")).await?;
     await_renewals(cluster, LEASE, 1).await
 }
@@ -51,7 +51,7 @@ async fn hold_is_renewed_often_only_if_a_controller_may_read_it() -> Result<()> 
     let standby = &link.standby;
     link.primary.put(RUNNING, leader(1)).await?;
     link.primary.put(TAKEN, leader(1)).await?;
-    standby.put(API_SERVER, "").await?;
+    standby.put_leased(API_SERVER, "").await?;
     let daemon = stream(&link, &["--run-namespace=monitoring"]).await?;
     let ensure_at_rest = async |key| {
         await_renewals(standby, RUNNING, 2).await?;
@@ -89,6 +89,7 @@ async fn hold_is_renewed_often_only_if_a_controller_may_read_it() -> Result<()> 
 async fn first_sync_writes_no_object_until_the_leader_has_stepped_down_even_after_a_kill() -> Result<()> {
     const SECONDS: u64 = 4;
     let link = start_pair().await?;
+    link.standby.put_leased(API_SERVER, "").await?;
     link.standby.put(LEASE, leader(SECONDS)).await?;
     let began = Instant::now();
     let killed = link.daemon(&["--leader-ttl=5s"])?;
@@ -208,7 +209,6 @@ async fn settings_and_profiles_select_the_holds_and_the_reports_name_the_rest() 
     }
     let plan: Value = serde_json::from_str(&link.run("plan", &[flags[0], flags[1], "-o=json"]).await?.stdout)?;
     let controllers = json!({
-        "passive_standby": true,
         "with_hold": ["kube-system/cert-manager-controller", "shop/operator"],
         "without_hold": [],
         "run_by_setting": ["flux-system/kustomize"],

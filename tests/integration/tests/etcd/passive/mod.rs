@@ -1,10 +1,12 @@
 //! A passive standby, as its etcd shows it. `kubernetes::passive` tests the same with real controllers.
 
 mod holds;
-mod modes;
+mod own_workloads;
 mod pod_block;
 mod pod_endings;
+mod random;
 mod reserve;
+mod settings;
 pub mod switches;
 mod undo;
 
@@ -40,8 +42,12 @@ fn leader(seconds: u64) -> Vec<u8> {
 
 /// A Pod on node-1, with an owner of this kind.
 fn pod(owner: &str) -> String {
+    owned_pod(owner, "a")
+}
+
+fn owned_pod(owner: &str, uid: &str) -> String {
     let mut pod = object("v1", "Pod", "pod");
-    pod["metadata"]["ownerReferences"] = json!([{"apiVersion": "apps/v1", "kind": owner, "name": "a", "uid": "a"}]);
+    pod["metadata"]["ownerReferences"] = json!([{"apiVersion": "apps/v1", "kind": owner, "name": "a", "uid": uid}]);
     pod["spec"] = json!({"nodeName": "node-1", "terminationGracePeriodSeconds": 1});
     pod.to_string()
 }
@@ -75,6 +81,45 @@ pub async fn stream(link: &Link, flags: &[&str]) -> Result<Daemon> {
     Ok(daemon)
 }
 
+/// Rewrites a stopped pair as an earlier release left it. That of 0.7.0 has a list of the namespaces that run, and
+/// older ones have no pod block.
+async fn downgrade(link: &Link, run_namespaces: Option<&[&str]>) -> Result<()> {
+    let mut checkpoint = json!(link.checkpoint().await?);
+    if let Some(list) = run_namespaces {
+        checkpoint["pods"] = json!({"run_namespaces": list});
+    } else {
+        checkpoint["format"] = 5.into();
+        checkpoint.as_object_mut().context("no checkpoint")?.remove("pods");
+        for key in block_keys("/registry/") {
+            link.standby.delete(key).await?;
+        }
+    }
+    link.standby.put(&link.keys.checkpoint, checkpoint.to_string()).await.map(drop)
+}
+
+/// Makes a pair as release 0.6.0 did.
+async fn begin_without_pod_block(link: &Link) -> Result<()> {
+    stream(link, &["--run-namespace=*"]).await?.terminate(WAIT_TIMEOUT).await?;
+    downgrade(link, None).await
+}
+
+/// Creates a Deployment, and with `has_pod` its Pod. Objects with the same UID are copies of each other.
+async fn deploy(cluster: &Cluster, namespace: &str, uid: &str, has_pod: bool) -> Result<()> {
+    let mut workload = object("apps/v1", "Deployment", "a");
+    workload["metadata"]["uid"] = json!(uid);
+    cluster.put(format!("/registry/deployments/{namespace}/a"), workload.to_string()).await?;
+    if has_pod {
+        cluster.put(format!("/registry/pods/{namespace}/a"), owned_pod("Deployment", uid)).await?;
+    }
+    Ok(())
+}
+
+async fn create_namespace(cluster: &Cluster, name: &str, uid: &str) -> Result<()> {
+    let mut namespace = object("v1", "Namespace", name);
+    namespace["metadata"]["uid"] = json!(uid);
+    cluster.put(format!("/registry/namespaces/{name}"), namespace.to_string()).await.map(drop)
+}
+
 async fn is_held(cluster: &Cluster, key: &str) -> Result<bool> {
     let lease = cluster.get(key).await?.and_then(|stored| Lease::decode(&stored.value));
     Ok(lease.is_some_and(|lease| lease.holder == HOLDER))
@@ -94,14 +139,22 @@ async fn exempt_namespaces(cluster: &Cluster) -> Result<Option<Vec<String>>> {
     Ok(Some(serde_json::from_value(names.clone())?))
 }
 
+/// Whether the pod block refuses pods in a namespace, which it exempts by its name or by its UID.
 async fn is_blocked(cluster: &Cluster, namespace: &str) -> Result<bool> {
-    Ok(exempt_namespaces(cluster).await?.is_some_and(|exempt| exempt.iter().all(|name| name != namespace)))
+    if exempt_namespaces(cluster).await?.is_none_or(|exempt| exempt.iter().any(|name| name == namespace)) {
+        return Ok(false);
+    }
+    let Some(stored) = cluster.get(format!("/registry/namespaces/{namespace}")).await? else { return Ok(true) };
+    let uid = serde_json::from_slice::<Value>(&stored.value)?["metadata"]["uid"].to_string();
+    let policy = cluster.get(&block_keys("/registry/")[0]).await?.context("the policy is gone")?;
+    let policy: Value = serde_json::from_slice(&policy.value)?;
+    Ok(!policy["spec"]["validations"][0]["expression"].as_str().is_some_and(|rule| rule.contains(&uid)))
 }
 
 /// Waits until the synchronizer has finished any change of the guards.
 async fn await_settled(link: &Link) -> Result<()> {
     await_true("the pods may start again", WAIT_TIMEOUT, || async {
-        Ok(link.checkpoint().await?.is_some_and(|found| found.mode.is_passive() && !found.pods.is_restarting))
+        Ok(link.checkpoint().await?.is_some_and(|found| !found.pods.is_restarting))
     })
     .await
 }

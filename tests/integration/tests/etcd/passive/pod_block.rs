@@ -1,8 +1,8 @@
-//! The synchronizer sets and keeps the pod block, and only a promotion or `unlink` lifts it.
+//! The synchronizer sets and keeps the pod block, and only a promotion lifts it.
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_core::link::format;
 use etcd_sync_core::link::pod_block::LIFT_COMMAND;
+use etcd_sync_core::link::state::Phase;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 
 use super::switches::{FORCED, run};
 use super::{
-    LEASE, MACHINE, MACHINE_SECRET, NAMESPACE, POD, await_settled, block_keys, exempt_namespaces, first_change,
-    is_blocked, object, pod, start_pair, status, stream,
+    LEASE, MACHINE, MACHINE_SECRET, NAMESPACE, POD, await_settled, begin_without_pod_block, block_keys,
+    create_namespace, exempt_namespaces, first_change, is_blocked, object, pod, start_pair, status, stream,
 };
 
 const WEBHOOK: &str = "/registry/validatingwebhookconfigurations/shop";
@@ -45,9 +45,7 @@ async fn block_precedes_the_copies_and_is_lifted_after_the_activation() -> Resul
     const OWN_POD: &str = "/registry/pods/own-addon/a";
     let link = start_pair().await?;
     add_webhook(&link).await?;
-    for cluster in [&link.primary, &link.standby] {
-        cluster.put("/registry/namespaces/own-addon", object("v1", "Namespace", "own-addon").to_string()).await?;
-    }
+    create_namespace(&link.standby, "own-addon", "own").await?;
     link.standby.put(OWN_POD, pod("ReplicaSet")).await?;
     let daemon = stream(&link, &[]).await?;
     let [policy, binding] = block_keys("/registry/");
@@ -56,11 +54,11 @@ async fn block_precedes_the_copies_and_is_lifted_after_the_activation() -> Resul
     ensure!(is_blocked(&link.standby, "shop").await? && link.standby.get(WEBHOOK).await?.is_none());
     ensure!(!is_blocked(&link.standby, "own-addon").await? && link.standby.get(OWN_POD).await?.is_some());
     let check = link.run("check", &["--deep"]).await?;
-    ensure!(check.code == Some(0) && !check.contains_text("pod-block"), "{check:?}");
+    ensure!(check.contains_text("surplus keys: 1 /registry/namespaces/own-addon"), "{check:?}");
     ensure!(warnings(&link, &[]).await?.is_empty());
     daemon.terminate(WAIT_TIMEOUT).await?;
 
-    // The list is recorded, so the namespace still runs while it has no pod.
+    // The namespace is the standby's own, so it still runs while it has no pod.
     link.standby.delete(OWN_POD).await?;
     link.standby.delete(&policy).await?;
     ensure!(warnings(&link, &[]).await? == ["missing-pod-block"]);
@@ -83,7 +81,7 @@ async fn block_precedes_the_copies_and_is_lifted_after_the_activation() -> Resul
 async fn pair_is_not_protected_while_a_pod_runs_in_spite_of_the_block() -> Result<()> {
     let link = start_pair().await?;
     let _daemon = stream(&link, &[]).await?;
-    link.standby.put("/registry/pods/shop/agent", pod("DaemonSet")).await?;
+    link.standby.put("/registry/pods/shop/static", pod("Node")).await?;
     let monitor = link.monitor(&[])?;
     let has_status = async |expected| Ok(monitor.http("/check?fail=1").await.is_ok_and(|(code, _)| code == expected));
     await_true("the pair is protected", WAIT_TIMEOUT, || has_status(200)).await?;
@@ -100,17 +98,15 @@ async fn pair_is_not_protected_while_a_pod_runs_in_spite_of_the_block() -> Resul
 }
 
 #[tokio::test]
-async fn link_of_0_6_0_gets_the_block_only_with_the_setting_and_can_return() -> Result<()> {
+async fn link_of_0_6_0_gets_the_block_before_its_webhooks_wait() -> Result<()> {
     let link = start_pair().await?;
     add_webhook(&link).await?;
-    stream(&link, &["--state-format=5"]).await?.terminate(WAIT_TIMEOUT).await?;
+    begin_without_pod_block(&link).await?;
     link.standby.put(POD, pod("ReplicaSet")).await?;
-    stream(&link, &[]).await?.terminate(WAIT_TIMEOUT).await?;
-    ensure!(exempt_namespaces(&link.standby).await?.is_none() && link.standby.get(POD).await?.is_some());
-    ensure!(warnings(&link, &[]).await? == ["no-pod-block"]);
+    ensure!(warnings(&link, &[]).await? == ["missing-pod-block", "unblocked-pods"]);
 
     let file = tempfile::NamedTempFile::new()?;
-    std::fs::write(&file, "run-namespace: []\n")?;
+    std::fs::write(&file, "run-namespace: []\nblock-namespace: [shop]\n")?;
     let setting = format!("--config={}", file.path().display());
     let plan = link.run("plan", &[&setting]).await?;
     ensure!(plan.contains_text("This ends 1 pod (shop/operator)"), "{plan:?}");
@@ -120,11 +116,8 @@ async fn link_of_0_6_0_gets_the_block_only_with_the_setting_and_can_return() -> 
     await_settled(&link).await?;
     daemon.terminate(WAIT_TIMEOUT).await?;
     let history = link.standby_history(before + 1).await?;
-    let checkpoints = link.checkpoints(&history)?;
-    let lock_out = checkpoints.iter().find(|(_, found)| found.format == format::POD_BLOCK).context("no format 6")?.0;
     let [_, binding] = block_keys("/registry/");
     let order = [
-        lock_out,
         first_change(&history, &binding, true)?,
         first_change(&history, POD, false)?,
         first_change(&history, WEBHOOK, false)?,
@@ -133,8 +126,10 @@ async fn link_of_0_6_0_gets_the_block_only_with_the_setting_and_can_return() -> 
     ensure!(warnings(&link, &[]).await?.is_empty());
 
     let _daemon = link.daemon(&["--run-namespace=*"])?;
-    let is_readable = || async { Ok(link.checkpoint().await?.is_some_and(|found| found.format == format::HOLDS)) };
-    await_true("0.6.0 can read the record", WAIT_TIMEOUT, is_readable).await?;
+    await_true("the pair streams without a block", WAIT_TIMEOUT, || async {
+        Ok(link.checkpoint().await?.is_some_and(|found| !found.pods.has_block() && found.phase == Phase::Streaming))
+    })
+    .await?;
     ensure!(exempt_namespaces(&link.standby).await?.is_none() && link.standby.get(WEBHOOK).await?.is_some());
     ensure!(warnings(&link, &[]).await?.is_empty());
     Ok(())
@@ -189,10 +184,11 @@ async fn block_that_a_promotion_has_left_is_reported_until_activate_lifts_it() -
 }
 
 #[tokio::test]
-async fn uninstallation_starts_no_workload_without_a_promotion_and_unlink_says_so() -> Result<()> {
+async fn uninstallation_starts_no_workload_without_a_promotion() -> Result<()> {
     let link = start_pair_without_holds().await?;
     let hook = link.run("before-uninstall", &[]).await?;
-    ensure!(hook.code == Some(0) && exempt_namespaces(&link.standby).await?.is_none(), "{hook:?}");
+    ensure!(hook.code == Some(0) && hook.contains_text(LIFT_COMMAND), "{hook:?}");
+    ensure!(is_blocked(&link.standby, "shop").await?);
 
     let mut workload = object("apps/v1", "ReplicaSet", "a");
     workload["spec"] = json!({"replicas": 1});
@@ -204,16 +200,11 @@ async fn uninstallation_starts_no_workload_without_a_promotion_and_unlink_says_s
     link.primary.kill_all()?;
     let hook = link.run("before-uninstall", &["--silent-for=1s"]).await?;
     ensure!(hook.code == Some(0) && exempt_namespaces(&link.standby).await?.is_none(), "{hook:?}");
-
-    let link = start_pair_without_holds().await?;
-    let unlink = link.run("unlink", &["default", "--yes"]).await?;
-    ensure!(unlink.code == Some(0) && unlink.contains_text("This also lifts the pod block"), "{unlink:?}");
-    ensure!(exempt_namespaces(&link.standby).await?.is_none());
     Ok(())
 }
 
 #[tokio::test]
-async fn pods_that_an_earlier_link_has_left_are_not_the_standbys_own() -> Result<()> {
+async fn pods_that_an_earlier_link_has_left_end_after_a_decision() -> Result<()> {
     let link = start_pair().await?;
     let mut workload = object("apps/v1", "ReplicaSet", "a");
     workload["metadata"]["uid"] = json!("a");
@@ -221,9 +212,11 @@ async fn pods_that_an_earlier_link_has_left_are_not_the_standbys_own() -> Result
         cluster.put("/registry/replicasets/shop/a", workload.to_string()).await?;
     }
     link.standby.put(POD, pod("ReplicaSet")).await?;
-    let plan = link.run("plan", &[]).await?;
+    let undecided = link.run("plan", &[]).await?;
+    ensure!(undecided.code == Some(1) && undecided.contains_text("in these namespaces: shop"), "{undecided:?}");
+    let plan = link.run("plan", &["--block-namespace=shop"]).await?;
     ensure!(plan.contains_text("This ends 1 pod (shop/operator)"), "{plan:?}");
-    let _daemon = stream(&link, &[]).await?;
+    let _daemon = stream(&link, &["--block-namespace=shop"]).await?;
     ensure!(is_blocked(&link.standby, "shop").await? && link.standby.get(POD).await?.is_none());
     Ok(())
 }

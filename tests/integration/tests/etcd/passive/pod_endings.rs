@@ -1,21 +1,24 @@
 //! Every path that makes a standby ends the copied pods before their objects are hidden.
 
 use anyhow::{Context, Result, ensure};
+use etcd_sync_core::etcd::kv::Event;
 use etcd_sync_core::object::header;
+use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, await_ready, history};
+use serde_json::json;
 
 use super::switches::{FORCED, run};
 use super::{
-    API_SERVER, LEASE, MACHINE, POD, await_settled, exempt_namespaces, first_change, is_acting, is_blocked, is_held,
-    is_passive, object, pod, start_pair, stream,
+    API_SERVER, LEASE, MACHINE, POD, await_settled, begin_without_pod_block, exempt_namespaces, first_change,
+    is_acting, is_blocked, is_held, is_passive, object, pod, start_pair, stream,
 };
 
 const GATE: &str = "/registry/configmaps/kube-public/etcd-sync";
+const AGENT: &str = "/registry/pods/shop/agent";
 /// Pods that no path ends, with the kinds of their owners.
-const EXEMPT: [(&str, &str); 4] = [
-    ("/registry/pods/shop/agent", "DaemonSet"),
+const EXEMPT: [(&str, &str); 3] = [
     ("/registry/pods/shop/static", "Node"),
     ("/registry/pods/kube-system/dns", "ReplicaSet"),
     ("/registry/pods/calico-system/typha", "ReplicaSet"),
@@ -41,10 +44,12 @@ async fn ensure_ended_first(cluster: &Cluster, before: i64) -> Result<()> {
 
 #[tokio::test]
 async fn discard_and_rejoin_end_pods_also_in_namespaces_that_run_and_on_links_of_0_6_0() -> Result<()> {
-    for setting in ["--run-namespace=shop", "--state-format=5"] {
+    for setting in ["--run-namespace=shop", "none"] {
         let link = start_pair().await?;
-        stream(&link, &[setting]).await?.terminate(WAIT_TIMEOUT).await?;
-        let settled = exempt_namespaces(&link.standby).await?;
+        match setting {
+            "none" => begin_without_pod_block(&link).await?,
+            _ => drop(stream(&link, &[setting]).await?.terminate(WAIT_TIMEOUT).await?),
+        }
         ensure!(run(&link, "failover", None, &FORCED).await?.is_complete());
         start_pods(&link.standby).await?;
         let before = link.standby.revision().await?;
@@ -53,7 +58,7 @@ async fn discard_and_rejoin_end_pods_also_in_namespaces_that_run_and_on_links_of
         let discard = run(&link, "discard", Some("--save-to"), &flags).await?;
         ensure!(discard.code == Some(0) && discard.contains_text("This ends 1 pod (shop/operator)"), "{discard:?}");
         ensure_ended_first(&link.standby, before).await.context(setting)?;
-        ensure!(exempt_namespaces(&link.standby).await? == settled, "{setting}");
+        ensure!(is_blocked(&link.standby, "shop").await? == (setting == "none"), "{setting}");
 
         ensure!(run(&link, "failover", None, &FORCED).await?.is_complete());
         start_pods(&link.primary).await?;
@@ -61,7 +66,7 @@ async fn discard_and_rejoin_end_pods_also_in_namespaces_that_run_and_on_links_of
         let rejoin = run(&link, "rejoin", Some("--backup"), &["--yes"]).await?;
         ensure!(rejoin.code == Some(0) && rejoin.contains_text("This ends 1 pod (shop/operator)"), "{rejoin:?}");
         ensure_ended_first(&link.primary, before).await.context(setting)?;
-        ensure!(exempt_namespaces(&link.primary).await? == settled, "{setting}");
+        ensure!(is_blocked(&link.primary, "shop").await? == (setting == "none"), "{setting}");
     }
     Ok(())
 }
@@ -72,18 +77,23 @@ async fn nothing_is_hidden_while_a_node_does_not_end_its_pod() -> Result<()> {
     let daemon = stream(&link, &[]).await?;
     ensure!(run(&link, "failover", None, &FORCED).await?.is_complete());
     start_pods(&link.standby).await?;
-    link.standby.put(API_SERVER, "").await?;
+    link.standby.put(AGENT, pod("DaemonSet")).await?;
+    link.standby.put_leased(API_SERVER, "").await?;
     let before = link.standby.revision().await?;
 
     let undo = link.run("undo", &["--yes"]).await?;
-    ensure!(undo.code == Some(3) && undo.contains_text("end 1 pod (shop/operator)"), "{undo:?}");
+    ensure!(undo.code == Some(3) && undo.contains_text("end 2 pods (shop/agent, shop/operator)"), "{undo:?}");
     ensure!(undo.contains_text("these nodes have not ended their pods: node-1"), "{undo:?}");
     await_ready(&daemon, 503, "node-1", WAIT_TIMEOUT).await?;
     let marked = link.standby.get(POD).await?.context("the Pod was not left to its kubelet")?;
     ensure!(header(&marked.value)?.deleting && link.standby.get(MACHINE).await?.is_some());
 
     // The advice is to delete the Pod by force.
+    let is_ending = async || Ok(header(&link.standby.get(AGENT).await?.context("the agent is gone")?.value)?.deleting);
+    ensure!(!is_ending().await?, "a kubelet may need the agent to end other pods");
     link.standby.delete(POD).await?;
+    await_true("the agent ends", WAIT_TIMEOUT, is_ending).await?;
+    link.standby.delete(AGENT).await?;
     await_settled(&link).await.with_context(|| daemon.tail())?;
     ensure!(is_passive(&link, &link.standby).await?);
     ensure_ended_first(&link.standby, before).await
@@ -94,11 +104,19 @@ async fn switch_over() -> Result<Link> {
     let link = start_pair().await?;
     link.primary.put("/registry/namespaces/kube-public", object("v1", "Namespace", "kube-public").to_string()).await?;
     start_pods(&link.primary).await?;
+    let mut claim = object("v1", "PersistentVolumeClaim", "scratch");
+    claim["metadata"]["ownerReferences"] =
+        json!([{"apiVersion": "v1", "kind": "Pod", "name": "pod", "uid": "Pod-pod"}]);
+    link.primary.put("/registry/persistentvolumeclaims/shop/scratch", claim.to_string()).await?;
     let _daemon = stream(&link, &["--run-namespace=shop"]).await?;
     let output = run(&link, "switchover", None, &SWITCHOVER).await?;
     ensure!(output.is_complete() && output.contains_text("This ends 1 pod (shop/operator)"), "{output:?}");
     ensure!(!output.contains_text("after the comparison"), "{output:?}");
     let old = &link.primary;
+    let saved = history(&old.client(), 1).await?;
+    let is_saved = |event: &&Event| event.key().starts_with(&link.keys.saved_runs_prefix());
+    let saved_at = saved.iter().find(is_saved).context("the Pod's claim is not saved")?.revision();
+    ensure!(saved_at < first_change(&saved, POD, false)?);
     ensure!(is_blocked(old, "shop").await? && is_held(old, LEASE).await? && old.get(GATE).await?.is_some());
     ensure!(old.get(POD).await?.is_none() && old.get(EXEMPT[0].0).await?.is_some());
     ensure!(is_acting(&link.standby).await? && exempt_namespaces(&link.standby).await?.is_none());
@@ -136,4 +154,37 @@ async fn reclaim_lifts_the_guards_of_the_demoted_primary() -> Result<()> {
     let reclaim = link.run("undo", &["--reclaim", "--yes", "--silent-for=1s"]).await?;
     ensure!(reclaim.code == Some(3), "{reclaim:?}");
     ensure_unguarded(&link.primary).await
+}
+
+#[tokio::test]
+async fn key_of_an_api_server_without_a_lease_delays_nothing() -> Result<()> {
+    let link = start_pair().await?;
+    stream(&link, &[]).await?.terminate(WAIT_TIMEOUT).await?;
+    ensure!(run(&link, "failover", None, &FORCED).await?.is_complete());
+    start_pods(&link.primary).await?;
+    link.primary.put(API_SERVER, "").await?;
+    let rejoin = run(&link, "rejoin", Some("--backup"), &["--yes"]).await?;
+    ensure!(rejoin.code == Some(0) && link.primary.get(POD).await?.is_none(), "{rejoin:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn command_of_another_pair_lifts_the_guards_too() -> Result<()> {
+    const OTHER: [&str; 3] = ["--link=other", "--prefix=none", "--plain-prefix=/app/"];
+    for switching in [&[][..], &OTHER] {
+        let link = start_pair().await?;
+        link.primary.put("/app/key", "value").await?;
+        let _daemon = stream(&link, &[]).await?;
+        let other = link.daemon(&OTHER)?;
+        other.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
+        let output = run(&link, "switchover", None, &[&SWITCHOVER, switching].concat()).await?;
+        ensure!(output.is_complete(), "{output:?}");
+        ensure_unguarded(&link.standby).await?;
+
+        link.standby.kill_all()?;
+        let reclaim = link.run("undo", &[&["--reclaim", "--yes", "--silent-for=1s"][..], &OTHER].concat()).await?;
+        ensure!(reclaim.code == Some(3), "{reclaim:?}");
+        ensure_unguarded(&link.primary).await?;
+    }
+    Ok(())
 }

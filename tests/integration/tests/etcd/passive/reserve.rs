@@ -23,7 +23,7 @@ async fn nothing_is_renewed_without_an_api_server_or_written_inside_the_reserve(
     let first = last_renewal().await?;
     tokio::time::sleep(TWO_RENEWALS).await;
     ensure!(last_renewal().await? == first, "the hold was renewed without an API server");
-    link.standby.put(API_SERVER, "").await?;
+    link.standby.put_leased(API_SERVER, "").await?;
     await_true("the hold is renewed", WAIT_TIMEOUT, || async { Ok(last_renewal().await? > first) }).await?;
 
     while link.standby.database_bytes().await? < QUOTA_BYTES / 100 * 55 {

@@ -7,9 +7,9 @@ use etcd_sync_core::link::holds::RELEASE_COMMAND;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::Output;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::link::Link;
+use etcd_sync_harness::link::{ACTING, Link};
 
-use super::{LEASE, is_acting, is_held, is_passive, leader, start_pair, status, stream};
+use super::{LEASE, downgrade, is_acting, is_blocked, is_held, is_passive, leader, start_pair, status, stream};
 
 pub const FORCED: [&str; 3] = ["--yes", "--accept-unchecked", "--despite-live-primary=lose its writes"];
 
@@ -84,12 +84,14 @@ async fn rejoin_holds_a_controller_that_has_not_started_on_the_new_primary_yet()
 }
 
 #[tokio::test]
-async fn rejoin_of_a_link_that_is_not_passive_sets_no_holds() -> Result<()> {
+async fn rejoin_of_a_pair_without_guards_sets_all_of_them() -> Result<()> {
     let link = start_pair().await?;
-    stream(&link, &["--passive-standby=false"]).await?.terminate(WAIT_TIMEOUT).await?;
+    stream(&link, &ACTING).await?.terminate(WAIT_TIMEOUT).await?;
+    downgrade(&link, None).await?;
     ensure!(run(&link, "failover", None, &FORCED).await?.is_complete());
     let rejoin = run(&link, "rejoin", Some("--backup"), &["--yes"]).await?;
-    ensure!(rejoin.code == Some(0) && is_acting(&link.primary).await?, "{rejoin:?}");
+    ensure!(rejoin.code == Some(0) && is_passive(&link, &link.primary).await?, "{rejoin:?}");
+    ensure!(is_blocked(&link.primary, "shop").await?);
     Ok(())
 }
 
@@ -137,13 +139,16 @@ async fn uninstallation_releases_the_holds_only_with_a_promotion() -> Result<()>
 }
 
 #[tokio::test]
-async fn unlink_names_the_controllers_that_it_releases() -> Result<()> {
+async fn unlink_leaves_the_guards_and_a_later_pair_lifts_them() -> Result<()> {
     let link = start_pair().await?;
     stream(&link, &[]).await?.terminate(WAIT_TIMEOUT).await?;
-    let plan = link.run("unlink", &["default", "--dry-run"]).await?;
-    ensure!(plan.contains_text("start to act") && plan.contains_text("shop/operator"), "{plan:?}");
-    ensure!(is_passive(&link, &link.standby).await?);
     let unlink = link.run("unlink", &["default", "--yes"]).await?;
-    ensure!(unlink.code == Some(0) && link.standby.get(LEASE).await?.is_none(), "{unlink:?}");
-    Ok(())
+    ensure!(unlink.code == Some(0) && unlink.contains_text(RELEASE_COMMAND), "{unlink:?}");
+    ensure!(is_held(&link.standby, LEASE).await? && is_blocked(&link.standby, "shop").await?);
+    let again = link.run("unlink", &["default", "--yes"]).await?;
+    ensure!(again.code == Some(1) && again.contains_text("no record of a pair"), "{again:?}");
+
+    link.primary.delete(LEASE).await?;
+    stream(&link, &[]).await?.terminate(WAIT_TIMEOUT).await?;
+    fail_over(&link).await
 }

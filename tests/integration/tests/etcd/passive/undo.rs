@@ -1,11 +1,12 @@
 //! An undo that is interrupted while it waits for the new standby's programs.
 
 use std::net::Ipv4Addr;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use anyhow::{Result, ensure};
 use etcd_sync_harness::bind::{Bind, Key, Zone};
 use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::daemon::clean_command;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::tools;
@@ -42,9 +43,9 @@ async fn undo_restores_dns_before_the_programs_have_stopped_and_continues_after_
     ensure!(failover.is_complete() && bind.lookup(DOMAIN).await == [PROMOTED], "{failover:?}");
     // No kubelet ends this pod, so the undo waits for it.
     link.standby.put(POD, pod("ReplicaSet")).await?;
-    link.standby.put(API_SERVER, "").await?;
+    link.standby.put_leased(API_SERVER, "").await?;
 
-    let mut command = Command::new(tools::etcd_sync()?);
+    let mut command = clean_command(&tools::etcd_sync()?, &[]);
     command.args(["undo", "--yes"]).args(link.flags(&dns)).stdout(Stdio::null()).stderr(Stdio::null());
     let mut undo = Process::spawn("etcd-sync undo", command)?;
     await_true("DNS is restored", WAIT_TIMEOUT, || async { Ok(bind.lookup(DOMAIN).await == [OLD_PRIMARY]) }).await?;

@@ -67,50 +67,45 @@ async fn vendors_gate_is_adopted_and_the_second_gate_needs_the_platform() -> Res
     ensure!(link.standby.get(GATE).await? == vendors);
     assert_eq!(gates(&link.standby).await?, [true, false]);
 
-    // An earlier chart is still installed.
-    let labels = json!({"app.kubernetes.io/name": "etcd-sync"});
-    put(&link.standby, SECOND_GATE, json!({"kind": "ConfigMap", "metadata": {"labels": labels}})).await?;
     ensure!(run(&link, "failover", None, &FORCED).await?.is_complete());
-    assert_eq!(gates(&link.standby).await?, [false, true]);
+    assert_eq!(gates(&link.standby).await?, [false; 2]);
     Ok(())
 }
 
 #[tokio::test]
-async fn gate_follows_the_role_in_both_modes_and_with_a_synchronizer_on_each_cluster() -> Result<()> {
-    for mode in ["--passive-standby=true", "--passive-standby=false"] {
-        let mut link = start_pair().await?;
-        put(&link.primary, JOB, json!({"kind": "Job"})).await?;
-        let forward = stream(&link, &[mode]).await?;
-        std::mem::swap(&mut link.primary, &mut link.standby);
-        let backward = link.daemon(&[mode])?;
-        std::mem::swap(&mut link.primary, &mut link.standby);
-        await_ready(&backward, 200, "this cluster serves users", WAIT_TIMEOUT).await?;
-        assert_eq!(gates(&link.primary).await?, [false; 2], "{mode}");
-        forward.terminate(WAIT_TIMEOUT).await?;
-        backward.terminate(WAIT_TIMEOUT).await?;
+async fn gate_follows_the_role_with_a_synchronizer_on_each_cluster() -> Result<()> {
+    let mut link = start_pair().await?;
+    put(&link.primary, JOB, json!({"kind": "Job"})).await?;
+    let forward = stream(&link, &[]).await?;
+    std::mem::swap(&mut link.primary, &mut link.standby);
+    let backward = link.daemon(&[])?;
+    std::mem::swap(&mut link.primary, &mut link.standby);
+    await_ready(&backward, 200, "this cluster serves users", WAIT_TIMEOUT).await?;
+    assert_eq!(gates(&link.primary).await?, [false; 2]);
+    forward.terminate(WAIT_TIMEOUT).await?;
+    backward.terminate(WAIT_TIMEOUT).await?;
 
-        let fail_over = async || {
-            let failover = run(&link, "failover", None, &FORCED).await?;
-            ensure!(failover.is_complete() && gates(&link.standby).await? == [false; 2], "{mode}: {failover:?}");
-            Ok(())
-        };
-        fail_over().await?;
-        ensure!(last_change(&link, JOB).await? < last_change(&link, GATE).await?, "{mode}: removed too early");
-        let undo = link.run("undo", &["--yes"]).await?;
-        ensure!(gates(&link.standby).await? == [true; 2], "{mode}: {undo:?}");
-        stream(&link, &[]).await?.terminate(WAIT_TIMEOUT).await?;
+    let fail_over = async || {
+        let failover = run(&link, "failover", None, &FORCED).await?;
+        ensure!(failover.is_complete() && gates(&link.standby).await? == [false; 2], "{failover:?}");
+        Ok(())
+    };
+    fail_over().await?;
+    ensure!(last_change(&link, JOB).await? < last_change(&link, GATE).await?, "removed too early");
+    let undo = link.run("undo", &["--yes"]).await?;
+    ensure!(gates(&link.standby).await? == [true; 2], "{undo:?}");
+    stream(&link, &[]).await?.terminate(WAIT_TIMEOUT).await?;
 
-        fail_over().await?;
-        let cluster = format!("--cluster={}", link.standby.endpoint(0));
-        let flags = ["--yes", "--stop-discarded-command=true", &cluster];
-        let discard = run(&link, "discard", Some("--save-to"), &flags).await?;
-        ensure!(discard.code == Some(0) && gates(&link.standby).await? == [true; 2], "{mode}: {discard:?}");
+    fail_over().await?;
+    let cluster = format!("--cluster={}", link.standby.endpoint(0));
+    let flags = ["--yes", "--stop-discarded-command=true", &cluster];
+    let discard = run(&link, "discard", Some("--save-to"), &flags).await?;
+    ensure!(discard.code == Some(0) && gates(&link.standby).await? == [true; 2], "{discard:?}");
 
-        fail_over().await?;
-        let rejoin = run(&link, "rejoin", Some("--backup"), &["--yes"]).await?;
-        ensure!(rejoin.code == Some(0) && gates(&link.primary).await? == [true; 2], "{mode}: {rejoin:?}");
-        assert_eq!(gates(&link.standby).await?, [false; 2], "{mode}");
-    }
+    fail_over().await?;
+    let rejoin = run(&link, "rejoin", Some("--backup"), &["--yes"]).await?;
+    ensure!(rejoin.code == Some(0) && gates(&link.primary).await? == [true; 2], "{rejoin:?}");
+    assert_eq!(gates(&link.standby).await?, [false; 2]);
     Ok(())
 }
 
@@ -137,7 +132,7 @@ async fn gate_that_a_promotion_has_left_is_reported_and_removed() -> Result<()> 
 }
 
 #[tokio::test]
-async fn hook_removes_the_gate_only_if_it_allows_the_uninstallation() -> Result<()> {
+async fn hook_removes_the_gate_only_with_a_promotion() -> Result<()> {
     let link = start_pair().await?;
     put(&link.primary, JOB, json!({"kind": "Job"})).await?;
     let daemon = stream(&link, &[]).await?;
@@ -147,22 +142,13 @@ async fn hook_removes_the_gate_only_if_it_allows_the_uninstallation() -> Result<
     link.primary.delete(JOB).await?;
     link.await_caught_up(WAIT_TIMEOUT).await?;
     let hook = link.run("before-uninstall", &[]).await?;
-    ensure!(hook.code == Some(0) && hook.contains_text("gate kube-public/etcd-sync is removed"), "{hook:?}");
-    tokio::time::sleep(SOME_CHECKS).await;
+    ensure!(hook.code == Some(0) && hook.contains_text("The guards stay"), "{hook:?}");
     daemon.terminate(WAIT_TIMEOUT).await?;
+    assert_eq!(gates(&link.standby).await?, [true; 2]);
+
+    link.primary.kill_all()?;
+    let hook = link.run("before-uninstall", &["--silent-for=1s"]).await?;
+    ensure!(hook.code == Some(0) && hook.contains_text("gate kube-public/etcd-sync is removed"), "{hook:?}");
     assert_eq!(gates(&link.standby).await?, [false; 2]);
-
-    let _installed_again = link.daemon(&[])?;
-    await_gates(&link.standby, [true; 2]).await
-}
-
-#[tokio::test]
-async fn unlink_names_the_gate_that_it_removes() -> Result<()> {
-    let link = start_pair().await?;
-    stream(&link, &[]).await?.terminate(WAIT_TIMEOUT).await?;
-    let plan = link.run("unlink", &["default", "--dry-run"]).await?;
-    ensure!(plan.contains_text("removes the gate") && gates(&link.standby).await? == [true; 2], "{plan:?}");
-    let unlink = link.run("unlink", &["default", "--yes"]).await?;
-    ensure!(unlink.code == Some(0) && gates(&link.standby).await? == [false; 2], "{unlink:?}");
     Ok(())
 }

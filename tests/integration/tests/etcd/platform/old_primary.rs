@@ -1,6 +1,8 @@
 //! An installation on an old primary sets its guards. An upgrade or a restart there does not.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use etcd_sync_core::object::header;
+use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::{Daemon, Output, run_command};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, reversed_flags};
@@ -8,6 +10,7 @@ use serde_json::json;
 
 use super::{FORCED, key, put, run, start_pair, stream};
 
+const POD: &str = "/registry/pods/shop/web";
 const GUARDS: [&str; 2] =
     ["/registry/configmaps/kube-public/etcd-sync", "/registry/validatingadmissionpolicies/etcd-sync-pod-block"];
 
@@ -30,6 +33,16 @@ async fn verify_guards(link: &Link, is_expected: bool) -> Result<()> {
     Ok(())
 }
 
+/// Removes the Pod once it is marked for a graceful deletion. The pod block must be set by then.
+async fn end_pod_as_a_kubelet(link: &Link) -> Result<()> {
+    await_true("the Pod is ending", WAIT_TIMEOUT, || async {
+        Ok(header(&link.primary.get(POD).await?.context("the Pod had no grace period")?.value)?.deleting)
+    })
+    .await?;
+    verify_guards(link, true).await?;
+    link.primary.delete(POD).await.map(drop)
+}
+
 #[tokio::test]
 async fn only_an_installation_guards_the_old_primary_and_its_advice_lifts_the_guards() -> Result<()> {
     let link = start_pair().await?;
@@ -46,6 +59,10 @@ async fn only_an_installation_guards_the_old_primary_and_its_advice_lifts_the_gu
     verify_guards(&link, false).await?;
 
     link.primary.delete(deployment).await?;
+    link.primary.put_leased("/registry/masterleases/192.0.2.1", "").await?;
+    put(&link.primary, POD, json!({"kind": "Pod", "spec": {"nodeName": "node-1"}})).await?;
+    tokio::try_join!(run_hook(&link), end_pod_as_a_kubelet(&link))?;
+    link.primary.delete("/registry/masterleases/192.0.2.1").await?;
     for _attempt in 0..2 {
         let installation = run_hook(&link).await?;
         ensure!(installation.contains_text("run `etcd-sync discard` instead"), "{installation:?}");
@@ -53,7 +70,7 @@ async fn only_an_installation_guards_the_old_primary_and_its_advice_lifts_the_gu
     }
     let cluster = format!("--cluster={}", link.standby.endpoint(0));
     let discard =
-        run(&link, "discard", Some("--backup"), &[&cluster, "--yes", "--stop-discarded-command=true"]).await?;
+        run(&link, "discard", Some("--save-to"), &[&cluster, "--yes", "--stop-discarded-command=true"]).await?;
     ensure!(discard.code == Some(0), "{discard:?}");
     verify_guards(&link, false).await?;
     ensure!(link.primary.get(link.keys.role.clone()).await?.is_none());

@@ -6,7 +6,7 @@ use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::link::Link;
+use etcd_sync_harness::link::{LIVE_OBJECTS, Link};
 use serde_json::json;
 
 use super::{
@@ -154,7 +154,7 @@ async fn setting_is_turned_on_for_an_existing_link_and_the_primarys_deletions_sp
 #[tokio::test]
 async fn live_machine_stays_when_it_leaves_its_cluster() -> Result<()> {
     let link = start_pair().await?;
-    let flags = [SETTING, "--passive-standby=false"];
+    let flags = [SETTING, LIVE_OBJECTS];
     let machines = [key(MACHINES, "unassigned"), key(MACHINES, "reassigned")];
     for machine in &machines {
         put(&link.primary, machine, labelled("shop")).await?;
@@ -171,7 +171,7 @@ async fn live_machine_stays_when_it_leaves_its_cluster() -> Result<()> {
     // A compaction forces a resync, and so does the end of the setting.
     link.primary.put("/elsewhere", "x").await?;
     link.primary.compact(link.primary.put("/elsewhere", "y").await?).await?;
-    for flags in [&flags[..], &[]] {
+    for flags in [&flags[..], &[LIVE_OBJECTS]] {
         stream(&link, flags).await?.terminate(WAIT_TIMEOUT).await?;
         assert_eq!([link.standby.get(&machines[0]).await?, link.standby.get(&machines[1]).await?], copies);
     }

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, Revision};
 use etcd_sync_harness::client::Client;
+use etcd_sync_harness::daemon::clean_command;
 use etcd_sync_harness::data::{self, Random};
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
@@ -45,7 +46,7 @@ async fn killed_prune_loses_no_values() -> Result<()> {
     for round in 0..kill_rounds() {
         let context = || format!("round {round}, ETCD_SYNC_SEED={seed}");
         let path = folder.path().join(format!("{round}"));
-        let mut command = Command::new(tools::etcd_sync()?);
+        let mut command = clean_command(&tools::etcd_sync()?, &[]);
         command.arg("prune").args(link.flags(&["--yes", flag, &format!("--backup={}", path.display())]));
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         let had: Values = standby_contents(&link).await?.into_iter().collect();

@@ -7,7 +7,7 @@ mod kills;
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -18,14 +18,13 @@ use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::{Op, Txn};
-use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::rejoining::{Rejoining, Resync};
 use etcd_sync_core::link::role::{Promotion, PromotionKind};
 use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_STANDBY};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_harness::compare::{await_true, dump};
-use etcd_sync_harness::daemon::{Output, run_command, run_command_with};
+use etcd_sync_harness::daemon::{Output, clean_command, run_command, run_command_with};
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::{WAIT_TIMEOUT, delete_all};
 use etcd_sync_harness::link::{Link, await_ready, config_keys, registry};
@@ -314,13 +313,7 @@ async fn rejoin_applies_deletion_limit_to_deletions_beyond_those_confirmed() -> 
     let scope = Scope::new(&ScopeConfig::default())?.fingerprint();
     let before = dump_old_primary(&link).await?;
     for (accepted, fits) in [(299, false), (300, true)] {
-        let resync = Resync {
-            scope: scope.clone(),
-            writes: 7,
-            deletions: accepted,
-            mode: StandbyMode::Acting,
-            pods: Default::default(),
-        };
+        let resync = Resync { scope: scope.clone(), writes: 7, deletions: accepted, pods: Default::default() };
         let success = RoleChange::rejoin(&link.keys, "test", &rejoining, &resync).ops(&[]);
         link.standby.client().txn(Txn { success, ..Txn::default() }).await?;
         let daemon = link.daemon(&[])?;
@@ -350,7 +343,7 @@ fn all_saved_values(folder: &Path) -> Result<std::collections::BTreeSet<(Bytes, 
 }
 
 fn start(link: &Link, journal: &Path, more: &[&str]) -> Result<Process> {
-    let mut command = Command::new(tools::etcd_sync()?);
+    let mut command = clean_command(&tools::etcd_sync()?, &[]);
     command.arg("rejoin").args(link.flags(more)).arg(format!("--journal-folder={}", journal.display()));
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     Process::spawn("etcd-sync rejoin", command)

@@ -120,7 +120,7 @@ async fn switchover_waits_for_every_api_server() -> Result<()> {
     ];
     let renew = async {
         loop {
-            sites.link.primary.put("/registry/masterleases/10.0.0.2", "").await?;
+            sites.link.primary.put_leased("/registry/masterleases/10.0.0.2", "").await?;
             tokio::time::sleep(Duration::from_secs(6)).await;
         }
     };
@@ -149,7 +149,7 @@ async fn switchover_waits_briefly_once_the_leases_of_the_api_servers_are_gone() 
     let sites = Sites::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     let _daemon = sites.synchronize().await?;
     let lease = "/registry/masterleases/127.0.0.1";
-    sites.link.primary.put(lease, "").await?;
+    sites.link.primary.put_leased(lease, "").await?;
     let [server, token] = stopped_api_server(&sites)?;
     let words = ["switchover", "--yes", "--writers-timeout=14s", "--accept=api-servers", &server, &token];
     let running = Terminal::start(&sites.args(&words))?;

@@ -6,6 +6,7 @@ use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::objects::{namespace, owned_by};
 use etcd_sync_harness::kube::{KubePair, path};
+use etcd_sync_harness::link::LIVE_OBJECTS;
 use serde_json::{Value, json};
 
 use super::{object, template};
@@ -13,8 +14,6 @@ use crate::fixture::{Fixture, Sites};
 
 const NAMESPACE: &str = "deferred";
 const DEFER: &str = "--defer=cronjobs.batch";
-/// On a passive standby, CronJobs would wait without [`DEFER`].
-const ACTING: &str = "--passive-standby=false";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deferred_cron_job_runs_on_the_primary_only() -> Result<()> {
@@ -37,9 +36,8 @@ async fn fail_over_and_undo(fixture: &Fixture) -> Result<()> {
         job
     };
     api.create(&job("early")).await?;
-    let plan = pair.link.run("plan", &["--limit=5", "--verbose", ACTING]).await?;
-    ensure!(plan.stdout.contains("1 of cronjobs.batch") && plan.contains_text("Set --passive-standby"), "{plan:?}");
-    let daemon = pair.sync(&[DEFER, ACTING]).await?;
+    // Without the profile, CronJobs would wait anyway.
+    let daemon = pair.sync(&[DEFER, LIVE_OBJECTS]).await?;
     api.create(&job("late")).await?;
     pair.caught_up().await?;
     let report = pair.check(&[DEFER]).await?;

@@ -9,6 +9,7 @@ use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::exact::{WAIT_TIMEOUT, default_scope};
 use etcd_sync_harness::kube::objects::{config_map, key_of, namespace};
 use etcd_sync_harness::kube::{KubePair, PairOptions, path};
+use etcd_sync_harness::link::ACTING;
 use serde_json::json;
 
 use super::{REPAIR_TIMEOUT, STABLE_PERIOD, deleted, deployment, object, pair, template};
@@ -38,7 +39,7 @@ async fn standby_changes_are_reverted_except_repeated_edits_and_finished_job_cle
         Ok((unready > 0).then(|| format!("{unready} Deployments wait")))
     })
     .await?;
-    let daemon = pair.sync(&["--passive-standby=false"]).await?;
+    let daemon = pair.sync(&ACTING).await?;
     pair.caught_up().await?;
     // Pause the primary's node, so that Jobs complete only on the standby.
     nodes[0].pause()?;

@@ -8,6 +8,7 @@ use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::kube::objects::namespace;
 use etcd_sync_harness::kube::{KubePair, Kwok, PairOptions, path};
+use etcd_sync_harness::link::ACTING;
 use etcd_sync_harness::tools::KubernetesVersion;
 use serde_json::{Value, json};
 
@@ -45,7 +46,7 @@ async fn start_synchronized_pair(primary: KubernetesVersion) -> Result<(KubePair
     let mut options = PairOptions::new();
     options.primary.version = primary;
     let (pair, nodes) = pair(options).await?;
-    let daemon = pair.sync(&["--passive-standby=false"]).await?;
+    let daemon = pair.sync(&ACTING).await?;
     Ok((pair, nodes, daemon))
 }
 

@@ -2,7 +2,9 @@
 
 mod argo_cd;
 mod cloud;
+mod hiding;
 mod holds;
+mod origins;
 mod steps;
 mod switches;
 mod unelected;

@@ -1,5 +1,7 @@
 //! Steps that the tests of the pod block share.
 
+use std::process::Command;
+
 use anyhow::{Result, ensure};
 use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
@@ -55,4 +57,15 @@ pub async fn await_pod_block(site: Site<'_>, namespace: &str) -> Result<()> {
         Ok((!response.text().contains(REFUSAL)).then(|| format!("it answers {}", response.status)))
     })
     .await
+}
+
+/// Runs a line of advice with the cluster's kubectl.
+pub fn run_shell(site: Site<'_>, line: &str) -> Result<()> {
+    let home = tempfile::tempdir()?;
+    let mut shell = Command::new("/bin/sh");
+    let programs = format!("{}:/usr/bin:/bin", site.plane.options().version.directory()?.display());
+    shell.env_clear().env("PATH", programs).env("HOME", home.path()).env("KUBECONFIG", site.plane.kubeconfig_file());
+    let output = shell.args(["-c", line]).output()?;
+    ensure!(output.status.success(), "{line}: {output:?}");
+    Ok(())
 }

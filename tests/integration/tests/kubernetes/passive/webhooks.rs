@@ -1,6 +1,5 @@
 //! Webhooks whose backends have no pods on the standby, and the pod block as kubectl sees it.
 
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -12,7 +11,7 @@ use etcd_sync_harness::kube::{PairOptions, path};
 use serde_json::{Value, json};
 
 use super::cut_power;
-use super::steps::{await_copies, await_pod_block};
+use super::steps::{await_copies, await_pod_block, run_shell};
 use crate::fixture::{Fixture, Site, Sites};
 
 /// A garbage collector that starts beside a resource that it cannot list waits 30 s for that list, several times.
@@ -43,7 +42,7 @@ fn webhook(resource: &str) -> Value {
     })
 }
 
-fn deployment(namespace: &str) -> Value {
+pub fn deployment(namespace: &str) -> Value {
     let labels = json!({"app": "web"});
     let pod = json!({"containers": [{"name": "main", "image": "example.test/main"}]});
     json!({
@@ -52,7 +51,7 @@ fn deployment(namespace: &str) -> Value {
     })
 }
 
-async fn has_pods(site: Site<'_>, namespace: &str) -> Result<bool> {
+pub async fn has_pods(site: Site<'_>, namespace: &str) -> Result<bool> {
     let pods = site.plane.api().need(&format!("/api/v1/namespaces/{namespace}/pods")).await?;
     Ok(pods["items"].as_array().is_some_and(|items| !items.is_empty()))
 }
@@ -157,12 +156,7 @@ async fn run_by_hand(fixture: &Fixture) -> Result<()> {
     ensure!(!has_pods(b, APPS).await?);
 
     ensure!(include_str!("../../../../../docs/runbook.md").contains(LIFT_COMMAND));
-    let home = tempfile::tempdir()?;
-    let mut shell = Command::new("/bin/sh");
-    let programs = format!("{}:/usr/bin:/bin", b.plane.options().version.directory()?.display());
-    shell.env_clear().env("PATH", programs).env("HOME", home.path()).env("KUBECONFIG", b.plane.kubeconfig_file());
-    let output = shell.args(["-c", LIFT_COMMAND]).output()?;
-    ensure!(output.status.success(), "{output:?}");
+    run_shell(b, LIFT_COMMAND)?;
     await_true("the Deployment has a pod", WAIT_TIMEOUT, || has_pods(b, APPS)).await
 }
 

@@ -192,7 +192,6 @@ pub struct ApprovalRequest {
     pub holder: String,
 }
 
-// `etcd_sync_pair::compat::approvals` adapts the encoding for earlier releases.
 versioned_record!(ApprovalRequest, name: "pending approval", format: 1);
 
 /// The operator's permission to continue replication.
@@ -212,9 +211,6 @@ pub struct Approval {
     /// The groups in which deletions are approved. Their number is not limited, because a namespace is deleted in
     /// batches, and more deletions can follow the approval.
     pub groups: Vec<Group>,
-    /// The deletion guard also allows a copy that removes at most this many keys, in any groups.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub losses_max: Option<u64>,
     /// The link continues with a resync, so that the changes that engaged the brake are never applied.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub resync: bool,
@@ -224,7 +220,7 @@ pub struct Approval {
     pub earlier: Vec<EarlierApproval>,
     /// Time of the approval.
     pub given_ms: UnixMs,
-    /// The user, replica or flag that approved.
+    /// The user or replica that approved.
     pub by: String,
 }
 
@@ -236,7 +232,6 @@ pub struct EarlierApproval {
     pub evidence: Evidence,
 }
 
-// `etcd_sync_pair::compat::approvals` adapts the encoding for earlier releases.
 versioned_record!(Approval, name: "approval", format: 1);
 
 impl Approval {
@@ -298,7 +293,6 @@ mod tests {
     fn approval(topic: Topic, evidence: Evidence) -> Approval {
         Approval {
             format: Approval::FORMAT,
-            losses_max: None,
             resync: false,
             topic,
             evidence,

@@ -114,8 +114,8 @@ pub(super) fn is_selected(relative: &[u8]) -> bool {
     }
 }
 
-/// The patterns of the keys that release 0.6.0 did not select.
-pub(super) fn added_patterns() -> impl Iterator<Item = &'static str> {
+/// The patterns of the copied keys, apart from those that the name of a workload cluster selects.
+pub(crate) fn copied_patterns() -> impl Iterator<Item = &'static str> {
     std::iter::once(CONFIG_MAPS).chain(TABLE.copied_patterns())
 }
 

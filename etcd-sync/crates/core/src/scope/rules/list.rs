@@ -55,7 +55,6 @@ impl Rules {
 
     fn positions_for(&mut self, rule: &Rule) -> &mut Positions {
         match &rule.subject {
-            Subject::Literal(key) => self.by_key.entry(key.as_bytes().into()).or_default(),
             Subject::Key(key) if !key.contains('*') => self.by_key.entry(key.as_bytes().into()).or_default(),
             Subject::Objects { namespace: Some(name), .. } if !name.contains('*') => {
                 self.by_namespace.entry(name.as_bytes().into()).or_default()

@@ -29,8 +29,6 @@ pub struct Rule {
 enum Subject {
     /// A complete key. Below a plain prefix, it may contain wildcards.
     Key(String),
-    /// A whole key in which a star is an ordinary character.
-    Literal(String),
     Objects {
         resource: Resource,
         namespace: Option<String>,
@@ -80,16 +78,6 @@ impl Rule {
         Ok(rule)
     }
 
-    /// A rule for exactly one key, whichever characters it has.
-    pub(super) fn literal(includes: bool, key: String) -> Rule {
-        let text = format!("{} key={key}", if includes { "include" } else { "exclude" });
-        Rule { text, includes, subject: Subject::Literal(key) }
-    }
-
-    pub(super) fn is_literal(&self) -> bool {
-        matches!(self.subject, Subject::Literal(_))
-    }
-
     /// The rule as it was given, with single spaces.
     pub fn text(&self) -> &str {
         &self.text
@@ -102,7 +90,7 @@ impl Rule {
     /// The key or key pattern of a `key=` rule.
     pub fn key(&self) -> Option<&str> {
         match &self.subject {
-            Subject::Key(key) | Subject::Literal(key) => Some(key),
+            Subject::Key(key) => Some(key),
             Subject::Objects { .. } => None,
         }
     }
@@ -128,7 +116,6 @@ impl Rule {
     /// value was read.
     pub(super) fn matches(&self, key: &[u8], relative: &[u8], object: Option<&Parts>, header: Option<&Header>) -> bool {
         let (resource, namespace, name, content) = match &self.subject {
-            Subject::Literal(literal) => return literal.as_bytes() == key,
             Subject::Key(pattern) => return glob_matches(pattern.as_bytes(), key),
             Subject::Objects { resource, namespace, name, content } => (resource, namespace, name, content),
         };
@@ -156,7 +143,7 @@ impl Rule {
     /// rule overrides a line of the cluster-local policy of that level.
     pub(super) fn is_explicit_at(&self, level: MatchLevel) -> bool {
         match &self.subject {
-            Subject::Key(_) | Subject::Literal(_) => true,
+            Subject::Key(_) => true,
             Subject::Objects { resource, namespace, name, .. } => match level {
                 MatchLevel::Resource => *resource != Resource::Any,
                 MatchLevel::Namespace => !is_any(namespace),

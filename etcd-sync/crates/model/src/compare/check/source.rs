@@ -58,9 +58,7 @@ impl Serialize for SourceRole {
 /// Adds `sourceRole` to the extra fields of a JSON report.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct WithSourceRole<'a, M> {
+pub struct WithSourceRole<'a> {
     /// `None` if the role was not read, as for a cluster that is not a standby.
     pub source_role: Option<&'a SourceRole>,
-    #[serde(flatten)]
-    pub more: M,
 }

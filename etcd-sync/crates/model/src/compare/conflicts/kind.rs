@@ -16,6 +16,8 @@ named_enum! {
         ClusterIp = "cluster-ip",
         /// A local Service already uses the node port.
         NodePort = "node-port",
+        /// A waiting Service, Ingress or Gateway with the same name as a local one.
+        EntryPointName = "entry-point-name",
         /// A PersistentVolume whose claim will not be on the standby.
         VolumeClaimAbsent = "volume-claim-absent",
         /// A PersistentVolume whose claim has a different UID on the standby.
@@ -77,6 +79,7 @@ impl Kind {
             Kind::OwnerReferenceAbsent => "some of its owners will not be there",
             Kind::ClusterIp => "the cluster IP is a local Service's",
             Kind::NodePort => "the node port is a local Service's",
+            Kind::EntryPointName => "the standby has a Service, Ingress or Gateway of its own under that name",
             Kind::VolumeClaimAbsent => "the volume's claim will not be there",
             Kind::VolumeClaimOtherUid => "the volume's claim is another object",
             Kind::VolumeName => "the standby has a volume of its own under that name",
@@ -118,6 +121,7 @@ impl Kind {
             Kind::NodePort => {
                 "Two Services on the standby have the same node port. One of them is not reachable on that port."
             }
+            Kind::EntryPointName => "The promotion keeps the standby's object, and the primary's keeps waiting.",
             Kind::VolumeClaimAbsent => {
                 "The standby's volume controller finds no claim and releases the volume. With reclaim policy Delete, \
                  the real volume is destroyed. If both clusters use the same storage, the primary loses it too."
@@ -197,6 +201,7 @@ impl Kind {
                  cluster's local Services."
             }
             Kind::NodePort => "Change the node port of one of the two Services.",
+            Kind::EntryPointName => "Delete the standby's object, or exclude the name with --rule to keep it.",
             Kind::VolumeClaimAbsent => {
                 "Set persistentVolumeReclaimPolicy to Retain on the primary, or exclude the volume with --rule, before \
                  the first sync."
@@ -238,10 +243,7 @@ impl Kind {
                 "Use the platform's domain in the object. Or exclude it with --rule, and create a separate one on \
                  the standby."
             }
-            Kind::ActsOutside => {
-                "Set --passive-standby, so that they wait for the promotion. Some stay live even then, such as \
-                 Services. If their controller runs on the standby, hold it with --hold-controller."
-            }
+            Kind::ActsOutside => "If their controller runs on the standby, hold it with --hold-controller.",
         }
     }
 }

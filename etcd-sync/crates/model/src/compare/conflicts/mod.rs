@@ -35,7 +35,7 @@ pub use self::volume::{NeededClaim, needed_claim};
 use self::bounded::BoundedMap;
 use self::report::ConflictCollector;
 use self::spec::Crd;
-use etcd_sync_core::link::waiting::{WaitUntil, kind_of};
+use etcd_sync_core::link::waiting::{WaitUntil, is_entry_point, kind_of, waits};
 use etcd_sync_core::object::Header;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::Scope;
@@ -177,9 +177,12 @@ impl Conflicts {
             self.add_synchronized_object(scope, key, prefix, &name, primary);
             if let Some(standby) = standby.filter(|standby| standby.header.uid != primary.header.uid) {
                 if kind_of(scope, key).is_some_and(|kind| kind.until == WaitUntil::Promotion) {
-                    self.volumes.add_name_collision(key)
+                    self.volumes.add_name_collision(key);
+                } else if is_entry_point(scope, key) && waits(scope, key, Some(primary.header)) {
+                    self.add(Kind::EntryPointName, key);
+                    self.add_local_object(key, &name, standby);
                 } else {
-                    self.identities.add_replaced(key, &standby.header.uid)
+                    self.identities.add_replaced(key, &standby.header.uid);
                 }
             }
         }
@@ -267,9 +270,9 @@ impl Conflicts {
         let View { plain, header } = view;
         self.owners.add_existing_uid(&header.uid);
         self.owners.add_synchronized(key, &content::owners(header));
-        // Deferred objects have no external effect before the promotion, so they are not reported as acting outside.
+        // Waiting objects have no external effect before the promotion, so they are not reported as acting outside.
         let is_owned_job = name.resource == "jobs" && !header.owners.is_empty();
-        if !scope.is_deferred(key) && !is_owned_job {
+        if !waits(scope, key, Some(header)) && !is_owned_job {
             self.outside.add_live_object(scope.profiles(), key, name, plain);
         }
         self.versions.add_synchronized(key, name, &header.api_version);

@@ -310,7 +310,6 @@ fn storage_version_that_differs_from_the_standby_is_reported() {
             "storage-version deployments/apps/b [] deployments in apps/v2, count 2: the standby stores its own in \
              apps/v1, and may not be able to read other versions",
             "custom-version acme.io/widgets/apps/v1beta1 [] widgets in acme.io/v1beta1, count 1",
-            "acts-outside jobs/apps/j [] 1 of jobs.batch",
         ]
     );
     let gap = &report.not_looked_into[0];

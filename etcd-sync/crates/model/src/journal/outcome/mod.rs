@@ -15,15 +15,15 @@ pub use details::{Details, LateWrites, Place};
 pub struct StepOutcome {
     #[serde(rename = "outcome")]
     pub status: StepStatus,
-    /// The sentence for the operator. Earlier releases require it.
+    /// The sentence for the operator.
     #[serde(rename = "what")]
     pub message: String,
-    /// Earlier releases drop this field when they rewrite a run, so resuming must not depend on it.
+    /// Not every stored outcome has details, so resuming must not depend on them.
     #[serde(default, skip_serializing_if = "Details::is_message_only")]
     pub details: Details,
 }
 
-/// The effect of a step's result on its run. Earlier releases reject any other value.
+/// The effect of a step's result on its run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum StepStatus {

@@ -17,29 +17,18 @@ enum EarlierOutcome {
     Failed(String),
 }
 
-fn each_status(details: Details) -> [(StepOutcome, EarlierOutcome); 4] {
+fn each_status() -> [(StepOutcome, EarlierOutcome); 4] {
     [
-        (StepOutcome::done(details.clone(), "a"), EarlierOutcome::Done("a".into())),
-        (StepOutcome::skipped(details.clone(), "b"), EarlierOutcome::Skipped("b".into())),
-        (StepOutcome::warned(details.clone(), "c"), EarlierOutcome::Warned("c".into())),
-        (StepOutcome::failed(details, "d"), EarlierOutcome::Failed("d".into())),
+        (StepOutcome::done(Details::MessageOnly, "a"), EarlierOutcome::Done("a".into())),
+        (StepOutcome::skipped(Details::MessageOnly, "b"), EarlierOutcome::Skipped("b".into())),
+        (StepOutcome::warned(Details::MessageOnly, "c"), EarlierOutcome::Warned("c".into())),
+        (StepOutcome::failed(Details::MessageOnly, "d"), EarlierOutcome::Failed("d".into())),
     ]
 }
 
 #[test]
-fn earlier_releases_read_outcomes_with_details() {
-    for (outcome, earlier) in each_status(Details::WritesStopped { revision: 7 }) {
-        // A switch is encoded through a `Value`, which may reorder the fields.
-        for stored in [serde_json::to_string(&outcome).unwrap(), json!(outcome).to_string()] {
-            assert_eq!(serde_json::from_str::<EarlierOutcome>(&stored).unwrap(), earlier);
-        }
-        assert_eq!(serde_json::from_value::<EarlierOutcome>(json!(outcome)).unwrap(), earlier);
-    }
-}
-
-#[test]
 fn outcomes_of_earlier_releases_are_read_and_written_unchanged() {
-    for (outcome, earlier) in each_status(Details::MessageOnly) {
+    for (outcome, earlier) in each_status() {
         let stored = serde_json::to_string(&earlier).unwrap();
         assert_eq!(serde_json::from_str::<StepOutcome>(&stored).unwrap(), outcome);
         assert_eq!(serde_json::to_string(&outcome).unwrap(), stored);

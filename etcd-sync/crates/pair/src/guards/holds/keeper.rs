@@ -32,7 +32,7 @@ pub struct Keeper {
     scope: Arc<Scope>,
     encryption: Encryption,
     /// The conditions of every write.
-    guard: Vec<Compare>,
+    fence: Vec<Compare>,
     planner: Planner,
     began: Instant,
     renewal_due: Instant,
@@ -41,6 +41,14 @@ pub struct Keeper {
     may_renew: bool,
     /// The number of Leases beyond the limit at the last pass, so that it is logged only when it changes.
     beyond_limit: usize,
+}
+
+/// The Leases that get a hold. Each variant has the client of the primary.
+#[derive(Clone, Copy)]
+pub enum HeldLeases<'a> {
+    OfPrimary(&'a Etcd),
+    /// A former primary's own Leases are held too, because the new one's controllers may not have created theirs yet.
+    OfBoth(&'a Etcd),
 }
 
 /// The state after one pass.
@@ -55,7 +63,13 @@ pub struct Pass {
 }
 
 impl Keeper {
-    pub fn new(standby: Etcd, keys: StateKeys, scope: Arc<Scope>, encryption: Encryption, guard: Vec<Compare>) -> Self {
+    pub(in crate::guards) fn new(
+        standby: Etcd,
+        keys: StateKeys,
+        scope: Arc<Scope>,
+        encryption: Encryption,
+        fence: Vec<Compare>,
+    ) -> Self {
         let now = Instant::now();
         let planner = Planner::default();
         Keeper {
@@ -63,7 +77,7 @@ impl Keeper {
             keys,
             scope,
             encryption,
-            guard,
+            fence,
             planner,
             began: now,
             renewal_due: now,
@@ -88,25 +102,6 @@ impl Keeper {
         self.may_renew = may_renew;
     }
 
-    /// Holds the primary's Leases, and returns once the controllers that led must have stepped down.
-    pub async fn hold_controllers(&mut self, primary: &Etcd) -> Result<Pass, GuardError> {
-        let (wanted, _) = leases(primary, &self.scope).await?;
-        self.establish(&wanted).await
-    }
-
-    /// Like [`Keeper::hold_controllers`], for a cluster that was the primary.
-    pub async fn hold_former_primary(&mut self, primary: &Etcd) -> Result<Pass, GuardError> {
-        let wanted = self.leases_of_both(primary).await?;
-        self.establish(&wanted).await
-    }
-
-    /// Like [`Keeper::hold_former_primary`], without the wait: no leader can act while the API servers are stopped.
-    pub async fn hold_stopped_primary(&mut self, primary: &Etcd) -> Result<Pass, GuardError> {
-        let wanted = self.leases_of_both(primary).await?;
-        self.reconcile(Some(&wanted), false).await
-    }
-
-    /// A former primary's own Leases are held too, because the new one's controllers may not have created theirs yet.
     async fn leases_of_both(&self, primary: &Etcd) -> Result<BTreeSet<Bytes>, Error> {
         let scope = &self.scope;
         let ((mut wanted, _), (own, _)) = tokio::try_join!(leases(primary, scope), leases(&self.standby, scope))?;
@@ -118,9 +113,18 @@ impl Keeper {
         Ok(wanted)
     }
 
-    async fn establish(&mut self, wanted: &BTreeSet<Bytes>) -> Result<Pass, GuardError> {
+    /// Sets the holds, and returns once the controllers that led must have stepped down.
+    pub async fn hold_controllers(&mut self, held: HeldLeases<'_>) -> Result<(), GuardError> {
+        let wanted = &match held {
+            HeldLeases::OfPrimary(primary) => leases(primary, &self.scope).await?.0,
+            HeldLeases::OfBoth(primary) => self.leases_of_both(primary).await?,
+        };
         let mut pass = self.reconcile(Some(wanted), false).await?;
-        let Some(wait) = pass.step_down else { return Ok(pass) };
+        let Some(wait) = pass.step_down else { return Ok(()) };
+        // Without an API server, no controller sees its objects disappear.
+        if !api_servers::is_running(&self.standby, &self.scope, &self.encryption, 0).await? {
+            return Ok(());
+        }
         info!(seconds = wait.as_secs(), "waiting for the controllers that led on the standby to step down");
         // The end is fixed, so that a program that takes its Lease back again and again cannot block replication.
         // The planner's timers start with the next pass, so allow for two pauses.
@@ -129,7 +133,7 @@ impl Keeper {
             sleep(STEP_DOWN_POLL).await;
             pass = self.reconcile(Some(wanted), false).await?;
         }
-        Ok(pass)
+        Ok(())
     }
 
     /// Sets, restores and releases holds, and renews them if that is due. Without the keys of the primary's Leases,
@@ -169,7 +173,7 @@ impl Keeper {
 
         let monotonic_ms = self.began.elapsed().as_millis() as u64;
         let changes = self.planner.reconcile(&self.keys, &stored.slots, &selection, renewal, monotonic_ms)?;
-        if !commit_changes(&self.standby, &self.guard, &changes).await? {
+        if !commit_changes(&self.standby, &self.fence, &changes).await? {
             return Ok(None);
         }
         log_changes(&changes, &stored.slots, &selection);
@@ -202,7 +206,7 @@ impl Keeper {
         // Without an API server, no controller can take a hold, and nobody compacts the history of the renewals.
         let is_needed = self.may_renew
             && !selection.holds.is_empty()
-            && api_servers::is_running(&self.standby, &self.scope, &self.encryption).await?;
+            && api_servers::is_running(&self.standby, &self.scope, &self.encryption, 0).await?;
         if !is_needed {
             return Ok(false);
         }
@@ -210,7 +214,7 @@ impl Keeper {
         let idle = if includes_idle { BTreeSet::new() } else { readers::unread(store, &self.scope, selection).await? };
         let due = slots.iter().filter(|(key, _)| selection.holds.contains_key(*key) && !idle.contains(*key));
         let renewals = due.filter_map(|(key, slot)| holds::renew(key, slot, renewal).transpose());
-        let is_complete = commit_changes(&self.standby, &self.guard, &renewals.collect::<Result<Vec<_>, _>>()?).await?;
+        let is_complete = commit_changes(&self.standby, &self.fence, &renewals.collect::<Result<Vec<_>, _>>()?).await?;
         if !is_complete {
             // Another process may have renewed them. If not, the next pass does.
             debug!("a renewal of holds has conflicted with another write");

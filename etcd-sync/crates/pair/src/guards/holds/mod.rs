@@ -12,8 +12,7 @@ use common_kms::Encryption;
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, ReadRange, Txn};
-use etcd_sync_core::link::holds::{self, Change, RENEWAL_INTERVAL_MS, Renewal, Slots, Unencryptable};
-use etcd_sync_core::link::pods::PodList;
+use etcd_sync_core::link::holds::{self, Change, RENEWAL_INTERVAL_MS, Renewal, Slots};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::StandbyRevision;
@@ -21,9 +20,10 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::controllers::LEASES;
 use futures_util::future::try_join_all;
 
+use super::GuardError;
 use crate::cluster::read::{Scan, get_existing};
 
-pub use self::keeper::{Keeper, Pass};
+pub use self::keeper::{HeldLeases, Keeper, Pass};
 
 pub const RENEWAL_INTERVAL: Duration = Duration::from_millis(RENEWAL_INTERVAL_MS);
 /// Maximum number of Leases that are listed on one cluster.
@@ -36,48 +36,12 @@ const SAMPLES_MAX: i64 = 50;
 /// Attempts at writes that conflict with those of other clients.
 const TRIES: usize = 5;
 
-/// The reason why the holds, the gate or the pods were not changed.
-#[derive(Debug, thiserror::Error)]
-pub enum GuardError {
-    #[error(transparent)]
-    Etcd(#[from] Error),
-    #[error(transparent)]
-    Unencryptable(#[from] Unencryptable),
-    #[error(
-        "the standby's ConfigMaps are encrypted with an unknown key. Set --encryption-config to the API servers' \
-         current file"
-    )]
-    UnencryptableGate,
-    #[error(
-        "the standby's pods cannot be blocked, because all its resources are encrypted with an unknown key. Set \
-         --encryption-config to the API servers' current file"
-    )]
-    UnencryptableBlock,
-    #[error(
-        "these nodes have not ended their pods: {}. No object begins to wait while {} may still run. Wait for a pod \
-         that is shutting down. If a node does not answer, power it off, and then delete its pods with `kubectl \
-         delete pod --force`. Stopping the API servers of this cluster also ends the wait",
-        .0.nodes_text(), .0
-    )]
-    PodsRunning(PodList),
-    #[error(
-        "the Pod {0} cannot be read, so it cannot be ended. Set --encryption-config to the API servers' current file, \
-         or delete the Pod with kubectl"
-    )]
-    UnreadablePod(String),
-    /// The guard has failed.
-    #[error("the role of this cluster or the leader of the pair has changed")]
-    Fenced,
-    #[error("other clients keep changing the Leases")]
-    Contended,
-}
-
 /// The holds of one link in one cluster.
 #[derive(Clone, Copy)]
 pub struct Holds<'a> {
-    pub etcd: &'a Etcd,
-    pub keys: &'a StateKeys,
-    pub encryption: &'a Encryption,
+    pub(super) etcd: &'a Etcd,
+    pub(super) keys: &'a StateKeys,
+    pub(super) encryption: &'a Encryption,
 }
 
 /// The records and their Leases at one revision.
@@ -97,32 +61,33 @@ impl Holds<'_> {
     }
 
     /// The names of the holds that are in place, as `NAMESPACE/LEASE`.
-    pub async fn names(&self) -> Result<Vec<String>, Error> {
+    pub(super) async fn names(&self) -> Result<Vec<String>, Error> {
         Ok(self.list().await?.iter().map(|key| holds::name(key)).collect())
     }
 
-    /// Deletes all holds and their records while `guard` is true. Returns the number of holds.
-    pub async fn release(&self, guard: &[Compare]) -> Result<u64, GuardError> {
-        let mut count = None;
+    /// Deletes all holds and their records while `fence` is true. Returns the names of the holds.
+    pub(super) async fn release(&self, fence: &[Compare]) -> Result<Vec<String>, GuardError> {
+        let mut names = None;
         for _ in 0..TRIES {
             let slots = self.read().await?.slots;
             let promoted_at = self.promoted_at(&slots).await?;
-            let count = *count.get_or_insert(slots.values().filter(|slot| slot.is_hold(promoted_at)).count() as u64);
+            let held = slots.iter().filter(|(_, slot)| slot.is_hold(promoted_at));
+            names.get_or_insert_with(|| held.map(|(key, _)| holds::name(key)).collect());
             let changes = slots.iter().filter_map(|(key, slot)| holds::release(self.keys, key, slot, promoted_at));
-            if commit_changes(self.etcd, guard, &changes.collect::<Vec<_>>()).await? {
-                return Ok(count);
+            if commit_changes(self.etcd, fence, &changes.collect::<Vec<_>>()).await? {
+                return Ok(names.unwrap_or_default());
             }
         }
         Err(GuardError::Contended)
     }
 
     /// Renews the holds that are in place, and restores none.
-    pub async fn renew(&self, scope: &Scope, guard: &[Compare]) -> Result<(), GuardError> {
+    pub async fn renew(&self, scope: &Scope, fence: &[Compare]) -> Result<(), GuardError> {
         let stored = self.read().await?;
         let sample = self.sample(scope, &stored).await?;
         let renewal = self.renewal(sample.as_ref());
         let changes = stored.slots.iter().filter_map(|(key, slot)| holds::renew(key, slot, renewal).transpose());
-        commit_changes(self.etcd, guard, &changes.collect::<Result<Vec<_>, _>>()?).await.map(drop)
+        commit_changes(self.etcd, fence, &changes.collect::<Result<Vec<_>, _>>()?).await.map(drop)
     }
 
     async fn read(&self) -> Result<Stored, Error> {
@@ -194,9 +159,9 @@ impl Holds<'_> {
 
 /// Commits the changes in as few transactions as possible. Returns `false` if one has conflicted with another
 /// client's write, so that the caller must read again.
-async fn commit_changes(etcd: &Etcd, guard: &[Compare], mut changes: &[Change]) -> Result<bool, GuardError> {
+async fn commit_changes(etcd: &Etcd, fence: &[Compare], mut changes: &[Change]) -> Result<bool, GuardError> {
     let txn = |some: &[Change]| Txn {
-        compares: guard.iter().chain(some.iter().flat_map(|change| &change.compares)).cloned().collect(),
+        compares: fence.iter().chain(some.iter().flat_map(|change| &change.compares)).cloned().collect(),
         success: some.iter().flat_map(|change| &change.ops).cloned().collect(),
         failure: Vec::new(),
     };
@@ -214,11 +179,11 @@ async fn commit_changes(etcd: &Etcd, guard: &[Compare], mut changes: &[Change]) 
 }
 
 /// Like [`commit_changes`], for changes that do not depend on each other. A conflict of one does not stop the others.
-pub async fn commit_each(etcd: &Etcd, guard: &[Compare], changes: Vec<Change>) -> Result<bool, GuardError> {
-    if commit_changes(etcd, guard, &changes).await? {
+pub(super) async fn commit_each(etcd: &Etcd, fence: &[Compare], changes: Vec<Change>) -> Result<bool, GuardError> {
+    if commit_changes(etcd, fence, &changes).await? {
         return Ok(true);
     }
-    let singles = changes.chunks(1).map(|single| commit_changes(etcd, guard, single));
+    let singles = changes.chunks(1).map(|single| commit_changes(etcd, fence, single));
     Ok(!try_join_all(singles.collect::<Vec<_>>()).await?.contains(&false))
 }
 

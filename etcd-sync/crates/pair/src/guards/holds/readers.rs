@@ -10,7 +10,6 @@ use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::{KeyRange, prefix_end};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::holds::Selection;
-use etcd_sync_core::link::passive::Guards;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::pods::{NamespacePods, PODS};
@@ -21,7 +20,7 @@ use super::Holds;
 pub(super) async fn unread(store: Holds<'_>, scope: &Scope, selection: &Selection) -> Result<BTreeSet<Bytes>, Error> {
     let (stored, _) = store.etcd.get(&store.keys.checkpoint).await?;
     let Some(checkpoint) = Checkpoint::read(stored.as_ref()).known() else { return Ok(BTreeSet::new()) };
-    let scope = Guards::of(&checkpoint).apply(scope);
+    let scope = checkpoint.pods.apply(scope);
     let with_pod_directory = |key: &Bytes| {
         let (prefix, namespace) = scope.prefix_and_namespace(key)?;
         let is_blocked = scope.namespace_pods(prefix, namespace) == NamespacePods::Blocked;

@@ -1,6 +1,5 @@
-//! Finds, blocks, ends and starts the pods of a standby.
+//! Finds, ends and starts the pods of a standby.
 
-mod block;
 mod ending;
 mod own;
 mod waking;
@@ -11,16 +10,16 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
-use etcd_sync_core::link::pods::{PodList, UnwantedPod, is_blocked};
+use etcd_sync_core::link::pods::{PodList, UnwantedPod, is_blocked, is_in_blocked_namespace};
+use etcd_sync_core::object::{header, pod};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::NAMESPACES;
-use etcd_sync_core::scope::pods::PODS;
+use etcd_sync_core::scope::pods::{PODS, WORKLOADS};
 
 use crate::cluster::read::{Scan, get_existing};
 use crate::pair::Pair;
 
-pub use self::block::PodBlock;
-pub use self::own::wanted_guards;
+pub(super) use self::own::may_be_same_object;
 
 /// Keys in one page.
 const KEYS_PAGE: i64 = 1_000;
@@ -30,9 +29,9 @@ const VALUES_AT_ONCE: usize = 100;
 /// The pods of one cluster. `scope` has the rules that apply to them.
 #[derive(Clone, Copy)]
 pub struct Pods<'a> {
-    pub etcd: &'a Etcd,
-    pub scope: &'a Scope,
-    pub encryption: &'a Encryption,
+    pub(super) etcd: &'a Etcd,
+    pub(super) scope: &'a Scope,
+    pub(super) encryption: &'a Encryption,
 }
 
 /// The keys of a directory, a few at a time. It holds one page of keys, and no values.
@@ -47,11 +46,34 @@ impl<'a> Pods<'a> {
     /// Lists the pods that the block would refuse.
     pub async fn unwanted(&self) -> Result<PodList, Error> {
         let mut list = PodList::default();
+        self.for_each_unwanted(|pod| list.add(pod)).await?;
+        Ok(list)
+    }
+
+    pub async fn for_each_unwanted(&self, mut each: impl FnMut(&UnwantedPod)) -> Result<(), Error> {
         let mut batches = self.batches(PODS, is_blocked);
         while let Some(batch) = batches.next_unwanted().await? {
-            batch.iter().for_each(|pod| list.add(pod));
+            batch.iter().for_each(&mut each);
         }
-        Ok(list)
+        Ok(())
+    }
+
+    /// Whether the block would keep a workload from running.
+    pub async fn are_wanted(&self) -> Result<bool, Error> {
+        // A workload that cannot be read may want pods.
+        let wants_pods = |stored: &KeyValue| {
+            let Ok(plain) = self.encryption.keyring.decrypt(&stored.key, &stored.value) else { return true };
+            header(&plain).ok().is_none_or(|header| pod::wants_pods(&header, &plain))
+        };
+        for directory in WORKLOADS {
+            let mut workloads = self.batches(directory, is_in_blocked_namespace);
+            while let Some(batch) = workloads.next().await? {
+                if batch.iter().any(wants_pods) {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
     }
 
     fn batches(&self, directory: &str, is_wanted: fn(&Scope, &[u8]) -> bool) -> Batches<'a> {
@@ -106,7 +128,7 @@ pub async fn namespaces_of_both(pair: &Pair, scope: &Scope) -> Result<Vec<(Strin
 }
 
 /// The names of a cluster's namespaces below one Kubernetes prefix.
-async fn namespaces(etcd: &Etcd, prefix: &str) -> Result<Vec<String>, Error> {
+pub(super) async fn namespaces(etcd: &Etcd, prefix: &str) -> Result<Vec<String>, Error> {
     let directory = format!("{prefix}{NAMESPACES}");
     let range = KeyRange::prefix(directory.as_bytes());
     Scan::keys(etcd, [range], KEYS_PAGE).map(|namespace| printable(&namespace.key[directory.len()..])).await

@@ -1,63 +1,133 @@
-//! Finds the namespaces of the standby's own installation before the first sync.
+//! Tells the standby's own workloads from copies. A copy has the UID of the primary's object.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
-use common_kms::Encryption;
-use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::link::passive::Guards;
-use etcd_sync_core::link::pods::is_blocked;
-use etcd_sync_core::link::side::Sides;
-use etcd_sync_core::link::state::Checkpoint;
-use etcd_sync_core::object::Owner;
-use etcd_sync_core::object::encryption::Keyring;
-use etcd_sync_core::scope::Scope;
+use etcd_sync_core::link::pods::{UnwantedPod, is_blocked, is_in_blocked_namespace};
+use etcd_sync_core::object::{Header, Owner};
 use etcd_sync_core::scope::content::{self, Kinds};
-use etcd_sync_core::scope::pods::{PODS, PodRules};
+use etcd_sync_core::scope::pods::{ALL_WORKLOADS, PODS};
 
-use super::Pods;
+use super::{Pods, VALUES_AT_ONCE};
 use crate::cluster::read::get_existing;
 
-/// Like [`Guards::wanted`]. Without `--run-namespace`, a new link also runs the namespaces in which the standby has
-/// pods of its own. The pods of copied workloads, which an earlier link can leave behind, do not count.
-pub async fn wanted_guards(
-    Sides { primary, standby }: Sides<&Etcd>,
-    scope: &Scope,
-    recorded: Option<&Checkpoint>,
-) -> Result<Guards, Error> {
-    let wanted = Guards::wanted(scope, recorded);
-    if recorded.is_some() || scope.run_setting().is_some() || !wanted.mode.is_passive() {
-        return Ok(wanted);
-    }
-    let scope = &wanted.apply(scope);
-    let pods = Pods { etcd: standby, scope, encryption: &Encryption::none() };
-    let mut batches = pods.batches(PODS, is_blocked);
-    let mut own = BTreeSet::new();
-    while let Some(batch) = batches.next().await? {
-        let owners_of =
-            |pod: &KeyValue| content::header(&Keyring::none(), pod).map(|header| header.owners).unwrap_or_default();
-        let batch: Vec<_> = batch.into_iter().map(|pod| (owners_of(&pod), pod)).collect();
-        let copied = copied_owners(primary, scope, &batch).await?;
-        for (owners, pod) in &batch {
-            if !owners.iter().any(|owner| copied.contains(&owner.uid)) {
-                own.extend(scope.prefix_and_namespace(&pod.key).map(|(_, namespace)| namespace.to_owned()));
+/// The levels of owners that are searched for a copy, as from a Job to its CronJob and to an operator's resource.
+const OWNER_LEVELS: usize = 3;
+
+/// An object's header on the standby and on the primary. `None` if it cannot be read.
+type Headers = (Option<Header>, Option<Header>);
+
+impl Pods<'_> {
+    /// The keys of the blocked Namespaces in which pods would end that belong to no copy of an object on `primary`.
+    /// A new pair passes no primary: equal UIDs would not show which cluster has the copies.
+    pub(in crate::guards) async fn with_own_pods(&self, primary: Option<&Etcd>) -> Result<BTreeSet<Bytes>, Error> {
+        let mut found = BTreeSet::new();
+        let mut batches = self.batches(PODS, is_blocked);
+        while let Some(batch) = batches.next_unwanted().await? {
+            // The operator has excluded these namespaces, and may rely on whatever runs there.
+            let is_excluded =
+                |key: &Bytes| self.scope.origins().left_behind.contains_key(&*String::from_utf8_lossy(key));
+            let of_copies = match primary {
+                Some(primary) => self.belonging_to_copies(primary, &batch).await?,
+                None => HashSet::new(),
+            };
+            for (index, pod) in batch.iter().enumerate() {
+                let namespace = content::namespace_key(self.scope, pod.key());
+                found.extend(namespace.filter(|key| is_excluded(key) || !of_copies.contains(&index)));
             }
         }
+        Ok(found)
     }
-    Ok(Guards { pods: PodRules::running(own.into_iter().collect()), ..wanted })
+
+    /// The keys of the blocked Namespaces in which a copy would replace another workload.
+    pub(in crate::guards) async fn with_replaced_workloads(&self, primary: &Etcd) -> Result<BTreeSet<Bytes>, Error> {
+        let mut workloads = Vec::new();
+        for directory in ALL_WORKLOADS {
+            let mut keys = self.batches(directory, |scope, key| {
+                scope.in_scope(key) && !scope.is_deferred(key) && is_in_blocked_namespace(scope, key)
+            });
+            while let Some(key) = keys.next_key().await? {
+                workloads.extend(content::namespace_key(self.scope, &key).map(|namespace| (namespace, key)));
+            }
+        }
+        // In a namespace that is a copy already, another UID only shows a recent change on the primary.
+        let namespaces = BTreeSet::from_iter(workloads.iter().map(|(namespace, _)| namespace.clone()));
+        let copied = self.on_both(primary, Vec::from_iter(namespaces), is_same_object).await?;
+        workloads.retain(|(namespace, _)| !copied.contains(namespace));
+        let keys = workloads.iter().map(|(_, key)| key.clone()).collect();
+        let replaced = self.on_both(primary, keys, |headers| !is_same_object(headers)).await?;
+        Ok(workloads.into_iter().filter(|(_, key)| replaced.contains(key)).map(|(namespace, _)| namespace).collect())
+    }
+
+    /// Selects the keys whose objects are known to be copies.
+    pub(in crate::guards) async fn copies(&self, primary: &Etcd, keys: Vec<Bytes>) -> Result<HashSet<Bytes>, Error> {
+        self.on_both(primary, keys, is_same_object).await
+    }
+
+    /// Selects the keys that both clusters have, and whose headers match.
+    pub(in crate::guards) async fn on_both(
+        &self,
+        primary: &Etcd,
+        keys: Vec<Bytes>,
+        matches: fn(&Headers) -> bool,
+    ) -> Result<HashSet<Bytes>, Error> {
+        let mut found = HashSet::new();
+        for some in keys.chunks(VALUES_AT_ONCE) {
+            let (own, mut other) = tokio::try_join!(self.headers(self.etcd, some), self.headers(primary, some))?;
+            for (key, header) in own {
+                if other.remove(&key).is_some_and(|other| matches(&(header, other))) {
+                    found.insert(key);
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// The positions of the pods that have a copy among their owners.
+    async fn belonging_to_copies(&self, primary: &Etcd, pods: &[UnwantedPod]) -> Result<HashSet<usize>, Error> {
+        let owners_of = |index: usize, key: &[u8], header: &Header| -> Vec<(usize, Bytes, String)> {
+            let with_keys = |owner: &Owner| {
+                let keys = Kinds::default().keys_of(self.scope, owner, key);
+                Vec::from_iter(keys.into_iter().map(|key| (index, key, owner.uid.clone())))
+            };
+            header.owners.iter().flat_map(with_keys).collect()
+        };
+        let mut owners = Vec::new();
+        for (index, pod) in pods.iter().enumerate() {
+            owners.extend(pod.header().map(|header| owners_of(index, pod.key(), header)).unwrap_or_default());
+        }
+        let mut found = HashSet::new();
+        for _ in 0..OWNER_LEVELS {
+            let keys = Vec::from_iter(BTreeSet::from_iter(owners.iter().map(|(_, key, _)| key.clone())));
+            let (own, other) = tokio::try_join!(self.headers(self.etcd, &keys), self.headers(primary, &keys))?;
+            for (index, key, uid) in std::mem::take(&mut owners) {
+                if other.get(&key).and_then(Option::as_ref).is_some_and(|header| header.uid == uid) {
+                    found.insert(index);
+                } else if let Some(Some(header)) = own.get(&key) {
+                    owners.extend(owners_of(index, &key, header));
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// The headers of the keys that exist.
+    async fn headers(&self, etcd: &Etcd, keys: &[Bytes]) -> Result<HashMap<Bytes, Option<Header>>, Error> {
+        let found = get_existing(etcd, keys.to_vec(), 0).await?;
+        self.encryption.unwrap_keys(&found).await;
+        Ok(found
+            .iter()
+            .map(|kv| (Bytes::copy_from_slice(&kv.key), content::header(&self.encryption.keyring, kv)))
+            .collect())
+    }
 }
 
-/// The UIDs that the primary has under the names of these pods' owners.
-async fn copied_owners(
-    primary: &Etcd,
-    scope: &Scope,
-    pods: &[(Vec<Owner>, KeyValue)],
-) -> Result<BTreeSet<String>, Error> {
-    let mut keys: BTreeSet<Bytes> = BTreeSet::new();
-    for (owners, pod) in pods {
-        keys.extend(owners.iter().flat_map(|owner| Kinds::default().keys_of(scope, owner, &pod.key)));
-    }
-    let found = get_existing(primary, Vec::from_iter(keys), 0).await?;
-    Ok(found.iter().filter_map(|owner| content::header(&Keyring::none(), owner)).map(|owner| owner.uid).collect())
+fn is_same_object(headers: &Headers) -> bool {
+    matches!(headers, (Some(own), Some(other)) if own.uid == other.uid)
+}
+
+/// Whether the objects are the same, or that is unknown.
+pub(in crate::guards) fn may_be_same_object(headers: &Headers) -> bool {
+    is_same_object(headers) || headers.0.is_none() || headers.1.is_none()
 }

@@ -17,7 +17,8 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::Pods;
-use crate::guards::holds::{GuardError, commit_each};
+use crate::guards::GuardError;
+use crate::guards::holds::commit_each;
 
 /// The pause before the first round, because an API server reloads its policies once a second.
 const PAUSE_FIRST: Duration = Duration::from_millis(1_200);
@@ -33,9 +34,9 @@ impl Pods<'_> {
     /// Wakes the controllers of the workloads that may have pods now, and have none. It repeats that until a new pod
     /// proves that the API server has lifted the block. With webhooks it goes on, because they refuse pods until their
     /// own have started. A failure is only logged, because the controllers also retry by themselves.
-    pub async fn wake_workloads(&self, guard: &[Compare]) {
+    pub(in crate::guards) async fn wake_workloads(&self, fence: &[Compare]) {
         const ADVICE: &str = "On a primary, `etcd-sync activate` wakes their controllers again";
-        match Box::pin(self.wake_in_rounds(guard)).await {
+        match Box::pin(self.wake_in_rounds(fence)).await {
             Ok(left) if left.is_empty() => {}
             Ok(left) => {
                 let workloads = first(&left, left.len() as u64, NAMED_MAX);
@@ -51,7 +52,7 @@ impl Pods<'_> {
     }
 
     /// Returns the workloads that have no pod when a time limit is reached.
-    async fn wake_in_rounds(&self, guard: &[Compare]) -> Result<Vec<String>, GuardError> {
+    async fn wake_in_rounds(&self, fence: &[Compare]) -> Result<Vec<String>, GuardError> {
         // kube-controller-manager does not outlive its API server, and starts without back-off.
         if !self.has_api_server().await? {
             return Ok(Vec::new());
@@ -62,7 +63,7 @@ impl Pods<'_> {
         let mut pause = PAUSE_FIRST;
         while !left.is_empty() {
             sleep(pause).await;
-            left = self.without_pods(Some(guard)).await?;
+            left = self.without_pods(Some(fence)).await?;
             let is_lifted = at_first.keys().any(|uid| !left.contains_key(uid));
             if is_lifted && !self.has_webhooks().await? {
                 return Ok(Vec::new());
@@ -75,8 +76,8 @@ impl Pods<'_> {
         Ok(left.values().map(|key| printable(key)).collect())
     }
 
-    /// The keys of the workloads that want a pod and have none, by UID. With a `guard`, writes them again unchanged.
-    async fn without_pods(&self, guard: Option<&[Compare]>) -> Result<BTreeMap<String, Bytes>, GuardError> {
+    /// The keys of the workloads that want a pod and have none, by UID. With a `fence`, writes them again unchanged.
+    async fn without_pods(&self, fence: Option<&[Compare]>) -> Result<BTreeMap<String, Bytes>, GuardError> {
         let keyring = &self.encryption.keyring;
         let mut owners = HashSet::new();
         let mut pods = self.batches(PODS, may_run);
@@ -100,9 +101,9 @@ impl Pods<'_> {
                     found.insert(uid, Bytes::copy_from_slice(&key));
                     changes.push(Change::if_unchanged(mod_revision, Op::Put { key, value, lease }));
                 }
-                if let Some(guard) = guard {
+                if let Some(fence) = fence {
                     // Another client's write wakes the controller too.
-                    commit_each(self.etcd, guard, changes).await?;
+                    commit_each(self.etcd, fence, changes).await?;
                 }
             }
         }

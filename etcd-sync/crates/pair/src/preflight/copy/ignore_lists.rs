@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common_etcd::{Error, Etcd};
-use common_text::{count, first};
+use common_text::{count, encoding, first};
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::object::{config_map, header};
 use etcd_sync_core::scope::platform::{CONFIG_MAPS, NAMESPACE};
@@ -76,8 +76,8 @@ async fn read(clients: Clients<'_>) -> Result<IgnoreLists, Error> {
     let mut lists = IgnoreLists::new();
     for (name, mut data) in found.0.into_iter().chain(found.1) {
         let list = lists.entry(name).or_default();
-        let text = data.remove(IGNORED_KEYS).unwrap_or_default();
-        let keys = text.trim_start_matches('\u{feff}').lines().map(|line| line.trim().as_bytes());
+        let text = encoding::normalize(&data.remove(IGNORED_KEYS).unwrap_or_default());
+        let keys = text.lines().map(|line| line.trim().as_bytes());
         list.copied.extend(keys.filter(|key| scope.in_scope(key)).map(printable));
         list.other_entries.extend(data.keys().map(|entry| printable(entry.as_bytes())));
     }

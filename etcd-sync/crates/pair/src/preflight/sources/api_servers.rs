@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 use common_kube::{Access, Cluster, Error as ClusterError};
+use common_net::tls_error;
 use common_text::causes;
 use etcd_sync_core::link::side::{Direction, Side, Sides};
 use kube::Client;
@@ -112,10 +113,9 @@ pub fn address_flags(direction: Direction, role: Side) -> &'static str {
 pub fn remedy(access: &Access, error: &anyhow::Error) -> String {
     let AccessSettings { address, token, cacert } = AccessSettings::of(access);
     let refused = matches!(error.downcast_ref::<kube::Error>(), Some(kube::Error::Api(status)) if matches!(status.code, 401 | 403));
-    let text = format!("{error:#}").to_lowercase();
     if refused {
         format!("check {token}: the API server rejects the credentials")
-    } else if text.contains("certificate") {
+    } else if tls_error::is_server_certificate_refused(error.as_ref()) {
         format!(
             "check {cacert}. The CA must have signed the server's certificate, and that certificate must be valid \
              for this address"

@@ -5,7 +5,7 @@
 //! read. When a limit is exceeded, the session ends, and a later one receives the changes again from the checkpoint.
 //!
 //! Changes count by arrival time. Deletions from an outage of the link therefore count as simultaneous, as they would
-//! be on the standby. A copy uses the deletion guard instead.
+//! be on the standby. A copy uses the deletion limits instead.
 
 mod queries;
 mod rules;

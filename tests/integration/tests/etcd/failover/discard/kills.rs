@@ -3,6 +3,7 @@
 use std::process::Stdio;
 
 use etcd_sync_core::etcd::kv::Event;
+use etcd_sync_harness::daemon::clean_command;
 use etcd_sync_harness::link::registry;
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::tools;
@@ -22,7 +23,7 @@ async fn put_bound_claim(cluster: &Cluster, name: &str, volume_name: &str) -> Re
 /// Starts the command, and kills it when this attempt has begun `step` or the command has ended.
 async fn kill_at(link: &Link, folder: &Path, flags: &[&str], step: Step) -> Result<()> {
     let attempt = open_run(link).await?.map_or(0, |run| run.attempts.len());
-    let mut program = std::process::Command::new(tools::etcd_sync()?);
+    let mut program = clean_command(&tools::etcd_sync()?, &[]);
     program.args(command(link, "discard", folder, flags)).stdin(Stdio::null()).stdout(Stdio::null());
     let mut process = Process::spawn("etcd-sync discard", program)?;
     let reached = async {

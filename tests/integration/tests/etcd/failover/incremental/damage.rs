@@ -1,17 +1,16 @@
 //! Differences that arise between the preflight and the step `compare`.
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use etcd_sync_core::link::finished::Finished;
-use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::link::Link;
+use etcd_sync_harness::link::{LIVE_OBJECTS, Link};
 use serde_json::json;
 
 use super::fixture::{INCREMENTAL, Switchover, freeze, skip_changes};
 
-/// The standby is not passive, so that Jobs can finish there.
-const SCOPE: [&str; 4] =
-    ["--prefix=/registry/", "--plain-prefix=/app/", "--rule=exclude mice.acme.io", "--passive-standby=false"];
+/// Jobs are live, so that they can finish on the standby.
+const SCOPE: [&str; 4] = ["--prefix=/registry/", "--plain-prefix=/app/", "--rule=exclude mice.acme.io", LIVE_OBJECTS];
 const KEYS: [&str; 4] = ["/app/a", "/registry/configmaps/apps/b", "/registry/configmaps/apps/c", VOLUME];
 const VOLUME: &str = "/registry/persistentvolumes/d";
 
@@ -20,16 +19,16 @@ async fn incremental_comparison_detects_keys_missing_on_standby() -> Result<()> 
     let link = start_link_with_frozen_replication().await?;
     let [deleted, leased, restored, _] = KEYS;
     let [created, unleased] = ["/app/created", "/app/unleased"];
-    put_with_lease(&link.primary, unleased).await?;
+    link.primary.put_leased(unleased, "first").await?;
     skip_changes(&link).await?;
     let switchover = Switchover::start(&link, &SCOPE).await?;
     link.standby.delete(deleted).await?;
-    put_with_lease(&link.standby, leased).await?;
+    link.standby.put_leased(leased, "first").await?;
     link.standby.delete(restored).await?;
     link.standby.delete(link.keys.waiting_entry(VOLUME.as_bytes())).await?;
     link.primary.put(created, "first").await?;
     link.primary.put(unleased, "first").await?;
-    put_with_lease(&link.primary, "/app/session").await?;
+    link.primary.put_leased("/app/session", "first").await?;
     link.standby.put(restored, "first").await?;
     skip_changes(&link).await?;
     let missing = format!("5 keys are missed ({deleted}, {created}, {unleased}, {leased}, {VOLUME})");
@@ -101,10 +100,4 @@ async fn start_link_with_frozen_replication() -> Result<Link> {
     daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
     freeze(&link, &daemon).await?;
     Ok(link)
-}
-
-async fn put_with_lease(cluster: &Cluster, key: &str) -> Result<()> {
-    let granted = cluster.etcdctl(&["lease", "grant", "3600"]).await?;
-    let lease = granted.split_whitespace().nth(1).context("no lease was granted")?;
-    cluster.etcdctl(&["put", "--lease", lease, key, "first"]).await.map(drop)
 }

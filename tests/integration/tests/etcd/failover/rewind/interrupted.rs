@@ -1,9 +1,10 @@
 //! A rewind that is killed, fails or is abandoned.
 
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::mark;
+use etcd_sync_harness::daemon::clean_command;
 use etcd_sync_harness::docs::{page, run_block};
 use etcd_sync_harness::load::load;
 use etcd_sync_harness::process::Process;
@@ -45,7 +46,7 @@ async fn rewind_killed_between_two_transactions_completes_and_keeps_every_saved_
     let mut args = vec!["failover".to_owned(), relay.flag(Side::Standby)];
     args.extend(link.primary.flags(Side::Primary).into_iter().chain(flags.map(str::to_owned)));
     args.push(format!("--journal-folder={}", folder.path().display()));
-    let mut program = Command::new(tools::etcd_sync()?);
+    let mut program = clean_command(&tools::etcd_sync()?, &[]);
     program.args(&args).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     let mut process = Process::spawn("etcd-sync failover", program)?;
     let has = async |key, value| anyhow::Ok(link.standby.get(key).await?.is_some_and(|kv| kv.value == value));

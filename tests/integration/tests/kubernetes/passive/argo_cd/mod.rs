@@ -16,6 +16,7 @@ use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::{ControlPlane, PlaneOptions};
+use etcd_sync_harness::link::ACTING;
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -76,7 +77,7 @@ impl Story<'_> {
     async fn run(&self, repository: &str) -> Result<()> {
         let Sites { a, b, .. } = self.sites;
         step("installation", self.install(a, repository)).await?;
-        step("first sync of a link that is not passive", self.start_warm_standby(a, b)).await?;
+        step("first sync with settings that let the copies act", self.start_warm_standby(a, b)).await?;
         tokio::select! {
             outcome = self.make_standbys() => outcome,
             outcome = self.forbid_empty_lists(a) => outcome,
@@ -86,7 +87,7 @@ impl Story<'_> {
 
     async fn make_standbys(&self) -> Result<()> {
         let Sites { a, b, .. } = self.sites;
-        let daemon = step("change to a passive link", self.make_passive(a, b)).await?;
+        let daemon = step("change to the default settings", self.make_passive(a, b)).await?;
         step("failover", self.fail_over(a, b)).await?;
         step("undo", self.undo(a, b)).await?;
         step("switchover", self.switch_over(a, b)).await?;
@@ -101,7 +102,7 @@ impl Story<'_> {
 
     /// Runs a synchronizer until the standby's copy of Argo CD runs and has its objects.
     async fn start_warm_standby(&self, primary: Site<'_>, standby: Site<'_>) -> Result<()> {
-        let daemon = self.with_settings(&["--passive-standby=false"]).sync(primary, standby).await?;
+        let daemon = self.with_settings(&ACTING).sync(primary, standby).await?;
         self.await_controllers(standby).await?;
         await_copies(primary, standby).await?;
         sleep(OBSERVATION).await;
@@ -109,7 +110,7 @@ impl Story<'_> {
     }
 
     async fn make_passive(&self, primary: Site<'_>, standby: Site<'_>) -> Result<Daemon> {
-        let sites = self.with_settings(&["--passive-standby=true", "--run-namespace=none"]);
+        let sites = self.with_settings(&["--run-namespace=none"]);
         let daemon = sites.sync(primary, standby).await?;
         self.expect_roles(primary, standby).await?;
         Ok(daemon)
@@ -155,8 +156,7 @@ impl Story<'_> {
             self.kubelet(standby).tokens.await_void(controller).await?;
         }
         for collection in [APPLICATION_LIST, SET_LIST] {
-            let list = standby.plane.api().need(collection).await?;
-            ensure!(list["items"] == json!([]), "site {} has objects in {collection}", standby.name);
+            ensure!(standby.plane.api().get(collection).await?.is_none(), "site {} serves {collection}", standby.name);
         }
         self.expect_correction(primary).await?;
         ensure_no_deletion(self.production)

@@ -123,7 +123,6 @@ impl Story<'_> {
 
     async fn first_sync(&self, primary: Site<'_>, standby: Site<'_>) -> Result<Daemon> {
         let daemon = self.sites.sync(primary, standby).await?;
-        self.kubelet(standby).await_ready(AGENT).await?;
         self.expect_standby(standby).await?;
         exhaust_retries(primary, standby).await?;
         let pools = standby.plane.api().need(POOLS).await?;
@@ -206,7 +205,6 @@ impl Story<'_> {
         self.kubelet(old).await_stopped(OPERATOR).await?;
         let daemon = self.sites.sync(primary, old).await?;
         self.grow(primary).await?;
-        self.kubelet(old).await_ready(AGENT).await?;
         self.expect_standby(old).await?;
         Ok(daemon)
     }
@@ -229,6 +227,7 @@ impl Story<'_> {
         await_pod_block(site, NAMESPACE).await?;
         self.kubelet(site).tokens.await_void(OPERATOR).await?;
         ensure!(!has_operator_pod(site).await?, "the operator has a pod on site {}", site.name);
+        self.kubelet(site).await_stopped(AGENT).await?;
         self.kubelet(site).ensure_stopped(OPERATOR)
     }
 
@@ -236,6 +235,7 @@ impl Story<'_> {
     async fn expect_promotion(&self, site: Site<'_>, before: Revision) -> Result<()> {
         await_true("the operator has a pod", START_LIMIT, || has_operator_pod(site)).await?;
         self.machines.await_applied(site, WORKERS, self.workers.get()).await?;
+        self.kubelet(site).await_ready(AGENT).await?;
         let events = history(&site.etcd.client(), before + 1).await?;
         let pod_prefix = format!("/registry/pods/{NAMESPACE}/{OPERATOR}-");
         let is_put_below =

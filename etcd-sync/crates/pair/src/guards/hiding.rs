@@ -1,0 +1,179 @@
+//! Prepares a cluster for live objects that begin to [wait](etcd_sync_model::hiding).
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use common_etcd::{Error, Etcd};
+use common_kms::Encryption;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, prefix_end, successor};
+use etcd_sync_core::etcd::request::{Compare, Op};
+use etcd_sync_core::link::guards::Hiding;
+use etcd_sync_core::link::holds::{Change, name as namespaced_name};
+use etcd_sync_core::link::waiting::{
+    VOLUMES, WaitUntil, is_waiting_definition, kind_of, may_wait_in_directory, value_waits,
+};
+use etcd_sync_core::object::attachment::with_inline_volume;
+use etcd_sync_core::object::object_key::resource_of;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::content::{self, CRDS, Kinds};
+use etcd_sync_model::access::{Access, BINDINGS, ROLES};
+use etcd_sync_model::hiding::{Facts, decide};
+use futures_util::future::try_join_all;
+use tokio::time::sleep;
+
+use super::holds::commit_each;
+use super::{GuardError, Guards};
+use crate::cluster::directories::first_keys;
+use crate::cluster::read::{Scan, get_existing};
+
+/// Keys in one page.
+const PAGE: i64 = 1_000;
+/// Values that are read at once.
+const VALUES_AT_ONCE: usize = 500;
+/// Maximum number of resources that are searched for live copies.
+const RESOURCES_MAX: usize = 10_000;
+/// The time until every API server has closed the watches of a resource whose definition is gone. Each waits a second
+/// for running requests: see `tearDown` in k8s.io/apiextensions-apiserver/pkg/apiserver.
+const TEARDOWN_DELAY: Duration = Duration::from_secs(3);
+
+impl Guards<'_> {
+    /// The live keys in scope that would wait if they were copies. Unbound claims do not count, because the stream moves
+    /// them.
+    pub async fn may_wait(&self, scope: &Scope) -> Result<Vec<KeyValue>, Error> {
+        let Guards { etcd, encryption, .. } = self;
+        let until = |key: &[u8]| kind_of(scope, key).map(|kind| kind.until).filter(|until| *until != WaitUntil::Bound);
+        let mut found = self.of_waiting_kinds(scope).await?;
+        found.retain(|kv| scope.in_scope(&kv.key) && until(&kv.key).is_some());
+        let by_value = found.extract_if(.., |kv| until(&kv.key) == Some(WaitUntil::BackendRuns)).map(|kv| kv.key);
+        let values = get_existing(etcd, by_value.collect(), 0).await?;
+        encryption.unwrap_keys(&values).await;
+        found.extend(values.into_iter().filter(|kv| value_waits(scope, &encryption.keyring, kv)));
+        Ok(found)
+    }
+
+    /// Selects the keys whose objects exist and are not filtered by their content.
+    pub async fn unfiltered(&self, scope: &Scope, keys: Vec<Bytes>) -> Result<Vec<Bytes>, Error> {
+        let mut found = Vec::new();
+        for some in keys.chunks(VALUES_AT_ONCE) {
+            let mut objects = get_existing(self.etcd, some.to_vec(), 0).await?;
+            self.encryption.unwrap_keys(&objects).await;
+            objects.retain(|kv| !content::is_filtered(scope, &Kinds::default(), &self.encryption.keyring, kv));
+            found.extend(objects.iter().map(|kv| Bytes::copy_from_slice(&kv.key)));
+        }
+        Ok(found)
+    }
+
+    /// Decides what must precede the waiting of the live objects with these keys.
+    pub async fn plan_hiding(&self, scope: &Scope, hidden: Vec<Bytes>) -> Result<Hiding, Error> {
+        if hidden.is_empty() {
+            return Ok(Hiding::default());
+        }
+        let Guards { etcd, encryption, .. } = self;
+        let definition_of = |key: &Bytes| {
+            let resource = scope.object_key(key).filter(|object| object.group.is_some())?.resource_name();
+            Some(Bytes::from(format!("{}{CRDS}{resource}", scope.split(key)?.0)))
+        };
+        let definitions = BTreeSet::from_iter(hidden.iter().filter_map(definition_of));
+        let (definitions, live, access, accounts) = tokio::try_join!(
+            get_existing(etcd, Vec::from_iter(definitions), 0),
+            self.of_waiting_kinds(scope),
+            read_access(etcd, scope, encryption),
+            Scan::keys(etcd, scope.ranges_below("serviceaccounts/"), PAGE).map(|account| namespaced_name(&account.key)),
+        )?;
+        encryption.unwrap_keys(&definitions).await;
+        let with_name = |kv: &KeyValue| {
+            let is_copy =
+                scope.in_scope(&kv.key) && !content::is_filtered(scope, &Kinds::default(), &encryption.keyring, kv);
+            let key = (is_copy && is_waiting_definition(scope, &kv.key)).then(|| kv.key.clone());
+            Some((content::crd_name(scope, &kv.key)?.to_owned(), key))
+        };
+        let is_hidden = HashSet::<_>::from_iter(&hidden);
+        let staying = live.iter().filter(|kv| !is_hidden.contains(&kv.key)).filter_map(|kv| scope.object_key(&kv.key));
+        let in_use = staying.filter(|object| object.group.is_some()).map(|object| object.resource_name()).collect();
+        let definitions = definitions.iter().filter_map(with_name).collect();
+        Ok(decide(scope, Facts { hidden, in_use, definitions, access, accounts }))
+    }
+
+    /// Makes the definitions wait, and frees the attachments from the volumes. The objects may wait when this returns.
+    pub async fn begin_hiding(&self, scope: &Scope, hiding: &Hiding, fence: &[Compare]) -> Result<(), GuardError> {
+        let mut changes = self.inline_volumes(scope, &hiding.keys).await?;
+        for KeyValue { key, value, mod_revision, .. } in get_existing(self.etcd, hiding.definitions.clone(), 0).await? {
+            let entry = Op::Put { key: self.keys.waiting_entry(&key), value, lease: 0 };
+            let mut change = Change::if_unchanged(mod_revision, Op::Delete { key });
+            change.ops.push(entry);
+            changes.push(change);
+        }
+        if !commit_each(self.etcd, fence, changes).await? {
+            return Err(GuardError::Contended);
+        }
+        if !hiding.definitions.is_empty() && self.pods(scope).has_api_server().await? {
+            sleep(TEARDOWN_DELAY).await;
+        }
+        Ok(())
+    }
+
+    /// The writes after which an attacher can detach these volumes without their PersistentVolumes.
+    async fn inline_volumes(&self, scope: &Scope, hidden: &[Bytes]) -> Result<Vec<Change>, Error> {
+        let is_volume = |key: &&Bytes| kind_of(scope, key).is_some_and(|kind| kind.until == WaitUntil::Promotion);
+        let hidden: HashSet<&Bytes> = hidden.iter().filter(is_volume).collect();
+        if hidden.is_empty() {
+            return Ok(Vec::new());
+        }
+        let Guards { etcd, encryption, .. } = self;
+        let keyring = &encryption.keyring;
+        let with_volume = |attachment: KeyValue| {
+            let (prefix, _) = scope.split(&attachment.key)?;
+            let volume = Bytes::from(format!("{prefix}{VOLUMES}{}", content::header(keyring, &attachment)?.bound_to));
+            hidden.contains(&volume).then_some((volume, attachment))
+        };
+        let attachments = Scan::objects(etcd, encryption, scope.ranges_below("volumeattachments/"), PAGE);
+        let attachments: Vec<(Bytes, KeyValue)> = attachments.filter_map(with_volume).await?;
+        let volumes = get_existing(etcd, attachments.iter().map(|(volume, _)| volume.clone()).collect(), 0).await?;
+        encryption.unwrap_keys(&volumes).await;
+        let volumes: HashMap<Bytes, Bytes> = volumes.into_iter().map(|kv| (kv.key, kv.value)).collect();
+        let inline = |(volume, KeyValue { key, value, mod_revision, .. }): (Bytes, KeyValue)| {
+            let volume = keyring.decrypt(&volume, volumes.get(&volume)?).ok()?;
+            let inlined = with_inline_volume(&keyring.decrypt(&key, &value).ok()?, &volume)?;
+            let value = keyring.encrypt_like((&key, &value), &key, &inlined)?;
+            Some(Change::if_unchanged(mod_revision, Op::Put { key, value, lease: 0 }))
+        };
+        Ok(attachments.into_iter().filter_map(inline).collect())
+    }
+
+    /// The keys of all live objects, in scope or not, of the resources whose copies may wait.
+    async fn of_waiting_kinds(&self, scope: &Scope) -> Result<Vec<KeyValue>, Error> {
+        let directory = |key: &[u8]| {
+            let (prefix, relative) = scope.split(key)?;
+            Some([prefix.as_bytes(), resource_of(relative)?, b"/"].concat())
+        };
+        let end_of = |key: &[u8]| directory(key).map_or_else(|| successor(key), |directory| prefix_end(&directory));
+        let bulk = scope.bulk_out_of_scope();
+        let ranges = scope.ranges_below("").iter().flat_map(|range| range.without(&bulk)).collect();
+        let firsts = first_keys(self.etcd, ranges, end_of, RESOURCES_MAX).await?;
+        let mut scans = Vec::new();
+        for directory in firsts.iter().filter_map(|first| directory(first)) {
+            if may_wait_in_directory(scope, &directory) {
+                scans.push(Scan::keys(self.etcd, [KeyRange::prefix(&directory)], PAGE).map::<_, Vec<_>>(|kv| kv));
+            }
+        }
+        Ok(try_join_all(scans).await?.concat())
+    }
+}
+
+/// Reads the permissions of a cluster's service accounts.
+pub async fn read_access(etcd: &Etcd, scope: &Scope, encryption: &Encryption) -> Result<Access, Error> {
+    let objects = |directories: [&str; 2]| {
+        Scan::objects(etcd, encryption, directories.map(|directory| scope.ranges_below(directory)).concat(), PAGE)
+    };
+    let mut access = Access::default();
+    let mut bindings = objects(BINDINGS);
+    while let Some(page) = bindings.next().await? {
+        page.kvs.iter().for_each(|binding| access.add_binding(scope, &encryption.keyring, binding));
+    }
+    let mut roles = objects(ROLES);
+    while let Some(page) = roles.next().await? {
+        page.kvs.iter().for_each(|role| access.add_role(&encryption.keyring, role));
+    }
+    Ok(access)
+}
