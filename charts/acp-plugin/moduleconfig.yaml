@@ -76,6 +76,7 @@ spec:
     keep_namespaces: ''
     block_namespaces: ''
     run_namespaces: ''
+    allowed_readers: ''
   deployDescriptors:
     - path: active_cluster_vip
       displayName: Active Global Cluster VIP
@@ -194,6 +195,17 @@ spec:
         - 'urn:alm:descriptor:description:en:Namespaces whose copied workloads run on the standby too, and can act on production. Comma separated.'
         - 'urn:alm:descriptor:description:zh:在这些命名空间中，复制的工作负载也在备用集群上运行，并可能影响生产环境。以逗号分隔。'
         - 'urn:alm:descriptor:description:ru:Пространства имён, копии рабочих нагрузок которых работают и в резервном кластере и могут влиять на рабочую среду. Через запятую.'
+    - path: allowed_readers
+      displayName: Allowed Readers
+      description: 'Service accounts whose programs destroy nothing when objects wait on the standby, as NAMESPACE/NAME. Comma separated.'
+      x-descriptors:
+        - 'urn:alm:descriptor:com.tectonic.ui:text'
+        - 'urn:alm:descriptor:label:en:Allowed Readers'
+        - 'urn:alm:descriptor:label:zh:允许的读取方'
+        - 'urn:alm:descriptor:label:ru:Разрешённые читатели'
+        - 'urn:alm:descriptor:description:en:Service accounts whose programs destroy nothing when objects wait on the standby, as NAMESPACE/NAME. Comma separated.'
+        - 'urn:alm:descriptor:description:zh:对象在备用集群上等待时，其程序不会销毁任何内容的服务账号，格式为 NAMESPACE/NAME。以逗号分隔。'
+        - 'urn:alm:descriptor:description:ru:Сервисные аккаунты, программы которых ничего не удаляют, пока объекты ожидают в резервном кластере, в виде NAMESPACE/NAME. Через запятую.'
   editDescriptors:
     - path: active_cluster_vip
       displayName: Active Global Cluster VIP
@@ -309,6 +321,17 @@ spec:
         - 'urn:alm:descriptor:description:en:Namespaces whose copied workloads run on the standby too, and can act on production. Comma separated.'
         - 'urn:alm:descriptor:description:zh:在这些命名空间中，复制的工作负载也在备用集群上运行，并可能影响生产环境。以逗号分隔。'
         - 'urn:alm:descriptor:description:ru:Пространства имён, копии рабочих нагрузок которых работают и в резервном кластере и могут влиять на рабочую среду. Через запятую.'
+    - path: allowed_readers
+      displayName: Allowed Readers
+      description: 'Service accounts whose programs destroy nothing when objects wait on the standby, as NAMESPACE/NAME. Comma separated.'
+      x-descriptors:
+        - 'urn:alm:descriptor:com.tectonic.ui:text'
+        - 'urn:alm:descriptor:label:en:Allowed Readers'
+        - 'urn:alm:descriptor:label:zh:允许的读取方'
+        - 'urn:alm:descriptor:label:ru:Разрешённые читатели'
+        - 'urn:alm:descriptor:description:en:Service accounts whose programs destroy nothing when objects wait on the standby, as NAMESPACE/NAME. Comma separated.'
+        - 'urn:alm:descriptor:description:zh:对象在备用集群上等待时，其程序不会销毁任何内容的服务账号，格式为 NAMESPACE/NAME。以逗号分隔。'
+        - 'urn:alm:descriptor:description:ru:Сервисные аккаунты, программы которых ничего не удаляют, пока объекты ожидают в резервном кластере, в виде NAMESPACE/NAME. Через запятую.'
   valuesTemplates:
     acp/etcd-sync: |
       global:
@@ -326,6 +349,7 @@ spec:
       keep_namespaces: << .MiConfig.keep_namespaces | default "" | quote >>
       block_namespaces: << .MiConfig.block_namespaces | default "" | quote >>
       run_namespaces: << .MiConfig.run_namespaces | default "" | quote >>
+      allowed_readers: << .MiConfig.allowed_readers | default "" | quote >>
       # If the platform encrypts at rest, both clusters have this file.
       encryption:
         hostFile: /etc/kubernetes/encryption-provider.conf

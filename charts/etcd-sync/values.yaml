@@ -32,6 +32,8 @@ workload_clusters: false
 keep_namespaces: ""
 block_namespaces: ""
 run_namespaces: ""
+# The form's service accounts for allow-reader, comma separated.
+allowed_readers: ""
 
 # The token itself. The chart stores it in the Secret etcd-sync-active-cluster-token. A JWT may be in base64.
 # Ignored if active_cluster_token_secret_ref is set.

@@ -53,10 +53,10 @@ imagePullSecrets:
 {{- if and (contains ":" .) (not (hasPrefix "[" .)) }}[{{ . }}]{{ else }}{{ . }}{{ end }}
 {{- end }}
 
-{{/* The value `config`, with the namespaces of the plugin's form added to their flags. */}}
+{{/* The value `config`, with the lists of the plugin's form added to their flags. */}}
 {{- define "etcd-sync.givenConfig" -}}
 {{- $given := deepCopy (.Values.config | default dict) -}}
-{{- range $value, $flag := dict "keep_namespaces" "exclude-namespace" "block_namespaces" "block-namespace" "run_namespaces" "run-namespace" }}
+{{- range $value, $flag := dict "keep_namespaces" "exclude-namespace" "block_namespaces" "block-namespace" "run_namespaces" "run-namespace" "allowed_readers" "allow-reader" }}
 {{- with compact (splitList "," (nospace (get $.Values $value | default ""))) }}
 {{- $_ := set $given $flag (concat (without (splitList "," (include "etcd-sync.list" (get $given $flag | default list))) "") .) }}
 {{- end }}

@@ -13,7 +13,7 @@ use crate::schemas::Schemas;
 use crate::{CHART, NAMESPACE, documents, file, object};
 
 /// Display name and value key.
-const PARAMETERS: [(&str, &str); 10] = [
+const PARAMETERS: [(&str, &str); 11] = [
     ("Active Global Cluster VIP", "active_cluster_vip"),
     ("Active Global Cluster ETCD Endpoints", "active_cluster_etcd_endpoints"),
     ("Standby Cluster ETCD Endpoints", "standby_cluster_etcd_endpoints"),
@@ -24,6 +24,7 @@ const PARAMETERS: [(&str, &str); 10] = [
     ("Namespaces to Keep", "keep_namespaces"),
     ("Namespaces to Copy and Block", "block_namespaces"),
     ("Namespaces to Copy and Run", "run_namespaces"),
+    ("Allowed Readers", "allowed_readers"),
 ];
 const DISPLAY_NAME: &str = "Alauda Container Platform etcd Synchronizer";
 /// The plugin's manifests. The first is a symlink to [`PLUGIN`], and the second is generated from [`PLUGIN`] and
@@ -213,6 +214,7 @@ fn form_values_reach_the_chart() -> Result<()> {
     filled["config"]["keep_namespaces"] = json!("dns, mail");
     filled["config"]["block_namespaces"] = json!("shop");
     filled["config"]["run_namespaces"] = json!("monitoring");
+    filled["config"]["allowed_readers"] = json!("cpaas-system/*");
     let map = config_file_text(&rendered(&filled)?)?;
     for expected in [
         "https://192.0.2.11:2379",
@@ -224,6 +226,7 @@ fn form_values_reach_the_chart() -> Result<()> {
         "workload-clusters: true",
         "exclude-namespace:\n- dns\n- mail\n",
         "block-namespace:\n- shop\n",
+        "allow-reader:\n- cpaas-system/*\n",
         "run-namespace:\n- monitoring\n",
         "encryption-config",
     ] {
