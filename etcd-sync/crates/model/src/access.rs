@@ -8,6 +8,7 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::pods::OWN_PROGRAMS;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::definitions::DefinitionNames;
 use etcd_sync_core::scope::pods::NamespacePods;
 
 use crate::recovery::fields::{Fields, Path};
@@ -55,6 +56,8 @@ struct Holder {
     pods: NamespacePods,
     /// The namespace to which the binding is limited.
     within: Option<String>,
+    /// The binding covers the whole cluster, or a namespace that is copied.
+    covers_copies: bool,
 }
 
 /// The group and the resource may be [`ANY`].
@@ -93,6 +96,7 @@ impl Access {
                     account: format!("{namespace}/{name}"),
                     pods,
                     within: within.map(str::to_owned),
+                    covers_copies: within.is_none() || scope.in_scope(&stored.key),
                 });
             }
         }
@@ -123,13 +127,28 @@ impl Access {
         self.is_incomplete || self.roles.values().any(|role| role.grants(resource).any(counts))
     }
 
-    /// The accounts that may list a resource in one of these namespaces, other than by Kubernetes' own roles.
+    /// The accounts that may list a resource in a copied namespace or in one of these, other than by Kubernetes' own roles.
     pub fn readers<'a>(&'a self, resource: &'a str, namespaces: &'a BTreeSet<&str>) -> impl Iterator<Item = &'a str> {
         let sees_objects = |(holder, rule): &(&Holder, &Rule)| {
-            rule.can_list && holder.within.as_deref().is_none_or(|namespace| namespaces.contains(namespace))
+            let is_within = holder.within.as_deref().is_some_and(|namespace| namespaces.contains(namespace));
+            rule.can_list && (holder.covers_copies || is_within)
         };
         let known = self.grants(resource).filter(sees_objects).map(|(holder, _)| holder.account.as_str());
         known.chain(self.is_incomplete.then_some("*/*"))
+    }
+
+    /// The custom resources whose copies the selected accounts may list by a rule that names their group.
+    pub fn named_by(&self, is_selected: impl Fn(&str) -> bool) -> DefinitionNames {
+        let is_held = |role: &&Role| {
+            !role.is_built_in && role.holders.iter().any(|holder| holder.covers_copies && is_selected(&holder.account))
+        };
+        let rules = self.roles.values().filter(is_held).flat_map(|role| &role.rules);
+        let naming = rules.filter(|rule| rule.can_list && rule.group.contains('.'));
+        DefinitionNames(naming.map(|rule| format!("{}.{}", rule.resource, rule.group)).collect())
+    }
+
+    pub fn is_incomplete(&self) -> bool {
+        self.is_incomplete
     }
 
     /// Whether a rule of an account names the group of a resource, which shows that its program works with it.

@@ -6,7 +6,7 @@ use etcd_sync_core::etcd::kv::{Event, KeyValue, printable};
 use etcd_sync_core::etcd::request::Page;
 use etcd_sync_core::link::paused::Pause;
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_core::link::waiting::{belongs_to_deferred, is_waiting_definition, waits};
+use etcd_sync_core::link::waiting::{belongs_to_deferred, waits};
 use etcd_sync_core::object::encryption::Undecryptable;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::object::{self, Header, Owner};
@@ -205,13 +205,19 @@ impl Classifier<'_> {
             self.standby.is_finished(&kv.key, &header.uid)
                 || belongs_to_deferred(&self.ctx.scope, &self.schema.kinds, &kv.key, header)
                 || self.standby.waits_with_owners(&self.ctx.scope, &self.schema.kinds, &kv.key, header)
-                || is_waiting_definition(&self.ctx.scope, &kv.key) && self.standby.waiting.contains(&kv.key)
+                || self.definition_waits(&kv.key)
                 || self.has_withheld_owners(kv, header)
                 || self.standby.is_volume_taken(&self.ctx.scope, &kv.key, header)
         };
         let waits =
             waits(&self.ctx.scope, &kv.key, header.as_ref()) || header.as_ref().is_some_and(waits_for_other_reason);
         if waits { ValueAction::Waits } else { ValueAction::Write(header.map(Box::new)) }
+    }
+
+    /// Whether a key is that of a CRD that waits. One that may become live does so after the copy, which moves its objects.
+    fn definition_waits(&self, key: &[u8]) -> bool {
+        let is_early = self.standby.checkpoint.phase != Phase::Streaming && self.standby.waiting.contains(key);
+        is_early && content::crd_name(&self.ctx.scope, key).is_some() || self.ctx.scope.definition_waits(key)
     }
 
     fn classify_undecodable(&mut self, kv: &KeyValue, reason: String) -> ValueAction {

@@ -4,6 +4,8 @@ mod explain;
 pub mod flags;
 mod report;
 
+use std::sync::Arc;
+
 use anyhow::{Context, Result, bail};
 use common_text::style::Palette;
 use etcd_sync_config::Config;
@@ -73,6 +75,7 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
     let limit = options.limit;
     let mut planning =
         Planning::start(&config, &pair, &encryption, &record, limit).await.context("the plan is incomplete")?;
+    planning.scope = Arc::new(Arc::unwrap_or_clone(planning.scope).with_definitions(start.guards.definitions.clone()));
     let mut walk = Walk::new(planning.scope.ranges(), walk_options());
     // The preflight has already unwrapped the KMS data keys of its samples.
     pair.walk(&mut walk, None, |chunk, _| planning.add_chunk(chunk)).await.context("the plan is incomplete")?;

@@ -31,7 +31,7 @@ impl VolumeReader<'_> {
     pub async fn waiting_claims(self, pair: &Pair) -> Result<Claims, Error> {
         let mut claims = Claims::default();
         for live in self.scope.ranges_below(VOLUMES) {
-            let range = KeyRange::prefix(&pair.keys.waiting_entry(&live.start));
+            let range = pair.keys.waiting_range(&live);
             let add = |entry: KeyValue| {
                 let volume = KeyValue { key: entry.key.slice(pair.keys.waiting_prefix.len()..), ..entry };
                 claims.add_volume(&self.encryption.keyring, &volume);

@@ -1,6 +1,5 @@
 //! Makes a cluster the primary: the role first, then the waiting objects, then the guards.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -307,7 +306,7 @@ async fn pairs_of_same_primary(etcd: &Etcd, keys: &StateKeys) -> Result<Vec<(Sta
 }
 
 /// No synchronizer renews the holds after the promotion, and older clients would take them during a long activation.
-async fn keep_renewing(holds: Holds<'_>, scope: &Scope, fence: &[Compare]) -> Infallible {
+async fn keep_renewing(holds: Holds<'_>, scope: &Scope, fence: &[Compare]) -> ! {
     loop {
         sleep(RENEWAL_INTERVAL).await;
         if let Err(error) = holds.renew(scope, fence).await {

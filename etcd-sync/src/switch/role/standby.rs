@@ -72,12 +72,9 @@ impl BecomeStandby<'_> {
         let guards = &Guards::new(&pair.standby, &pair.keys, encryption, &config.scope);
         let read = async {
             let scope = guards.scope_beside(&pair.primary, &config.scope, rules).await?;
-            let local = local_keys(&pair.standby, &pair.keys).await?;
-            let found = guards.may_wait(&scope).await?.into_iter().map(|kv| kv.key);
-            let hidden = guards.unfiltered(&scope, found.filter(|key| !local.contains(key)).collect()).await?;
-            guards.plan_hiding(&scope, hidden).await
+            guards.readers(&scope, &local_keys(&pair.standby, &pair.keys).await?).await
         };
-        Ok(Box::pin(read).await.context("the permissions of the new standby's programs cannot be read")?.readers)
+        Box::pin(read).await.context("the permissions of the new standby's programs cannot be read")
     }
 
     /// Prepares the cluster for the waiting of the live objects with these keys, while `fence` is true.
@@ -86,7 +83,7 @@ impl BecomeStandby<'_> {
         let BecomeStandby { config, pair, encryption, rules } = *self;
         let guards = &Guards::new(&pair.standby, &pair.keys, encryption, &config.scope);
         let scope = &guards.scope_for(&config.scope, rules).await.context(NOT_BEGUN)?;
-        let hiding = &Box::pin(guards.plan_hiding(scope, keys.to_vec())).await.context(NOT_BEGUN)?;
+        let hiding = &Box::pin(guards.plan_hiding(scope, keys.to_vec(), Vec::new())).await.context(NOT_BEGUN)?;
         ensure!(hiding.readers.0.is_empty(), "{}", hiding.readers);
         with_retries(|| Box::pin(guards.begin_hiding(scope, hiding, from_ref(&fence)))).await.context(NOT_BEGUN)
     }

@@ -12,6 +12,7 @@ use common_text::first;
 use crate::link::format::Mode;
 use crate::link::state::{Checkpoint, Phase};
 use crate::scope::Scope;
+use crate::scope::definitions::Definitions;
 use crate::scope::pods::{NamespaceOrigins, PodRules};
 
 /// Maximum numbers of service accounts in a message, and of the resources of each.
@@ -24,6 +25,7 @@ pub struct GuardChange {
     /// The rules that the session records.
     pub rules: PodRules,
     pub origins: NamespaceOrigins,
+    pub definitions: Definitions,
     pub hiding: Hiding,
     /// Whether pods may exist that the rules refuse.
     pub ends_pods: bool,
@@ -53,7 +55,7 @@ impl fmt::Display for Readers {
         let readers = Vec::from_iter(self.0.iter().map(with_resources));
         write!(
             f,
-            "live objects must begin to wait, and the programs of these service accounts would take them for deleted: {}. \
+            "objects must begin to wait, and the programs of these service accounts would take them for deleted: {}. \
              A program such as ExternalDNS then deletes what it has made for them. Stop each such program on this cluster \
              until its promotion. Then name all these accounts in --allow-reader",
             first(&readers, readers.len() as u64, READERS_NAMED_MAX)
@@ -64,7 +66,7 @@ impl fmt::Display for Readers {
 impl GuardChange {
     /// The scope as the session applies it.
     pub fn apply(&self, scope: &Scope) -> Scope {
-        self.rules.apply(scope).with_origins(self.origins.clone())
+        self.rules.apply(scope).with_origins(self.origins.clone()).with_definitions(self.definitions.clone())
     }
 }
 

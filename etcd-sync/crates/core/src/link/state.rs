@@ -10,7 +10,7 @@ use super::own_revisions::OwnRevisions;
 use super::pause_reason::PauseReason;
 use super::witness::Witness;
 use crate::etcd::cluster_id::ClusterId;
-use crate::etcd::kv::Revision;
+use crate::etcd::kv::{KeyRange, Revision};
 use crate::named_enum;
 use crate::revision::{PrimaryRevision, StandbyRevision};
 use crate::scope::pods::PodRules;
@@ -181,6 +181,11 @@ impl StateKeys {
 
     pub fn waiting_entry(&self, key: &[u8]) -> Bytes {
         [&self.waiting_prefix[..], key].concat().into()
+    }
+
+    /// The range of the waiting entries whose objects are in `range`, which must have an end.
+    pub fn waiting_range(&self, range: &KeyRange) -> KeyRange {
+        KeyRange { start: self.waiting_entry(&range.start), end: self.waiting_entry(&range.end) }
     }
 
     /// The inverse of [`Self::waiting_entry`], or `None` for any other key.

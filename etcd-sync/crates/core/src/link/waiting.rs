@@ -103,13 +103,6 @@ pub fn may_wait_in_directory(scope: &Scope, directory: &[u8]) -> bool {
     kind_of(scope, &sample).is_some() || is_entry_point(scope, directory)
 }
 
-/// Whether a key is that of a CRD whose copied objects all wait. Such a CRD keeps waiting once it has begun to.
-pub fn is_waiting_definition(scope: &Scope, key: &[u8]) -> bool {
-    let Some(((prefix, _), name)) = scope.split(key).zip(content::crd_name(scope, key)) else { return false };
-    let Some((resource, group)) = name.split_once('.') else { return false };
-    scope.is_deferred(format!("{prefix}{group}/{resource}/kube-node-lease/name").as_bytes())
-}
-
 fn volume_kind(scope: &Scope, key: &[u8]) -> Option<&'static WaitingKind> {
     let (_, relative) = scope.split(key).filter(|_| !scope.has_live_volumes())?;
     KINDS.iter().find(|kind| relative.starts_with(kind.directory.as_bytes()))

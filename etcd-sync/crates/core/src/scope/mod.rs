@@ -5,6 +5,7 @@ mod by_resource;
 mod config;
 pub mod content;
 pub mod controllers;
+pub mod definitions;
 pub mod directory;
 mod error;
 mod fingerprint;
@@ -75,9 +76,10 @@ pub struct Scope {
     run_setting: Option<Vec<String>>,
     blocked_namespaces: Vec<String>,
     allowed_readers: Vec<String>,
-    /// These two come from the standby's record, so the fingerprint omits them.
+    /// These three come from the standby, so the fingerprint omits them.
     pod_rules: PodRules,
     origins: NamespaceOrigins,
+    definitions: definitions::Definitions,
     controllers: ControllerSettings,
     fingerprint: Fingerprint,
     fingerprint_source: Arc<FingerprintSource>,
@@ -133,6 +135,7 @@ impl Scope {
             blocked_namespaces: pods::patterns("--block-namespace", &config.blocked_namespaces)?,
             allowed_readers: pods::reader_patterns(&config.allowed_readers)?,
             origins: NamespaceOrigins::default(),
+            definitions: definitions::Definitions::default(),
             controllers: ControllerSettings::new(config)?,
             fingerprint,
             fingerprint_source: Arc::new(source),

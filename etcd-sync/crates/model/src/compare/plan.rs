@@ -218,6 +218,7 @@ impl CopyPlan {
             _ if decoded.is_some_and(|it| belongs_to_deferred(scope, &self.kinds, &kv.key, &it.header)) => {
                 KeyOutcome::Wait
             }
+            None if scope.definition_waits(&kv.key) => KeyOutcome::Wait,
             None => KeyOutcome::Create,
             Some(standby) if standby.value == kv.value => KeyOutcome::Unchanged,
             Some(_) => KeyOutcome::Overwrite,

@@ -134,7 +134,7 @@ async fn add_range(
         let range = KeyRange { start: std::mem::replace(&mut rest.start, end.clone()), end };
         let mut live = page.kvs;
         encryption.unwrap_keys(&live).await;
-        let entries = KeyRange { start: keys.waiting_entry(&range.start), end: keys.waiting_entry(&range.end) };
+        let entries = keys.waiting_range(&range);
         let mut waiting_pages = standby.pages(request(entries));
         while let Some(page) = waiting_pages.next().await? {
             let with_live_key = |kv: KeyValue| KeyValue { key: kv.key.slice(keys.waiting_prefix.len()..), ..kv };

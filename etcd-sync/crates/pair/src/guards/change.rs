@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashSet};
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
-use etcd_sync_core::link::guards::GuardChange;
+use etcd_sync_core::link::guards::{GuardChange, Hiding};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
@@ -48,13 +48,15 @@ impl Survey<'_> {
             scope = scope.with_origins(origins);
             undecided = self.undecided(&scope, recorded).await?;
         }
-        let hiding = self.guards.plan_hiding(&scope, self.live_copies(&scope, recorded).await?).await?;
+        let (hiding, definitions) =
+            tokio::try_join!(Box::pin(self.hiding(&scope, recorded)), Box::pin(self.guards.definitions(&scope)))?;
         let rules = PodRules::next(settings, recorded, !hiding.keys.is_empty());
         let is_first_sync = recorded.is_none_or(|recorded| recorded.phase == Phase::FirstSync);
         Ok(GuardChange {
             ends_pods: is_new || is_first_sync || rules.is_restarting,
             rules,
             origins: scope.origins().clone(),
+            definitions,
             hiding,
             undecided,
         })
@@ -109,14 +111,30 @@ impl Survey<'_> {
         Ok(names.into_iter().filter(|name| !scope.may_replace_workloads(name)).collect())
     }
 
-    /// The keys of the copies that are live although they should wait.
-    async fn live_copies(&self, scope: &Scope, recorded: Option<&Checkpoint>) -> Result<Vec<Bytes>, Error> {
-        let Survey { guards, primary, record, local } = self;
-        // No resync begins while a resource cannot be decrypted, and none moves the objects of a paused kind.
+    /// Plans the waiting of the copies that are live although they should wait.
+    async fn hiding(&self, scope: &Scope, recorded: Option<&Checkpoint>) -> Result<Hiding, Error> {
+        let Survey { guards, record, .. } = self;
+        // No resync begins while a resource cannot be decrypted.
         if record.paused_kinds.has_unreadable_resource() {
-            return Ok(Vec::new());
+            return Ok(Hiding::default());
         }
-        let mut found = guards.may_wait(scope).await?;
+        let hidden = self.copies(scope, recorded, guards.may_wait(scope).await?).await?;
+        // The programs of a cluster that has served would also miss the objects that the primary creates later.
+        let mut served = Vec::new();
+        if recorded.is_some_and(|recorded| recorded.pods.is_restarting && recorded.phase != Phase::Streaming) {
+            served = self.copies(scope, recorded, guards.served_definitions(scope).await?).await?;
+        }
+        guards.plan_hiding(scope, hidden, served).await
+    }
+
+    /// Selects the keys of the copies, except those of paused kinds, which no resync moves.
+    async fn copies(
+        &self,
+        scope: &Scope,
+        recorded: Option<&Checkpoint>,
+        mut found: Vec<KeyValue>,
+    ) -> Result<Vec<Bytes>, Error> {
+        let Survey { guards, primary, record, local } = self;
         let paused = record.paused_kinds.resources();
         let is_paused =
             |key: &[u8]| scope.object_key(key).is_some_and(|object| paused.contains(&object.resource_name()));

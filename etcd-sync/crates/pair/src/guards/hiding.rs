@@ -8,17 +8,16 @@ use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, prefix_end, successor};
 use etcd_sync_core::etcd::request::{Compare, Op};
-use etcd_sync_core::link::guards::Hiding;
+use etcd_sync_core::link::guards::{Hiding, Readers};
 use etcd_sync_core::link::holds::{Change, name as namespaced_name};
-use etcd_sync_core::link::waiting::{
-    VOLUMES, WaitUntil, is_waiting_definition, kind_of, may_wait_in_directory, value_waits,
-};
+use etcd_sync_core::link::waiting::{VOLUMES, WaitUntil, kind_of, may_wait_in_directory, value_waits};
 use etcd_sync_core::object::attachment::with_inline_volume;
 use etcd_sync_core::object::object_key::resource_of;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, CRDS, Kinds};
+use etcd_sync_core::scope::definitions::Definitions;
 use etcd_sync_model::access::{Access, BINDINGS, ROLES};
-use etcd_sync_model::hiding::{Facts, decide};
+use etcd_sync_model::hiding::{Facts, Programs, decide};
 use futures_util::future::try_join_all;
 use tokio::time::sleep;
 
@@ -52,8 +51,35 @@ impl Guards<'_> {
         Ok(found)
     }
 
+    /// The live CRDs in scope whose copied objects wait. They have no values.
+    pub(super) async fn served_definitions(&self, scope: &Scope) -> Result<Vec<KeyValue>, Error> {
+        let is_wanted = |kv: &KeyValue| scope.in_scope(&kv.key) && scope.defines_waiting_objects(&kv.key);
+        Scan::keys(self.etcd, scope.ranges_below(CRDS), PAGE).filter_map(|kv| is_wanted(&kv).then_some(kv)).await
+    }
+
+    /// Reads the facts that decide which of the primary's CRDs wait.
+    pub(super) async fn definitions(&self, scope: &Scope) -> Result<Definitions, Error> {
+        let name = |key: &[u8]| content::crd_name(scope, key).map(str::to_owned);
+        let entries = Vec::from_iter(scope.ranges_below(CRDS).iter().map(|range| self.keys.waiting_range(range)));
+        let (served, waiting, programs) = tokio::try_join!(
+            Scan::keys(self.etcd, scope.ranges_below(CRDS), PAGE).filter_map(|kv| name(&kv.key)),
+            Scan::keys(self.etcd, entries, PAGE).filter_map(|entry| name(&self.keys.waiting_key(&entry.key)?)),
+            self.programs(scope),
+        )?;
+        Ok(programs.definitions(scope, served, waiting))
+    }
+
+    /// The programs that would miss objects, now or later, if this cluster became a standby. `local` are its own keys.
+    pub async fn readers(&self, scope: &Scope, local: &HashSet<Bytes>) -> Result<Readers, Error> {
+        let copies = |found: Vec<KeyValue>| found.into_iter().map(|kv| kv.key).filter(|key| !local.contains(key));
+        let (objects, definitions) = tokio::try_join!(self.may_wait(scope), self.served_definitions(scope))?;
+        let hidden = self.unfiltered(scope, copies(objects).collect()).await?;
+        let facts = self.hiding_facts(scope, hidden, copies(definitions).collect()).await?;
+        Ok(decide(scope, Facts { names_all_readers: true, ..facts }).readers)
+    }
+
     /// Selects the keys whose objects exist and are not filtered by their content.
-    pub async fn unfiltered(&self, scope: &Scope, keys: Vec<Bytes>) -> Result<Vec<Bytes>, Error> {
+    async fn unfiltered(&self, scope: &Scope, keys: Vec<Bytes>) -> Result<Vec<Bytes>, Error> {
         let mut found = Vec::new();
         for some in keys.chunks(VALUES_AT_ONCE) {
             let mut objects = get_existing(self.etcd, some.to_vec(), 0).await?;
@@ -64,35 +90,47 @@ impl Guards<'_> {
         Ok(found)
     }
 
-    /// Decides what must precede the waiting of the live objects with these keys.
-    pub async fn plan_hiding(&self, scope: &Scope, hidden: Vec<Bytes>) -> Result<Hiding, Error> {
-        if hidden.is_empty() {
+    /// Decides what must precede the waiting of the live objects in `hidden`. The CRDs in `served` may wait too.
+    pub async fn plan_hiding(&self, scope: &Scope, hidden: Vec<Bytes>, served: Vec<Bytes>) -> Result<Hiding, Error> {
+        if hidden.is_empty() && served.is_empty() {
             return Ok(Hiding::default());
         }
+        Ok(decide(scope, self.hiding_facts(scope, hidden, served).await?))
+    }
+
+    async fn hiding_facts(&self, scope: &Scope, hidden: Vec<Bytes>, served: Vec<Bytes>) -> Result<Facts, Error> {
         let Guards { etcd, encryption, .. } = self;
         let definition_of = |key: &Bytes| {
             let resource = scope.object_key(key).filter(|object| object.group.is_some())?.resource_name();
             Some(Bytes::from(format!("{}{CRDS}{resource}", scope.split(key)?.0)))
         };
-        let definitions = BTreeSet::from_iter(hidden.iter().filter_map(definition_of));
-        let (definitions, live, access, accounts) = tokio::try_join!(
+        let definitions = BTreeSet::from_iter(hidden.iter().filter_map(definition_of).chain(served));
+        let (definitions, live, programs) = tokio::try_join!(
             get_existing(etcd, Vec::from_iter(definitions), 0),
             self.of_waiting_kinds(scope),
-            read_access(etcd, scope, encryption),
-            Scan::keys(etcd, scope.ranges_below("serviceaccounts/"), PAGE).map(|account| namespaced_name(&account.key)),
+            self.programs(scope),
         )?;
         encryption.unwrap_keys(&definitions).await;
         let with_name = |kv: &KeyValue| {
             let is_copy =
                 scope.in_scope(&kv.key) && !content::is_filtered(scope, &Kinds::default(), &encryption.keyring, kv);
-            let key = (is_copy && is_waiting_definition(scope, &kv.key)).then(|| kv.key.clone());
+            let key = (is_copy && scope.defines_waiting_objects(&kv.key)).then(|| kv.key.clone());
             Some((content::crd_name(scope, &kv.key)?.to_owned(), key))
         };
         let is_hidden = HashSet::<_>::from_iter(&hidden);
         let staying = live.iter().filter(|kv| !is_hidden.contains(&kv.key)).filter_map(|kv| scope.object_key(&kv.key));
         let in_use = staying.filter(|object| object.group.is_some()).map(|object| object.resource_name()).collect();
         let definitions = definitions.iter().filter_map(with_name).collect();
-        Ok(decide(scope, Facts { hidden, in_use, definitions, access, accounts }))
+        Ok(Facts { hidden, in_use, definitions, programs, names_all_readers: false })
+    }
+
+    async fn programs(&self, scope: &Scope) -> Result<Programs, Error> {
+        let accounts = Scan::keys(self.etcd, scope.ranges_below("serviceaccounts/"), PAGE);
+        let (access, accounts) = tokio::try_join!(
+            read_access(self.etcd, scope, self.encryption),
+            accounts.map(|account| namespaced_name(&account.key)),
+        )?;
+        Ok(Programs { access, accounts })
     }
 
     /// Makes the definitions wait, and frees the attachments from the volumes. The objects may wait when this returns.

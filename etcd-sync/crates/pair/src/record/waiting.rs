@@ -40,8 +40,7 @@ pub async fn activation_growth(standby: &Etcd, keys: &StateKeys) -> Result<u64, 
 
 /// The CRDs that wait, under their live keys.
 pub async fn waiting_definitions(standby: &Etcd, keys: &StateKeys, scope: &Scope) -> Result<Vec<KeyValue>, Error> {
-    let entries = |range: KeyRange| KeyRange::prefix(&keys.waiting_entry(&range.start));
-    let ranges = Vec::from_iter(scope.ranges_below(CRDS).into_iter().map(entries));
+    let ranges = Vec::from_iter(scope.ranges_below(CRDS).iter().map(|range| keys.waiting_range(range)));
     Scan::values(standby, ranges, CRDS_PAGE)
         .map(|kv| KeyValue { key: kv.key.slice(keys.waiting_prefix.len()..), ..kv })
         .await

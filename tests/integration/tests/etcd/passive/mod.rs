@@ -1,5 +1,6 @@
 //! A passive standby, as its etcd shows it. `kubernetes::passive` tests the same with real controllers.
 
+mod definitions;
 mod holds;
 mod own_workloads;
 mod pod_block;

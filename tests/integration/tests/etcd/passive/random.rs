@@ -15,6 +15,7 @@ use etcd_sync_harness::link::{Link, history};
 use etcd_sync_harness::soak;
 use serde_json::{Value, json};
 
+use super::definitions::{add_reader, define, definition_key};
 use super::switches::{FORCED, run};
 use super::{
     LEASE, MACHINE, block_keys, create_namespace, deploy, downgrade, exempt_namespaces, is_blocked, is_held, object,
@@ -106,16 +107,14 @@ impl World {
             [(&link.primary, "a", &NAMESPACES[..4]), (&link.standby, "b", &["both", "own"])]
         {
             create_namespace(cluster, "kube-public", name).await?;
+            add_reader(cluster, &CUSTOM.map(|(_, group, ..)| group)).await?;
             for namespace in namespaces {
                 create_namespace(cluster, namespace, &format!("namespace-{namespace}-{name}")).await?;
                 deploy(cluster, namespace, &format!("{namespace}-{name}"), true).await?;
             }
         }
         for (_, group, plural, kind) in CUSTOM {
-            let mut definition = object("apiextensions.k8s.io/v1", "CustomResourceDefinition", plural);
-            definition["spec"] =
-                json!({"group": group, "scope": "Namespaced", "names": {"plural": plural, "kind": kind}});
-            link.primary.put(definition_key(group, plural), definition.to_string()).await?;
+            define(&link.primary, group, plural, kind).await?;
         }
         let mut balancer = object("v1", "Service", "web");
         balancer["metadata"]["namespace"] = "shop".into();
@@ -234,7 +233,12 @@ impl World {
             })
             .await?;
             if !has_logged(QUESTION) {
-                return link.await_caught_up(WAIT_TIMEOUT).await;
+                link.await_caught_up(WAIT_TIMEOUT).await?;
+                let definition = &definition_key("acme.io", "widgets");
+                return await_true("a live object has its CRD", WAIT_TIMEOUT, || async {
+                    Ok(link.standby.get(WIDGET).await?.is_none() || link.standby.get(definition).await?.is_some())
+                })
+                .await;
             }
             ensure!(pods(&link.standby).await? == own_pods, "pods have ended before the decision");
         }
@@ -269,7 +273,7 @@ impl World {
         for key in [BALANCER, INGRESS].into_iter().filter(|_| self.daemon.is_some()) {
             ensure!(standby.get(key).await?.is_none(), "the standby's controllers see {key}");
         }
-        self.ensure_no_program_saw_objects_vanish().await?;
+        self.ensure_no_program_missed_objects().await?;
         self.checked = [primary.revision().await?, standby.revision().await?];
         Ok(())
     }
@@ -283,28 +287,28 @@ impl World {
         Ok(())
     }
 
-    /// The programs of excluded namespaces do not end, so they must lose the CRD before its objects.
-    async fn ensure_no_program_saw_objects_vanish(&self) -> Result<()> {
-        let mut live = BTreeSet::new();
-        for event in history(&self.link.standby.client(), 1).await? {
-            let key = printable(event.key());
-            if event.value().is_some() {
-                live.insert(key);
-                continue;
+    /// Pods end before an object waits. The programs of excluded namespaces do not end, so a CRD is never live while
+    /// its object waits.
+    async fn ensure_no_program_missed_objects(&self) -> Result<()> {
+        let mut stored = BTreeSet::new();
+        let events = history(&self.link.standby.client(), 1).await?;
+        for changes in events.chunk_by(|a, b| a.revision() == b.revision()) {
+            let before = stored.clone();
+            for event in changes {
+                let key = printable(event.key());
+                _ = if event.value().is_some() { stored.insert(key) } else { stored.remove(&key) };
             }
-            live.remove(&key);
-            let custom = CUSTOM.iter().find(|(object, ..)| *object == key && event.revision() > self.checked[1]);
-            let Some((_, group, plural, _)) = custom else { continue };
-            let running = live.iter().find(|key| key.starts_with(PODS));
-            ensure!(running.is_none(), "{key} was hidden from {running:?}");
-            ensure!(!live.contains(&definition_key(group, plural)), "{key} was hidden while its resource was served");
+            for (key, group, plural, _) in CUSTOM.into_iter().filter(|_| changes[0].revision() > self.checked[1]) {
+                let is_hidden = before.contains(key) && !stored.contains(key);
+                let running = stored.iter().find(|pod| is_hidden && pod.starts_with(PODS));
+                ensure!(running.is_none(), "{key} was hidden from {running:?}");
+                let entry = printable(&self.link.keys.waiting_entry(key.as_bytes()));
+                let waits = is_hidden || !stored.contains(key) && stored.contains(&entry);
+                ensure!(!waits || !stored.contains(&definition_key(group, plural)), "{key} waits, and its CRD is live");
+            }
         }
         Ok(())
     }
-}
-
-fn definition_key(group: &str, plural: &str) -> String {
-    format!("/registry/apiextensions.k8s.io/customresourcedefinitions/{plural}.{group}")
 }
 
 fn is_pod(event: &Event) -> bool {
