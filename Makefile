@@ -326,8 +326,8 @@ web: tests/e2e-web/node_modules/.package-lock.json ## Chromium and its driver, f
 .PHONY: require-node
 require-node:
 	@scripts/require node npm
-	@node -e 'process.exit(parseInt(process.versions.node) >= 18 ? 0 : 1)' || \
-		{ echo "too old: node $$(node --version). To get it: install Node.js 18 or newer from https://nodejs.org" >&2; exit 1; }
+	@node -e 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)' || \
+		{ echo "too old: node $$(node --version). To get it: install Node.js 26 or newer from https://nodejs.org" >&2; exit 1; }
 
 # npm writes this file when it is done.
 %/node_modules/.package-lock.json: %/package.json %/package-lock.json | require-node

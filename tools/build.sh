@@ -341,7 +341,7 @@ build_rust_program() {
 build() {
   local name="${1%-*}" line="${1##*-}"
   [[ "$name" == cargo-* || "$name" == mdbook ]] || command -v go >/dev/null ||
-    { echo "tools/build.sh: Go is missing; install it (go.dev/dl or apt-get install golang) and run again" >&2; exit 2; }
+    { echo "tools/build.sh: Go is missing; install Go 1.27 or newer from https://go.dev/dl and run again" >&2; exit 2; }
   case "$name" in
     crane) build_command crane "$line" github.com/google/go-containerregistry ;;
     actionlint) build_command actionlint "$line" github.com/rhysd/actionlint ;;

@@ -2,7 +2,7 @@
 // Renew them with `go get MODULE@VERSION && go mod download MODULE`, not with tidy.
 module etcd-sync.local/tools/crds
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/cert-manager/cert-manager v1.21.2

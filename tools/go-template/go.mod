@@ -1,7 +1,7 @@
 // Only for go vet and editors. tools/build.sh builds this program in the module of Helm.
 module etcd-sync.local/tools/go-template
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/Masterminds/sprig/v3 v3.3.0

@@ -1,6 +1,6 @@
 module etcd-sync.local/tools/kubernetes-1.34
 
-go 1.24.0
+go 1.27.0
 
 require k8s.io/kubernetes v1.34.4
 

@@ -1,7 +1,7 @@
 // Only for go vet and editors: tools/build.sh builds the program in the modules of the Kubernetes releases.
 module etcd-sync.local/tools/kubernetes-schema
 
-go 1.26.0
+go 1.27.0
 
 require k8s.io/client-go v0.36.3
 

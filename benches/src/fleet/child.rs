@@ -1,6 +1,5 @@
 //! A simulated agent. It registers, holds a real tunnel, and writes as often as a real agent, without a process of its own.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -26,7 +25,7 @@ pub const INTERVAL: Duration = Duration::from_secs(10);
 pub struct Child {
     id: String,
     name: String,
-    tasks: JoinSet<Result<Infallible>>,
+    tasks: JoinSet<Result<!>>,
 }
 
 impl Child {

@@ -4,7 +4,6 @@
 //! deleted, to avoid an update loop between the two programs.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -22,17 +21,17 @@ use tracing::{info, warn};
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Continuously removes the `clustersynchro-manager` finalizer.
-pub async fn remove_from_clusters(local: &kube::Client) -> Infallible {
+pub async fn remove_from_clusters(local: &kube::Client) -> ! {
     remove(local, pedia_clusters(), "clusterpedia.io/cluster-synchro-controller").await
 }
 
 /// Continuously removes the `controller-manager` finalizers.
-pub async fn remove_from_policies(local: &kube::Client) -> Infallible {
+pub async fn remove_from_policies(local: &kube::Client) -> ! {
     let policies = remove(local, policies(), "clusterpedia.io/cluster-import-policy-controller");
     join(policies, remove(local, lifecycles(), "clusterpedia.io/pediacluster-lifecycle-controller")).await.0
 }
 
-async fn remove(local: &kube::Client, resource: ApiResource, finalizer: &'static str) -> Infallible {
+async fn remove(local: &kube::Client, resource: ApiResource, finalizer: &'static str) -> ! {
     let api = Api::all_with(local.clone(), &resource);
     let mut events = pin!(watcher::watcher(api.clone(), watcher::Config::default()).default_backoff());
     let mut remover = Remover { api, resource, finalizer, cleaned: BTreeSet::new(), failed: BTreeMap::new() };

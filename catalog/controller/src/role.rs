@@ -1,6 +1,5 @@
 //! Reads the local cluster's role from etcd, and publishes it in the role ConfigMap. Also follows the gate.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
@@ -89,11 +88,7 @@ pub fn source(args: &RoleArgs, standby: Option<Etcd>) -> Result<Option<Source>, 
 
 /// Tracks the cluster's role. Returns a handle that reports whether writes are allowed, and a future that keeps it and
 /// the role ConfigMap current. Without a source, writes are always allowed and nothing is published.
-pub fn follow(
-    source: Option<Source>,
-    local: kube::Client,
-    namespace: String,
-) -> (Permission, impl Future<Output = Infallible>) {
+pub fn follow(source: Option<Source>, local: kube::Client, namespace: String) -> (Permission, impl Future<Output = !>) {
     let (sender, receiver) = watch::channel(None);
     let permission = Permission { role: source.is_some().then(|| receiver.clone()), gate_is_absent: None };
     (permission, async move {
@@ -110,7 +105,7 @@ pub fn follow(
 impl Permission {
     /// Returns a permission that also needs the gate's absence, and a future that keeps it current. With
     /// `--role-from=none`, the gate is not read.
-    pub fn with_gate(&self, args: &RoleArgs, local: &kube::Client) -> (Permission, impl Future<Output = Infallible>) {
+    pub fn with_gate(&self, args: &RoleArgs, local: &kube::Client) -> (Permission, impl Future<Output = !>) {
         let obeys_gate = args.role_from != Some(RoleFrom::None);
         let (sender, receiver) = watch::channel(false);
         let permission = Permission { role: self.role.clone(), gate_is_absent: obeys_gate.then_some(receiver) };
@@ -153,7 +148,7 @@ async fn changed<T>(receiver: &mut Option<watch::Receiver<T>>) {
 }
 
 /// Keeps `is_absent` current. An unreadable gate counts as present.
-async fn follow_gate(local: &kube::Client, is_absent: &watch::Sender<bool>) -> Infallible {
+async fn follow_gate(local: &kube::Client, is_absent: &watch::Sender<bool>) -> ! {
     let name = format!("{}/{}", gate::NAMESPACE, gate::NAME);
     let mut last_state = None;
     let mut last_error = None;
@@ -192,7 +187,7 @@ async fn from_config_map(local: &kube::Client, namespace: &str) -> Result<Observ
 async fn read<E: std::error::Error + 'static, F: Future<Output = Result<Observation, E>>>(
     observe: impl Fn() -> F,
     latest: &watch::Sender<Option<Observation>>,
-) -> Infallible {
+) -> ! {
     let mut is_failing = false;
     let mut last_error = None;
     role::follow(observe, READ_INTERVAL, UNKNOWN_AFTER, |result| {
@@ -215,7 +210,7 @@ async fn read<E: std::error::Error + 'static, F: Future<Output = Result<Observat
 
 /// Writes the observed role to the ConfigMap. Every replica does so, so that a promotion does not wait for an election.
 /// Only new observations are written, so a replica that cannot reach etcd never refreshes a stale role.
-async fn publish(local: kube::Client, namespace: &str, mut latest: watch::Receiver<Option<Observation>>) -> Infallible {
+async fn publish(local: kube::Client, namespace: &str, mut latest: watch::Receiver<Option<Observation>>) -> ! {
     let what = format!("write the ConfigMap {namespace}/{}", role::NAME);
     let mut published: Option<(Observation, Instant)> = None;
     let mut warned = None;
@@ -225,7 +220,7 @@ async fn publish(local: kube::Client, namespace: &str, mut latest: watch::Receiv
             None => true,
         };
         if latest.wait_for(|seen| seen.as_ref().is_some_and(is_due)).await.is_err() {
-            return pending().await;
+            pending::<()>().await;
         }
         let write = role::publish(local.clone(), namespace, || latest.borrow().clone());
         match common_kube::request("local cluster", &what, write).await {

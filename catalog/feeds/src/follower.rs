@@ -1,6 +1,5 @@
 //! The life of one feed: it loads its state, connects, runs a session, and starts over after every interruption.
 
-use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -76,7 +75,7 @@ impl Follower {
         }
     }
 
-    async fn follow_forever(&mut self, writer: &mut Option<Writer>) -> Infallible {
+    async fn follow_forever(&mut self, writer: &mut Option<Writer>) -> ! {
         loop {
             let interruption = match self.load().await {
                 Ok(loaded) => {
@@ -125,7 +124,7 @@ impl Follower {
     }
 
     /// Runs sessions until the database fails.
-    async fn follow(&mut self, writer: &mut Writer) -> Result<Infallible, StoreError> {
+    async fn follow(&mut self, writer: &mut Writer) -> Result<!, StoreError> {
         loop {
             let started = Instant::now();
             let Err(interruption) = self.run_session(writer).await;
@@ -150,7 +149,7 @@ impl Follower {
         }
     }
 
-    async fn run_session(&mut self, writer: &mut Writer) -> Result<Infallible, Interruption> {
+    async fn run_session(&mut self, writer: &mut Writer) -> Result<!, Interruption> {
         if self.store.space() == Space::Full {
             return Err(Interruption::NoSpace);
         }

@@ -1,7 +1,6 @@
 //! The controller of ClusterImportPolicies.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -17,7 +16,7 @@ use crate::object::Object;
 use crate::watches::{self, Cache, FailureLog, Watches};
 
 /// Runs the policy controllers in the local cluster. Dropping the future cancels all their tasks.
-pub async fn run(local: kube::Client) -> Infallible {
+pub async fn run(local: kube::Client) -> ! {
     let resource = api::policies();
     let watches = Watches::new(local.clone());
     let controller =
@@ -52,7 +51,7 @@ impl Context {
     }
 }
 
-async fn reconcile(policy: Arc<Object>, context: Arc<Context>) -> Result<Action, Infallible> {
+async fn reconcile(policy: Arc<Object>, context: Arc<Context>) -> Result<Action, !> {
     let key = policy.key();
     // Keep the previous generation alive until this function returns, so that the new one can reuse its watches.
     let mut previous = context.generations().remove(&key);

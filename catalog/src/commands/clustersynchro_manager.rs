@@ -1,6 +1,5 @@
 //! The command `clustersynchro-manager`.
 
-use std::convert::Infallible;
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
@@ -49,7 +48,7 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     let redaction = Redaction::new(&context.decoder, Clusters::PediaClusters)?;
     let maintain = async |stop| {
         store.redact_and_maintain(&redaction, stop).await;
-        Ok::<_, Infallible>(())
+        Ok::<_, !>(())
     };
     let writing = controller::run(&args.controller, context, shutdown.clone(), maintain);
     let serving = serve_metrics(args.metrics, store.clone(), shutdown);

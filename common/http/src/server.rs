@@ -4,7 +4,6 @@
 //! After an HTTP/1 upgrade or CONNECT request, a handler can take the connection over with [`hyper::upgrade::on`]. The
 //! server then neither counts nor closes that connection, so the handler needs its own limits.
 
-use std::convert::Infallible;
 use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -245,7 +244,7 @@ async fn serve_http1(
             if !peer.is_authenticated() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
                 response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }
-            Ok::<_, Infallible>(response)
+            Ok::<_, !>(response)
         }
     });
     let mut http = http1::Builder::new();
@@ -281,7 +280,7 @@ async fn serve_http2(
         }
         request.extensions_mut().insert(peer.clone());
         let answered = site.router.clone().call(request.map(Body::new));
-        async { Ok::<_, Infallible>(answered.await?.map(WatchedBody)) }
+        async { Ok::<_, !>(answered.await?.map(WatchedBody)) }
     });
     let mut http = http2::Builder::new(StreamExecutor(STALL_TIMEOUT));
     http.timer(TokioTimer::new())

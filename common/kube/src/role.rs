@@ -1,6 +1,5 @@
 //! The ConfigMap that publishes a cluster's role to programs without etcd credentials.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -49,7 +48,7 @@ pub async fn follow<T, E, F: Future<Output = Result<T, E>>>(
     interval: Duration,
     limit: Duration,
     mut report: impl FnMut(Option<Result<T, E>>),
-) -> Infallible {
+) -> ! {
     loop {
         let attempts = async {
             loop {

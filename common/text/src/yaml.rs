@@ -40,8 +40,10 @@ impl std::error::Error for YamlError {}
 /// assert_eq!(common_text::yaml::parse::<Vec<u8>>("---\n[1, 2]\n---\n"), Ok(Some(vec![1, 2])));
 /// ```
 pub fn parse<T: DeserializeOwned>(text: &str) -> Result<Option<T>, YamlError> {
-    let documents: Vec<Option<T>> =
-        serde_saphyr::from_multiple(text).map_err(|error| convert(error.without_snippet(), text))?;
+    // Templates often quote every value, as in `port: "5432"`.
+    let options = serde_saphyr::options! { coerce_quoted_scalars: true };
+    let documents: Vec<Option<T>> = serde_saphyr::from_multiple_with_options(text, options)
+        .map_err(|error| convert(error.without_snippet(), text))?;
     let mut documents = documents.into_iter().flatten();
     match (documents.next(), documents.next()) {
         (only, None) => Ok(only),
@@ -69,6 +71,11 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+
+    #[test]
+    fn numbers_and_booleans_may_be_quoted() {
+        assert_eq!(parse("['5432', \"true\"]"), Ok(Some((5432, true))));
+    }
 
     #[test]
     fn errors_explain_non_breaking_spaces_and_missing_values() {

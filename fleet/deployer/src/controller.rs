@@ -1,7 +1,6 @@
 //! Decides when an object is reconciled. Only metadata is cached, and a changed status starts no work.
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -54,7 +53,7 @@ pub(crate) async fn run<K: Kind, R: Reconciler<K>>(
     let controller = Controller::new(api, watcher::Config::default());
     let mut results = pin!(controller.trigger_backoff(WatchBackoff::default()).reconcile_all_on(changes).run(
         move |object, schedule| reconcile_if_due(object, schedule, reconciler.clone()),
-        |_, never: &Infallible, _| match *never {},
+        |_, never: &!, _| match *never {},
         schedule.clone(),
     ));
     let mut log = StateLog::default();
@@ -88,7 +87,7 @@ async fn reconcile_if_due<K: Kind, R: Reconciler<K>>(
     object: Arc<MetadataOf<K>>,
     schedule: Arc<Schedule>,
     reconciler: Arc<R>,
-) -> Result<Action, Infallible> {
+) -> Result<Action, !> {
     let key = (object.namespace().unwrap_or_default(), object.name_any());
     let previous = lock(&schedule).remove(&key);
     let Some(state) = reconciler.state(&key.0) else { return Ok(Action::await_change()) };

@@ -1,6 +1,5 @@
 //! The dashboard's JSON API.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -54,7 +53,7 @@ pub async fn events(State(server): State<Arc<Server>>) -> Response {
             Some((event, (server, receiver, false, page)))
         });
     let events = events.take_until(async move { stop.requested().await });
-    let events = events.map(|event| Ok::<_, Infallible>(sse::Event::default().event(event.name).data(event.data)));
+    let events = events.map(|event| Ok::<_, !>(sse::Event::default().event(event.name).data(event.data)));
     Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)).into_response()
 }
 

@@ -67,7 +67,6 @@ impl AsRef<[u8]> for Shared {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
 
     use super::*;
 
@@ -75,7 +74,7 @@ mod tests {
     async fn report_is_rendered_once_while_a_client_reads_it() {
         let rendered = ReportCache::default();
         let get = async |id, text: &str| {
-            rendered.get((id, true, None, String::new()), || Ok::<_, Infallible>(text.into())).await.unwrap()
+            rendered.get((id, true, None, String::new()), || Ok::<_, !>(text.into())).await.unwrap()
         };
         let first = get(1, "first").await;
         assert_eq!(get(1, "again").await, "first");
@@ -87,9 +86,8 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn concurrent_large_responses_are_limited() {
         let rendered = ReportCache::default();
-        let get = async |id, length| {
-            rendered.get((id, true, None, String::new()), || Ok::<_, Infallible>(vec![b'x'; length])).await
-        };
+        let get =
+            async |id, length| rendered.get((id, true, None, String::new()), || Ok::<_, !>(vec![b'x'; length])).await;
         let mut reading = Vec::new();
         for id in 0..LARGE_MAX as u64 {
             reading.push(get(id, LARGE + 1).await.unwrap());

@@ -1,6 +1,5 @@
 //! A KMS v2 plugin that serves `v2.KeyManagementService` on a Unix socket, with test keys in memory.
 
-use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -135,7 +134,7 @@ async fn serve(listener: UnixListener, state: Arc<State>) {
 type HttpRequest = hyper::Request<hyper::body::Incoming>;
 type HttpResponse = hyper::Response<tonic::body::Body>;
 
-async fn answer(state: Arc<State>, request: HttpRequest) -> Result<HttpResponse, Infallible> {
+async fn answer(state: Arc<State>, request: HttpRequest) -> Result<HttpResponse, !> {
     Ok(match request.uri().path() {
         "/v2.KeyManagementService/Status" => unary(request, move |_: StatusRequest| state.status()).await,
         "/v2.KeyManagementService/Encrypt" => unary(request, move |message| state.encrypt(message)).await,

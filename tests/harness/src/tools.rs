@@ -239,8 +239,8 @@ fn product_binary(name: &str, variable: &str) -> Result<PathBuf> {
         return Ok(program);
     }
     let running = std::env::current_exe().context("find the path of the running test")?;
-    // Binaries are in target/<profile>. Tests and examples are one level below it.
-    let candidates = running.ancestors().skip(1).take(2).map(|directory| directory.join(name));
+    // Binaries are in target/<profile>. Tests are below it, in build/<package>/<hash>/out.
+    let candidates = running.ancestors().skip(1).take(5).map(|directory| directory.join(name));
     candidates.into_iter().find(|program| program.is_file()).with_context(|| {
         let profile = if cfg!(debug_assertions) { "" } else { " --release" };
         format!("no {name} program beside {running:?}: run `cargo build -p {name}{profile}` first")

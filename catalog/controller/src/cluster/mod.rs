@@ -5,7 +5,6 @@ mod settings;
 mod spec;
 mod status;
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
@@ -77,7 +76,7 @@ async fn validate_and_feed(
     mut input: watch::Receiver<Option<DesiredCluster>>,
     validation: &watch::Sender<Option<Validation>>,
     state: &watch::Sender<State>,
-) -> Infallible {
+) -> ! {
     let (mut generation, mut current) = validate(shared, name, &mut input).await;
     loop {
         state.send_replace(State::default());

@@ -1,7 +1,6 @@
 //! Derives the status of a PediaCluster from the state of its feed, and writes it.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use common_runtime::clock;
@@ -67,7 +66,7 @@ impl StatusWriter {
         &mut self,
         mut validation: watch::Receiver<Option<Validation>>,
         mut state: watch::Receiver<State>,
-    ) -> Infallible {
+    ) -> ! {
         let mut backoff = Backoff::exponential(WRITE_INTERVAL, Duration::from_secs(30));
         let mut repeat_at = Instant::now();
         loop {

@@ -1,6 +1,5 @@
 //! Reads the printer columns of a resource from its table, for a cluster whose CRDs cannot be read.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
@@ -32,9 +31,9 @@ pub async fn read(remote: &Remote, writer: &Writer<'_>, target: &Target) {
 }
 
 /// Repeats [`read`] from time to time.
-pub async fn keep_reading(remote: &Remote, writer: &Writer<'_>, target: &Target) -> Infallible {
+pub async fn keep_reading(remote: &Remote, writer: &Writer<'_>, target: &Target) -> ! {
     if !target.lacks_columns {
-        return pending().await;
+        pending::<()>().await;
     }
     loop {
         sleep(INTERVAL).await;

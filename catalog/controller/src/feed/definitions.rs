@@ -1,7 +1,6 @@
 //! Watches the CRDs and APIServices of a cluster, so that new resources are found at once.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use common_runtime::retry::Backoff;
@@ -77,7 +76,7 @@ struct Condition {
 }
 
 /// Keeps `definitions` up to date, and notifies `changed` of each change.
-pub async fn follow_crds(remote: &Remote, definitions: &watch::Sender<Definitions>, changed: &Notify) -> Infallible {
+pub async fn follow_crds(remote: &Remote, definitions: &watch::Sender<Definitions>, changed: &Notify) -> ! {
     let mut backoff = backoff();
     loop {
         let Err(error) = read_crds(remote, definitions, changed, &mut backoff).await;
@@ -97,10 +96,10 @@ pub async fn follow_crds(remote: &Remote, definitions: &watch::Sender<Definition
 }
 
 /// Notifies `changed` of each change of an APIService. After a failure, the periodic discovery finds the changes.
-pub async fn follow_api_services(remote: &Remote, changed: &Notify) -> Infallible {
+pub async fn follow_api_services(remote: &Remote, changed: &Notify) -> ! {
     let mut backoff = backoff();
     loop {
-        let _: Result<Infallible, Error> = async {
+        let _: Result<!, Error> = async {
             let mut list = List::new(remote, API_SERVICES, PAGE_SIZE);
             while list.next().await?.is_some() {}
             let mut watch = list.watch();
@@ -120,7 +119,7 @@ async fn read_crds(
     definitions: &watch::Sender<Definitions>,
     changed: &Notify,
     backoff: &mut Backoff,
-) -> Result<Infallible, Error> {
+) -> Result<!, Error> {
     let mut list = List::new(remote, CRDS, PAGE_SIZE);
     let mut served = BTreeMap::new();
     while let Some(object) = list.next().await? {

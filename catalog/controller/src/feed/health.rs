@@ -1,6 +1,5 @@
 //! Checks the health of a cluster.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -23,7 +22,7 @@ struct Version {
 }
 
 /// Keeps the health, the version and the time of the last contact up to date.
-pub async fn monitor(remote: &Remote, name: &str, state: &watch::Sender<State>) -> Infallible {
+pub async fn monitor(remote: &Remote, name: &str, state: &watch::Sender<State>) -> ! {
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut healthy_checks = 0_u32;

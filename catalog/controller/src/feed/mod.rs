@@ -16,7 +16,6 @@ mod stop;
 mod target;
 mod writer;
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
@@ -49,7 +48,7 @@ pub async fn run(
     endpoint: &Endpoint,
     selection: &Selection,
     state: &watch::Sender<State>,
-) -> Infallible {
+) -> ! {
     match Remote::new(endpoint, &shared.local) {
         Ok(remote) => {
             join(health::monitor(&remote, name, state), retry(shared, name, &remote, selection, state)).await.0
@@ -79,13 +78,7 @@ async fn save_problem(store: &Store, name: &str, problem: &str) -> Result<(), et
 }
 
 /// Runs one session after another, with growing pauses.
-async fn retry(
-    shared: &Shared,
-    name: &str,
-    remote: &Remote,
-    selection: &Selection,
-    state: &watch::Sender<State>,
-) -> Infallible {
+async fn retry(shared: &Shared, name: &str, remote: &Remote, selection: &Selection, state: &watch::Sender<State>) -> ! {
     let mut backoff = Backoff::exponential(Duration::from_secs(1), BACKOFF_MAX);
     loop {
         let started = Instant::now();
@@ -107,7 +100,7 @@ async fn retry(
             backoff.reset();
         }
         match stop {
-            Stop::Limit(_) => return pending().await,
+            Stop::Limit(_) => pending().await,
             Stop::NoSpace => {
                 while shared.store.space() != Space::Enough {
                     sleep(Duration::from_secs(1)).await;
@@ -126,7 +119,7 @@ async fn attempt(
     remote: &Remote,
     selection: &Selection,
     state: &watch::Sender<State>,
-) -> Result<Infallible, Stop> {
+) -> Result<!, Stop> {
     let writer = Writer::open(shared, name, state).await?;
     let lists = Semaphore::new(shared.limits.worker_number as usize);
     let context = Context { shared, name, remote, writer: &writer, state, lists, rediscover: Notify::new() };

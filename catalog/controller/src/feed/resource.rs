@@ -1,6 +1,5 @@
 //! Lists and watches one version of a resource.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use common_runtime::retry::Backoff;
@@ -83,7 +82,7 @@ pub async fn follow(context: &Context<'_>, target: Target, delay: Duration) -> S
     }
 }
 
-async fn list_and_watch(context: &Context<'_>, target: &Target) -> Result<Infallible, Failure> {
+async fn list_and_watch(context: &Context<'_>, target: &Target) -> Result<!, Failure> {
     let path = target.path();
     let permit = context.lists.acquire().await;
     let (mut list, is_exact) = fill(context, target, &path).await?;

@@ -3,7 +3,6 @@
 //! The tasks are futures of the caller's task, so none of them writes after the session is dropped.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -65,7 +64,7 @@ struct DiscoveryPlan {
 }
 
 /// Follows the selected resources until the feed must stop.
-pub async fn run(context: &Context<'_>, selection: &Selection) -> Result<Infallible, Stop> {
+pub async fn run(context: &Context<'_>, selection: &Selection) -> Result<!, Stop> {
     let definitions = watch::Sender::new(Definitions::default());
     let remote = context.remote;
     let rediscover = &context.rediscover;

@@ -3,7 +3,6 @@
 mod resources;
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::mem::take;
 
@@ -96,7 +95,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Commits pending changes after a short wait, and saves each change of the feed's state.
-    pub async fn keep_committing(&self) -> Result<Infallible, Stop> {
+    pub async fn keep_committing(&self) -> Result<!, Stop> {
         let mut state = self.state.subscribe();
         loop {
             state.mark_unchanged();

@@ -3,7 +3,6 @@
 mod probes;
 mod steps;
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::pin::pin;
 use std::time::{Duration, Instant};
@@ -75,7 +74,7 @@ pub(crate) async fn run(
     writer: &mut Writer,
     rows: &mut RowBuilder,
     roles: &Roles,
-) -> Result<Infallible, Interruption> {
+) -> Result<!, Interruption> {
     let layout = site.layout.clone();
     let revision = writer.feed.position.revision;
     let mut watch = plan.etcd.watch_ranges(&layout.watched_ranges(), plan.watch_after + 1).await?;

@@ -1,7 +1,6 @@
 //! Follows the evidence of the other observers: the silence that the leader has seen, and the monitor's contacts.
 
 use std::cell::Cell;
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use etcd_sync_config::Config;
@@ -51,7 +50,7 @@ impl Credit {
 
     /// Follows the records. Only one that is written after this call counts, which proves without a clock that it is
     /// current. The credit ends if the leader removes its record, or if another observer has a contact.
-    pub async fn collect(&self, config: &Config, pair: &Pair, primary: ClusterId) -> Infallible {
+    pub async fn collect(&self, config: &Config, pair: &Pair, primary: ClusterId) -> ! {
         let mut last: Option<SilenceRead> = None;
         loop {
             if let Some(read) = SilenceRead::of(config, pair, primary).await

@@ -1,6 +1,5 @@
 //! `etcd-sync console`: keeps the console pod alive. The image has no other program that could do so.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -26,7 +25,7 @@ pub async fn run(config: Config) -> Result<CommandOutcome> {
 
 /// The pod is configured with the member on its node. Each connection stores the other members in the state directory,
 /// so that a command finds them even if it is the first one in this pod.
-async fn remember_members(standby: &Connection) -> Infallible {
+async fn remember_members(standby: &Connection) -> ! {
     loop {
         if let Err(error) = async { standby.etcd()?.identity().await }.await {
             debug!(%error, "cannot list the standby's members");

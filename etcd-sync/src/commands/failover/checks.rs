@@ -142,7 +142,7 @@ impl Checks<'_> {
             (checkpoint, loss, None)
         } else {
             let (FinalPosition { checkpoint, loss, .. }, workloads) = self.confirm_primary_down(run).await?;
-            (checkpoint, loss, Some(workloads).filter(|_| !run.accepted.live_primary))
+            (checkpoint, loss, (!run.accepted.live_primary).then_some(workloads))
         };
         if let Some(Rewound { target, .. }) = rewound {
             loss.rewind_to(*target);

@@ -40,7 +40,7 @@ fn is_exempt(server: &Uri, exceptions: &str) -> bool {
     let hosts = entries.iter().map(|entry| entry.strip_suffix(&port).unwrap_or(entry).trim_matches(['[', ']', '*']));
     // An entry with a leading dot covers only subdomains.
     let hosts = hosts.filter(|entry| entry.strip_prefix('.') != Some(host));
-    let matcher = Matcher::builder().all("http://proxy").no(Vec::from_iter(hosts).join(",")).build();
+    let matcher = Matcher::builder().all("http://proxy").no(Vec::from_iter(hosts).join(",")).build_lossy();
     host == "localhost"
         || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
         || entries.contains(&"*")

@@ -54,7 +54,7 @@ impl<'a> Reader<'a> {
         let mut documents = Vec::new();
         loop {
             match self.event()? {
-                Event::StreamEnd => return Some(documents),
+                Event::StreamEnd { .. } => return Some(documents),
                 event if event.is_node() => documents.extend(Some(self.node(event, 0)?).filter(|it| !it.is_null())),
                 _ => {}
             }
@@ -71,14 +71,16 @@ impl<'a> Reader<'a> {
         let before = self.remaining_bytes;
         self.remaining_bytes = before.checked_sub(1 + event.scalar().map_or(0, |(text, _)| text.len()))?;
         let (value, anchor) = match event {
-            Event::Alias(id) => {
-                let (value, size) = self.anchors.get(&id)?;
+            Event::Alias { anchor_id, .. } => {
+                let (value, size) = self.anchors.get(&anchor_id)?;
                 self.remaining_bytes = self.remaining_bytes.checked_sub(*size)?;
                 return (level + depth(value) <= MAX_DEPTH).then(|| value.clone());
             }
-            Event::Scalar(text, style, anchor, tag) => (scalar(&text, style, tag.as_deref(), self.dialect)?, anchor),
-            Event::SequenceStart(_, anchor, _) if level < MAX_DEPTH => (self.sequence(level + 1)?, anchor),
-            Event::MappingStart(_, anchor, _) if level < MAX_DEPTH => (self.mapping(level + 1)?, anchor),
+            Event::Scalar { value, style, anchor_id, tag, .. } => {
+                (scalar(&value, style, tag.as_deref(), self.dialect)?, anchor_id)
+            }
+            Event::SequenceStart { anchor_id, .. } if level < MAX_DEPTH => (self.sequence(level + 1)?, anchor_id),
+            Event::MappingStart { anchor_id, .. } if level < MAX_DEPTH => (self.mapping(level + 1)?, anchor_id),
             _ => return None,
         };
         if anchor != 0 {
@@ -93,7 +95,7 @@ impl<'a> Reader<'a> {
         let mut items = Vec::new();
         loop {
             match self.event()? {
-                Event::SequenceEnd => return Some(Value::Array(items)),
+                Event::SequenceEnd { .. } => return Some(Value::Array(items)),
                 event => items.push(self.node(event, level)?),
             }
         }
@@ -104,10 +106,10 @@ impl<'a> Reader<'a> {
         let mut fields = Map::new();
         loop {
             let event = self.event()?;
-            let is_merge = matches!(event.scalar(), Some(("<<", ScalarStyle::Plain)));
+            let is_merge = matches!(event.scalar(), Some(("<<", ScalarStyle::Plain { .. })));
             let verbatim = event.scalar().filter(|_| self.dialect == Dialect::Patch).map(|(text, _)| text.to_owned());
             let key = match (event, verbatim) {
-                (Event::MappingEnd, _) => return Some(Value::Object(fields)),
+                (Event::MappingEnd { .. }, _) => return Some(Value::Object(fields)),
                 (event, Some(text)) => self.node(event, level).map(|_| text)?,
                 (event, None) => match self.node(event, level)? {
                     Value::String(text) => text,
@@ -138,7 +140,7 @@ impl<'a> Reader<'a> {
 
 fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>, dialect: Dialect) -> Option<Value> {
     match tag.and_then(|tag| tag.suffix_in_namespace("tag:yaml.org,2002:")).as_deref() {
-        None if tag.is_none() && style == ScalarStyle::Plain => resolve(text, dialect),
+        None if tag.is_none() && matches!(style, ScalarStyle::Plain { .. }) => resolve(text, dialect),
         Some("bool" | "float" | "int" | "null") => resolve(text, dialect).filter(|value| !value.is_string()),
         Some("binary") => {
             let bytes = BASE64_STANDARD.decode(String::from_iter(text.split_whitespace())).ok()?;

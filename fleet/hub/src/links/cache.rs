@@ -1,6 +1,5 @@
 //! Watches the Links of all namespaces. Unlike a reflector, it keeps a bounded amount of data for each cluster.
 
-use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -53,7 +52,7 @@ impl Cache {
 
     /// Keeps the cache current. It relists after every failure, because a resumed watch sends no event that shows its
     /// recovery.
-    pub async fn run(&self, client: &Client) -> Infallible {
+    pub async fn run(&self, client: &Client) -> ! {
         let mut backoff = Backoff::exponential(RETRY_FIRST, RETRY_MAX);
         let mut failures = 0_u64;
         loop {
@@ -73,7 +72,7 @@ impl Cache {
         }
     }
 
-    async fn watch(&self, client: &Client) -> Result<Infallible> {
+    async fn watch(&self, client: &Client) -> Result<!> {
         let config = watcher::Config::default().page_size(PAGE_SIZE);
         let mut events = pin!(watcher::watcher(Api::<UntrustedLink>::all(client.clone()), config));
         let mut listed = Index::default();

@@ -7,7 +7,6 @@ mod reconcile;
 mod requests;
 mod secret;
 
-use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -54,7 +53,7 @@ async fn run_controller(args: &RegistrationArgs, hub: &Hub, parent: &Cluster) {
     let reconciler = Arc::new(Reconciler::new(args.clone(), hub.clone(), parent.clone(), controller.store()));
     let mut results = pin!(controller.run(
         |request, reconciler: Arc<Reconciler>| async move { Ok(reconciler.reconcile(&request).await) },
-        |_, never: &Infallible, _| match *never {},
+        |_, never: &!, _| match *never {},
         reconciler.clone(),
     ));
     let mut log = StateLog::default();

@@ -1,7 +1,5 @@
 //! Rolling replacement of replicas, and trace export. `etcd-sync/crates/pair/tests` tests the real releases.
 
-use std::convert::Infallible;
-
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_harness::etcd::ClusterOptions;
@@ -61,7 +59,7 @@ async fn traces_reach_a_collector_without_keys_or_values() -> Result<()> {
             let path = request.uri().path().to_owned();
             let body = request.collect().await.map(|body| body.to_bytes()).unwrap_or_default();
             let _ = sender.send(format!("{path} {}", String::from_utf8_lossy(&body)));
-            Ok::<_, Infallible>(Response::new(Empty::<Bytes>::new()))
+            Ok::<_, !>(Response::new(Empty::<Bytes>::new()))
         }
     });
     let (stream, _) = timeout(WAIT_TIMEOUT, collector.accept()).await.with_context(|| daemon.tail())??;

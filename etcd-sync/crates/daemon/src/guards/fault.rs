@@ -1,6 +1,5 @@
 //! Stores a lasting fault of the holds in the standby, so that the pair does not count as protected.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use common_etcd::Etcd;
@@ -15,7 +14,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 
 /// Keeps the record in line with `current`.
-pub(super) async fn publish(standby: &Etcd, fence: &Fence, current: impl Fn() -> Option<HoldFault>) -> Infallible {
+pub(super) async fn publish(standby: &Etcd, fence: &Fence, current: impl Fn() -> Option<HoldFault>) -> ! {
     // The record of an earlier task is not known, so the first state is always written.
     let mut stored = None;
     let mut fault = current();

@@ -1,7 +1,6 @@
 //! Follows the primary's Leases.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -22,12 +21,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(2);
 pub(super) type Leases = Option<BTreeSet<Bytes>>;
 
 /// Publishes the keys of the Leases whenever one is created or deleted. `cluster` is the primary's recorded ID.
-pub(super) async fn follow(
-    primary: &Etcd,
-    cluster: ClusterId,
-    scope: &Scope,
-    published: &Sender<Leases>,
-) -> Infallible {
+pub(super) async fn follow(primary: &Etcd, cluster: ClusterId, scope: &Scope, published: &Sender<Leases>) -> ! {
     loop {
         let Err(error) = list_and_watch(primary, cluster, scope, published).await;
         debug!(error = format!("{error:#}"), "cannot follow the primary's Leases; retrying");
@@ -36,12 +30,7 @@ pub(super) async fn follow(
     }
 }
 
-async fn list_and_watch(
-    primary: &Etcd,
-    cluster: ClusterId,
-    scope: &Scope,
-    published: &Sender<Leases>,
-) -> Result<Infallible> {
+async fn list_and_watch(primary: &Etcd, cluster: ClusterId, scope: &Scope, published: &Sender<Leases>) -> Result<!> {
     let (identity, (listed, from)) = tokio::try_join!(primary.identity(), leases(primary, scope))?;
     ensure!(identity.cluster_id == cluster, "another cluster answers at the primary's endpoints");
     published.send_replace(Some(listed));

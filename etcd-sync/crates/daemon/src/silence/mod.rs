@@ -3,7 +3,6 @@
 mod sightings;
 
 use std::cell::Cell;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use etcd_sync_config::Config;
@@ -54,7 +53,7 @@ pub(super) struct SilenceRecorder<'a, P> {
 
 impl<P: SilenceProbe> SilenceRecorder<'_, P> {
     /// Records while `term` has the fence of a leader.
-    pub async fn run(&self, mut term: watch::Receiver<Option<Fence>>) -> Infallible {
+    pub async fn run(&self, mut term: watch::Receiver<Option<Fence>>) -> ! {
         loop {
             let fence = term.borrow_and_update().clone();
             let record = async {
@@ -70,7 +69,7 @@ impl<P: SilenceProbe> SilenceRecorder<'_, P> {
         }
     }
 
-    async fn record(&self, fence: &Fence) -> Infallible {
+    async fn record(&self, fence: &Fence) -> ! {
         let observed = Cell::new(None);
         // A probe takes seconds if packets are dropped, and so does a write to a slow standby. Neither waits for the other.
         tokio::select! {
@@ -80,7 +79,7 @@ impl<P: SilenceProbe> SilenceRecorder<'_, P> {
     }
 
     /// Keeps the primary's ID and its present silence in `observed`.
-    async fn observe(&self, observed: &Cell<Option<(ClusterId, Silence)>>) -> Infallible {
+    async fn observe(&self, observed: &Cell<Option<(ClusterId, Silence)>>) -> ! {
         loop {
             sleep(PAUSE).await;
             if self.health.contact_age() < CONTACT_AGE_MAX {
@@ -99,7 +98,7 @@ impl<P: SilenceProbe> SilenceRecorder<'_, P> {
     }
 
     /// Rewrites the record while the silence lasts, and removes it when the silence ends.
-    async fn publish(&self, fence: &Fence, observed: &Cell<Option<(ClusterId, Silence)>>) -> Infallible {
+    async fn publish(&self, fence: &Fence, observed: &Cell<Option<(ClusterId, Silence)>>) -> ! {
         let key = &fence.keys.primary_silence;
         // An earlier leader may have left its record.
         self.write(fence, Op::Delete { key: key.clone() }).await;

@@ -1,6 +1,5 @@
 //! Continuous writes to a cluster, at a rate that its feed can follow.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -27,7 +26,7 @@ const LEAD_MAX: Revision = 50;
 /// Creates, changes and deletes ConfigMaps at up to 1,000 changes per second, until it is stopped or dropped.
 pub struct Load {
     /// Dropping it ends the task.
-    running: oneshot::Sender<Infallible>,
+    running: oneshot::Sender<!>,
     task: JoinHandle<()>,
 }
 
@@ -46,7 +45,7 @@ impl Load {
     }
 }
 
-async fn write(client: Client, database: Database, seed: u64, mut stopped: oneshot::Receiver<Infallible>) {
+async fn write(client: Client, database: Database, seed: u64, mut stopped: oneshot::Receiver<!>) {
     let mut random = Random::new(seed);
     let mut ticks = interval(WRITE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -1,6 +1,5 @@
 //! A gRPC proxy to an etcd without TLS, which fails chosen connections and requests.
 
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Result, bail};
@@ -167,7 +166,7 @@ async fn forward(
     Ok(response.map(BodyExt::boxed))
 }
 
-fn boxed(body: impl hyper::body::Body<Data = Bytes, Error = Infallible> + Send + Sync + 'static) -> Body {
+fn boxed(body: impl hyper::body::Body<Data = Bytes, Error = !> + Send + Sync + 'static) -> Body {
     body.map_err(|never| match never {}).boxed()
 }
 

@@ -1,6 +1,5 @@
 //! The number of reviews that a search across kinds causes.
 
-use std::convert::Infallible;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
@@ -91,7 +90,7 @@ pub async fn with_a_webhook(plane: &ControlPlane, catalog: &Catalog) -> Result<(
     Ok(())
 }
 
-async fn allow_config_maps(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
+async fn allow_config_maps(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, !> {
     let body = request.into_body().collect().await.map(|body| body.to_bytes()).unwrap_or_default();
     let mut review: Value = serde_json::from_slice(&body).unwrap_or_default();
     review["status"] = json!({"allowed": review["spec"]["resourceAttributes"]["resource"] == "configmaps"});
