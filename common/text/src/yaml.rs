@@ -5,6 +5,9 @@ use std::fmt;
 use serde::de::DeserializeOwned;
 use serde_saphyr::{Error, UserMessageFormatter};
 
+/// Maximum number of values in a text, with aliases expanded.
+pub const VALUES_MAX: usize = 250_000;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum YamlError {
     /// More than one document has content.
@@ -40,8 +43,9 @@ impl std::error::Error for YamlError {}
 /// assert_eq!(common_text::yaml::parse::<Vec<u8>>("---\n[1, 2]\n---\n"), Ok(Some(vec![1, 2])));
 /// ```
 pub fn parse<T: DeserializeOwned>(text: &str) -> Result<Option<T>, YamlError> {
+    let budget = serde_saphyr::budget! { max_nodes: VALUES_MAX };
     // Templates often quote every value, as in `port: "5432"`.
-    let options = serde_saphyr::options! { coerce_quoted_scalars: true };
+    let options = serde_saphyr::options! { budget: budget, coerce_quoted_scalars: true };
     let documents: Vec<Option<T>> = serde_saphyr::from_multiple_with_options(text, options)
         .map_err(|error| convert(error.without_snippet(), text))?;
     let mut documents = documents.into_iter().flatten();
@@ -71,6 +75,11 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+
+    #[test]
+    fn too_many_values_are_refused() {
+        assert_eq!(parse::<Vec<u8>>(&"- 1\n".repeat(VALUES_MAX)), Err(YamlError::TooComplex));
+    }
 
     #[test]
     fn numbers_and_booleans_may_be_quoted() {

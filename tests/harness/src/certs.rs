@@ -72,7 +72,7 @@ pub fn issue_version_1(folder: &Path, ca: &Path, ca_key: &Path, user: &str) -> R
         };
         [&[tag], &length[..], &body].concat()
     };
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let signer = KeyPair::from_pem(&std::fs::read_to_string(ca_key)?)?;
     let (_, authority) = x509_parser::pem::parse_x509_pem(&std::fs::read(ca)?)?;
     let ecdsa_with_sha256 = der(0x30, &[&der(6, &[&[0x2a, 0x86, 0x48, 0xce, 0x3d, 4, 3, 2]])]);
@@ -112,7 +112,7 @@ impl Authority {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.distinguished_name.push(DnType::CommonName, "etcd-sync test CA");
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let key = KeyPair::generate().context("make the authority's key")?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).context("make the authority's key")?;
         let certificate = params.self_signed(&key).context("sign the authority's certificate")?;
         write(file, &certificate.pem())?;
         Ok(Authority { issuer: Issuer::new(params, key) })
@@ -163,7 +163,8 @@ impl Authority {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         // Members also act as clients, of their gRPC gateway and of their peers.
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        let key = KeyPair::generate().with_context(|| format!("make the key of {name}"))?;
+        let key =
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).with_context(|| format!("make the key of {name}"))?;
         let certificate =
             params.signed_by(&key, &self.issuer).with_context(|| format!("sign the certificate of {name}"))?;
         write(cert_file, &certificate.pem())?;
@@ -178,7 +179,8 @@ pub fn self_signed(name: &str, authority: bool, cert_file: &Path, key_file: &Pat
     params.is_ca = if authority { IsCa::Ca(BasicConstraints::Unconstrained) } else { IsCa::ExplicitNoCa };
     params.subject_alt_names.push(SanType::IpAddress(IpAddr::V4(Ipv4Addr::LOCALHOST)));
     params.distinguished_name.push(DnType::CommonName, name);
-    let key = KeyPair::generate().with_context(|| format!("make the key of {name}"))?;
+    let key =
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).with_context(|| format!("make the key of {name}"))?;
     write(cert_file, &params.self_signed(&key).with_context(|| format!("sign {name}"))?.pem())?;
     write(key_file, &key.serialize_pem())
 }
@@ -186,7 +188,8 @@ pub fn self_signed(name: &str, authority: bool, cert_file: &Path, key_file: &Pat
 /// Writes the key pair for service account tokens as PEM.
 pub fn signing_key(private_file: &Path, public_file: &Path) -> Result<()> {
     // All control planes share one key, as in a correctly configured pair.
-    static KEY: LazyLock<KeyPair> = LazyLock::new(|| KeyPair::generate().expect("the system has random numbers"));
+    static KEY: LazyLock<KeyPair> =
+        LazyLock::new(|| KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("the system has random numbers"));
     let key = &*KEY;
     write(private_file, &key.serialize_pem())?;
     write(public_file, &key.public_key_pem())

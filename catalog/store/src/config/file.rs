@@ -117,7 +117,8 @@ impl Config {
 
 /// Applies the file's size limit also to the values that aliases repeat. Other errors are left to the parser.
 fn check_expanded_size(text: &str) -> Result<(), String> {
-    let budget = serde_saphyr::budget! { max_total_scalar_bytes: CONFIG_BYTES_MAX as usize };
+    let budget =
+        serde_saphyr::budget! { max_total_scalar_bytes: CONFIG_BYTES_MAX as usize, max_nodes: yaml::VALUES_MAX };
     let options = serde_saphyr::options! { budget: budget };
     let Err(error) = serde_saphyr::from_multiple_with_options::<IgnoredAny>(text, options) else { return Ok(()) };
     let mut cause = error.without_snippet();

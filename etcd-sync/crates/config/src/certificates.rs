@@ -183,7 +183,10 @@ mod tests {
             let pems = years.iter().map(|year| {
                 let mut params = rcgen::CertificateParams::new(vec!["test".into()]).unwrap();
                 params.not_after = rcgen::date_time_ymd(*year, 1, 1);
-                params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem()
+                params
+                    .self_signed(&rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
+                    .unwrap()
+                    .pem()
             });
             let path = folder.path().join(name);
             std::fs::write(&path, pems.collect::<String>()).unwrap();
@@ -204,7 +207,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (cert, key) = (folder.path().join("cert"), folder.path().join("key"));
         let issue = |year| {
-            let pair = rcgen::KeyPair::generate().unwrap();
+            let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
             let mut params = rcgen::CertificateParams::new(vec!["test".into()]).unwrap();
             params.not_after = rcgen::date_time_ymd(year, 1, 1);
             std::fs::write(&cert, params.self_signed(&pair).unwrap().pem()).unwrap();

@@ -34,7 +34,7 @@ impl Programs {
         let named = |is_allowed: bool| {
             self.access.named_by(|account| self.exists(account) && scope.allows_reader(account) == is_allowed)
         };
-        let is_incomplete = self.access.is_incomplete();
+        let is_incomplete = self.access.is_incomplete() && !scope.allows_reader("*/*");
         Definitions { served, waiting, watched: named(false), needed: named(true), is_incomplete }
     }
 }

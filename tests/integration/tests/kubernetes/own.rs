@@ -184,7 +184,7 @@ async fn check_signing_key_mismatch(pair: &KubePair) -> Result<()> {
     let flags = flags.each_ref().map(String::as_str);
     let same = pair.link.run("preflight", &flags).await?;
     ensure!(same.stdout.contains("the standby has the primary's signing keys"), "{same:?}");
-    let new = rcgen::KeyPair::generate()?;
+    let new = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     std::fs::write(&key, new.serialize_pem())?;
     std::fs::write(&public, new.public_key_pem())?;
     pair.primary.kill_apiserver()?;

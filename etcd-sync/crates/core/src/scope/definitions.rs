@@ -36,16 +36,30 @@ impl Scope {
 
     /// Whether a key is that of a CRD whose copied objects all wait.
     pub fn defines_waiting_objects(&self, key: &[u8]) -> bool {
-        let Some(((prefix, _), name)) = self.split(key).zip(content::crd_name(self, key)) else { return false };
-        let Some((resource, group)) = name.split_once('.') else { return false };
-        self.is_deferred(format!("{prefix}{group}/{resource}/kube-node-lease/name").as_bytes())
+        self.sample_object(key).is_some_and(|(prefix, object)| self.is_deferred(format!("{prefix}{object}").as_bytes()))
+    }
+
+    /// Whether a key is that of a CRD whose resource `--defer` names.
+    pub fn defers_definition(&self, key: &[u8]) -> bool {
+        self.sample_object(key).is_some_and(|(_, object)| self.defers(object.as_bytes()))
+    }
+
+    /// The prefix and the relative key of an object of this CRD, in a namespace that makes no object wait.
+    fn sample_object(&self, key: &[u8]) -> Option<(&str, String)> {
+        let (resource, group) = content::crd_name(self, key)?.split_once('.')?;
+        Some((self.split(key)?.0, format!("{group}/{resource}/kube-node-lease/name")))
     }
 
     /// Whether a key is that of a CRD whose copy waits.
     pub fn definition_waits(&self, key: &[u8]) -> bool {
         let Definitions { served, waiting, watched, needed, is_incomplete } = &self.definitions;
-        let Some(name) = content::crd_name(self, key).filter(|name| !served.contains(*name)) else { return false };
-        let must_wait = *is_incomplete || watched.covers(name) || waiting.contains(name) && !needed.covers(name);
+        let Some(name) = content::crd_name(self, key) else { return false };
+        let must_wait = if served.contains(name) {
+            // If it also waits, the standby has installed a CRD of its own, which the copy must not replace.
+            waiting.contains(name)
+        } else {
+            *is_incomplete || watched.covers(name) || waiting.contains(name) && !needed.covers(name)
+        };
         must_wait && self.defines_waiting_objects(key)
     }
 }
@@ -81,6 +95,7 @@ mod tests {
         let waiting = Definitions { waiting: names(MACHINES).0, ..Definitions::default() };
         let needed = Definitions { needed: names(MACHINES), ..waiting.clone() };
         assert!(waits(MACHINES, waiting) && !waits(MACHINES, needed.clone()));
+        assert!(waits(MACHINES, Definitions { served: names(MACHINES).0, ..needed.clone() }));
         assert!(waits(MACHINES, Definitions { watched: names(MACHINES), ..needed }));
     }
 }

@@ -119,10 +119,15 @@ impl Survey<'_> {
             return Ok(Hiding::default());
         }
         let hidden = self.copies(scope, recorded, guards.may_wait(scope).await?).await?;
-        // The programs of a cluster that has served would also miss the objects that the primary creates later.
+        // A program would also miss the objects that the primary creates later.
+        let is_restarting = |recorded: &Checkpoint| recorded.pods.is_restarting && recorded.phase != Phase::Streaming;
         let mut served = Vec::new();
-        if recorded.is_some_and(|recorded| recorded.pods.is_restarting && recorded.phase != Phase::Streaming) {
-            served = self.copies(scope, recorded, guards.served_definitions(scope).await?).await?;
+        if let Some(known) = recorded.filter(|known| is_restarting(known) || !scope.matches(&known.scope)) {
+            let mut found = guards.served_definitions(scope).await?;
+            // The standby's programs have always had an empty list from a CRD that is older than the pair.
+            let is_copied = |kv: &KeyValue| StandbyRevision(kv.create_revision) > known.base;
+            found.retain(|kv| is_restarting(known) || is_copied(kv) || scope.defers_definition(&kv.key));
+            served = self.copies(scope, recorded, found).await?;
         }
         guards.plan_hiding(scope, hidden, served).await
     }

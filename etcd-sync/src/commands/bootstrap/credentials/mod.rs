@@ -170,7 +170,7 @@ async fn create_credentials(
     ca_secret: Option<&StoredSecret>,
     pending: &mut PendingCredentials,
 ) -> Result<NewCredentials> {
-    let key = KeyPair::generate().context("cannot generate a private key")?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).context("cannot generate a private key")?;
     // The user may have provided the CA with its key.
     let place = format!("{}/{}", names.namespace, names.ca);
     if let Some(given) =

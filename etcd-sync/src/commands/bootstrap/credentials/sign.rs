@@ -54,7 +54,7 @@ mod tests {
         openssl(&format!("req -x509 -new -key ca.key -subj /CN=etcd-ca -days 3650 -out ca.crt {usage}"));
         let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
         assert!(read("ca.key").contains("BEGIN RSA PRIVATE KEY"));
-        let client = KeyPair::generate().unwrap();
+        let client = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let now = SystemTime::now();
         let signed = sign(&client.public_key_pem(), &read("ca.crt"), &read("ca.key"), now).unwrap();
         std::fs::write(folder.path().join("client.crt"), &signed).unwrap();

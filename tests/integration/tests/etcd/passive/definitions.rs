@@ -68,6 +68,18 @@ async fn new_definition_waits_until_its_reader_is_allowed() -> Result<()> {
 }
 
 #[tokio::test]
+async fn definition_without_objects_waits_after_a_new_setting() -> Result<()> {
+    let link = start_pair().await?;
+    let definition = define(&link.primary, "acme.io", "widgets", "Widget").await?;
+    add_reader(&link.standby, &["acme.io"]).await?;
+    stream(&link, &[]).await?.terminate(WAIT_TIMEOUT).await?;
+    ensure!(link.standby.get(&definition).await?.is_some());
+    let _daemon = stream(&link, &[DEFER]).await?;
+    ensure!(link.standby.get(&definition).await?.is_none());
+    Ok(())
+}
+
+#[tokio::test]
 async fn rejoin_treats_resources_without_objects_like_those_with_objects() -> Result<()> {
     let link = start_pair().await?;
     let definition = define(&link.primary, "acme.io", "widgets", "Widget").await?;

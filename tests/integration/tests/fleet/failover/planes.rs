@@ -200,7 +200,11 @@ impl Fleet {
         self.switch(&["rejoin", &format!("--backup={}/saved.jsonl", backup.path().display())]).await?;
         self.synchronizer = synchronize(&self.primary.site, &self.standby.site).await?;
         self.key = key;
-        let key = if key == SigningKey::Shared { self.primary.signing_key()? } else { KeyPair::generate()? };
+        let key = if key == SigningKey::Shared {
+            self.primary.signing_key()?
+        } else {
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?
+        };
         self.standby.restart_as_standby(&key).await?;
         self.only_registrations_are_synchronized().await.context("after the rejoin")
     }
