@@ -10,6 +10,7 @@ mod reserve;
 mod settings;
 pub mod switches;
 mod undo;
+mod waking;
 
 use anyhow::{Context, Result};
 use etcd_sync_core::etcd::kv::{Event, Revision, printable};

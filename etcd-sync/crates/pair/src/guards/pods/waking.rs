@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
+use anyhow::Result;
 use bytes::Bytes;
+use common_etcd::Error;
 use common_text::first;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::etcd::request::{Compare, Op};
@@ -13,10 +15,13 @@ use etcd_sync_core::link::waiting::WEBHOOK_DIRECTORIES;
 use etcd_sync_core::object::{header, pod};
 use etcd_sync_core::scope::pods::{NamespacePods, PODS, WORKLOADS};
 use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_model::waking::Waking;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::Pods;
+use crate::cluster::read::get_existing;
+use crate::cluster::space::{SpaceBudget, growth_by};
 use crate::guards::GuardError;
 use crate::guards::holds::commit_each;
 
@@ -29,6 +34,8 @@ const TIMEOUT_WITHOUT_PODS: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// Maximum number of workloads that a message names.
 const NAMED_MAX: usize = 5;
+/// Workloads that are written at once.
+const WRITES_AT_ONCE: usize = 25;
 
 impl Pods<'_> {
     /// Wakes the controllers of the workloads that may have pods now, and have none. It repeats that until a new pod
@@ -46,38 +53,56 @@ impl Pods<'_> {
                      pods of its own backend. {ADVICE}"
                 );
             }
-            Err(GuardError::Fenced) => {}
+            Err(error) if matches!(error.downcast_ref(), Some(GuardError::Fenced)) => {}
             Err(error) => warn!(%error, "pods may start up to 17 minutes late. {ADVICE}"),
         }
     }
 
     /// Returns the workloads that have no pod when a time limit is reached.
-    async fn wake_in_rounds(&self, fence: &[Compare]) -> Result<Vec<String>, GuardError> {
+    async fn wake_in_rounds(&self, fence: &[Compare]) -> Result<Vec<String>> {
         // kube-controller-manager does not outlive its API server, and starts without back-off.
         if !self.has_api_server().await? {
             return Ok(Vec::new());
         }
         let began = Instant::now();
-        let at_first = self.without_pods(None).await?;
-        let mut left = at_first.clone();
-        let mut pause = PAUSE_FIRST;
+        let space = &SpaceBudget::for_promotion(self.etcd);
+        let mut waking = Waking::default();
+        let mut left = self.without_pods().await?;
+        // Nothing is written before the API servers have reloaded their policies.
+        waking.round(&left.keys().cloned().collect());
         while !left.is_empty() {
-            sleep(pause).await;
-            left = self.without_pods(Some(fence)).await?;
-            let is_lifted = at_first.keys().any(|uid| !left.contains_key(uid));
-            if is_lifted && !self.has_webhooks().await? {
-                return Ok(Vec::new());
-            }
-            if began.elapsed() >= if is_lifted { TIMEOUT } else { TIMEOUT_WITHOUT_PODS } {
+            sleep((began.elapsed() / 4).clamp(PAUSE_FIRST, PAUSE_MAX)).await;
+            left = self.without_pods().await?;
+            let chosen = waking.round(&left.keys().cloned().collect());
+            if began.elapsed() >= if waking.has_progressed() { TIMEOUT } else { TIMEOUT_WITHOUT_PODS } {
+                // The probes may have missed those that are admitted.
+                self.wake(left.values().cloned().collect(), space, fence).await?;
                 break;
             }
-            pause = (began.elapsed() / 4).clamp(PAUSE_FIRST, PAUSE_MAX);
+            self.wake(chosen.iter().map(|uid| left[uid].clone()).collect(), space, fence).await?;
+            if waking.has_progressed() && !self.has_webhooks().await? {
+                return Ok(Vec::new());
+            }
         }
         Ok(left.values().map(|key| printable(key)).collect())
     }
 
-    /// The keys of the workloads that want a pod and have none, by UID. With a `fence`, writes them again unchanged.
-    async fn without_pods(&self, fence: Option<&[Compare]>) -> Result<BTreeMap<String, Bytes>, GuardError> {
+    /// Writes the workloads with these keys again, unchanged.
+    async fn wake(&self, keys: Vec<Bytes>, space: &SpaceBudget<'_>, fence: &[Compare]) -> Result<()> {
+        for some in keys.chunks(WRITES_AT_ONCE) {
+            let workloads = get_existing(self.etcd, some.to_vec(), 0).await?;
+            space.admit(growth_by(&workloads)).await?;
+            let rewrite = |KeyValue { key, value, mod_revision, lease, .. }| {
+                Change::if_unchanged(mod_revision, Op::Put { key, value, lease })
+            };
+            // Another client's write wakes the controller too.
+            commit_each(self.etcd, fence, workloads.into_iter().map(rewrite).collect()).await?;
+        }
+        Ok(())
+    }
+
+    /// The keys of the workloads that want a pod and have none, by UID.
+    async fn without_pods(&self) -> Result<BTreeMap<String, Bytes>, Error> {
         let keyring = &self.encryption.keyring;
         let mut owners = HashSet::new();
         let mut pods = self.batches(PODS, may_run);
@@ -94,23 +119,14 @@ impl Pods<'_> {
         for directory in WORKLOADS {
             let mut workloads = self.batches(directory, may_run);
             while let Some(batch) = workloads.next().await? {
-                let mut changes = Vec::new();
-                for stored in batch {
-                    let Some(uid) = lacks_pods(&stored) else { continue };
-                    let KeyValue { key, value, mod_revision, lease, .. } = stored;
-                    found.insert(uid, Bytes::copy_from_slice(&key));
-                    changes.push(Change::if_unchanged(mod_revision, Op::Put { key, value, lease }));
-                }
-                if let Some(fence) = fence {
-                    // Another client's write wakes the controller too.
-                    commit_each(self.etcd, fence, changes).await?;
-                }
+                let with_key = |stored: &KeyValue| Some((lacks_pods(stored)?, Bytes::copy_from_slice(&stored.key)));
+                found.extend(batch.iter().filter_map(with_key));
             }
         }
         Ok(found)
     }
 
-    async fn has_webhooks(&self) -> Result<bool, GuardError> {
+    async fn has_webhooks(&self) -> Result<bool, Error> {
         for range in WEBHOOK_DIRECTORIES.iter().flat_map(|directory| self.scope.ranges_below(directory)) {
             if self.etcd.count(&range).await?.0 > 0 {
                 return Ok(true);
