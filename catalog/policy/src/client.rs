@@ -41,12 +41,17 @@ impl Client {
 
     /// Applies a merge patch, unless the object has changed.
     pub async fn patch(&self, object: &Object, patch: Value) -> Result<(), Problem> {
-        self.merge(object, "", patch).await
+        let request =
+            self.collection(object).patch(&object.key().name, &Default::default(), &if_unchanged(object, patch));
+        self.send("update", request).await.map(drop)
     }
 
     /// Replaces fields of the status, unless the object has changed.
     pub async fn write_status(&self, object: &Object, status: Value) -> Result<(), Problem> {
-        self.merge(object, "/status", json!({"status": status})).await
+        let patch = if_unchanged(object, json!({"status": status}));
+        let request =
+            self.collection(object).patch_subresource("status", &object.key().name, &Default::default(), &patch);
+        self.send("update", request).await.map(drop)
     }
 
     /// Deletes an object, unless another one has taken its name.
@@ -57,13 +62,6 @@ impl Client {
             Err(problem) if problem.reason != STALE => Err(problem),
             _ => Ok(()),
         }
-    }
-
-    async fn merge(&self, object: &Object, subresource: &str, mut patch: Value) -> Result<(), Problem> {
-        patch["metadata"]["resourceVersion"] = object.version().into();
-        let path = object.key().name + subresource;
-        let request = self.collection(object).patch(&path, &Default::default(), &Patch::Merge(patch));
-        self.send("update", request).await.map(drop)
     }
 
     fn collection(&self, object: &Object) -> Request {
@@ -95,6 +93,12 @@ impl Client {
             _ => Problem::transient("RequestFailed", error.to_string()),
         })
     }
+}
+
+/// A merge patch that fails if the object has changed.
+fn if_unchanged(object: &Object, mut patch: Value) -> Patch<Value> {
+    patch["metadata"]["resourceVersion"] = object.version().into();
+    Patch::Merge(patch)
 }
 
 /// Redacts an API error to its field names, because validation and admission errors quote the rejected values.

@@ -124,6 +124,17 @@ mod tests {
         }
     }
 
+    #[test]
+    fn token_that_fits_in_no_header_is_refused() {
+        for token in ["two\nlines", "büro"] {
+            let mut config = Config::new("http://127.0.0.1:1".parse().unwrap());
+            config.auth_info.token = Some(token.to_owned().into());
+            for built in [crate::retry::client(config.clone()), crate::retry::low_latency_client(config)] {
+                assert!(matches!(built, Err(ClientError::TokenNotAscii)));
+            }
+        }
+    }
+
     #[tokio::test]
     async fn refusal_of_a_server_certificate_is_found_in_the_error_of_kube() {
         let generate = || rcgen::generate_simple_self_signed(vec!["127.0.0.1".into()]).unwrap();

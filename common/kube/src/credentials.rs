@@ -5,8 +5,10 @@ use std::path::Path;
 
 use common_runtime::input::{TOKEN_BYTES_MAX, read_text};
 use common_runtime::pem;
+use http::HeaderValue;
 use kube::Config;
 use kube::config::AuthInfo;
+use secrecy::ExposeSecret;
 
 use crate::error::ClientError;
 
@@ -19,6 +21,12 @@ pub(crate) fn use_token(user: &mut AuthInfo, file: &Path) -> Result<(), ClientEr
         token => user.token = Some(token.to_owned().into()),
     }
     Ok(())
+}
+
+/// Refuses a token that is not valid in a header, for which kube would panic.
+pub(crate) fn check_token(user: &AuthInfo) -> Result<(), ClientError> {
+    let is_valid = user.token.as_ref().is_none_or(|token| HeaderValue::from_str(token.expose_secret()).is_ok());
+    if is_valid { Ok(()) } else { Err(ClientError::TokenNotAscii) }
 }
 
 /// Sets the CA certificates from a file.

@@ -16,6 +16,8 @@ pub enum ClientError {
     Unreadable(PathBuf, #[source] std::io::Error),
     #[error("{} is empty, a token was expected", .0.display())]
     TokenEmpty(PathBuf),
+    #[error("the token is not one line of printable ASCII: check that it is the right one")]
+    TokenNotAscii,
     #[error(
         "its client certificate is X.509 version 1, which does not work through a proxy: sign it again with `openssl x509 -req -extfile FILE`"
     )]

@@ -16,6 +16,7 @@ use tower::retry::{Policy, RetryLayer};
 use tower::{BoxError, ServiceBuilder};
 
 use crate::connector::Connector;
+use crate::credentials::check_token;
 use crate::error::ClientError;
 use crate::version_1;
 
@@ -31,6 +32,7 @@ const QUEUE: usize = 1_024;
 /// Builds the client. kube's own retries are off: they also wait minutes for a server that is only unavailable.
 pub fn client(mut config: Config) -> Result<Client, ClientError> {
     common_runtime::random::seed();
+    check_token(&config.auth_info)?;
     config.default_retry = false;
     let retry = RetryLayer::new(RetryAfter { retries: 0 });
     let Some(transport) = version_1::transport(&config)? else {
@@ -48,6 +50,7 @@ pub fn low_latency_client(config: Config) -> Result<Client, ClientError> {
 
 pub(crate) fn with_connector(config: Config, proxy: Option<Proxy>) -> Result<Client, ClientError> {
     common_runtime::random::seed();
+    check_token(&config.auth_info)?;
     // This fails only if a crypto provider is already installed.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let connector = Connector { proxy, timeout: config.connect_timeout.unwrap_or(Duration::MAX) };

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use common_apiserver::proxy::CHILD_AUTHORIZATION;
 use common_runtime::input::read_token;
-use http::HeaderMap;
+use http::{HeaderMap, HeaderValue};
 use serde_json::Value;
 
 use crate::cli::Cli;
@@ -44,7 +44,8 @@ pub fn headers(cli: &Cli, file: &Path, user: &Value) -> Result<HeaderMap> {
     }
     let mut headers = HeaderMap::new();
     for (name, value) in fields.into_iter().filter_map(|(name, value)| Some((name, value?))) {
-        headers.append(name, value.parse().context("a credential or name for the child contains a control character")?);
+        let value = HeaderValue::from_bytes(value.as_bytes());
+        headers.append(name, value.context("a credential or name for the child contains a control character")?);
     }
     Ok(headers)
 }

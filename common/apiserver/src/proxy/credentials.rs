@@ -56,7 +56,7 @@ impl Credentials {
         };
         for (key, value) in extras.filter(|(key, _)| key.starts_with("impersonate-")) {
             let name = HeaderName::try_from(utf8_percent_encode(key, ENCODED).to_string());
-            let (Ok(name), Ok(value)) = (name, HeaderValue::try_from(value)) else {
+            let (Ok(name), Ok(value)) = (name, HeaderValue::from_bytes(value.as_bytes())) else {
                 return Err(Status::bad_request("an extra clusternet-impersonate-* is not valid in an HTTP header"));
             };
             credentials.headers.append(name, value);
@@ -132,14 +132,14 @@ mod tests {
         let mut user = user(&[
             ("clusternet-token", "s3cr3t"),
             ("clusternet-impersonate-group", "a"),
-            ("clusternet-impersonate-group", "b"),
+            ("clusternet-impersonate-group", "büro"),
             ("clusternet-impersonate-extra-example.com/team", "c"),
             ("clusternet-x-remote-user", "admin"),
             ("scopes", "view"),
         ]);
         let headers = Credentials::take(&mut user, &HeaderMap::new()).unwrap().headers;
         assert_eq!(headers[AUTHORIZATION], "Bearer s3cr3t");
-        assert_eq!(Vec::from_iter(headers.get_all("impersonate-group")), ["a", "b"]);
+        assert_eq!(Vec::from_iter(headers.get_all("impersonate-group")), ["a", "büro"]);
         assert_eq!(headers["impersonate-extra-example.com%2fteam"], "c");
         assert_eq!(headers.len(), 4);
         assert_eq!(Vec::from_iter(user.extra.keys()), ["scopes"]);

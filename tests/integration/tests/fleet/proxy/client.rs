@@ -49,7 +49,8 @@ impl Client {
     /// in the response, so a request that reused it could fail.
     pub async fn send(&self, method: &str, path: &str, body: &str) -> Result<Response<Body>> {
         let request = Request::builder().method(method).uri(format!("{}{path}", self.prefix));
-        let request = self.headers.iter().fold(request, |request, (name, value)| request.header(name, value));
+        let request =
+            self.headers.iter().fold(request, |request, (name, value)| request.header(name, value.as_bytes()));
         let transport = kube::Client::try_from(self.config.clone())?;
         Ok(timeout(WAIT_TIMEOUT, transport.send(request.body(body.as_bytes().to_vec().into())?)).await??)
     }
