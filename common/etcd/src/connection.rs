@@ -385,18 +385,9 @@ impl Service<Uri> for Connector {
             if connected.connect_attempted.swap(true, Ordering::Relaxed) {
                 return Err(ConnectError::Stale);
             }
-            match tokio::time::timeout(dial.timeout, connect(&dial, &connected, b"h2")).await {
-                Ok(made) => made.map(|io| {
-                    let counted = CountingStream::new(io, Arc::clone(&connected.received));
-                    TokioIo::new(Box::new(counted) as Box<dyn Io>)
-                }),
-                Err(_) => Err(dial.proxy.map_or(ConnectError::Slow(dial.timeout), |proxy| {
-                    ConnectError::Tcp(format!(
-                        "no connection through the proxy {} within {:?}",
-                        proxy.url, dial.timeout
-                    ))
-                })),
-            }
+            let io = connect(&dial, &connected, b"h2").await?;
+            let counted = CountingStream::new(io, Arc::clone(&connected.received));
+            Ok(TokioIo::new(Box::new(counted) as Box<dyn Io>))
         })
     }
 }
@@ -426,7 +417,13 @@ pub(crate) async fn connect(
     protocol: &[u8],
 ) -> Result<Box<dyn Io>, ConnectError> {
     let address = &dial.address;
-    let tcp = connect_tcp(dial, connected).await?;
+    let too_slow = |_| match &dial.proxy {
+        Some(proxy) => {
+            ConnectError::Tcp(format!("no connection through the proxy {} within {:?}", proxy.url, dial.timeout))
+        }
+        None => ConnectError::Slow(dial.timeout),
+    };
+    let tcp = tokio::time::timeout(dial.timeout, connect_tcp(dial, connected)).await.map_err(too_slow)??;
     let Some(settings) = &dial.tls else {
         return Ok(tcp);
     };
@@ -434,10 +431,13 @@ pub(crate) async fn connect(
     let tls_failed = |cause| ConnectError::Tls(TlsFailure { cause, flaw: material.flaw() });
     let name =
         settings.server_name(&address.host).ok_or_else(|| tls_failed(TlsCause::InvalidHost(address.host.clone())))?;
-    let stream = tokio_rustls::TlsConnector::from(Arc::clone(&material.config))
-        .with_alpn(vec![protocol.to_vec()])
-        .connect(name, tcp)
+    let connector = tokio_rustls::TlsConnector::from(Arc::clone(&material.config));
+    let handshake = connector.with_alpn(vec![protocol.to_vec()]).connect(name, tcp);
+    // A member that hangs still accepts connections. The search for another member must have the time to succeed.
+    let limit = 2 * dial.timeout;
+    let stream = tokio::time::timeout(limit, handshake)
         .await
+        .map_err(|_| ConnectError::Slow(limit))?
         .map_err(|error| tls_failed(error.into()))?;
     let _ = connected.fingerprint.set(material.fingerprint);
     if let Some(flaw) = material.flaw() {

@@ -26,7 +26,8 @@ pub struct Options {
     pub auth: Option<Auth>,
     /// How long one request may take on one endpoint. A read moves on to other endpoints until twice this time.
     pub request_timeout: Duration,
-    /// How long name resolution, TCP and TLS may take together. A name with several addresses is tried as RFC 8305 says.
+    /// How long name resolution and TCP may take together. The TLS handshake may then take twice as long. A name with
+    /// several addresses is tried as RFC 8305 says.
     pub connect_timeout: Duration,
     /// The name the server's certificate must carry, instead of the endpoint's host.
     pub server_name: Option<String>,

@@ -65,6 +65,10 @@ impl Haproxy {
         .await
     }
 
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
     /// The client URL, with the members' scheme.
     pub fn endpoint(&self, cluster: &Cluster) -> String {
         let scheme = cluster.endpoint(0).split(':').next().unwrap_or_default().to_owned();

@@ -90,8 +90,11 @@ impl Member {
 
     /// The plaintext client URL.
     pub fn plain_url(&self, setup: &ClusterSetup) -> String {
-        let port = if setup.certs.is_some() { self.plain_port } else { self.client_port };
-        format!("http://127.0.0.1:{port}")
+        format!("http://127.0.0.1:{}", self.plain_client_port(setup))
+    }
+
+    fn plain_client_port(&self, setup: &ClusterSetup) -> u16 {
+        if setup.certs.is_some() { self.plain_port } else { self.client_port }
     }
 
     fn log_file(&self, folder: &Path) -> PathBuf {
@@ -179,7 +182,7 @@ impl Member {
             if let Some(status) = self.exited()? {
                 bail!("etcd member {} ended ({status}):\n{}", self.name, self.log_tail(&setup.folder));
             }
-            if self.healthy().await {
+            if self.healthy().await && self.serves_clients(setup).await {
                 return Ok(());
             }
             if Instant::now() >= deadline {
@@ -188,6 +191,11 @@ impl Member {
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
+    }
+
+    /// A member can be healthy before it has published its attributes. Until then, its clients hang.
+    async fn serves_clients(&self, setup: &ClusterSetup) -> bool {
+        http::get(self.plain_client_port(setup), "/version", &[], Duration::from_secs(2)).await.is_ok()
     }
 
     /// Queries `/health`.

@@ -10,6 +10,7 @@ use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::haproxy::Haproxy;
 use etcd_sync_harness::soak;
 use etcd_sync_harness::terminal::Terminal;
+use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
 use etcd_sync_pair::Side;
 
 use super::{FAILOVER, KEY, Sites};
@@ -163,6 +164,24 @@ async fn switchover_passes_its_preflight_while_a_member_behind_the_load_balancer
     let _daemon = sites.synchronize().await?;
     for _ in 0..soak::rounds(3, 30) {
         let output = sites.run(&["switchover", "--dry-run"]).await?;
+        ensure!(output.code == Some(0), "{output:?}");
+    }
+    Ok(())
+}
+
+/// The first connection of a command may reach the member that hangs. Finding another takes several round trips, and the
+/// handshake must not time out before that.
+#[tokio::test]
+async fn command_leaves_a_member_that_hangs_in_the_handshake_behind_a_distant_load_balancer() -> Result<()> {
+    let mut sites = Sites::start(ClusterOptions::default(), three_with_tls()).await?;
+    let balancer = Haproxy::in_front_of(&sites.link.standby).await?;
+    let distant = NetworkProfile { round_trip: Duration::from_millis(400), ..NetworkProfile::NEAR };
+    let network = Toxiproxy::start(balancer.port(), distant).await?;
+    sites.reach_at(Side::Standby, &format!("https://127.0.0.1:{}", network.port()));
+    sites.link.standby.pause_member(0)?;
+    sites.link.standby.put("elected", "").await?;
+    for _ in 0..soak::rounds(3, 30) {
+        let output = sites.run(&["journal"]).await?;
         ensure!(output.code == Some(0), "{output:?}");
     }
     Ok(())
