@@ -69,7 +69,8 @@ export function noticesOf(state, nowMs, lostMs) {
     });
   }
   const sites = sitesOf(state);
-  all.push(...holdsLeft(observed), ...podBlockLeft(observed), ...source(observed), ...sides(observed, sites, nowMs));
+  all.push(...holdsLeft(observed), ...podBlockLeft(observed), ...workloadsLeft(observed));
+  all.push(...source(observed), ...sides(observed, sites, nowMs));
   all.push(...link(observed, sites, nowMs), ...headroom(observed));
   return all;
 }
@@ -106,6 +107,24 @@ function podBlockLeft({ podBlock, standby }) {
   return [{
     id: "pod-block", tone: "bad", title: "The promotion has not lifted the pod block",
     text: "Copied workloads get no pods. If the promotion was interrupted, run its command again, or etcd-sync activate.",
+  }];
+}
+
+/**
+ * @typedef {{cause: string, count: number, workloads: string[]}} WorkloadGroup
+ *
+ * @param {{workloads?: {wanted: number, ready: number, notReady: WorkloadGroup[]} | null}} observed
+ * @returns {Notice[]}
+ */
+function workloadsLeft({ workloads }) {
+  if (!workloads || workloads.ready === workloads.wanted) return [];
+  const causes = workloads.notReady.map(({ cause, count, workloads: names }) => {
+    const more = count > names.length ? ` and ${count - names.length} more` : "";
+    return `${sentence(cause)}: ${names.join(", ")}${more}.`;
+  });
+  return [{
+    id: "workloads", tone: "bad", title: `${workloads.ready} of ${plural(workloads.wanted, "workload")} ready after the promotion`,
+    text: `${causes.join(" ")} For the details, run etcd-sync status.`,
   }];
 }
 

@@ -14,6 +14,7 @@ use etcd_sync_model::compare::check::SourceRole;
 use etcd_sync_model::journal::Loss;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_model::status::{GuardStatus, GuardStatusJson, Head, ReadError, StandbyStatus};
+use etcd_sync_model::workloads::WorkloadReport;
 use etcd_sync_pair::cluster::headroom;
 use etcd_sync_pair::lag::Lag;
 use etcd_sync_pair::pair::Pair;
@@ -21,6 +22,7 @@ use etcd_sync_pair::record::reversed::is_replicating_in_reverse;
 use etcd_sync_pair::record::role::role;
 use etcd_sync_pair::situation::Observer;
 use etcd_sync_pair::status::{ANSWER_TIMEOUT, answer_within, read_primary_status, read_standby_status};
+use etcd_sync_pair::workloads::StartWatch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::board::StatusBoard;
@@ -46,16 +48,19 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
     let search = Arc::new(CompactionSearch::default());
     tokio::spawn(search_compact_revision(pair.clone(), Arc::clone(&config), Arc::clone(&search)));
     let encryption = config.shared.encryption_or_none();
+    let mut start = StartWatch::new(&pair, &config.shared.scope, &encryption);
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
         let started = Instant::now();
         // Read concurrently, because the dashboard treats a long silence as a lost connection.
-        let (primary, standby, advice) = tokio::join!(
+        let read_start = async { if seen.is_promoted() { start.report().await } else { Ok(None) } };
+        let (primary, standby, advice, workloads) = tokio::join!(
             read_primary_status(&pair, ANSWER_TIMEOUT),
             Box::pin(read_standby_status(&pair, &config.shared.scope, &encryption, ANSWER_TIMEOUT)),
-            timeout(ADVICE_TIMEOUT, observer.report())
+            timeout(ADVICE_TIMEOUT, observer.report()),
+            Box::pin(answer_within(ANSWER_TIMEOUT, read_start))
         );
         if let Some(replaced) = pair.primary.replaced().or_else(|| pair.standby.replaced()) {
             return replaced;
@@ -95,7 +100,9 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
         // A comparison that cannot be stored does not help a failover.
         let is_unrecorded = protected == Some(false) && board.result_writer.has_failed();
         let situation = advice.filter(|advice| advice.is_beyond_comparison() || is_unrecorded);
-        let observed = view::Observed { situation, state, protected, guards, rewind, ..seen.view(began.elapsed()) };
+        let workloads = workloads.ok().flatten().map(WorkloadReport::without_messages);
+        let observed =
+            view::Observed { situation, state, protected, guards, rewind, workloads, ..seen.view(began.elapsed()) };
         board.record_observation(observed, started);
     }
 }
@@ -272,6 +279,7 @@ impl ObserverState {
             protected: None,
             guards: GuardStatusJson::default(),
             rewind: None,
+            workloads: None,
             at_ms: now_ms(),
             primary: self.primary.clone(),
             standby: self.standby.clone(),

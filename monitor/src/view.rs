@@ -8,6 +8,7 @@ use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::compare::check::{Basis, CheckReport, ResourceCount, SourceRole};
 use etcd_sync_model::situation;
 use etcd_sync_model::status::GuardStatusJson;
+use etcd_sync_model::workloads::WorkloadReport;
 use etcd_sync_undo_log::Reach;
 use serde::Serialize;
 
@@ -61,6 +62,8 @@ pub struct Observed {
     pub guards: GuardStatusJson,
     /// How far back the undo log reaches. `None` unless the standby has answered.
     pub rewind: Option<Reach>,
+    /// The workloads after a promotion, until all have been ready.
+    pub workloads: Option<WorkloadReport>,
 }
 
 /// The writes of the primary that a failover may lose.

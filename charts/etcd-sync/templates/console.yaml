@@ -90,6 +90,9 @@ metadata:
 rules:
   # For a drill, and to prove that copies can be decrypted. Not `get`: with `*` this includes `pods/exec` and `nodes/proxy`.
   - {apiGroups: ["*"], resources: ["*"], verbs: [list]}
+  # For trial pods, and to restart the pods that lack a sidecar after a promotion. A dry run needs `create` too.
+  - {apiGroups: [""], resources: [pods], verbs: [get, create, delete]}
+  - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
   {{- if eq $restarts "all" }}
   {{- toYaml $pods | nindent 2 }}
   {{- end }}

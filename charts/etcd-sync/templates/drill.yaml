@@ -82,8 +82,8 @@ metadata:
 rules:
   # It lists every kind of object, including Secrets. Not `get`: with `*` this includes `pods/exec` and `nodes/proxy`.
   - {apiGroups: ["*"], resources: ["*"], verbs: [list]}
-  # To find the pods that hold old state after a switch, in all namespaces.
-  - {apiGroups: [""], resources: [pods], verbs: [get]}
+  # For trial pods, and to find the pods that hold old state after a switch, in all namespaces.
+  - {apiGroups: [""], resources: [pods], verbs: [get, create, delete]}
   - {apiGroups: [apps], resources: [deployments, statefulsets, daemonsets, replicasets], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

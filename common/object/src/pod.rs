@@ -74,6 +74,20 @@ pub fn wants_pods(header: &Header, plain: &[u8]) -> bool {
     }
 }
 
+/// Removes the conditions of a decrypted ReplicaSet or ReplicationController in protobuf. Its controller keeps the first
+/// refusal of a pod there, and reports a later one only if there is none.
+pub fn without_refusal(plain: &[u8]) -> Option<Vec<u8>> {
+    const CONDITIONS: u32 = 6;
+    header(plain).ok().filter(|header| matches!(header.kind.as_str(), "ReplicaSet" | "ReplicationController"))?;
+    let without_conditions = |status: &[u8]| {
+        let others = fields(status).map_while(Result::ok).filter(|(tag, _)| *tag != CONDITIONS);
+        // All other fields of the status are numbers.
+        let numbers = others.filter_map(|(tag, field)| Some((tag, field.number().ok()?)));
+        numbers.fold(Message::default(), |message, (tag, number)| message.number(tag, number)).as_ref().to_vec()
+    };
+    Some([PROTOBUF, &edit_at(plain.strip_prefix(PROTOBUF)?, &[2, 3], without_conditions)?].concat())
+}
+
 /// The `metadata.generation` of any object, or 0. An API server raises it with every change of the spec.
 pub fn generation(plain: &[u8]) -> u64 {
     Object::of(plain).and_then(|object| object.number(&[1], 7, "/metadata/generation")).unwrap_or(0)

@@ -5,6 +5,7 @@ pub mod flags;
 pub mod list;
 pub mod lookup;
 pub mod machines;
+pub mod placement;
 pub mod restart;
 pub mod rights;
 pub mod volumes;

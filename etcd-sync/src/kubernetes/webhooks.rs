@@ -1,38 +1,72 @@
-//! Finds admission webhooks that refuse the standby's own writes, because no pod serves them.
+//! Reads admission webhooks, and whether a pod serves them.
 
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::scope::content::header;
 use etcd_sync_model::findings::{Check, Finding, WarningId};
 use etcd_sync_model::recovery::fields::{Fields, Path};
 
 const NAME: Path = Path("/metadata/name", &[1, 1]);
 const LABELS: Path = Path("/metadata/labels", &[1, 11]);
 const WEBHOOKS: Path = Path("/webhooks", &[2]);
+const RULES: Path = Path("/rules", &[3]);
+const OPERATIONS: Path = Path("/operations", &[1]);
+const API_GROUPS: Path = Path("/apiGroups", &[2, 1]);
+const RESOURCES: Path = Path("/resources", &[2, 3]);
 const FAILURE_POLICY: Path = Path("/failurePolicy", &[4]);
 const SERVICE_NAMESPACE: Path = Path("/clientConfig/service/namespace", &[2, 1, 1]);
 const SERVICE_NAME: Path = Path("/clientConfig/service/name", &[2, 1, 2]);
 const ENDPOINTS: Path = Path("/endpoints", &[2]);
 const READY: Path = Path("/conditions/ready", &[2, 1]);
 
-/// A Service that a webhook configuration calls, and without which the API server refuses the write.
+/// A Service that a webhook configuration calls.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Webhook {
     pub configuration: String,
     pub namespace: String,
     pub service: String,
+    /// Without the Service, the API server refuses the write.
+    pub fails_closed: bool,
+    /// It is called for new pods.
+    pub admits_pods: bool,
+    matches_built_in_group: bool,
+    is_mutating: bool,
 }
 
 impl Webhook {
-    /// The webhooks of a configuration that fail closed and call a Service.
-    pub fn fail_closed(keyring: &Keyring, stored: &KeyValue) -> Vec<Webhook> {
+    /// The webhooks of a configuration that call a Service.
+    pub fn all(keyring: &Keyring, stored: &KeyValue) -> Vec<Webhook> {
         let Some(object) = Fields::of(keyring, stored) else { return Vec::new() };
-        let closed = object.all(WEBHOOKS).into_iter().filter(|webhook| webhook.text(FAILURE_POLICY) != "Ignore");
-        let webhooks = closed.map(|webhook| Webhook {
+        let is_mutating = header(keyring, stored).is_some_and(|header| header.kind == "MutatingWebhookConfiguration");
+        let has = |rule: &Fields, list: Path, matches: fn(&str) -> bool| {
+            rule.all_with_empty(list).iter().map(Fields::to_text).any(|name| name == "*" || matches(&name))
+        };
+        let admits_pods = |rule: &Fields| {
+            has(rule, OPERATIONS, |operation| operation == "CREATE")
+                && has(rule, API_GROUPS, str::is_empty)
+                && has(rule, RESOURCES, |resource| matches!(resource, "pods" | "pods/*" | "*/*"))
+        };
+        let is_built_in =
+            |rule: &Fields| has(rule, API_GROUPS, |group| !group.contains('.') || group.ends_with(".k8s.io"));
+        let webhooks = object.all(WEBHOOKS).into_iter().map(|webhook| Webhook {
             configuration: object.text(NAME),
             namespace: webhook.text(SERVICE_NAMESPACE),
             service: webhook.text(SERVICE_NAME),
+            fails_closed: webhook.text(FAILURE_POLICY) != "Ignore",
+            admits_pods: webhook.all(RULES).iter().any(admits_pods),
+            matches_built_in_group: webhook.all(RULES).iter().any(is_built_in),
+            is_mutating,
         });
         webhooks.filter(|webhook| !webhook.service.is_empty()).collect()
+    }
+
+    /// Whether it can keep programs from starting while it has no backend. They need pods, endpoints, Leases and Secrets.
+    pub fn may_refuse_backends(&self) -> bool {
+        self.fails_closed && self.matches_built_in_group
+    }
+
+    pub fn changes_pods(&self) -> bool {
+        self.is_mutating && self.admits_pods
     }
 
     /// Whether an EndpointSlice in the webhook's namespace has a ready endpoint for it.
@@ -46,7 +80,7 @@ impl Webhook {
 
     /// The warning for a webhook without a ready endpoint. `holds` are the names of all holds.
     pub fn finding(&self, holds: &[String]) -> Finding {
-        let Webhook { configuration, namespace, service } = self;
+        let Webhook { configuration, namespace, service, .. } = self;
         let evidence = format!(
             "the webhook {configuration} fails closed, and its Service {namespace}/{service} has no ready endpoint on the \
              standby, whose API server therefore refuses the writes that it matches"

@@ -44,8 +44,17 @@ impl ManualTask {
         ManualTask { command: Some(command.into()), ..self }
     }
 
-    /// Renders a numbered list, or nothing if there are no tasks.
+    /// Like [`ManualTask::list`], and explains the exit code.
     pub fn text(tasks: &[ManualTask], palette: Palette) -> String {
+        let mut text = ManualTask::list(tasks, palette);
+        if tasks.iter().any(|task| task.urgent) {
+            text += "Exit code 3: users are affected until the steps marked NOW are done.\n";
+        }
+        text
+    }
+
+    /// Renders a numbered list, or nothing if there are no tasks.
+    pub fn list(tasks: &[ManualTask], palette: Palette) -> String {
         let mut text = if tasks.is_empty() {
             String::new()
         } else {
@@ -56,9 +65,6 @@ impl ManualTask {
             let command = command.as_deref().unwrap_or_default();
             text += &wrap(&format!("{now}{description}"), &format!("  {}  ", index + 1), "     ");
             text += &command_text(command, "       ");
-        }
-        if tasks.iter().any(|task| task.urgent) {
-            text += "Exit code 3: users are affected until the steps marked NOW are done.\n";
         }
         text
     }

@@ -1,23 +1,16 @@
 //! The plan, the confirmation and the execution that a switchover and a failover share.
 
-use std::pin::pin;
-use std::time::Duration;
-
 use anyhow::{Result, bail};
 use etcd_sync_model::journal::{Command, PlannedStep, Run, State, Step, loss_report};
-use tokio::time::timeout;
 
 use super::execute::{AttemptResult, PreparedRun};
-use super::plan::{has_urgent_tasks, leased_keys_warning, manual_tasks_text, run_report};
+use super::plan::{has_urgent_tasks, leased_keys_warning, run_report};
 use super::report::{Stage, SwitchReport};
 use super::steps::{SwitchSteps, guard_demoted};
 use super::{Context, space};
 use crate::output::text::labelled;
-use crate::output::{CommandOutcome, Question, palette, show};
+use crate::output::{CommandOutcome, Question, show};
 use crate::write_back::undo_log::expire_if_promoted;
-
-/// The time that a switch waits for its workloads without a message.
-const WAKING_UNMENTIONED: Duration = Duration::from_secs(4);
 
 /// A switch that has passed its checks.
 pub struct CheckedSwitch<'a> {
@@ -57,7 +50,7 @@ impl Context<'_> {
 impl CheckedSwitch<'_> {
     pub fn report(&self) -> SwitchReport {
         let stage = if self.steps.context.procedure.confirm.dry_run { Stage::DryRun } else { Stage::NotStarted };
-        SwitchReport { run: self.prepared.run.clone(), stage }
+        SwitchReport { run: self.prepared.run.clone(), stage, started: None }
     }
 
     /// Shows the space that the promotion needs, and asks for the command's name.
@@ -96,32 +89,16 @@ impl CheckedSwitch<'_> {
         };
         let AttemptResult { run, .. } = tokio::join!(Box::pin(attempt), guard_old_primary).0?;
         if run.is_finished(Step::Promote) {
-            let waking = async {
-                if run.is_finished(Step::Activate) {
-                    finish_waking(context, &run).await;
-                }
-            };
-            tokio::join!(waking, expire_if_promoted(context.config, &context.pair.standby));
+            expire_if_promoted(context.config, &context.pair.standby).await;
         }
         let outcome = match run.state {
             _ if has_urgent_tasks(&run) => CommandOutcome::ActionRequired,
             State::Completed => CommandOutcome::Success,
             State::Open | State::Abandoned | State::Undone => CommandOutcome::Differences,
         };
-        *report = SwitchReport { stage: Stage::Attempted(executor.journal_copy(&run)), run };
+        let stage = Stage::Attempted(executor.journal_copy(&run));
+        *report = SwitchReport { stage, run, started: self.steps.into_started() };
         Ok(outcome)
-    }
-}
-
-/// Waits until the workloads are woken. That can take minutes, so it shows the urgent tasks before the report does.
-async fn finish_waking(context: &Context<'_>, run: &Run) {
-    let mut waking = pin!(context.finish_waking());
-    if timeout(WAKING_UNMENTIONED, &mut waking).await.is_err() {
-        show("\nSome workloads have no pod yet. Waking their controllers, for up to 2 minutes.\n");
-        if has_urgent_tasks(run) {
-            show(&format!("Do not wait for that.\n{}", manual_tasks_text(run, palette())));
-        }
-        waking.await;
     }
 }
 

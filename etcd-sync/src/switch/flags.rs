@@ -9,6 +9,7 @@ use common_runtime::flags::{Switch, duration, non_empty_text, number};
 use etcd_sync_config::environment::{operator_name, state_folder};
 use etcd_sync_dns::flags::{DnsArgs, DnsConfig};
 
+use super::start::flags::StartArgs;
 use crate::checks::ReadinessConfig;
 use crate::checks::flags::ReadinessArgs;
 use crate::flags::confirm::ConfirmArgs;
@@ -43,6 +44,9 @@ pub struct ProcedureArgs {
         help_heading = HEADING
     )]
     pub timeout: Duration,
+
+    #[command(flatten)]
+    pub start: StartArgs,
 
     #[command(flatten)]
     pub readiness: ReadinessArgs,
@@ -125,6 +129,7 @@ pub struct ProcedureConfig {
     pub journal_folder: Option<PathBuf>,
     /// The time limit of each comparison.
     pub timeout: Duration,
+    pub start: StartArgs,
     pub readiness: ReadinessConfig,
     pub dns: DnsConfig,
     pub restart: RestartConfig,
@@ -146,6 +151,7 @@ impl ProcedureConfig {
             accept: args.accept,
             journal_folder: args.journal_folder.or_else(|| state_folder(environment)),
             timeout: args.timeout,
+            start: args.start,
             readiness: args.readiness.into_config(args.timeout),
             dns: DnsConfig::new(args.dns)?,
             restart,

@@ -15,6 +15,7 @@ pub mod preflight;
 mod report;
 pub mod role;
 pub mod space;
+pub mod start;
 pub mod steps;
 
 use std::cell::{Cell, RefCell};
@@ -33,7 +34,6 @@ use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::cluster::platform;
 use etcd_sync_pair::pair::Pair;
 use tokio::sync::Notify;
-use tokio::task::JoinHandle;
 use tracing::warn;
 
 use self::flags::ProcedureConfig;
@@ -70,8 +70,6 @@ pub struct Context<'a> {
     platform_error: Option<String>,
     /// Signals that the standby may have been promoted, so that the old primary gets its guards beside the later steps.
     promoted: Notify,
-    /// The task that wakes the workloads, while the steps after the activation run.
-    waking: Cell<Option<JoinHandle<()>>>,
     /// The start of the command.
     started_ms: UnixMs,
 }
@@ -120,7 +118,6 @@ impl<'a> Context<'a> {
             has_platform,
             platform_error,
             promoted: Notify::new(),
-            waking: Cell::default(),
             started_ms,
         })
     }
@@ -182,18 +179,5 @@ impl Context<'_> {
 
     pub fn demoted_primary(&self) -> DemotedPrimary<'_> {
         DemotedPrimary { config: self.config, pair: &self.pair, encryption: &self.encryption }
-    }
-
-    /// Begins to wake the workloads of the promoted cluster.
-    fn start_waking(&self) {
-        self.waking.set(Some(tokio::spawn(self.become_primary().waking(false))));
-    }
-
-    /// Waits for that task. After an activation by an earlier attempt, it wakes the workloads itself.
-    async fn finish_waking(&self) {
-        match self.waking.take() {
-            Some(task) => common_runtime::task::output(task.await).await,
-            None => self.become_primary().waking(false).await,
-        }
     }
 }

@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::plan::{manual_tasks_text, run_report};
+use super::start::Started;
 use crate::output::text::labelled;
 use crate::output::{CommandReport, palette, to_json};
 
@@ -25,6 +26,7 @@ impl JournalCopy {
 pub struct SwitchReport {
     pub run: Run,
     pub(super) stage: Stage,
+    pub(super) started: Option<Started>,
 }
 
 pub(super) enum Stage {
@@ -35,14 +37,17 @@ pub(super) enum Stage {
 
 impl CommandReport for SwitchReport {
     fn text(&self) -> String {
-        let SwitchReport { run, stage: Stage::Attempted(copy) } = self else { return String::new() };
-        format!("\n{}{}{}", run_report::end_text(run), copy.text(), manual_tasks_text(run, palette()))
+        let SwitchReport { run, stage: Stage::Attempted(copy), started } = self else { return String::new() };
+        let causes = started.as_ref().map(Started::causes_text).unwrap_or_default();
+        format!("\n{}{}{causes}{}", run_report::end_text(run), copy.text(), manual_tasks_text(run, palette()))
     }
 
     fn json(&self) -> Value {
         match self.stage {
             Stage::NotStarted => to_json(UnconfirmedJson { plan: &self.run.plan }),
-            Stage::DryRun | Stage::Attempted(_) => run_json(&self.run),
+            Stage::DryRun | Stage::Attempted(_) => {
+                to_json(SwitchJson { run: run_report::json(&self.run), start: self.started.as_ref() })
+            }
         }
     }
 }
@@ -50,6 +55,14 @@ impl CommandReport for SwitchReport {
 /// The JSON of a run.
 pub fn run_json(run: &Run) -> Value {
     to_json(run_report::json(run))
+}
+
+/// The JSON document of a switch.
+#[derive(Serialize)]
+struct SwitchJson<'a> {
+    #[serde(flatten)]
+    run: run_report::RunJson<'a>,
+    start: Option<&'a Started>,
 }
 
 /// The JSON document of a switch that was not confirmed.

@@ -42,6 +42,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("etcd_sync_monitor_paused", "1 while replication is paused"),
     ("etcd_sync_monitor_holds", "Leases that keep this cluster's controllers from acting"),
     ("etcd_sync_monitor_pod_block", "1 while this cluster refuses the pods of copied workloads"),
+    ("etcd_sync_monitor_starting_workloads", "Workloads after a promotion, by state, until all have been ready"),
     ("etcd_sync_monitor_open_run", "1 while a run of a switch, rejoin, discard or undo is unfinished"),
     (
         "etcd_sync_monitor_old_primary_writes",
@@ -136,6 +137,12 @@ impl Metrics {
         let gauge = |name, value: Option<f64>| self.0.gauge(name, None, value.unwrap_or(f64::NAN));
         gauge("etcd_sync_monitor_holds", observed.guards.holds.map(|holds| holds as f64));
         gauge("etcd_sync_monitor_pod_block", observed.guards.pod_block.map(f64::from));
+        let workloads = observed.workloads.as_ref();
+        for (state, number) in [("wanted", workloads.map(|all| all.wanted)), ("ready", workloads.map(|all| all.ready))]
+        {
+            let number = number.map_or(f64::NAN, |number| number as f64);
+            self.0.gauge("etcd_sync_monitor_starting_workloads", Some(("state", state)), number);
+        }
         gauge("etcd_sync_monitor_lag_revisions", observed.lag.revisions.map(|lag| lag as f64));
         gauge("etcd_sync_monitor_lag_seconds", observed.lag.seconds);
         // Report infinite headroom while the primary is idle, because compaction then never passes the checkpoint.

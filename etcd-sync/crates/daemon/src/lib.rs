@@ -36,6 +36,7 @@ mod stall;
 mod term;
 mod time;
 mod undo_log;
+mod unready_workloads;
 mod versions;
 mod watch;
 

@@ -35,7 +35,7 @@ use super::probes::treats_kubernetes_as_plain_keys;
 use super::read_back::Reader;
 use super::repair::{InheritedWatch, Repair};
 use super::time::clocks;
-use super::{Daemon, RETRY_FIRST, direction, role};
+use super::{Daemon, RETRY_FIRST, direction, role, unready_workloads};
 
 impl Daemon {
     /// Runs a session. Returns its outcome and the phase that it reached.
@@ -89,6 +89,8 @@ impl Daemon {
         let mut tasks = JoinSet::new();
         tasks.spawn(reader.run(session.checkpoint().phase != Phase::Streaming));
         tasks.spawn(leased_keys.clone().record(self.pair(), fence.clone()));
+        let scope = Arc::clone(&self.scope);
+        tasks.spawn(unready_workloads::record(self.pair(), scope, self.encryption.clone(), fence.clone()));
         let (outcome, phase, carried, inherited) = driver.run(session, &mut self.stop).await;
         self.carry_over = carried;
         if inherited.is_some() {

@@ -18,4 +18,4 @@ pub mod situation;
 pub mod snapshot;
 pub mod status;
 pub mod verdict;
-pub mod waking;
+pub mod workloads;

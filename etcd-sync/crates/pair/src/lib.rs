@@ -22,6 +22,7 @@ pub mod sighting;
 pub mod situation;
 pub mod status;
 pub mod undo_log;
+pub mod workloads;
 pub mod write_back;
 
 pub use crate::cluster::sample::{ENCRYPTED, SampleTarget, resource};

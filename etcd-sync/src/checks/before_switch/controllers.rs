@@ -103,11 +103,13 @@ async fn read(
 
 async fn unserved_webhooks(standby: &Etcd, scope: &Scope, encryption: &Encryption) -> Result<Vec<Webhook>, Error> {
     let keyring = &encryption.keyring;
-    let mut webhooks = BTreeSet::new();
+    let mut webhooks = Vec::new();
     for range in WEBHOOK_DIRECTORIES.iter().flat_map(|directory| scope.ranges_below(directory)) {
-        for_each_value(standby, encryption, range, |stored| webhooks.extend(Webhook::fail_closed(keyring, stored)))
-            .await?;
+        for_each_value(standby, encryption, range, |stored| webhooks.extend(Webhook::all(keyring, stored))).await?;
     }
+    webhooks.retain(|webhook| webhook.fails_closed);
+    webhooks.sort();
+    webhooks.dedup_by_key(|one| (one.configuration.clone(), one.namespace.clone(), one.service.clone()));
     let checks = webhooks.into_iter().map(async |webhook| {
         let mut is_served = false;
         for range in scope.ranges_below(&format!("endpointslices/{}/", webhook.namespace)) {

@@ -33,6 +33,7 @@ mod tests;
 mod users;
 mod v2_keys;
 mod volumes;
+mod workloads;
 
 use anyhow::Result;
 use common_runtime::clock::now_ms;
@@ -70,6 +71,7 @@ fn checks<'a>(context: &'a SwitchContext<'_>) -> Vec<LocalBoxFuture<'a, Decide>>
         check(clocks::gather(context), clocks::decide),
         check(machines::gather(context), machines::decide),
         check(volumes::gather(context), volumes::decide),
+        check(workloads::gather(context), workloads::decide),
         check(controllers::gather(context), controllers::decide),
         check(old_primary::gather(context), old_primary::decide),
         check(outside::gather(context), outside::decide),

@@ -5,6 +5,7 @@ use clap::Args;
 use crate::checks::liveness::evidence::SERVES_NOTHING;
 use crate::flags::outage::OutageArgs;
 use crate::flags::output::OutputArgs;
+use crate::switch::start::flags::StartArgs;
 
 #[derive(Clone, Debug, Args)]
 pub struct ActivateArgs {
@@ -16,6 +17,9 @@ pub struct ActivateArgs {
 
     #[command(flatten)]
     pub outage: OutageArgs,
+
+    #[command(flatten)]
+    pub start: StartArgs,
 
     #[command(flatten)]
     pub output: OutputArgs,

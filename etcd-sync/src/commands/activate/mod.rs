@@ -1,4 +1,4 @@
-//! `etcd-sync activate`: activates the objects that still wait after a promotion.
+//! `etcd-sync activate`: activates the objects that still wait after a promotion, and starts the workloads.
 
 pub mod flags;
 
@@ -12,14 +12,18 @@ use etcd_sync_pair::guards::Guards;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::ledgers::waiting_keys;
 use etcd_sync_pair::record::role::role;
+use serde::Serialize;
 use tracing::warn;
 
 use self::flags::ActivateArgs;
 use crate::checks::liveness::evidence::{Alive, Liveness, SERVES_NOTHING, Server};
 use crate::checks::liveness::{PrimaryProbe, position};
 use crate::output::site::Site;
-use crate::output::{CommandOutcome, CommandReport, Ending, refuse, to_json};
-use crate::switch::role::{Activated, BecomePrimary};
+use crate::output::task::ManualTask;
+use crate::output::text::paragraph;
+use crate::output::{CommandOutcome, CommandReport, Ending, palette, refuse, to_json};
+use crate::switch::role::{Activated, ActivatedJson, BecomePrimary};
+use crate::switch::start::{self, StartRequest, Started};
 
 /// The proof that a primary whose role cannot be read is down.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +34,7 @@ pub enum Proof {
     Needed { silent_for: Duration, serves_nothing: bool },
 }
 
-/// Activates the waiting objects. Exits with code 1 if any remain.
+/// Activates the waiting objects. Exits with code 1 if any remain, and with 3 if workloads are not ready.
 pub async fn run(config: Config, options: ActivateArgs) -> Result<Ending> {
     let etcd = config.standby.etcd()?;
     let keys = StateKeys::new(&config.link);
@@ -50,11 +54,19 @@ pub async fn run(config: Config, options: ActivateArgs) -> Result<Ending> {
         let needed = Proof::Needed { silent_for: options.outage.silent_for, serves_nothing };
         refuse_if_primary_serves(&config, if will_activate { needed } else { Proof::OneProbe }).await?;
     }
-    let done = BecomePrimary { config: &config, etcd: &etcd, keys: &keys, encryption: &encryption }
-        .activate_and_finish()
-        .await?;
-    let outcome = CommandOutcome::success_if(done.is_complete());
-    Ok(Ending::new(done, Ok(outcome)))
+    let api_server = config.api_servers.standby_cluster().await.unwrap_or_else(|error| {
+        warn!(%error, "the API server cannot be used");
+        None
+    });
+    let request = StartRequest { args: options.start, api_server: api_server.as_ref(), awaits_readiness: true };
+    let operation = BecomePrimary { config: &config, etcd: &etcd, keys: &keys, encryption: &encryption };
+    let (done, started) = Box::pin(operation.activate_and_start(request)).await?;
+    let tasks = started.as_ref().map(|started| start::tasks(&started.summary())).unwrap_or_default();
+    let outcome = match CommandOutcome::success_if(done.is_complete()) {
+        CommandOutcome::Success if tasks.iter().any(|task| task.urgent) => CommandOutcome::ActionRequired,
+        outcome => outcome,
+    };
+    Ok(Ending::new(ActivateReport { done, started, tasks }, Ok(outcome)))
 }
 
 /// The link through which a cluster was promoted.
@@ -124,12 +136,28 @@ async fn role_of_primary(config: &Config, proof: Proof) -> Result<Option<Role>> 
     }
 }
 
-impl CommandReport for Activated {
+struct ActivateReport {
+    done: Activated,
+    started: Option<Started>,
+    tasks: Vec<ManualTask>,
+}
+
+impl CommandReport for ActivateReport {
     fn text(&self) -> String {
-        format!("{self}\n{}", self.gate_text())
+        let ActivateReport { done, started, tasks } = self;
+        let start = started.as_ref().map(|started| paragraph(&started.message()) + &started.causes_text());
+        format!("{done}\n{}{}{}", done.gate_text(), start.unwrap_or_default(), ManualTask::text(tasks, palette()))
     }
 
     fn json(&self) -> serde_json::Value {
-        to_json(Activated::json(self))
+        to_json(ActivateJson { done: self.done.json(), start: self.started.as_ref() })
     }
+}
+
+/// The JSON document of `activate`.
+#[derive(Serialize)]
+struct ActivateJson<'a> {
+    #[serde(flatten)]
+    done: ActivatedJson<'a>,
+    start: Option<&'a Started>,
 }

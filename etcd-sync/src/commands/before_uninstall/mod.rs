@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 use common_runtime::retry::{self, Retryable};
 use common_text::causes;
+use common_text::style::Palette;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::etcd::request::ReadRange;
@@ -38,11 +39,14 @@ use crate::checks::liveness::PrimaryProbe;
 use crate::checks::liveness::position::FinalPosition;
 use crate::output::guards::staying_text;
 use crate::output::site::Site;
+use crate::output::task::ManualTask;
+use crate::output::text::paragraph;
 use crate::output::{CommandOutcome, Refused, print, refuse};
 use crate::switch::account::{add_repairs, link_state};
 use crate::switch::plan::SwitchRefusal;
 use crate::switch::role::{BecomePrimary, PromotionRequest};
 use crate::switch::space;
+use crate::switch::start::{self, StartRequest};
 
 /// The time limit for reading the standby's etcd, which may be electing a leader.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
@@ -92,8 +96,16 @@ async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_f
     } else if promoting_link(&pair).await? != Some(PromotingLink::This) {
         refuse_if_primary_serves(config, Proof::Needed { silent_for, serves_nothing: false }).await?;
     }
-    let done = operation.activate_and_finish().await?;
+    let (done, started) = Box::pin(operation.activate_and_start(StartRequest::BRIEF)).await?;
     print(done.gate_text());
+    if let Some(started) = started {
+        print(&(paragraph(&started.message()) + &started.causes_text()));
+        if started.pods_blocked {
+            return refuse(UninstallRefusal::WebhooksDown);
+        }
+        let later = Vec::from_iter(start::tasks(&started.summary()).into_iter().filter(|task| !task.urgent));
+        print(&ManualTask::list(&later, Palette::PLAIN));
+    }
     if !done.is_complete() {
         return refuse(UninstallRefusal::NotActivated { done: done.to_string() });
     }

@@ -79,6 +79,11 @@ pub enum UninstallRefusal {
     )]
     Unfit { pending: Pending, unfit: SwitchRefusal },
     #[error(
+        "this cluster is promoted, but no application starts until its webhooks have their backends. Fix the cause and \
+         uninstall again, or first run `etcd-sync activate --start-without-webhooks`"
+    )]
+    WebhooksDown,
+    #[error(
         "some objects could not be activated: {done}. Fix the cause, then uninstall again. Alternatively, {SKIP_HOOK_HINT}"
     )]
     NotActivated { done: String },

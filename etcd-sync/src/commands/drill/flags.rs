@@ -14,6 +14,7 @@ use crate::flags::confirm::ConfirmArgs;
 use crate::flags::output::TableOutput;
 use crate::kubernetes::flags::RestartArgs;
 use crate::switch::flags::{ProcedureArgs, ProcedureConfig};
+use crate::switch::start::flags::StartArgs;
 
 /// `etcd-sync drill`.
 #[derive(Clone, Debug, Args)]
@@ -24,6 +25,15 @@ pub struct DrillArgs {
     /// Without this flag, the DNS switch is not rehearsed.
     #[arg(long, value_name = "NAME", value_parser = domain, help_heading = "Drill")]
     pub drill_name: Option<String>,
+
+    /// Time limit of the trial pods.
+    ///
+    /// They pull the images of the workloads onto the standby's nodes, and run nothing. From 0s, which starts none, to 1d.
+    #[arg(
+        long, value_name = "DURATION", default_value = "10m", value_parser = duration("0s", "1d"),
+        help_heading = "Drill"
+    )]
+    pub trial_timeout: Duration,
 
     /// Write the report to this file as Markdown.
     ///
@@ -64,6 +74,7 @@ pub struct DrillArgs {
 pub struct DrillConfig {
     /// A name to switch in place of the domain.
     pub name: Option<String>,
+    pub trial_timeout: Duration,
     pub markdown: Option<PathBuf>,
     pub json: Option<PathBuf>,
     /// The settings that a switchover would use.
@@ -75,7 +86,7 @@ pub struct DrillConfig {
 
 impl DrillConfig {
     pub fn new(args: DrillArgs, environment: &Environment) -> Result<DrillConfig, ConfigError> {
-        let DrillArgs { drill_name, markdown, json, output, timeout, readiness, dns, restart } = args;
+        let DrillArgs { drill_name, trial_timeout, markdown, json, output, timeout, readiness, dns, restart } = args;
         if drill_name.is_some() && dns.domain.is_none() {
             return Err(ConfigError::Requires { given: "drill-name".to_owned(), missing: "domain".to_owned() });
         }
@@ -91,6 +102,7 @@ impl DrillConfig {
             accept: Vec::new(),
             journal_folder: None,
             timeout,
+            start: StartArgs::BRIEF,
             readiness,
             dns,
             restart,
@@ -98,6 +110,7 @@ impl DrillConfig {
         };
         Ok(DrillConfig {
             name: drill_name,
+            trial_timeout,
             markdown,
             json,
             procedure: ProcedureConfig::new(procedure, environment)?,

@@ -44,7 +44,7 @@ async fn check<'a>(checks: &Checks<'a>, rewind: &'a RewindFlags) -> Result<Check
         findings = Some(checked.map_err(|error| report::stopped(&prepared.run, error))?.findings);
     }
     let kind = SwitchKind::Failover { scanner: Box::new(scanner) };
-    Ok(CheckedSwitch { prepared, steps: SwitchSteps { context, findings, kind } })
+    Ok(CheckedSwitch { prepared, steps: SwitchSteps::new(context, findings, kind) })
 }
 
 /// Two addresses would not fit the line. The plan and the confirmation show the standby's.

@@ -32,7 +32,7 @@ pub(super) async fn read<'a>(
     let checked = check(checks, &steps, log, &mut prepared.run).await;
     let findings = checked.map_err(|error| report::stopped(&prepared.run, error))?;
     let kind = SwitchKind::Rewind(Box::new(steps));
-    Ok(CheckedSwitch { prepared, steps: SwitchSteps { context, findings, kind } })
+    Ok(CheckedSwitch { prepared, steps: SwitchSteps::new(context, findings, kind) })
 }
 
 /// Finds the target, and plans the run. Also returns the undo log if it had to be read.

@@ -16,6 +16,7 @@ use crate::output::site::Site;
 use crate::output::text::paragraph;
 use crate::output::{self, Confirmation, PARTLY_DONE, Unconfirmed, refuse, show_paragraph};
 use crate::switch::role::{BecomePrimary, PromotionRequest};
+use crate::switch::start::StartRequest;
 
 const NEEDS_BOTH: &str = "a rejoin needs both clusters, and one cannot be read";
 
@@ -122,7 +123,9 @@ impl Rejoin<'_> {
         let operation = BecomePrimary::new(self.config, &pair, &self.encryption);
         let request = PromotionRequest::new(PromotionKind::Failover, Promotion::BY_HAND);
         let promoted = operation.promote_or_fail(request, precondition).await?;
-        let activation_result = operation.activate_and_finish().await?;
-        Ok(format!("{}: {promoted}; {activation_result}", self.config.primary.label()))
+        let (activated, started) = Box::pin(operation.activate_and_start(StartRequest::BRIEF)).await?;
+        let blocked = started.filter(|started| started.pods_blocked);
+        let advice = blocked.map(|started| format!("; {}. Run `etcd-sync activate` there", started.message()));
+        Ok(format!("{}: {promoted}; {activated}{}", self.config.primary.label(), advice.unwrap_or_default()))
     }
 }

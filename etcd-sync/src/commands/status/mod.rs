@@ -15,6 +15,7 @@ use etcd_sync_model::hook_record::HookRecord;
 use etcd_sync_model::journal::VolumePods;
 use etcd_sync_model::situation::{self, AdviceReport};
 use etcd_sync_model::status::{ReadError, StandbyStatus};
+use etcd_sync_model::workloads::WorkloadReport;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::ledgers::{damaged_keys, waiting_keys};
 use etcd_sync_pair::record::links::{Link, others};
@@ -23,6 +24,7 @@ use etcd_sync_pair::saved::reverted::reverted_edits;
 use etcd_sync_pair::sighting::share_contact;
 use etcd_sync_pair::situation::Observer;
 use etcd_sync_pair::status::{read_primary_status, read_standby_status};
+use etcd_sync_pair::workloads::StartWatch;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -49,6 +51,9 @@ pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
     let reverted = reverted_edits(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
     let others = others(&pair.standby, &pair.keys).await.context("the standby's other pairs cannot be read")?;
     let waiting = waiting_keys(&pair.standby, &pair.keys).await.context("the waiting objects cannot be read")?;
+    let mut start = StartWatch::new(&pair, &config.scope, &encryption);
+    let read_start = async { if record.role() == Role::Primary { start.report().await } else { Ok(None) } };
+    let workloads = Box::pin(read_start).await.context("the workloads cannot be read")?;
     let has_volumes = record.role() == Role::Standby && !waiting.is_empty();
     let read_pods = async { if has_volumes { standby_pods(&config, &pair).await } else { VolumePods::default() } };
     let mut observer = observer.with_standby_record(record.clone());
@@ -86,12 +91,15 @@ pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
         now_ms: now_ms(),
     };
     let outcome = CommandOutcome::success_if(if options.fail { advice.protected } else { status.is_replicating() });
-    Ok(Ending::new(StatusReport { status, advice, volume_pods, hook, is_verbose: options.verbose }, Ok(outcome)))
+    let report = StatusReport { status, advice, workloads, volume_pods, hook, is_verbose: options.verbose };
+    Ok(Ending::new(report, Ok(outcome)))
 }
 
 struct StatusReport {
     status: Status,
     advice: AdviceReport,
+    /// The workloads after a promotion, until all have been ready.
+    workloads: Option<WorkloadReport>,
     /// The pods that run on the standby with a waiting volume.
     volume_pods: VolumePods,
     hook: Option<Result<HookRecord, BadRecord>>,
@@ -101,6 +109,9 @@ struct StatusReport {
 impl CommandReport for StatusReport {
     fn text(&self) -> String {
         let mut notes = String::new();
+        if let Some(workloads) = &self.workloads {
+            notes += &format!("WORKLOADS: {}\n{}", workloads.summary(), workloads.causes_text());
+        }
         match &self.hook {
             Some(Ok(hook)) => notes += &paragraph(&hook.text(self.status.now_ms)),
             Some(Err(error)) => notes += &labelled("WARNING: ", &error.to_string()),
@@ -121,6 +132,7 @@ impl CommandReport for StatusReport {
         to_json(StatusReportJson {
             status: self.status.json(),
             situation: &self.advice,
+            workloads: self.workloads.as_ref(),
             standby_volume_pods: &self.volume_pods,
             uninstall_hook: hook,
         })
@@ -134,6 +146,7 @@ struct StatusReportJson<'a> {
     #[serde(flatten)]
     status: StatusJson<'a>,
     situation: &'a situation::AdviceReport,
+    workloads: Option<&'a WorkloadReport>,
     standby_volume_pods: &'a VolumePods,
     uninstall_hook: Option<HookJson<'a>>,
 }

@@ -87,7 +87,7 @@ async fn check<'a>(context: &'a Context<'a>, flags: &'a SwitchoverFlags) -> Resu
         }
     }
     let kind = SwitchKind::Switchover { flags, streaming, incremental: Box::new(incremental) };
-    Ok(CheckedSwitch { prepared, steps: SwitchSteps { context, findings, kind } })
+    Ok(CheckedSwitch { prepared, steps: SwitchSteps::new(context, findings, kind) })
 }
 
 /// The report of a switchover that the preflight has stopped.

@@ -9,6 +9,7 @@ use crate::kubernetes::restart::plan::{COMBINED_SELECTOR, ELASTICSEARCH};
 use crate::kubernetes::volumes::plan::{fencing_task, unstopped_task};
 use crate::output::site::Site;
 use crate::output::task::ManualTask;
+use crate::switch::start;
 
 /// The script that the platform requires before each restart of Elasticsearch.
 const SCRIPT: &str = "ensure-asm-template.sh";
@@ -35,12 +36,13 @@ fn start_tasks(run: &Run) -> Vec<ManualTask> {
     tasks
 }
 
-/// The manual tasks, urgent ones first. Empty until the run is complete, unless it waits for an API server.
+/// The manual tasks, urgent ones first. Empty until only the step `start` is left, unless the run waits for an API server.
 pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
     if run.lacks_api_server() {
         return start_tasks(run);
     }
-    if run.state != State::Completed || !run.command.is_switch() {
+    let is_starting = run.state == State::Open && run.next() == Some(Step::Start);
+    if run.state != State::Completed && !is_starting || !run.command.is_switch() {
         return Vec::new();
     }
     let old_site = Site::new(run.primary_name.as_deref());
@@ -87,6 +89,7 @@ pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
     for description in [Step::RestartServices, Step::Activate].into_iter().filter_map(warned) {
         tasks.push(ManualTask::urgent(description));
     }
+    tasks.extend(run.start_summary().map(start::tasks).unwrap_or_default());
     let restarted = run.note(Step::RestartServices).and_then(|note| RestartNote::deserialize(note).ok());
     if restarted.is_some_and(|restarted| restarted.has_elasticsearch() && restarted.prepared.is_none()) {
         let description = format!(
@@ -164,6 +167,13 @@ fn redirection(run: &Run) -> String {
 
 pub fn has_urgent_tasks(run: &Run) -> bool {
     manual_tasks(run).iter().any(|task| task.urgent)
+}
+
+/// The tasks that must not wait for the step `start`.
+pub fn urgent_tasks_text(run: &Run, palette: Palette) -> String {
+    let mut tasks = manual_tasks(run);
+    tasks.retain(|task| task.urgent);
+    ManualTask::list(&tasks, palette)
 }
 
 pub fn manual_tasks_text(run: &Run, palette: Palette) -> String {

@@ -14,7 +14,9 @@ pub mod run_report;
 mod tests;
 
 pub use decide::Confirmation;
-pub use manual_tasks::{STOP_API_SERVER, has_urgent_tasks, leased_keys_warning, manual_tasks, manual_tasks_text};
+pub use manual_tasks::{
+    STOP_API_SERVER, has_urgent_tasks, leased_keys_warning, manual_tasks, manual_tasks_text, urgent_tasks_text,
+};
 pub use missing::MissingKeys;
 pub use orphans::Orphans;
 pub use partition::WorkloadReachability;

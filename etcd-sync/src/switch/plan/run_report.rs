@@ -153,6 +153,11 @@ pub fn end_text(run: &Run) -> String {
         State::Completed if !run.command.is_switch() && has_warnings(run) => {
             text += &format!("The {} ended with a warning (run {}).\n", run.command.name(), run.id);
         }
+        State::Open | State::Completed if let Some(problem) = start_problem(run) => {
+            let new = run.standby_name.as_deref().unwrap_or("the standby");
+            let command = run.command.name();
+            text += &paragraph(&format!("The {command} has promoted {new}, but {problem} (run {}).", run.id));
+        }
         State::Completed => text += &format!("The {} is complete (run {}).\n", run.command.name(), run.id),
         State::Abandoned => text += &format!("Run {} was abandoned.\n", run.id),
         State::Undone => text += &format!("Run {} was reversed by `etcd-sync undo` or `discard`.\n", run.id),
@@ -180,12 +185,24 @@ pub fn end_text(run: &Run) -> String {
                 None => "from the start of this command",
             };
             let took = span(recovery.until_ms.since(recovery.from_ms));
-            let until =
-                if run.has_waited_for_api_server() { "an API server answered" } else { "the domain was verified" };
+            let until = match run.start_summary().filter(|start| start.ready_ms == Some(recovery.until_ms)) {
+                Some(start) if start.wanted > 0 => "the workloads were ready",
+                _ if run.has_waited_for_api_server() => "an API server answered",
+                _ => "the domain was verified",
+            };
             text += &labelled("Recovery time   ", &format!("{took}, {from} until {until}"));
         }
     }
     text
+}
+
+/// The reason why the applications do not run after the step `start`.
+fn start_problem(run: &Run) -> Option<String> {
+    let start = run.start_summary()?;
+    if start.pods_blocked {
+        return Some("NO APPLICATION RUNS YET".to_owned());
+    }
+    (start.ready < start.wanted).then(|| format!("ONLY {} OF {} WORKLOADS ARE READY", start.ready, start.wanted))
 }
 
 /// Whether the latest execution of any step ended with a warning.

@@ -1,19 +1,19 @@
 //! Activates the waiting objects of a promoted cluster. An interrupted activation can safely
 //! be repeated.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, WriteError};
 use common_kms::Encryption;
-use common_text::count;
+use common_text::{count, first};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
 use etcd_sync_core::etcd::request::{ReadRange, TxnReply};
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::state::{ROLE_PRIMARY, StateKeys};
-use etcd_sync_core::link::waiting::{WaitUntil, kind_of, volume_of};
+use etcd_sync_core::link::waiting::{WEBHOOK_DIRECTORIES, WaitUntil, kind_of, volume_of};
 use etcd_sync_core::migrate::autoscalers::is_in_place;
 use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::Scope;
@@ -46,7 +46,9 @@ const NOT_ACTIVATED: &str = "cannot activate the waiting objects (none are lost;
 pub struct Activated {
     activated: u64,
     dropped: u64,
-    pub(super) lifted: GuardStatus,
+    pub(in crate::switch) lifted: GuardStatus,
+    /// The namespaces that have pods before the others, because the webhooks need them.
+    pub(in crate::switch) first_namespaces: BTreeSet<String>,
     kept: BTreeMap<Blocker, (u64, Vec<String>)>,
 }
 
@@ -58,7 +60,8 @@ impl Activated {
 
     /// Whether there were no waiting objects, no holds and no pod block.
     pub fn is_empty(&self) -> bool {
-        self.is_complete() && !self.lifted.stops_programs() && self.activated + self.dropped == 0
+        let has_guards = self.lifted.stops_programs() || !self.first_namespaces.is_empty();
+        self.is_complete() && !has_guards && self.activated + self.dropped == 0
     }
 
     pub fn details(&self, other_links: Vec<String>) -> Details {
@@ -118,6 +121,10 @@ impl fmt::Display for Activated {
         if self.lifted.has_pod_block {
             write!(f, "; pods unblocked")?;
         }
+        if !self.first_namespaces.is_empty() {
+            let names = first(&Vec::from_iter(&self.first_namespaces), self.first_namespaces.len() as u64, NAMED_MAX);
+            write!(f, "; pods start first in {names}, for the webhooks")?;
+        }
         for (blocker, (number, keys)) in &self.kept {
             let more = if *number > keys.len() as u64 { ", …" } else { "" };
             write!(f, "; {} still waiting ({blocker}): {}{more}", count(*number, "object"), keys.join(", "))?;
@@ -126,7 +133,7 @@ impl fmt::Display for Activated {
     }
 }
 
-pub(super) struct Activation<'a> {
+pub(in crate::switch) struct Activation<'a> {
     pub etcd: &'a Etcd,
     pub keys: &'a StateKeys,
     pub scope: &'a Scope,
@@ -134,6 +141,8 @@ pub(super) struct Activation<'a> {
     pub space: SpaceBudget<'a>,
     /// Whether `scope` has the pair's settings. Otherwise no object is discarded for its kind.
     pub has_settings: bool,
+    /// The keys of the webhook configurations that wait for their backends.
+    pub held: &'a BTreeSet<Bytes>,
 }
 
 impl Activation<'_> {
@@ -145,7 +154,8 @@ impl Activation<'_> {
             let range = KeyRange::prefix(&self.keys.waiting_prefix);
             let mut pages = self.etcd.pages(ReadRange { range, limit: PAGE, keys_only: false, revision: 0 });
             while let Some(page) = pages.next().await.context("cannot read the waiting objects")? {
-                let page = self.with_live_keys(page.kvs).await;
+                let mut page = self.with_live_keys(page.kvs).await;
+                page.retain(|kv| !self.held.contains(&kv.key));
                 let of_storage = |kv: &KeyValue| {
                     kind_of(self.scope, &kv.key)
                         .is_some_and(|kind| matches!(kind.until, WaitUntil::Promotion | WaitUntil::Bound))
@@ -283,6 +293,7 @@ impl Activation<'_> {
             Ok(None) if live.as_ref().is_some_and(|live| is_in_place(self.scope, keyring, &kv, live)) => {
                 ActivationDecision::Discard
             }
+            Ok(None) if self.is_installed_by_backend(live.as_ref()).await? => ActivationDecision::Discard,
             // Keep the claim waiting, because it would bind to this cluster's own volume of the same name.
             Ok(None) if live.is_none() && self.has_volume_conflict(&kv).await? => {
                 ActivationDecision::KeepWaiting(Blocker::VolumeNameTaken)
@@ -294,6 +305,15 @@ impl Activation<'_> {
             }
         };
         Ok((kv, decision))
+    }
+
+    /// Whether this is a webhook configuration from after the promotion. Some backends create theirs when they start.
+    async fn is_installed_by_backend(&self, live: Option<&KeyValue>) -> Result<bool> {
+        let ranges = WEBHOOK_DIRECTORIES.map(|directory| self.scope.ranges_below(directory)).concat();
+        let Some(live) = live.filter(|live| ranges.iter().any(|range| range.contains(&live.key))) else {
+            return Ok(false);
+        };
+        Ok(self.live(&self.keys.role).await?.is_some_and(|role| role.mod_revision < live.create_revision))
     }
 
     async fn has_volume_conflict(&self, claim: &KeyValue) -> Result<bool> {
@@ -339,7 +359,7 @@ fn is_committed(outcome: Result<TxnReply, WriteError>) -> Result<bool> {
     Ok(reply.succeeded)
 }
 
-/// The JSON document of `activate`.
+/// An [`Activated`] in a JSON document.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ActivatedJson<'a> {

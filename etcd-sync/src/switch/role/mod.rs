@@ -11,7 +11,8 @@ use std::time::Duration;
 use common_runtime::retry::{self, Retryable};
 use etcd_sync_pair::guards::GuardError;
 
-pub use self::activation::Activated;
+pub(super) use self::activation::Activation;
+pub use self::activation::{Activated, ActivatedJson};
 pub use self::demoted::DemotedPrimary;
 pub use self::primary::{BecomePrimary, PromotionRequest, ensure_links_are_readable, existing_promotion_outcome};
 pub use self::standby::{BecomeStandby, ending_pods};
@@ -20,7 +21,7 @@ const RETRIES: usize = 3;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Changes a guard, and tries again after a transient failure.
-async fn with_retries<T, F>(change: impl FnMut() -> F) -> Result<T, GuardError>
+pub(super) async fn with_retries<T, F>(change: impl FnMut() -> F) -> Result<T, GuardError>
 where
     F: Future<Output = Result<T, GuardError>>,
 {

@@ -1,6 +1,5 @@
 //! Makes a cluster the primary: the role first, then the waiting objects, then the guards.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
@@ -11,33 +10,30 @@ use common_runtime::retry;
 use common_text::count;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::request::{Compare, Op};
-use etcd_sync_core::link::fence::{is_primary, other_role};
+use etcd_sync_core::link::fence::other_role;
 use etcd_sync_core::link::overlap::kubernetes_prefixes;
 use etcd_sync_core::link::reclaim::Reclaim;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::migrate::roles::promotion_ops;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_model::journal::{Details, LateWrites, StepOutcome, StepStatus};
 use etcd_sync_model::role_change::RoleChange;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_pair::cluster::space::SpaceBudget;
-use etcd_sync_pair::guards::holds::{Holds, RENEWAL_INTERVAL};
-use etcd_sync_pair::guards::{GuardError, Guards};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::links::{Link, leaders, links};
 use etcd_sync_pair::record::role_change::{Committed, commit, migrated};
-use etcd_sync_pair::record::snapshot::{applied_scope, read_checkpoint, read_snapshot};
+use etcd_sync_pair::record::snapshot::{applied_scope, read_snapshot};
 use etcd_sync_undo_log::Moment;
+use futures_util::future::{try_join, try_join_all};
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::activation::{Activated, Activation};
-use super::with_retries;
+use super::activation::Activated;
 use crate::output::refuse;
 use crate::switch::plan::{SwitchRefusal, rewind_record};
+use crate::switch::start::{Progress, PromotedPair, StartRequest, Started};
 use crate::write_back::undo_log::expire_if_promoted;
 
 /// Maximum attempts at the promotion. An attempt fails if the synchronizer updates the checkpoint at the same time.
@@ -138,67 +134,49 @@ impl<'a> BecomePrimary<'a> {
     }
 
     /// Activates the waiting objects, and then lets the pods and the controllers start. Objects that must keep waiting
-    /// do not keep the guards, because the cluster could not serve with them. [`BecomePrimary::waking`] must follow.
+    /// do not keep the guards, because the cluster could not serve with them. [`BecomePrimary::start`] must follow.
     pub async fn activate(&self) -> Result<Activated> {
-        let BecomePrimary { config, etcd, keys, .. } = *self;
+        let (own, others) = self.pairs().await?;
+        let mut done = Activated::default();
+        for pair in std::iter::once(own).chain(others) {
+            Box::pin(pair.activate(&mut done)).await?;
+        }
+        Ok(done)
+    }
+
+    /// Starts the workloads, and returns the result of this pair. The others belong to other API servers.
+    pub async fn start(&self, request: StartRequest<'_>, progress: &Progress) -> Result<Option<Started>> {
+        let (own, others) = self.pairs().await?;
+        let start_other = async |other: &PromotedPair<'_>| {
+            let request = StartRequest { api_server: None, awaits_readiness: false, ..request };
+            let started = Box::pin(other.start(request, &Progress::default())).await?;
+            if let Some(started) = started.filter(|started| !started.webhooks_down.is_empty()) {
+                let prefixes = Vec::from_iter(other.scope.kubernetes_prefixes()).join(", ");
+                warn!(prefixes, "{}. Run `etcd-sync activate` for that pair", started.webhooks_down[0].line());
+            }
+            Ok(())
+        };
+        let started = try_join(Box::pin(own.start(request, progress)), try_join_all(others.iter().map(start_other)));
+        Ok(started.await.context("the start of the workloads has stopped (run the command again)")?.0)
+    }
+
+    /// Activates and starts, for a command that ends here. A switch expires the undo log after its last step.
+    pub async fn activate_and_start(&self, request: StartRequest<'_>) -> Result<(Activated, Option<Started>)> {
+        let done = self.activate().await?;
+        let progress = Progress::default();
+        let start = progress.follow(self.start(request, &progress), "");
+        let (started, ()) = tokio::join!(Box::pin(start), expire_if_promoted(self.config, self.etcd));
+        Ok((done, started?))
+    }
+
+    /// This pair, and the others of the same primary.
+    async fn pairs(&self) -> Result<(PromotedPair<'a>, Vec<PromotedPair<'a>>)> {
+        let BecomePrimary { config, etcd, keys, encryption } = *self;
         let scope = applied_scope(etcd, keys, &config.scope).await.context("cannot read the pair's record")?;
         let others = pairs_of_same_primary(etcd, keys).await.context("cannot read the other pairs' records")?;
-        let mut done = Activated::default();
-        self.activate_pair(keys, &scope, &mut done).await?;
-        for (keys, scope) in &others {
-            self.activate_pair(keys, scope, &mut done).await?;
-        }
-        Ok(done)
-    }
-
-    async fn activate_pair(&self, keys: &StateKeys, scope: &Scope, done: &mut Activated) -> Result<()> {
-        let BecomePrimary { etcd, encryption, .. } = *self;
-        let guards = Guards::new(etcd, keys, encryption, scope);
-        let fence = [is_primary(keys)];
-        let space = SpaceBudget::for_promotion(etcd);
-        let activation = Activation { etcd, keys, scope, encryption, space, has_settings: keys == self.keys };
-        tokio::select! {
-            activated = Box::pin(activation.run(done)) => activated?,
-            never = Box::pin(keep_renewing(guards.holds(), scope, &fence)) => match never {},
-        }
-        let lifted = match with_retries(|| Box::pin(guards.lift(&fence))).await {
-            Err(GuardError::Fenced) => bail!("this cluster is not the primary; its guards are lifted by the promotion"),
-            lifted => {
-                lifted.context("cannot lift the guards, so copied programs do not run (run the command again)")?
-            }
-        };
-        done.lifted.add(lifted);
-        Ok(())
-    }
-
-    /// Like [`BecomePrimary::activate`], for a command that ends here. A switch expires the undo log after its last step.
-    pub async fn activate_and_finish(&self) -> Result<Activated> {
-        let done = self.activate().await?;
-        tokio::join!(self.waking(done.lifted.has_pod_block), expire_if_promoted(self.config, self.etcd));
-        Ok(done)
-    }
-
-    /// Wakes the workloads if their pods were blocked. That can take minutes, so it may run as a task beside other steps.
-    /// The checkpoint shows a block that an earlier attempt has lifted.
-    pub fn waking(&self, was_blocked: bool) -> impl Future<Output = ()> + Send + use<> {
-        let etcd = self.etcd.clone();
-        let keys = self.keys.clone();
-        let scope = Arc::clone(&self.config.scope);
-        let encryption = self.encryption.clone();
-        async move {
-            let is_known_unblocked = async || {
-                let checkpoint = read_checkpoint(&etcd, &keys).await;
-                checkpoint.is_ok_and(|found| found.known().is_some_and(|checkpoint| !checkpoint.pods.has_block()))
-            };
-            let mut pairs = pairs_of_same_primary(&etcd, &keys).await.unwrap_or_default();
-            if was_blocked || !is_known_unblocked().await {
-                pairs.push((keys, Scope::clone(&scope)));
-            }
-            for (keys, scope) in &pairs {
-                let guards = Guards::new(&etcd, keys, &encryption, scope);
-                guards.wake_workloads(scope, &PodRules::all_running(), &[is_primary(keys)]).await;
-            }
-        }
+        let other = |(keys, scope)| PromotedPair { etcd, encryption, keys, scope, has_settings: false };
+        let own = PromotedPair { etcd, encryption, keys: keys.clone(), scope, has_settings: true };
+        Ok((own, others.into_iter().map(other).collect()))
     }
 
     /// Builds the change, and returns it with the last checkpoint. Any unfinished rewind but this run's refuses the
@@ -303,14 +281,4 @@ async fn pairs_of_same_primary(etcd: &Etcd, keys: &StateKeys) -> Result<Vec<(Sta
         Some((StateKeys::new(&link.name), scope))
     };
     Ok(others.iter().filter_map(with_scope).collect())
-}
-
-/// No synchronizer renews the holds after the promotion, and older clients would take them during a long activation.
-async fn keep_renewing(holds: Holds<'_>, scope: &Scope, fence: &[Compare]) -> ! {
-    loop {
-        sleep(RENEWAL_INTERVAL).await;
-        if let Err(error) = holds.renew(scope, fence).await {
-            warn!(%error, "cannot renew the holds during the activation");
-        }
-    }
 }

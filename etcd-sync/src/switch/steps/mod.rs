@@ -12,6 +12,7 @@ mod restart;
 mod rewind;
 mod serving;
 mod since;
+mod start;
 mod takeover;
 mod volume_pods;
 mod writers;
@@ -21,15 +22,17 @@ use std::mem;
 
 use anyhow::{Result, bail};
 use etcd_sync_model::findings::Finding;
-use etcd_sync_model::journal::{Action, Command, PlannedStep, Step, StepOutcome};
+use etcd_sync_model::journal::{Action, Command, PlannedStep, SkipReason, Step, StepOutcome};
 use etcd_sync_model::standby_steps;
 use etcd_sync_pair::damage::Scanner;
 
+use self::start::StartStep;
 use super::facts::check_role;
 use super::flags::SwitchoverFlags;
 use super::incremental::IncrementalComparison;
 use super::journal::Journal;
 use super::plan::decide;
+use super::start::Started;
 use super::{Context, Steps};
 
 pub use demote::{clear_demoted, clear_without_waking, demoted_by, guard_demoted, rules_of_demoted};
@@ -41,8 +44,9 @@ pub use rewind::{Planned, Released, RewindSteps, release_rewind};
 pub struct SwitchSteps<'a> {
     pub context: &'a Context<'a>,
     /// The preflight's findings. `None` if an earlier attempt has promoted the standby.
-    pub findings: Option<Vec<Finding>>,
-    pub kind: SwitchKind<'a>,
+    findings: Option<Vec<Finding>>,
+    kind: SwitchKind<'a>,
+    start: StartStep<'a>,
 }
 
 pub enum SwitchKind<'a> {
@@ -74,6 +78,8 @@ pub fn plan(context: &Context<'_>, command: Command, flags: Option<&SwitchoverFl
             Step::DnsSwitch => dns::plan_switch(context),
             Step::DnsVerify => dns::plan_verify(context),
             Step::DnsInside => dns::plan_inside(context),
+            Step::Start if context.scope.has_kubernetes() => Ok(Action::Start),
+            Step::Start => Err(SkipReason::NoKubernetes),
             Step::StopReplication | Step::SaveNewer | Step::Rewind | standby_steps!() => return None,
         };
         Some(PlannedStep { step, action: action.unwrap_or_else(Action::from) })
@@ -92,10 +98,44 @@ impl Steps for SwitchSteps<'_> {
     }
 
     async fn execute(&mut self, step: Step, journal: &mut Journal) -> Result<StepOutcome> {
+        if journal.run().is_finished(Step::Activate) && !journal.run().is_finished(Step::Start) {
+            self.start.begin(self.context);
+        }
+        if step == Step::Start {
+            return Box::pin(self.start.finish(self.context, journal.run())).await;
+        }
+        let findings = self.findings.as_deref();
+        self.start.beside(Box::pin(self.kind.execute(self.context, findings, step, journal))).await
+    }
+
+    async fn close(&mut self) -> Result<()> {
+        self.start.linger().await;
+        Ok(())
+    }
+}
+
+impl<'a> SwitchSteps<'a> {
+    pub fn new(context: &'a Context<'a>, findings: Option<Vec<Finding>>, kind: SwitchKind<'a>) -> Self {
+        SwitchSteps { context, findings, kind, start: StartStep::default() }
+    }
+
+    /// The result of the step `start`, if this attempt has one.
+    pub fn into_started(self) -> Option<Started> {
+        self.start.started
+    }
+}
+
+impl SwitchKind<'_> {
+    async fn execute(
+        &mut self,
+        context: &Context<'_>,
+        findings: Option<&[Finding]>,
+        step: Step,
+        journal: &mut Journal,
+    ) -> Result<StepOutcome> {
         use SwitchKind::{Failover, Rewind, Switchover};
-        let context = self.context;
-        let outcome = match (step, &mut self.kind) {
-            (Step::Preflight, _) => decide::preflight_outcome(self.findings.as_deref()),
+        let outcome = match (step, &mut *self) {
+            (Step::Preflight, _) => decide::preflight_outcome(findings),
             (Step::RestartFirst | Step::RestartServices, _) => {
                 restart::restart_services(context, step, journal).await?
             }
@@ -132,10 +172,10 @@ impl Steps for SwitchSteps<'_> {
             (Step::MarkPrimaryDemoted | Step::StopWriters | Step::Drain | Step::Compare, Failover { .. })
             | (Step::Drain | Step::Compare, Rewind(_))
             | (Step::StopReplication | Step::SaveNewer | Step::Rewind, Switchover { .. } | Failover { .. })
-            | (standby_steps!(), _) => bail!("{} is not a step of this command", step.name()),
+            | (Step::Start | standby_steps!(), _) => bail!("{} is not a step of this command", step.name()),
         };
         // The confirmation and the restart can take minutes, during which the incremental comparison may fail.
-        if let (Step::Preflight | Step::RestartFirst, Switchover { flags, incremental, .. }) = (step, &mut self.kind) {
+        if let (Step::Preflight | Step::RestartFirst, Switchover { flags, incremental, .. }) = (step, self) {
             return Ok(compare::refresh_comparison(context, flags.accept_mismatched, incremental, outcome).await);
         }
         Ok(outcome)

@@ -40,5 +40,6 @@ pub mod site_names;
 pub mod state;
 pub mod tally;
 pub mod too_large;
+pub mod trial_pods;
 pub mod waiting;
 mod witness;

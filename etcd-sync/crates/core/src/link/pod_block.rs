@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::own_object::new_uid;
 use super::pods::{EXEMPT_OWNER, OWN_PROGRAMS};
+use super::trial_pods;
 use crate::etcd::kv::KeyValue;
 use crate::object::encryption::Keyring;
 use crate::object::{header, pod};
@@ -122,7 +123,8 @@ fn exemption(namespace_uids: &[&String]) -> String {
     let mut rule = format!(
         "(has(object.metadata.ownerReferences) && object.metadata.ownerReferences.exists(owner, owner.kind == \
          '{EXEMPT_OWNER}')) || (has(object.metadata.labels) && '{label}' in object.metadata.labels && \
-         object.metadata.labels['{label}'] == '{name}')"
+         object.metadata.labels['{label}'] == '{name}') || ({})",
+        trial_pods::rule()
     );
     if !namespace_uids.is_empty() {
         // The declared type of `namespaceObject` misspells this field.

@@ -8,6 +8,7 @@ use common_text::{UnixMs, count, first};
 use serde::Serialize;
 
 use super::holds::name as namespaced_name;
+use super::trial_pods;
 use crate::etcd::kv::{KeyValue, Revision};
 use crate::etcd::request::Op;
 use crate::object::Header;
@@ -59,7 +60,9 @@ pub fn is_in_blocked_namespace(scope: &Scope, key: &[u8]) -> bool {
 /// Whether a pod may run in any namespace.
 pub fn is_exempt(header: &Header) -> bool {
     let (label, name) = OWN_PROGRAMS;
-    header.owners.iter().any(|owner| owner.kind == EXEMPT_OWNER) || header.label(label) == Some(name)
+    header.owners.iter().any(|owner| owner.kind == EXEMPT_OWNER)
+        || header.label(label) == Some(name)
+        || header.label(trial_pods::LABEL).is_some() && header.owners.is_empty()
 }
 
 impl PodList {

@@ -60,6 +60,12 @@ pub struct StateKeys {
     pub hold_fault: Bytes,
     /// The primary's plain keys that had a lease when the leader last listed them.
     pub leased_keys: Bytes,
+    /// The workloads that are not ready on the primary (`etcd_sync_model::workloads::on_primary`).
+    pub unready_workloads: Bytes,
+    /// Marks a promotion that starts the backends of webhooks first, until it has checked the pods that ran before them.
+    pub staged_start: Bytes,
+    /// Marks a promotion whose workloads have not all been ready yet.
+    pub starting: Bytes,
     /// The result of the chart's last uninstall hook.
     pub uninstall_hook: Bytes,
     /// The [`NamespaceOrigins::left_behind`](crate::scope::pods::NamespaceOrigins::left_behind), as JSON.
@@ -126,6 +132,9 @@ impl StateKeys {
             primary_sighting: name("primary-sighting"),
             hold_fault: name("hold-fault"),
             leased_keys: name("leased-keys"),
+            unready_workloads: name("unready-workloads"),
+            staged_start: name("staged-start"),
+            starting: name("starting"),
             uninstall_hook: name("uninstall-hook"),
             left_behind: name("left-behind"),
             history: name("history"),

@@ -26,7 +26,7 @@ pub const WAITING_KEYS_MAX: usize = 100_000;
 pub const VOLUMES: &str = "persistentvolumes/";
 
 /// Directory of Services, relative to the Kubernetes prefix.
-const SERVICES: &str = "services/specs/";
+pub const SERVICES: &str = "services/specs/";
 
 /// The event that activates the waiting objects of a kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -27,6 +27,7 @@ pub fn run(run: &mut Value) {
         }
     }
     add_activation(run);
+    add_start(run);
     add_account(run);
 }
 
@@ -42,6 +43,18 @@ fn add_activation(run: &mut Value) {
     let position = |step: &str| plan.iter().position(|planned| planned["step"] == step);
     if let (Some(index), None) = (position("promote"), position("activate")) {
         plan.insert(index + 1, json!({"step": "activate", "action": {"type": "activate"}}));
+    }
+}
+
+/// Releases up to c69e705d had no step `start`. An open switch needs it, because the activation may leave the pod block.
+fn add_start(run: &mut Value) {
+    if run["state"] != "open" {
+        return;
+    }
+    let Some(plan) = run["plan"].as_array_mut() else { return };
+    let has = |step: &str| plan.iter().any(|planned| planned["step"] == step);
+    if has("activate") && !has("start") {
+        plan.push(json!({"step": "start", "action": {"type": "start"}}));
     }
 }
 

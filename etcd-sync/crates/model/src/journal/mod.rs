@@ -11,7 +11,7 @@ mod run;
 mod step;
 mod volume_pods;
 
-pub use self::outcome::{Details, LateWrites, Place, StepOutcome, StepStatus};
+pub use self::outcome::{Details, LateWrites, Place, StartSummary, StepOutcome, StepStatus};
 pub use self::plan::{Action, PlannedStep, Replanned, RewindTarget, SkipReason};
 pub use self::position::Loss;
 pub use self::run::{AcceptedRisks, Attempt, OutagePeriod, Run, State, StepRecord};

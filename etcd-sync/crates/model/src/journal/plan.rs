@@ -56,6 +56,7 @@ pub enum Action {
     VerifyDns { addresses: Vec<String> },
     ResolveInPod { domain: String, pod: String },
     Restart { selectors: Vec<String>, workload_clusters: Option<u64>, command: Option<String> },
+    Start,
     FindDivergence { revision: Option<StandbyRevision> },
     Save { values: u64, file: String },
     SaveReplaced,
@@ -97,6 +98,8 @@ pub enum SkipReason {
     NoLookupPod,
     #[error("--standby-api-server is not set")]
     NoApiServer,
+    #[error("no Kubernetes")]
+    NoKubernetes,
     #[error("nothing to restart")]
     NothingToRestart,
     #[error("nothing to save")]
@@ -161,6 +164,7 @@ impl fmt::Display for Action {
                 let clusters = workload_clusters.map(|number| format!(" in {}", count(number, "workload cluster")));
                 write!(f, "restart {}{}{}", selectors.join("; "), clusters.unwrap_or_default(), hook(command))
             }
+            Self::Start => write!(f, "wait for the webhooks, then until the workloads are ready"),
             Self::FindDivergence { revision } => match revision {
                 None => write!(f, "find unsynchronized writes"),
                 Some(StandbyRevision::ZERO) => write!(f, "find unsynchronized writes (point of divergence unknown)"),

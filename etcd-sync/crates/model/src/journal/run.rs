@@ -13,7 +13,8 @@ use serde_json::Value;
 
 use super::account::{Account, Cause};
 use super::{
-    Action, Command, Details, PlannedStep, Replanned, RewindTarget, Step, StepOutcome, StepStatus, VolumePods,
+    Action, Command, Details, PlannedStep, Replanned, RewindTarget, StartSummary, Step, StepOutcome, StepStatus,
+    VolumePods,
 };
 
 /// The maximum size of the lost keys' names in a journal entry, which must fit into one etcd request.
@@ -137,7 +138,7 @@ named_enum! {
 pub struct OutagePeriod {
     /// The start of the step `stop-writers`, or else of the command.
     pub from_ms: UnixMs,
-    /// The time at which the domain was verified.
+    /// The time at which the domain was verified and the workloads were ready.
     pub until_ms: UnixMs,
 }
 
@@ -366,7 +367,15 @@ impl Run {
         self.steps.iter().rev().find(|record| record.step == step)
     }
 
-    /// The period in which users could not write. `None` until the domain is verified.
+    /// The result of the step `start`, if it has found an API server.
+    pub fn start_summary(&self) -> Option<&StartSummary> {
+        match &self.outcome(Step::Start)?.details {
+            Details::Started(summary) => Some(summary),
+            _ => None,
+        }
+    }
+
+    /// The period in which users were not served. `None` until the domain is verified, and the workloads are ready.
     pub fn outage_period(&self) -> Option<OutagePeriod> {
         // An attempt that failed to stop the writers caused no outage, so it is skipped.
         let stopped = self.steps.iter().find(|record| {
@@ -378,10 +387,14 @@ impl Run {
             let last: &StepRecord = self.last(step)?;
             matches!(last.status(), Some(StepStatus::Done | StepStatus::Warned)).then_some(last.ended_ms?)
         };
-        let mut until_ms = verified(Step::DnsInside).or(verified(Step::DnsVerify))?;
-        if self.has_waited_for_api_server() {
-            until_ms = self.last(Step::DnsInside).filter(|_| self.is_finished(Step::DnsInside))?.ended_ms?;
+        let mut served_ms = verified(Step::DnsInside).or(verified(Step::DnsVerify));
+        if served_ms.is_some() && self.has_waited_for_api_server() {
+            served_ms = Some(self.last(Step::DnsInside).filter(|_| self.is_finished(Step::DnsInside))?.ended_ms?);
         }
+        let until_ms = match self.start_summary().filter(|start| start.wanted > 0 || start.pods_blocked) {
+            Some(start) => start.ready_ms?.max(served_ms.unwrap_or(from_ms)),
+            None => served_ms?,
+        };
         Some(OutagePeriod { from_ms, until_ms: until_ms.max(from_ms) })
     }
 }

@@ -53,6 +53,8 @@ pub enum Step {
     DnsInside,
     /// Restarts the services that cache old state.
     RestartServices,
+    /// Starts the backends of the webhooks and then all other pods, and waits until the workloads are ready.
+    Start,
     /// Finds the writes that only the old primary has.
     FindDivergence,
     /// Saves the values that will be deleted or replaced to a file.
@@ -126,10 +128,11 @@ impl Command {
                 DnsVerify,
                 DnsInside,
                 RestartServices,
+                Start,
             ],
             // Users are waiting, so no restart precedes the DNS switch.
             Command::Failover => {
-                &[Preflight, Promote, Activate, ClientPort, DnsSwitch, DnsVerify, DnsInside, RestartServices]
+                &[Preflight, Promote, Activate, ClientPort, DnsSwitch, DnsVerify, DnsInside, RestartServices, Start]
             }
             Command::Rejoin => &[FindDivergence, Save, TakeRole, Converge, Prove],
             Command::Discard => &[StopWriters, Save, ReturnToWaiting, TakeRole, ClearDemotion, Converge, Prove],
@@ -180,6 +183,7 @@ impl Step {
             Step::DnsVerify => ("dns-verify", Repeat::Never),
             Step::DnsInside => ("dns-inside", Repeat::Never),
             Step::RestartServices => ("restart-services", Repeat::Never),
+            Step::Start => ("start", Repeat::Never),
             Step::FindDivergence => ("find-divergence", Repeat::UntilRoleChange),
             Step::Save => ("save", Repeat::UntilRoleChange),
             Step::TakeRole => ("take-role", Repeat::Never),

@@ -31,10 +31,14 @@ pub enum Fields {
 impl Fields {
     /// Returns `None` if the value cannot be decrypted or decoded.
     pub fn of(keyring: &Keyring, kv: &KeyValue) -> Option<Fields> {
-        let plain = keyring.decrypt(&kv.key, &kv.value).ok()?;
-        match Encoding::of(&plain)? {
+        Fields::of_plain(&keyring.decrypt(&kv.key, &kv.value).ok()?)
+    }
+
+    /// Like [`Fields::of`], for a decrypted value.
+    pub fn of_plain(plain: &Bytes) -> Option<Fields> {
+        match Encoding::of(plain)? {
             Encoding::Protobuf => Fields::Bytes(plain.slice(MAGIC_BYTES..)).all(Path("", &[RAW])).pop(),
-            Encoding::Json | Encoding::Cbor => document::parse(&plain).map(Fields::Json),
+            Encoding::Json | Encoding::Cbor => document::parse(plain).map(Fields::Json),
         }
     }
 
@@ -82,10 +86,19 @@ impl Fields {
 
     /// An entry of a map of strings.
     pub fn entry(&self, map: Path, key: &str) -> Option<String> {
-        self.all(map).iter().find_map(|found| match found {
-            Fields::Json(map) => map[key].as_str().map(str::to_owned),
-            entry => (entry.text(Path("", &[1])) == key).then(|| entry.text(Path("", &[2]))),
-        })
+        self.entries(map).into_iter().find_map(|(found, value)| (found == key).then_some(value))
+    }
+
+    /// All entries of a map of strings.
+    pub fn entries(&self, map: Path) -> Vec<(String, String)> {
+        let of_field = |found: &Fields| match found {
+            Fields::Json(map) => {
+                let entries = map.as_object().into_iter().flatten();
+                entries.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect()
+            }
+            entry => vec![(entry.text(Path("", &[1])), entry.text(Path("", &[2])))],
+        };
+        self.all(map).iter().flat_map(of_field).collect()
     }
 
     pub fn to_text(&self) -> String {

@@ -6,6 +6,7 @@ pub mod directories;
 pub mod headroom;
 pub mod history_size;
 pub mod listing;
+pub mod mirror;
 pub mod platform;
 pub mod prefixes;
 pub mod read;

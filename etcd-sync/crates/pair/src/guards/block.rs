@@ -6,12 +6,17 @@ use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Compare, Op};
 use etcd_sync_core::link::pod_block::{self, Exemptions};
+use etcd_sync_core::link::trial_pods;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::kube_system_key;
+use etcd_sync_core::scope::pods::PODS;
 
 use super::pods::namespaces;
 use super::{GuardError, Guards};
-use crate::cluster::read::get_existing;
+use crate::cluster::read::{Scan, get_existing};
+
+/// Keys in one page.
+const PAGE: i64 = 1_000;
 
 impl Guards<'_> {
     /// Whether the policy and the binding exist below at least one prefix.
@@ -31,6 +36,14 @@ impl Guards<'_> {
         let deleted = objects.iter().zip(exist).filter(|(_, exists)| !exists);
         let put = |object: &KeyValue| Op::Put { key: object.key.clone(), value: object.value.clone(), lease: 0 };
         self.commit(fence, deleted.map(|(object, _)| put(object)).collect()).await
+    }
+
+    /// Deletes the trial pods that a killed drill has left. They have no containers that need to end.
+    pub async fn delete_expired_trial_pods(&self, scope: &Scope, fence: &[Compare]) -> Result<(), GuardError> {
+        let now = now_ms();
+        let pods = Scan::keys(self.etcd, scope.ranges_below(PODS), PAGE);
+        let expired = pods.filter_map(|pod| trial_pods::is_expired(&pod.key, now).then_some(pod)).await?;
+        self.delete(fence, expired).await.map(drop)
     }
 
     /// The exemptions of each stored policy.

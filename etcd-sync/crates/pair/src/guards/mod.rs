@@ -107,8 +107,19 @@ impl<'a> Guards<'a> {
     /// Lifts all guards, and returns those that were in place. The holds go last, so that a controller which leads finds
     /// everything else ready.
     pub async fn lift(&self, fence: &[Compare]) -> Result<GuardStatus, GuardError> {
+        let has_pod_block = self.delete(fence, self.stored_block().await?).await?;
+        Ok(GuardStatus { has_pod_block, ..self.release_controllers(fence).await? })
+    }
+
+    /// Like [`Guards::lift`], but the block stays for the namespaces that do not run in `scope`.
+    pub async fn lift_in_part(&self, scope: &Scope, fence: &[Compare]) -> Result<GuardStatus, GuardError> {
+        Box::pin(self.write_block(scope, fence)).await?;
+        self.release_controllers(fence).await
+    }
+
+    async fn release_controllers(&self, fence: &[Compare]) -> Result<GuardStatus, GuardError> {
         Ok(GuardStatus {
-            has_pod_block: self.delete(fence, self.stored_block().await?).await?,
+            has_pod_block: false,
             has_gate: self.delete(fence, self.stored_gates().await?).await?,
             holds: self.holds().release(fence).await?,
         })

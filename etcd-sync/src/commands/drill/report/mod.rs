@@ -46,6 +46,8 @@ pub enum PartName {
     Preflight,
     /// Lists every synchronized kind through the standby's API server.
     Kinds,
+    /// Starts trial pods for the workloads.
+    Pods,
     /// Switches a test name in the same way as the domain.
     DnsSwitch,
     /// Verifies the test name at all name servers and resolvers.
@@ -86,6 +88,7 @@ impl PartName {
         match self {
             PartName::Preflight => "preflight",
             PartName::Kinds => "kinds",
+            PartName::Pods => "pods",
             PartName::DnsSwitch => "dns-switch",
             PartName::DnsVerify => "dns-verify",
             PartName::DnsInside => "dns-inside",

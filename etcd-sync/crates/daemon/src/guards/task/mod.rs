@@ -29,6 +29,8 @@ use crate::quota::QuotaReserve;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two readings of the namespaces, which the block names if they are exempt.
 const NAMESPACES_INTERVAL: Duration = Duration::from_secs(5);
+/// Time between two searches for expired trial pods.
+const TRIAL_PODS_INTERVAL: Duration = Duration::from_secs(20);
 
 pub(super) struct GuardTask {
     pub pair: Pair,
@@ -57,7 +59,12 @@ impl GuardTask {
         if !self.scope.has_kubernetes() {
             return self.health.set_holds(Some(0));
         }
-        tokio::join!(self.keep_objects(), Box::pin(self.keep_holds()), Box::pin(self.wake_workloads()));
+        tokio::join!(
+            self.keep_objects(),
+            Box::pin(self.keep_holds()),
+            Box::pin(self.wake_workloads()),
+            Box::pin(self.delete_trial_pods())
+        );
     }
 
     fn guards(&self) -> Guards<'_> {
@@ -87,6 +94,16 @@ impl GuardTask {
     async fn wake_workloads(&self) {
         let Some(session) = self.session.as_ref().filter(|session| session.must_wake) else { return };
         self.guards().wake_workloads(&self.scope, &session.rules, &self.fence.leads_standby()).await;
+    }
+
+    async fn delete_trial_pods(&self) {
+        loop {
+            sleep(TRIAL_PODS_INTERVAL).await;
+            if let Err(error) = self.guards().delete_expired_trial_pods(&self.scope, &self.fence.leads_standby()).await
+            {
+                debug!(%error, "cannot delete the trial pods that a drill has left");
+            }
+        }
     }
 
     async fn keep_objects(&self) {

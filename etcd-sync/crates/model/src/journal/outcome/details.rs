@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::state::Phase;
@@ -116,6 +117,8 @@ pub enum Details {
     NoPod,
     /// A restart of `pods` pods ran. The message lists the `problems`.
     Restarted { pods: u64, problems: u64, command_failed: bool },
+    /// The workloads were started, as far as that was possible.
+    Started(StartSummary),
     /// The old primary diverged after `revision`, which is 0 if unknown. The counts are its unsynchronized keys.
     Diverged { revision: StandbyRevision, compared_revision: StandbyRevision, written: u64, deleted: u64, older: u64 },
     /// Volumes and deferred objects wait again.
@@ -138,6 +141,26 @@ pub enum Details {
     /// Details that this release cannot read. They are written back unchanged.
     #[serde(untagged)]
     Unknown(Value),
+}
+
+/// The result of starting the workloads.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StartSummary {
+    /// The number of workloads that should be ready, without those that were not ready on the old primary either.
+    pub wanted: u64,
+    pub ready: u64,
+    /// The moment at which all were ready.
+    pub ready_ms: Option<UnixMs>,
+    /// The webhook configurations that have no backend.
+    pub webhooks_down: Vec<String>,
+    /// The start has stopped at those, and only their backends may have pods.
+    pub pods_blocked: bool,
+    /// The number of older pods that were restarted, because admission would change them.
+    pub restarted: u64,
+    /// The number of such pods that are left to the operator.
+    pub not_restarted: u64,
+    pub has_unchecked_pods: bool,
 }
 
 /// The result of checking the old primary for writes between the comparison and the promotion.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::SkipReason;
 
-pub use details::{Details, LateWrites, Place};
+pub use details::{Details, LateWrites, Place, StartSummary};
 
 /// The result of a step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -20,6 +20,7 @@ use crate::cluster::read::{Scan, get_existing};
 use crate::pair::Pair;
 
 pub(super) use self::own::may_be_same_object;
+pub use self::waking::Waker;
 
 /// Keys in one page.
 const KEYS_PAGE: i64 = 1_000;

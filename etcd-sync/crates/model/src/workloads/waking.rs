@@ -8,16 +8,16 @@ pub const PROBES: usize = 10;
 /// The state between the rounds. A workload is identified by its UID.
 #[derive(Debug, Default)]
 pub struct Waking {
-    /// The workloads that had no pod in the last round, and how often each has been a probe.
+    /// The workloads that lacked pods in the last round, and how often each has been a probe.
     probed: BTreeMap<String, u32>,
-    /// A workload got its first pod before the last round.
+    /// A workload got its pods before the last round.
     was_progressing: bool,
-    /// A workload has got its first pod at any time, which proves that the block is lifted.
+    /// A workload has got its pods at any time, which proves that the block is lifted.
     has_progressed: bool,
 }
 
 impl Waking {
-    /// Selects the workloads to wake among those that have no pod now.
+    /// Selects the workloads to wake among those that lack pods now.
     pub fn round(&mut self, without_pods: &BTreeSet<String>) -> Vec<String> {
         let is_progressing = self.probed.keys().any(|uid| !without_pods.contains(uid));
         let was_progressing = std::mem::replace(&mut self.was_progressing, is_progressing);

@@ -1,0 +1,60 @@
+//! Finds the namespaces that must run before a webhook's backend can become ready.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use aho_corasick::{AhoCorasick, MatchKind};
+use anyhow::Result;
+use etcd_sync_core::etcd::kv::{KeyRange, printable};
+use etcd_sync_core::link::waiting::SERVICES;
+use etcd_sync_pair::cluster::read::Scan;
+
+use super::PromotedPair;
+use super::backends::{Backend, SERVING_WORKLOADS};
+
+/// The directories of the other objects that may hold an address or a request for a certificate.
+const SETTINGS: [&str; 4] = ["configmaps/", "secrets/", SERVICES, "cert-manager.io/certificates/"];
+/// The group of cert-manager, which is in the name of its volume driver and in the annotations of its Secrets.
+const CERTIFICATE_GROUP: &str = "cert-manager.io";
+/// Keys in one page.
+const PAGE: i64 = 5_000;
+
+impl PromotedPair<'_> {
+    /// The namespaces of the backends, and those whose Services their objects name, directly or through others.
+    pub(super) async fn needed_namespaces(&self, backends: &[Backend]) -> Result<BTreeSet<String>> {
+        let mut all = BTreeSet::new();
+        for prefix in BTreeSet::from_iter(backends.iter().map(|backend| backend.prefix.as_str())) {
+            let (signs, providers): (Vec<_>, Vec<_>) = self.signs_of_use(prefix).await?.into_iter().unzip();
+            let search = AhoCorasick::builder().match_kind(MatchKind::LeftmostLongest).build(signs)?;
+            let of_prefix = backends.iter().filter(|backend| backend.prefix == prefix);
+            let mut unread = Vec::from_iter(of_prefix.map(|backend| backend.webhook.namespace.clone()));
+            let mut needed = BTreeSet::new();
+            while let Some(namespace) = unread.pop() {
+                // The settings of a namespace that runs anyway, such as kube-system, name far too many others.
+                if !needed.insert(namespace.clone()) || !self.scope.blocks_copies(prefix, &namespace) {
+                    continue;
+                }
+                for stored in self.objects_in(prefix, &[SERVING_WORKLOADS, SETTINGS].concat(), &namespace).await? {
+                    let plain = self.encryption.keyring.decrypt(&stored.key, &stored.value).unwrap_or_default();
+                    unread.extend(search.find_iter(&plain[..]).flat_map(|found| providers[found.pattern()].clone()));
+                }
+            }
+            all.extend(needed);
+        }
+        Ok(all)
+    }
+
+    /// The texts that show the use of another namespace, each with that namespace.
+    async fn signs_of_use(&self, prefix: &str) -> Result<BTreeMap<String, BTreeSet<String>>> {
+        let directory = format!("{prefix}{SERVICES}");
+        let services = Scan::keys(self.etcd, [KeyRange::prefix(directory.as_bytes())], PAGE);
+        let services: Vec<String> = services.map(|service| printable(&service.key[directory.len()..])).await?;
+        let mut signs: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for (namespace, name) in services.iter().filter_map(|service| service.split_once('/')) {
+            signs.entry(format!("{name}.{namespace}")).or_default().insert(namespace.to_owned());
+            if name.ends_with("cert-manager-webhook") {
+                signs.entry(CERTIFICATE_GROUP.to_owned()).or_default().insert(namespace.to_owned());
+            }
+        }
+        Ok(signs)
+    }
+}

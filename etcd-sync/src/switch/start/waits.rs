@@ -1,0 +1,158 @@
+//! The two waits of a start. Both wake the controllers that lack pods.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::Result;
+use common_etcd::Error;
+use common_runtime::clock::now_ms;
+use common_text::UnixMs;
+use etcd_sync_core::link::fence::is_primary;
+use etcd_sync_model::workloads::on_primary::UnreadyOnPrimary;
+use etcd_sync_model::workloads::{Cause, Group, Problem, WorkloadReport, Workloads};
+use etcd_sync_pair::cluster::read::has_any;
+use etcd_sync_pair::guards::pods::Waker;
+use etcd_sync_pair::workloads::WorkloadReader;
+use tokio::time::{Instant, sleep};
+
+use super::backends::Backend;
+use super::readmission::Readmission;
+use super::report::WebhookDown;
+use super::{Progress, PromotedPair};
+use crate::switch::role::Activated;
+
+/// The shortest pause between two looks. It is at least as long as the last look, so that etcd has time for the start.
+const PAUSE_MIN: Duration = Duration::from_millis(300);
+/// The time for the API servers to load a configuration, and for their nodes to route to a new endpoint.
+const PROPAGATION: Duration = Duration::from_secs(2);
+/// The time without any change after which lasting causes end the wait for the workloads.
+const SETTLED: Duration = Duration::from_secs(30);
+/// The same for the backends. Everything depends on them, so an autoscaler gets the time to add a node.
+const BACKENDS_SETTLED: Duration = Duration::from_secs(180);
+
+pub struct Waits<'a> {
+    pub pair: &'a PromotedPair<'a>,
+    pub reader: WorkloadReader<'a>,
+    pub on_primary: UnreadyOnPrimary,
+    pub deadline: Instant,
+    pub progress: &'a Progress,
+}
+
+/// The time since the pods last changed.
+struct Stillness {
+    counts: BTreeMap<Option<Cause>, usize>,
+    since: Instant,
+}
+
+impl Waits<'_> {
+    /// Waits until each backend has a ready endpoint, and then activates its configuration. Returns the others. Unless it
+    /// `is_patient`, it looks only once.
+    pub async fn for_backends(&mut self, backends: &[Backend], is_patient: bool) -> Result<Vec<WebhookDown>> {
+        let pair = self.pair;
+        let fence = [is_primary(&pair.keys)];
+        let mut waker = Waker::new(pair.etcd, pair.encryption, &fence);
+        let mut stillness = Stillness::new();
+        let first_namespaces = pair.needed_namespaces(&pair.unserved(backends).await?).await?;
+        let mut unserved_before = None;
+        loop {
+            let began = Instant::now();
+            let workloads = self.read().await?;
+            let unserved = pair.unserved(backends).await?;
+            if unserved_before.replace(unserved.len()) != Some(unserved.len()) {
+                pair.activate_except(&unserved, &mut Activated::default()).await?;
+            }
+            let mut lacking = workloads.lacking_pods();
+            lacking.retain(|_, workload| first_namespaces.contains(&workload.namespace));
+            let is_behind = |problem: &Problem| unserved.iter().any(|one| one.workloads.contains(&problem.uid));
+            let problems = Vec::from_iter(workloads.problems().into_iter().filter(is_behind));
+            let is_hopeless = stillness.of(&workloads) >= BACKENDS_SETTLED && are_lasting(&problems)
+                || (lacking.is_empty() || waker.is_exhausted()) && !self.has_nodes().await?;
+            let down = WebhookDown::all(&unserved, &self.reader.explain(problems).await?);
+            if down.is_empty() || !is_patient || is_hopeless || Instant::now() >= self.deadline {
+                sleep(PROPAGATION).await;
+                return Ok(down);
+            }
+            let lines = Vec::from_iter(down.iter().map(WebhookDown::line));
+            self.progress.set(format!("waiting for {}", lines.join("; ")), false);
+            waker.wake(&lacking).await;
+            sleep(began.elapsed().max(PAUSE_MIN)).await;
+        }
+    }
+
+    /// Waits until the pods exist, restarts those that admission would change, and then watches the workloads if
+    /// `awaits_readiness`. Also returns the moment at which all were ready.
+    pub async fn for_workloads(
+        &mut self,
+        readmission: &mut Readmission<'_>,
+        awaits_readiness: bool,
+    ) -> Result<(WorkloadReport, Option<UnixMs>)> {
+        let fence = [is_primary(&self.pair.keys)];
+        let mut waker = Waker::new(self.pair.etcd, self.pair.encryption, &fence);
+        let mut stillness = Stillness::new();
+        // The controllers must be woken, even if the backends have used up the time.
+        self.deadline = self.deadline.max(Instant::now() + 2 * PROPAGATION);
+        loop {
+            let began = Instant::now();
+            let workloads = self.read().await?;
+            let lacking = workloads.lacking_pods();
+            waker.wake(&lacking).await;
+            let has_pods = lacking.is_empty() || waker.is_exhausted();
+            // A restart may take a program away that a webhook needs, so the new pods come first.
+            if has_pods && readmission.restart_pods().await {
+                continue;
+            }
+            let (wanted, problems) = (workloads.wanted().count(), workloads.problems());
+            let report = WorkloadReport::new(wanted, problems.clone(), &self.on_primary);
+            let is_watching = has_pods && !readmission.is_pending();
+            let is_settled =
+                stillness.of(&workloads) >= SETTLED && report.not_ready.iter().all(|group| group.cause.is_lasting());
+            let is_over = is_watching && (report.is_ready() || !awaits_readiness || !self.has_nodes().await?);
+            if is_over || is_settled || self.progress.is_interrupted() || Instant::now() >= self.deadline {
+                let ready_ms = report.is_ready().then(now_ms);
+                let problems = self.reader.explain(problems).await?;
+                return Ok((WorkloadReport::new(wanted, problems, &self.on_primary), ready_ms));
+            }
+            self.progress.set(progress_line(&report), is_watching);
+            sleep(began.elapsed().max(PAUSE_MIN)).await;
+        }
+    }
+
+    /// Reads again after a transient error, because a cold start puts etcd under load.
+    async fn read(&mut self) -> Result<Workloads, Error> {
+        loop {
+            match self.reader.read().await {
+                Err(error) if error.is_transient() && Instant::now() < self.deadline => sleep(PAUSE_MIN).await,
+                result => return result,
+            }
+        }
+    }
+
+    async fn has_nodes(&self) -> Result<bool, Error> {
+        has_any(self.pair.etcd, self.pair.scope.ranges_below("minions/")).await
+    }
+}
+
+impl Stillness {
+    fn new() -> Stillness {
+        Stillness { counts: BTreeMap::new(), since: Instant::now() }
+    }
+
+    fn of(&mut self, workloads: &Workloads) -> Duration {
+        let counts = workloads.pod_counts();
+        if counts != self.counts {
+            *self = Stillness { counts, since: Instant::now() };
+        }
+        self.since.elapsed()
+    }
+}
+
+fn are_lasting(problems: &[Problem]) -> bool {
+    problems.iter().all(|problem| problem.cause.is_lasting())
+}
+
+fn progress_line(report: &WorkloadReport) -> String {
+    let groups = |cause: Cause| report.not_ready.iter().filter(move |group| group.cause == cause);
+    let causes = BTreeSet::from_iter(report.not_ready.iter().map(|group: &Group| group.cause));
+    let count = |cause: Cause| format!(", {} {}", groups(cause).map(|group| group.count).sum::<u64>(), cause.name());
+    report.summary() + &String::from_iter(causes.into_iter().map(count))
+}

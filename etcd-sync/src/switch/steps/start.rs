@@ -1,0 +1,119 @@
+//! The step `start`. Its work begins after the activation, and runs beside the steps between the two.
+
+use std::future::pending;
+use std::rc::Rc;
+use std::time::Duration;
+
+use anyhow::Result;
+use etcd_sync_model::journal::{Details, Run, SkipReason, StepOutcome};
+use futures_util::future::{FutureExt, LocalBoxFuture};
+use tokio::time::{sleep, timeout};
+
+use crate::output::{Confirmation, palette, show};
+use crate::switch::Context;
+use crate::switch::plan::urgent_tasks_text;
+use crate::switch::start::flags::StartArgs;
+use crate::switch::start::{Progress, StartRequest, Started};
+
+/// The time that a run which has stopped at another step gives the workloads to get their pods.
+const LINGER: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+type StartResult = Result<Option<Started>>;
+
+/// The start of one attempt.
+#[derive(Default)]
+pub struct StartStep<'a> {
+    progress: Rc<Progress>,
+    running: Option<LocalBoxFuture<'a, StartResult>>,
+    ended: Option<StartResult>,
+    /// The result that the step has recorded.
+    pub started: Option<Started>,
+}
+
+impl<'a> StartStep<'a> {
+    /// Begins the work, unless it has begun.
+    pub fn begin(&mut self, context: &'a Context<'a>) {
+        if self.running.is_none() && self.ended.is_none() {
+            let progress = Rc::clone(&self.progress);
+            self.running = Some(async move { start(context, context.procedure.start, &progress).await }.boxed_local());
+        }
+    }
+
+    /// Lets the work proceed until `other` has ended.
+    pub async fn beside<T>(&mut self, other: impl Future<Output = T>) -> T {
+        let work = async {
+            self.await_end().await;
+            pending().await
+        };
+        tokio::select! {
+            result = other => result,
+            never = work => never,
+        }
+    }
+
+    /// Waits for the end of the work. If a backend does not start, it offers to go on without it.
+    pub async fn finish(&mut self, context: &Context<'_>, run: &Run) -> Result<StepOutcome> {
+        if !context.scope.has_kubernetes() {
+            return Ok(SkipReason::NoKubernetes.into());
+        }
+        let progress = Rc::clone(&self.progress);
+        let tasks = urgent_tasks_text(run, palette());
+        let has_ended_earlier = self.running.is_none();
+        progress.follow(self.await_end(), &tasks).await;
+        let mut args = context.procedure.start;
+        let mut started = self.ended.take().transpose()?.flatten();
+        // The API server or a backend may have started during the earlier steps.
+        if has_ended_earlier && started.as_ref().is_none_or(|started| started.pods_blocked) {
+            started = progress.follow(start(context, args, &progress), &tasks).await?;
+        }
+        if let Some(blocked) = started.as_ref().filter(|started| started.pods_blocked)
+            && accepts_missing_webhooks(context, blocked)?
+        {
+            args.start_without_webhooks = true;
+            started = progress.follow(start(context, args, &progress), "").await?;
+        }
+        self.started = started;
+        Ok(self
+            .started
+            .as_ref()
+            .map_or_else(|| StepOutcome::skipped(Details::NoPod, "no API server runs"), Started::outcome))
+    }
+
+    /// Gives unfinished work a little time, because the operator may not repeat the command at once.
+    pub async fn linger(&mut self) {
+        let progress = Rc::clone(&self.progress);
+        let has_pods = async {
+            while !progress.is_watching() {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            _ = timeout(LINGER, has_pods) => {}
+            () = self.await_end() => {}
+        }
+    }
+
+    async fn await_end(&mut self) {
+        if let Some(running) = &mut self.running {
+            self.ended = Some(running.await);
+            self.running = None;
+        }
+    }
+}
+
+async fn start(context: &Context<'_>, args: StartArgs, progress: &Progress) -> StartResult {
+    let request = StartRequest { args, api_server: context.standby.as_ref().ok(), awaits_readiness: true };
+    Box::pin(context.become_primary().start(request, progress)).await
+}
+
+/// `--yes` does not answer this question, because the plan did not show it.
+fn accepts_missing_webhooks(context: &Context<'_>, blocked: &Started) -> Result<bool> {
+    let confirm = context.procedure.confirm;
+    if confirm.yes {
+        return Ok(false);
+    }
+    show(&blocked.causes_text());
+    let prompt = "Type without to start the pods without these webhooks, or press Enter to stop: ";
+    Ok(confirm.ask(prompt, "without")? == Confirmation::Yes)
+}
