@@ -8,9 +8,9 @@ set -euo pipefail
 cd "$(dirname "$0")"
 
 tools=(etcd-3.6 etcd-3.5 etcd-3.7 etcd-3.5.21 etcd-3.6.5 demo-etcd-3.6
-  kubernetes-1.34 kubernetes-1.31 kubernetes-1.36 kubernetes-1.37 kubeadm-1.34 coredns-1
+  kubernetes-1.34 kubernetes-1.31 kubernetes-1.36 kubernetes-1.37 kubeadm-1.34 coredns-1 injector-1
   kwok-0.8 informer-0.36 pool-operator-0.36 cert-manager-1.21 helm-4.3 helm-3.22 prometheus-0.315 go-template-1
-  kubeconform-0.8 crds-1 testdata-1 schema-1 toxiproxy-2.12 cluster-api-1.14 flux-1.9 argocd-3.4
+  kubeconform-0.8 crds-1 testdata-1 schema-1 toxiproxy-2.12 cluster-api-1.14 flux-1.9 argocd-3.4 pod-identity-webhook-0.6
   crane-0.22 actionlint-1.7 cargo-nextest-0.9.132 cargo-deny-0.19.0 mdbook-0.5.2)
 
 cache="${ETCD_SYNC_TOOLS_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/etcd-sync/tools}"
@@ -171,6 +171,21 @@ build_toxiproxy() {
   dir="$cache/toxiproxy-$version"
   build_program toxiproxy github.com/Shopify/toxiproxy/v2/cmd/server "$dir/toxiproxy-server" -ldflags "-s -w -X github.com/Shopify/toxiproxy/v2.Version=${version#v}"
   echo "toxiproxy-$line $dir"
+}
+
+# Our own program: built again when its source changes.
+build_injector() {
+  local dir
+  dir="$cache/injector-$(sha256sum <injector/main.go | cut -c1-12)"
+  build_program injector . "$dir/injector" -ldflags "-s -w"
+  echo "injector-$1 $dir"
+}
+
+build_pod_identity_webhook() {
+  local module=github.com/aws/amazon-eks-pod-identity-webhook dir
+  dir="$cache/pod-identity-webhook-$(pinned_version pod-identity-webhook "$module")"
+  build_program pod-identity-webhook "$module" "$dir/pod-identity-webhook" -ldflags "-s -w"
+  echo "pod-identity-webhook-$1 $dir"
 }
 
 # For a module's cmd/NAME that needs no version stamp.

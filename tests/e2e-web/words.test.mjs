@@ -39,6 +39,14 @@ function state(results = [result()], standby = {}, observed = {}) {
 const verdict = (state, lost = null) => verdictOf(state, NOW, lost);
 const notices = (state, lost = null) => noticesOf(state, NOW, lost).map(({ id }) => id);
 
+test("workloads that are not ready after a promotion have a notice with their causes", () => {
+  const notReady = [{ cause: "image", count: 3, workloads: ["Deployment shop/web"] }];
+  const [notice] = noticesOf(state([], { role: "primary" }, { workloads: { wanted: 5, ready: 2, notReady } }), NOW, null);
+  assert.equal(plain(notice.title), "2 of 5 workloads ready after the promotion");
+  assert.equal(notice.text, "Image: Deployment shop/web and 2 more. For the details, run etcd-sync status.");
+  assert.ok(!notices(state([], { role: "primary" }, { workloads: { wanted: 5, ready: 5, notReady: [] } })).includes("workloads"));
+});
+
 test("figures", () => {
   assert.equal(text.count(12345), "12,345");
   assert.equal(text.count(null), "not known");

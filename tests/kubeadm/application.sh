@@ -2,12 +2,15 @@
 # The application in shop/, and what its users and its storage observe.
 
 install_application() {
+  on site-a helm install injector /test/injector --namespace injector --create-namespace --wait
+  await prints sidecar on site-a kubectl run trial --image=trial --labels=app=web --dry-run=server -o yaml \
+    --overrides='{"spec": {"volumes": [{"name": "page", "emptyDir": {}}]}}'
   on site-a helm install shop /test/shop --namespace shop --create-namespace --wait
   await serves site-a
   read_key site-a /registry/secrets/shop/page | grep -a '^k8s:enc:aescbc' >/dev/null
 }
 
-# Succeeds if a client of the domain gets the page from the Secret, and the newest order from the volume is this site's.
+# Succeeds if a client of the domain gets the page from the Secret through the sidecar, and the newest order from the volume is this site's.
 serves() {
   local get=(on admin curl --fail --silent --show-error --max-time 1)
   [ "$("${get[@]}" http://global.example.com:30080/)" = "Welcome" ] &&

@@ -35,7 +35,7 @@ gather_programs() {
   unpack_packages
   cp -L "$(tool_directory kubeadm-1.34)"/kube* "$(tool_directory coredns)/coredns" "$bin"
   cp -L "$(tool_directory etcd-3.6.5)"/{etcd,etcdctl,etcdutl} "$bin"
-  cp -L "$(tool_directory helm-4.3)/helm" "$(tool_directory crane)/crane" "$bin"
+  cp -L "$(tool_directory helm-4.3)/helm" "$(tool_directory crane)/crane" "$(tool_directory injector)/injector" "$bin"
   # scripts/publish looks its tools up with Go, and cannot build them without a network.
   tool_directory helm >/dev/null
   ln -s "$(go env GOROOT)/bin/go" "$bin/go"

@@ -106,7 +106,7 @@ pub enum CommandArgs {
     /// Recover from a mistake on the primary
     #[command(subcommand)]
     Rewind(rewind::flags::RewindArgs),
-    /// Activate waiting objects and start workloads after a promotion.
+    /// Activate waiting objects and start the workloads.
     ///
     /// Runs the `activate` step of a switch again, on the cluster of --standby-endpoints.
     Activate(activate::flags::ActivateArgs),

@@ -40,7 +40,7 @@ const PAGES: &[Page] = &[
             (0, "Success."),
             (1, "The command found differences or warnings, refused to act, or did not finish."),
             (2, "Invalid settings, another error, or a failed preflight check."),
-            (3, "Done, but you must act now (failover, switchover and undo only)."),
+            (3, "Done, but you must act now (failover, switchover, activate and undo only)."),
         ],
     },
     Page {
@@ -286,12 +286,17 @@ const PAGES: &[Page] = &[
     },
     Page {
         command: "etcd-sync activate",
-        own_headings: &["Limits"],
+        own_headings: &["Safety checks", "Limits"],
         examples: [
             ("Activate the waiting objects", "etcd-sync activate --config /etc/etcd-sync/config.yaml"),
             ("The same for another pair", "etcd-sync activate --link apps"),
         ],
-        exit_codes: &[(0, "No object is waiting any more."), (1, "Refused, or some objects are still waiting."), ERROR],
+        exit_codes: &[
+            (0, "No object is waiting any more, and the workloads are ready."),
+            (1, "Refused, or some objects are still waiting."),
+            ERROR,
+            (3, "Workloads are not ready, or webhooks have no backend."),
+        ],
     },
     Page {
         command: "etcd-sync dns",

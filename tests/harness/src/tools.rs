@@ -185,6 +185,12 @@ pub fn argocd() -> Result<PathBuf> {
     Ok(find("argocd", "3.4", "argocd")?.join("argocd"))
 }
 
+/// The path of Amazon's pod identity webhook; only in `make soak`. Override its directory with
+/// `ETCD_SYNC_POD_IDENTITY_WEBHOOK_0_6`.
+pub fn pod_identity_webhook() -> Result<PathBuf> {
+    Ok(find("pod-identity-webhook", "0.6", "pod-identity-webhook")?.join("pod-identity-webhook"))
+}
+
 /// The directory with the CRDs of Prometheus and cert-manager. Override it with `ETCD_SYNC_CRDS_1`.
 pub fn crds() -> Result<PathBuf> {
     find("crds", "1", "cert-manager.io_certificates.yaml")

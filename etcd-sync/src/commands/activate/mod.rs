@@ -45,7 +45,7 @@ pub async fn run(config: Config, options: ActivateArgs) -> Result<Ending> {
     let has_waiting = !waiting_keys(&etcd, &keys).await?.is_empty();
     if promoting_link(&Pair::new(&config)?).await? == Some(PromotingLink::This) {
         // A rejoin needs the old primary's etcd, and refuses until the guards are lifted. So that etcd may run then.
-        if !is_held && (has_waiting || guards.is_empty()) {
+        if !is_held && has_waiting {
             refuse_if_primary_serves(&config, Proof::OneProbe).await?;
         }
     } else {

@@ -74,27 +74,32 @@ impl PromotedPair<'_> {
     pub async fn activate(&self, done: &mut Activated) -> Result<()> {
         let guards = self.guards();
         let fence = [is_primary(&self.keys)];
-        let activate = async {
-            let has_block = guards.has_whole_block().await?;
-            let mut unserved = Vec::new();
-            if has_block || self.is_staged().await? {
-                unserved = self.unserved(&self.backends().await?).await?;
-            }
-            if has_block {
-                set_marker(self.etcd, &self.keys, &self.keys.staged_start, !unserved.is_empty()).await?;
-                self.make_quotas_wait().await?;
-            }
-            self.activate_except(&unserved, done).await?;
-            anyhow::Ok(if has_block { unserved } else { Vec::new() })
-        };
-        let unserved = tokio::select! {
-            activated = Box::pin(activate) => activated?,
+        let first_namespaces = tokio::select! {
+            activated = Box::pin(self.activate_objects(done)) => activated?,
             never = Box::pin(keep_renewing(guards.holds(), &self.scope, &fence)) => match never {},
         };
-        let first_namespaces = self.needed_namespaces(&unserved).await?;
-        done.lifted.add(self.lift(&first_namespaces).await?);
-        done.first_namespaces.extend(first_namespaces);
+        done.lifted.add(self.lift(first_namespaces.as_ref()).await?);
+        done.first_namespaces.extend(first_namespaces.into_iter().flatten());
         Ok(())
+    }
+
+    /// Returns the namespaces that start first, or `None` if all may start now.
+    async fn activate_objects(&self, done: &mut Activated) -> Result<Option<BTreeSet<String>>> {
+        let has_block = self.guards().has_whole_block().await?;
+        let was_staged = self.is_staged().await?;
+        let backends = if has_block || was_staged { self.backends().await? } else { Vec::new() };
+        let unserved = self.unserved(&backends).await?;
+        if !unserved.is_empty() {
+            set_marker(self.etcd, &self.keys, &self.keys.staged_start, true).await?;
+        }
+        if has_block {
+            self.make_quotas_wait().await?;
+        }
+        self.activate_except(&unserved, done).await?;
+        if !has_block || unserved.is_empty() && !was_staged {
+            return Ok(None);
+        }
+        Ok(Some(self.needed_namespaces(&backends).await?))
     }
 
     /// Waits for the backends, lifts the block, restarts the pods that admission would change, and waits for the workloads.
@@ -126,7 +131,7 @@ impl PromotedPair<'_> {
                 return Ok(Some(Started { pods_blocked: true, ..started }));
             }
             readmission = Readmission::of_current_pods(self, request.api_server, backends).await?;
-            self.lift(&BTreeSet::new()).await?;
+            self.lift(None).await?;
         }
         let (workloads, ready_ms) = Box::pin(waits.for_workloads(&mut readmission, request.awaits_readiness)).await?;
         if is_staged && started.webhooks_down.is_empty() && readmission.is_complete() {
@@ -154,17 +159,17 @@ impl PromotedPair<'_> {
     }
 
     /// Lifts the guards. If there are `first_namespaces`, only those are added to the ones that have pods.
-    async fn lift(&self, first_namespaces: &BTreeSet<String>) -> Result<GuardStatus> {
+    async fn lift(&self, first_namespaces: Option<&BTreeSet<String>>) -> Result<GuardStatus> {
         let guards = self.guards();
         let fence = [is_primary(&self.keys)];
-        let lifted = if first_namespaces.is_empty() {
-            with_retries(|| Box::pin(guards.lift(&fence))).await
-        } else {
+        let lifted = if let Some(first_namespaces) = first_namespaces {
             let checkpoint = read_checkpoint(self.etcd, &self.keys).await?;
             let mut running = PodRules::current(&self.scope, checkpoint.known().as_ref()).run_namespaces;
             running.extend(first_namespaces.iter().cloned());
             let scope = guards.scope_for(&self.scope, &PodRules::running(running)).await?;
             with_retries(|| Box::pin(guards.lift_in_part(&scope, &fence))).await
+        } else {
+            with_retries(|| Box::pin(guards.lift(&fence))).await
         };
         match lifted {
             Err(GuardError::Fenced) => bail!("this cluster is not the primary; its guards are lifted by the promotion"),

@@ -19,18 +19,18 @@ const CERTIFICATE_GROUP: &str = "cert-manager.io";
 const PAGE: i64 = 5_000;
 
 impl PromotedPair<'_> {
-    /// The namespaces of the backends, and those whose Services their objects name, directly or through others.
+    /// The blocked namespaces of the backends that should run, and those whose Services their objects name, directly or through others.
     pub(super) async fn needed_namespaces(&self, backends: &[Backend]) -> Result<BTreeSet<String>> {
         let mut all = BTreeSet::new();
         for prefix in BTreeSet::from_iter(backends.iter().map(|backend| backend.prefix.as_str())) {
             let (signs, providers): (Vec<_>, Vec<_>) = self.signs_of_use(prefix).await?.into_iter().unzip();
             let search = AhoCorasick::builder().match_kind(MatchKind::LeftmostLongest).build(signs)?;
-            let of_prefix = backends.iter().filter(|backend| backend.prefix == prefix);
+            let of_prefix = backends.iter().filter(|backend| backend.prefix == prefix && !backend.workloads.is_empty());
             let mut unread = Vec::from_iter(of_prefix.map(|backend| backend.webhook.namespace.clone()));
             let mut needed = BTreeSet::new();
             while let Some(namespace) = unread.pop() {
                 // The settings of a namespace that runs anyway, such as kube-system, name far too many others.
-                if !needed.insert(namespace.clone()) || !self.scope.blocks_copies(prefix, &namespace) {
+                if !self.scope.blocks_copies(prefix, &namespace) || !needed.insert(namespace.clone()) {
                     continue;
                 }
                 for stored in self.objects_in(prefix, &[SERVING_WORKLOADS, SETTINGS].concat(), &namespace).await? {

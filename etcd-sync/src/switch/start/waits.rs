@@ -52,7 +52,7 @@ impl Waits<'_> {
         let fence = [is_primary(&pair.keys)];
         let mut waker = Waker::new(pair.etcd, pair.encryption, &fence);
         let mut stillness = Stillness::new();
-        let first_namespaces = pair.needed_namespaces(&pair.unserved(backends).await?).await?;
+        let first_namespaces = pair.needed_namespaces(backends).await?;
         let mut unserved_before = None;
         loop {
             let began = Instant::now();
@@ -101,7 +101,8 @@ impl Waits<'_> {
             if has_pods && readmission.restart_pods().await {
                 continue;
             }
-            let (wanted, problems) = (workloads.wanted().count(), workloads.problems());
+            let wanted = workloads.wanted().count();
+            let problems = workloads.problems();
             let report = WorkloadReport::new(wanted, problems.clone(), &self.on_primary);
             let is_watching = has_pods && !readmission.is_pending();
             let is_settled =

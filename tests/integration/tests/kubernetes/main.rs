@@ -44,6 +44,7 @@ mod service;
 mod shared_pair;
 mod skew;
 mod snapshot;
+mod start;
 mod throttled;
 mod untouched;
 mod upstream;

@@ -27,4 +27,5 @@ metadata: {name: web}
 spec:
   type: NodePort
   selector: {app: web}
-  ports: [{port: 80, nodePort: 30080}]
+  # The port is that of the injected sidecar.
+  ports: [{port: 80, targetPort: 8080, nodePort: 30080}]

@@ -84,10 +84,11 @@ fn promotion_precedes_the_dns_change() {
 
 /// Restarts come last because they can take ten minutes.
 #[test]
-fn failover_restarts_services_only_as_its_last_step() {
+fn failover_restarts_services_only_after_the_domain_is_switched() {
     let steps = Command::Failover.steps();
     let at = |step| steps.iter().position(|other| *other == step);
-    assert_eq!((at(Step::RestartFirst), at(Step::RestartServices)), (None, Some(steps.len() - 1)));
+    assert_eq!(at(Step::RestartFirst), None);
+    assert!(at(Step::RestartServices) > at(Step::DnsInside));
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod pod_endings;
 mod random;
 mod reserve;
 mod settings;
+mod start;
 pub mod switches;
 mod undo;
 mod waking;

@@ -32,7 +32,7 @@ async fn fail_over(link: &Link, padding_bytes: usize) -> Result<(String, usize)>
 async fn workloads_that_get_no_pod_are_woken_about_once_and_urgent_tasks_do_not_wait() -> Result<()> {
     let (output, writes) = fail_over(&start_pair().await?, 0).await?;
     ensure!((WORKLOADS..WORKLOADS * 3 / 2).contains(&writes), "{writes} writes");
-    ensure!(output.matches("NOW: Point").count() == 2 && output.contains("have no pod yet"), "{output}");
+    ensure!(output.matches("NOW: Point").count() == 2 && output.contains("0 of 200 workloads ready"), "{output}");
     Ok(())
 }
 

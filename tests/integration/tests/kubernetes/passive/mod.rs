@@ -5,7 +5,7 @@ mod cloud;
 mod hiding;
 mod holds;
 mod origins;
-mod steps;
+pub mod steps;
 mod switches;
 mod unelected;
 mod webhooks;
@@ -55,7 +55,7 @@ async fn await_holds(site: Site<'_>, namespaces: &[&str]) -> Result<()> {
 }
 
 /// Stops a site's control plane and its etcd.
-fn cut_power(site: Site<'_>) -> Result<()> {
+pub fn cut_power(site: Site<'_>) -> Result<()> {
     site.plane.kill_controllers()?;
     site.plane.kill_apiserver()?;
     site.etcd.kill_all()

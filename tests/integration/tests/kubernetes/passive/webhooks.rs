@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use etcd_sync_core::link::pod_block::{LIFT_COMMAND, NAME};
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::kube::objects::{APPS, GROUP, config_map, crd, custom, namespace, owned_by, secret};
+use etcd_sync_harness::kube::objects::{APPS, GROUP, config_map, crd, custom, owned_by, secret};
 use etcd_sync_harness::kube::{PairOptions, path};
 use serde_json::{Value, json};
 
@@ -158,44 +158,4 @@ async fn run_by_hand(fixture: &Fixture) -> Result<()> {
     ensure!(include_str!("../../../../../docs/runbook.md").contains(LIFT_COMMAND));
     run_shell(b, LIFT_COMMAND)?;
     await_true("the Deployment has a pod", WAIT_TIMEOUT, || has_pods(b, APPS)).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn workloads_are_woken_until_an_activated_webhook_admits_their_pods() -> Result<()> {
-    let fixture = start_fixture().await?;
-    let outcome = run_with_slow_webhook(&fixture).await;
-    fixture.pair.explain(None, outcome)
-}
-
-async fn run_with_slow_webhook(fixture: &Fixture) -> Result<()> {
-    const SHOP: &str = "shop";
-    let sites = Sites { domain: false, ..fixture.sites() };
-    let Sites { a, b, .. } = sites;
-    let mut slow = webhook("pods");
-    slow["webhooks"][0]["namespaceSelector"] = json!({"matchLabels": {"kubernetes.io/metadata.name": SHOP}});
-    a.plane.api().create(&namespace(SHOP)).await?;
-    a.plane.api().create_all(&[slow, deployment(APPS), deployment(SHOP)]).await?;
-    let _daemon = sites.sync(a, b).await?;
-    await_copies(a, b).await?;
-    // Each write makes the controller fail once more, which doubles its back-off up to the limit of 1,000 s.
-    let sets = b.plane.api().need(&format!("/apis/apps/v1/namespaces/{SHOP}/replicasets")).await?;
-    let name = sets["items"][0]["metadata"]["name"].as_str().context("there is no ReplicaSet")?;
-    for round in 0..20 {
-        let note = json!({"metadata": {"annotations": {"round": round.to_string()}}});
-        a.plane.api().patch(&format!("/apis/apps/v1/namespaces/{SHOP}/replicasets/{name}"), &note).await?;
-        await_copies(a, b).await?;
-    }
-
-    cut_power(a)?;
-    let start_backend = async {
-        await_true("the webhook's own namespace has a pod", WAIT_TIMEOUT, || has_pods(b, APPS)).await?;
-        tokio::time::sleep(Duration::from_secs(5)).await;
-        ensure!(!has_pods(b, SHOP).await?, "the webhook has refused nothing");
-        // For the controllers, this is the same as a backend that has started.
-        b.plane.api().delete(WEBHOOK).await
-    };
-    let (output, _) =
-        tokio::try_join!(sites.command("failover", a, b, &["--yes", "--accept-unchecked"]), start_backend)?;
-    ensure!(output.is_complete(), "{output:?}");
-    await_true("the shop has a pod", WAIT_TIMEOUT, || has_pods(b, SHOP)).await
 }

@@ -1,0 +1,3 @@
+module etcd-sync.local/tools/injector
+
+go 1.27.0
