@@ -17,6 +17,7 @@ const FAILURE_POLICY: Path = Path("/failurePolicy", &[4]);
 const SERVICE_NAMESPACE: Path = Path("/clientConfig/service/namespace", &[2, 1, 1]);
 const SERVICE_NAME: Path = Path("/clientConfig/service/name", &[2, 1, 2]);
 const ENDPOINTS: Path = Path("/endpoints", &[2]);
+const TARGET_UID: Path = Path("/targetRef/uid", &[4, 4]);
 const READY: Path = Path("/conditions/ready", &[2, 1]);
 
 /// A Service that a webhook configuration calls.
@@ -69,12 +70,17 @@ impl Webhook {
         self.is_mutating && self.admits_pods
     }
 
-    /// Whether an EndpointSlice in the webhook's namespace has a ready endpoint for it.
-    pub fn is_served_by(&self, keyring: &Keyring, slice: &KeyValue) -> bool {
-        Fields::of(keyring, slice).is_some_and(|slice| {
+    /// Whether an EndpointSlice in the webhook's namespace has a ready endpoint for it. A slice outlives its pods while
+    /// no controller runs, so `has_pod` is asked for their UIDs.
+    pub fn is_served_by(&self, keyring: &Keyring, slice: &KeyValue, has_pod: impl Fn(&str) -> bool) -> bool {
+        let serves = |endpoint: &Fields| {
+            let pod = endpoint.text(TARGET_UID);
             // An endpoint without the condition counts as ready.
+            endpoint.number(READY) != Some(0) && (pod.is_empty() || has_pod(&pod))
+        };
+        Fields::of(keyring, slice).is_some_and(|slice| {
             slice.entry(LABELS, "kubernetes.io/service-name").as_ref() == Some(&self.service)
-                && slice.all(ENDPOINTS).iter().any(|endpoint| endpoint.number(READY) != Some(0))
+                && slice.all(ENDPOINTS).iter().any(serves)
         })
     }
 

@@ -113,8 +113,10 @@ async fn unserved_webhooks(standby: &Etcd, scope: &Scope, encryption: &Encryptio
     let checks = webhooks.into_iter().map(async |webhook| {
         let mut is_served = false;
         for range in scope.ranges_below(&format!("endpointslices/{}/", webhook.namespace)) {
-            for_each_value(standby, encryption, range, |slice| is_served |= webhook.is_served_by(keyring, slice))
-                .await?;
+            for_each_value(standby, encryption, range, |slice| {
+                is_served |= webhook.is_served_by(keyring, slice, |_| true)
+            })
+            .await?;
         }
         Ok::<_, Error>((!is_served).then_some(webhook))
     });

@@ -5,9 +5,11 @@ pub mod flags;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use bytes::Bytes;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::link::waiting::is_webhook_configuration;
 use etcd_sync_pair::guards::Guards;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::ledgers::waiting_keys;
@@ -42,7 +44,9 @@ pub async fn run(config: Config, options: ActivateArgs) -> Result<Ending> {
     let guards = Guards::new(&etcd, &keys, &encryption, &config.scope).read().await;
     let guards = guards.context("the guards cannot be read")?;
     let is_held = guards.stops_programs();
-    let has_waiting = !waiting_keys(&etcd, &keys).await?.is_empty();
+    // A webhook configuration that waits for its backend shares nothing with the old primary.
+    let is_webhook = |key: &Bytes| is_webhook_configuration(&config.scope, key);
+    let has_waiting = !waiting_keys(&etcd, &keys).await?.iter().all(is_webhook);
     if promoting_link(&Pair::new(&config)?).await? == Some(PromotingLink::This) {
         // A rejoin needs the old primary's etcd, and refuses until the guards are lifted. So that etcd may run then.
         if !is_held && has_waiting {

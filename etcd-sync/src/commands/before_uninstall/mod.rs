@@ -21,7 +21,7 @@ use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::findings::comparison::Comparison;
 use etcd_sync_model::hook_record::HookResult;
 use etcd_sync_model::journal::account::Account;
-use etcd_sync_model::journal::{Loss, loss_report};
+use etcd_sync_model::journal::{Loss, StartSummary, loss_report};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_model::verdict::LastCheckSummary;
 use etcd_sync_pair::compare::verdict::remove_arrived;
@@ -103,8 +103,9 @@ async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_f
         if started.pods_blocked {
             return refuse(UninstallRefusal::WebhooksDown);
         }
-        let later = Vec::from_iter(start::tasks(&started.summary()).into_iter().filter(|task| !task.urgent));
-        print(&ManualTask::list(&later, Palette::PLAIN));
+        // The hook does not wait for the workloads, so those that are still starting are no task.
+        let tasks = start::tasks(&StartSummary { ready: started.workloads.wanted, ..started.summary() });
+        print(&ManualTask::list(&tasks, Palette::PLAIN));
     }
     if !done.is_complete() {
         return refuse(UninstallRefusal::NotActivated { done: done.to_string() });

@@ -74,7 +74,8 @@ async fn read(Context { pair, scope, encryption, .. }: &Context<'_>) -> Result<(
     let (mut templates, has_autoscaler, on_primary) =
         tokio::try_join!(objects.templates(), objects.has_autoscaler(), unready_on_primary(&pair.standby, &pair.keys))?;
     // Without the record, no synchronizer has seen a workload on the primary.
-    templates.retain(|template| on_primary.as_ref().is_some_and(|unready| !unready.contains(&template.workload.uid)));
+    templates
+        .retain(|template| on_primary.as_ref().is_some_and(|unready| !unready.had_at_most(&template.workload.uid, 0)));
     Ok((distinct(templates), has_autoscaler))
 }
 
@@ -121,8 +122,12 @@ async fn delete(cluster: &Cluster, pod: &Pod) -> Result<(), Error> {
 
 /// The error without the pod's name, so that equal causes are reported once.
 fn reason(error: &Error) -> String {
-    let text = error.to_string();
-    text.split_once(" is forbidden: ").map_or(text.clone(), |(_, reason)| reason.to_owned())
+    match error {
+        Error::Forbidden { message, .. } | Error::Refused { message, .. } => {
+            message.split_once(" is forbidden: ").map_or(&message[..], |(_, reason)| reason).to_owned()
+        }
+        _ => error.to_string(),
+    }
 }
 
 fn trial_of(result: &TrialResult, workloads: &[String], has_autoscaler: bool) -> Trial {

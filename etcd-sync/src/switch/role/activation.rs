@@ -13,7 +13,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
 use etcd_sync_core::etcd::request::{ReadRange, TxnReply};
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::state::{ROLE_PRIMARY, StateKeys};
-use etcd_sync_core::link::waiting::{WEBHOOK_DIRECTORIES, WaitUntil, kind_of, volume_of};
+use etcd_sync_core::link::waiting::{WaitUntil, is_webhook_configuration, kind_of, volume_of};
 use etcd_sync_core::migrate::autoscalers::is_in_place;
 use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::Scope;
@@ -309,10 +309,7 @@ impl Activation<'_> {
 
     /// Whether this is a webhook configuration from after the promotion. Some backends create theirs when they start.
     async fn is_installed_by_backend(&self, live: Option<&KeyValue>) -> Result<bool> {
-        let ranges = WEBHOOK_DIRECTORIES.map(|directory| self.scope.ranges_below(directory)).concat();
-        let Some(live) = live.filter(|live| ranges.iter().any(|range| range.contains(&live.key))) else {
-            return Ok(false);
-        };
+        let Some(live) = live.filter(|live| is_webhook_configuration(self.scope, &live.key)) else { return Ok(false) };
         Ok(self.live(&self.keys.role).await?.is_some_and(|role| role.mod_revision < live.create_revision))
     }
 

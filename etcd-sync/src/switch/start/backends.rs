@@ -6,6 +6,8 @@ use bytes::Bytes;
 use common_etcd::Error;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::link::waiting::{SERVICES, WEBHOOK_DIRECTORIES};
+use etcd_sync_core::scope::content::header;
+use etcd_sync_core::scope::pods::PODS;
 use etcd_sync_model::recovery::fields::{Fields, Path};
 use etcd_sync_model::workloads::Workload;
 use etcd_sync_pair::cluster::read::{Scan, get_existing};
@@ -29,7 +31,7 @@ pub struct Backend {
     pub prefix: String,
     /// The labels of the Service's pods. Empty if it selects none.
     pub selector: Vec<(String, String)>,
-    /// The UIDs of the workloads behind the Service, without those that were not ready on the primary either.
+    /// The UIDs of the workloads behind the Service, without those that had no ready pod on the primary either.
     pub workloads: BTreeSet<String>,
 }
 
@@ -62,7 +64,7 @@ impl PromotedPair<'_> {
                 Backend { webhook, configuration, prefix: prefix.to_owned(), selector, workloads: BTreeSet::new() };
             let stored = self.objects_in(prefix, &SERVING_WORKLOADS, &backend.webhook.namespace).await?;
             let is_behind = |workload: &Workload| {
-                let should_run = workload.wanted > 0 && !on_primary.contains(&workload.uid);
+                let should_run = workload.wanted > 0 && !on_primary.had_at_most(&workload.uid, 0);
                 let is_selected = backend.selects(&workload.namespace, |label| workload.labels.contains(label));
                 should_run && workload.deployment.is_none() && is_selected
             };
@@ -75,10 +77,14 @@ impl PromotedPair<'_> {
 
     /// Selects the backends that should get a ready endpoint, and have none.
     pub(super) async fn unserved(&self, backends: &[Backend]) -> Result<Vec<Backend>, Error> {
+        let keyring = &self.encryption.keyring;
         let mut unserved = Vec::new();
         for backend in backends.iter().filter(|backend| !backend.workloads.is_empty()) {
-            let slices = self.objects_in(&backend.prefix, &["endpointslices/"], &backend.webhook.namespace).await?;
-            if !slices.iter().any(|slice| backend.webhook.is_served_by(&self.encryption.keyring, slice)) {
+            let Backend { prefix, webhook, .. } = backend;
+            let slices = self.objects_in(prefix, &["endpointslices/"], &webhook.namespace).await?;
+            let pods = self.objects_in(prefix, &[PODS], &webhook.namespace).await?;
+            let uids = BTreeSet::from_iter(pods.iter().filter_map(|pod| Some(header(keyring, pod)?.uid)));
+            if !slices.iter().any(|slice| webhook.is_served_by(keyring, slice, |uid| uids.contains(uid))) {
                 unserved.push(backend.clone());
             }
         }

@@ -116,6 +116,7 @@ impl PromotedPair<'_> {
         let mut waits = Waits {
             pair: self,
             reader: WorkloadReader::new(etcd, encryption, scope),
+            api_server: request.api_server,
             on_primary: unready_on_primary(etcd, keys).await?.unwrap_or_default(),
             deadline: Instant::now() + request.args.start_timeout,
             progress,

@@ -1,7 +1,7 @@
 //! Restarts the pods that were created before the webhooks served, if admission would now change them. A dry run of
 //! creating each pod again shows that.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use common_kube::{Cluster, Error};
 use etcd_sync_core::link::holds::name as namespaced_name;
@@ -10,6 +10,7 @@ use etcd_sync_core::scope::pods::PODS;
 use etcd_sync_pair::cluster::read::Scan;
 use futures_util::stream::{self, StreamExt};
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::api::{EvictParams, ObjectMeta, PostParams};
 use kube::{Api, ResourceExt};
 use serde::Serialize;
@@ -30,6 +31,8 @@ pub struct Readmission<'a> {
     unchecked: HashSet<String>,
     /// The pods that must be evicted.
     changed: Vec<Pod>,
+    /// The number of ready pods that each controller had before the first eviction, by its UID.
+    ready_before: HashMap<String, usize>,
     report: Restarts,
 }
 
@@ -38,7 +41,7 @@ pub struct Readmission<'a> {
 #[serde(rename_all = "camelCase")]
 pub struct Restarts {
     pub restarted: Vec<String>,
-    /// The pods that admission would change, and that the operator must restart.
+    /// The pods that admission would change or refuse, and that the operator must restart.
     pub left: Vec<String>,
     /// The first reason why a pod could not be checked.
     pub unchecked_because: Option<String>,
@@ -59,6 +62,11 @@ impl<'a> Readmission<'a> {
         Ok(Readmission { api_server, backends, unchecked, ..Readmission::default() })
     }
 
+    /// Notes some pods that are not ready. They serve nothing, so those of backends are restarted too.
+    pub fn of_unready_pods(api_server: Option<&'a Cluster>, unchecked: HashSet<String>) -> Self {
+        Readmission { api_server, unchecked, ..Readmission::default() }
+    }
+
     pub fn is_pending(&self) -> bool {
         !self.unchecked.is_empty() || !self.changed.is_empty()
     }
@@ -68,7 +76,7 @@ impl<'a> Readmission<'a> {
         !self.is_pending() && self.report.unchecked_because.is_none()
     }
 
-    /// Checks the pods, and evicts those that their disruption budgets allow now. Returns whether it has evicted any.
+    /// Checks the pods, and evicts those whose turn it is, as far as their disruption budgets allow. Returns whether it has evicted any.
     pub async fn restart_pods(&mut self) -> bool {
         let unchecked = std::mem::take(&mut self.unchecked);
         let Some(cluster) = self.api_server else {
@@ -83,7 +91,8 @@ impl<'a> Readmission<'a> {
             self.report.unchecked_because = Some(error.to_string());
         }
         let before = self.report.restarted.len();
-        for pod in std::mem::take(&mut self.changed) {
+        // After a failed read, no pod is due until the next call.
+        for pod in self.take_due_pods(cluster).await.unwrap_or_default() {
             let api: Api<Pod> = Api::namespaced(cluster.client(), &pod.namespace().unwrap_or_default());
             match cluster.request("evict a pod", api.evict(&pod.name_any(), &EvictParams::default())).await {
                 Ok(_) => self.report.restarted.push(title(&pod)),
@@ -103,6 +112,27 @@ impl<'a> Readmission<'a> {
         self.report
     }
 
+    /// Takes the pods that are not ready, and so many others that a quarter of each controller's pods is away, or one.
+    async fn take_due_pods(&mut self, cluster: &Cluster) -> Result<Vec<Pod>, Error> {
+        let mut ready: HashMap<String, usize> = HashMap::new();
+        for namespace in BTreeSet::from_iter(self.changed.iter().filter_map(Pod::namespace)) {
+            let api: &Api<Pod> = &Api::namespaced(cluster.client(), &namespace);
+            let list = |params| async move { cluster.request("list the pods", api.list(&params)).await };
+            for owner in list_all(list, |pod: Pod| controller(&pod).filter(|_| is_ready(&pod)).cloned()).await? {
+                *ready.entry(owner.uid).or_default() += 1;
+            }
+        }
+        let is_due = |pod: &mut Pod| {
+            let Some(owner) = controller(pod).filter(|_| is_ready(pod)) else { return true };
+            let now = ready.entry(owner.uid.clone()).or_default();
+            let before = *self.ready_before.entry(owner.uid.clone()).or_insert(*now);
+            let is_due = *now + (before / 4).max(1) > before;
+            *now = now.saturating_sub(is_due.into());
+            is_due
+        };
+        Ok(self.changed.extract_if(.., is_due).collect())
+    }
+
     async fn check(&mut self, cluster: &Cluster, names: &HashSet<String>) -> Result<(), Error> {
         let api: &Api<Pod> = &Api::all(cluster.client());
         let list = |params| async move { cluster.request("list the pods", api.list(&params)).await };
@@ -114,20 +144,41 @@ impl<'a> Readmission<'a> {
                 Ok(false) => {}
                 Ok(true) if self.may_restart(&pod) => self.changed.push(pod),
                 Ok(true) => self.report.left.push(title(&pod)),
+                Err(error) if is_refused_by_admission(&error) => self.report.left.push(title(&pod)),
                 Err(error) => drop(self.report.unchecked_because.get_or_insert(error.to_string())),
             }
         }
         Ok(())
     }
 
-    /// Whether a controller replaces the pod without harm. A Job would count a failure, and two backends could refuse each
-    /// other's replacements.
+    /// Whether a controller replaces the pod without harm. A Job would count a failure, two backends could refuse each
+    /// other's replacements, and all other pods need those of kube-system.
     fn may_restart(&self, pod: &Pod) -> bool {
-        let is_replaced =
-            pod.owner_references().iter().any(|owner| owner.controller == Some(true) && owner.kind != "Job");
         let namespace = pod.namespace().unwrap_or_default();
         let has_label = |(key, value): &(String, String)| pod.labels().get(key) == Some(value);
-        is_replaced && !self.backends.iter().any(|backend| backend.selects(&namespace, has_label))
+        let admits_pods = |backend: &Backend| backend.webhook.admits_pods && backend.selects(&namespace, has_label);
+        controller(pod).is_some_and(|owner| owner.kind != "Job")
+            && namespace != "kube-system"
+            && !self.backends.iter().any(admits_pods)
+    }
+}
+
+fn controller(pod: &Pod) -> Option<&OwnerReference> {
+    pod.owner_references().iter().find(|owner| owner.controller == Some(true))
+}
+
+fn is_ready(pod: &Pod) -> bool {
+    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    pod.metadata.deletion_timestamp.is_none() && conditions.any(|one| one.type_ == "Ready" && one.status == "True")
+}
+
+/// Whether a dry run has failed because of the pod, as under a full quota, and not for the lack of a permission.
+fn is_refused_by_admission(error: &Error) -> bool {
+    match error {
+        Error::Forbidden { message, .. } => {
+            message.contains("forbidden") && !message.contains("cannot create resource")
+        }
+        _ => matches!(error.status(), Some(400 | 422)),
     }
 }
 

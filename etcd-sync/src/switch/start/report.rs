@@ -97,7 +97,9 @@ impl Started {
     /// The causes of everything that is left. Empty if nothing is.
     pub fn causes_text(&self) -> String {
         let Restarts { left, unchecked_because, .. } = &self.restarts;
-        let mut text = String::from_iter(self.webhooks_down.iter().map(|down| labelled("NO BACKEND  ", &down.line())));
+        let effect = if self.pods_blocked { ". No application starts before it" } else { "" };
+        let line = |down: &WebhookDown| labelled("NO BACKEND  ", &(down.line() + effect));
+        let mut text = String::from_iter(self.webhooks_down.iter().map(line));
         if !left.is_empty() {
             text += &labelled("Not restarted  ", &first(left, left.len() as u64, NAMED_MAX));
         }
@@ -130,7 +132,7 @@ pub fn tasks(start: &StartSummary) -> Vec<ManualTask> {
     }
     if start.not_restarted > 0 {
         let pods = count(start.not_restarted, "pod");
-        tasks.push(ManualTask::later(format!("Restart the {pods} that a webhook would now change, one at a time.")));
+        tasks.push(ManualTask::later(format!("Restart the {pods} that may lack a sidecar, one at a time.")));
     }
     if start.has_unchecked_pods {
         tasks.push(ManualTask::later(

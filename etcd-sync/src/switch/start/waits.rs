@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use anyhow::Result;
 use common_etcd::Error;
+use common_kube::Cluster;
 use common_runtime::clock::now_ms;
 use common_text::UnixMs;
 use etcd_sync_core::link::fence::is_primary;
+use etcd_sync_core::link::holds::name as namespaced_name;
 use etcd_sync_model::workloads::on_primary::UnreadyOnPrimary;
 use etcd_sync_model::workloads::{Cause, Group, Problem, WorkloadReport, Workloads};
 use etcd_sync_pair::cluster::read::has_any;
@@ -29,10 +31,13 @@ const PROPAGATION: Duration = Duration::from_secs(2);
 const SETTLED: Duration = Duration::from_secs(30);
 /// The same for the backends. Everything depends on them, so an autoscaler gets the time to add a node.
 const BACKENDS_SETTLED: Duration = Duration::from_secs(180);
+/// The time after which a backend that is not ready may lack the sidecar of another one.
+const STUCK: Duration = Duration::from_secs(30);
 
 pub struct Waits<'a> {
     pub pair: &'a PromotedPair<'a>,
     pub reader: WorkloadReader<'a>,
+    pub api_server: Option<&'a Cluster>,
     pub on_primary: UnreadyOnPrimary,
     pub deadline: Instant,
     pub progress: &'a Progress,
@@ -54,12 +59,19 @@ impl Waits<'_> {
         let mut stillness = Stillness::new();
         let first_namespaces = pair.needed_namespaces(backends).await?;
         let mut unserved_before = None;
+        let mut stuck_at = None;
         loop {
             let began = Instant::now();
             let workloads = self.read().await?;
             let unserved = pair.unserved(backends).await?;
             if unserved_before.replace(unserved.len()) != Some(unserved.len()) {
                 pair.activate_except(&unserved, &mut Activated::default()).await?;
+                let injectors = |all: &[Backend]| all.iter().filter(|backend| backend.webhook.changes_pods()).count();
+                stuck_at = (injectors(backends) > injectors(&unserved)).then(|| Instant::now() + STUCK);
+            }
+            if stuck_at.take_if(|at| *at <= Instant::now()).is_some() {
+                let unready = workloads.unready_pods().map(|pod| namespaced_name(&pod.key));
+                Readmission::of_unready_pods(self.api_server, unready.collect()).restart_pods().await;
             }
             let mut lacking = workloads.lacking_pods();
             lacking.retain(|_, workload| first_namespaces.contains(&workload.namespace));
@@ -99,6 +111,7 @@ impl Waits<'_> {
             let has_pods = lacking.is_empty() || waker.is_exhausted();
             // A restart may take a program away that a webhook needs, so the new pods come first.
             if has_pods && readmission.restart_pods().await {
+                stillness = Stillness::new();
                 continue;
             }
             let wanted = workloads.wanted().count();

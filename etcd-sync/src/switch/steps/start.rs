@@ -7,7 +7,8 @@ use std::time::Duration;
 use anyhow::Result;
 use etcd_sync_model::journal::{Details, Run, SkipReason, StepOutcome};
 use futures_util::future::{FutureExt, LocalBoxFuture};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
+use tracing::warn;
 
 use crate::output::{Confirmation, palette, show};
 use crate::switch::Context;
@@ -15,8 +16,6 @@ use crate::switch::plan::urgent_tasks_text;
 use crate::switch::start::flags::StartArgs;
 use crate::switch::start::{Progress, StartRequest, Started};
 
-/// The time that a run which has stopped at another step gives the workloads to get their pods.
-const LINGER: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 type StartResult = Result<Option<Started>>;
@@ -63,9 +62,13 @@ impl<'a> StartStep<'a> {
         progress.follow(self.await_end(), &tasks).await;
         let mut args = context.procedure.start;
         let mut started = self.ended.take().transpose()?.flatten();
-        // The API server or a backend may have started during the earlier steps.
-        if has_ended_earlier && started.as_ref().is_none_or(|started| started.pods_blocked) {
+        // The API server, a backend or a workload may have started during the earlier steps.
+        if has_ended_earlier && started.as_ref().is_none_or(|started| started.ready_ms.is_none()) {
+            let restarts = started.filter(|earlier| !earlier.pods_blocked).map(|earlier| earlier.restarts);
             started = progress.follow(start(context, args, &progress), &tasks).await?;
+            if let Some((started, restarts)) = started.as_mut().zip(restarts) {
+                started.restarts = restarts;
+            }
         }
         if let Some(blocked) = started.as_ref().filter(|started| started.pods_blocked)
             && accepts_missing_webhooks(context, blocked)?
@@ -80,7 +83,8 @@ impl<'a> StartStep<'a> {
             .map_or_else(|| StepOutcome::skipped(Details::NoPod, "no API server runs"), Started::outcome))
     }
 
-    /// Gives unfinished work a little time, because the operator may not repeat the command at once.
+    /// Lets the work go on until the pods exist, after a run has stopped at another step. The operator may do that step
+    /// by hand.
     pub async fn linger(&mut self) {
         let progress = Rc::clone(&self.progress);
         let has_pods = async {
@@ -89,8 +93,13 @@ impl<'a> StartStep<'a> {
             }
         };
         tokio::select! {
-            _ = timeout(LINGER, has_pods) => {}
-            () = self.await_end() => {}
+            () = has_pods => {}
+            () = progress.follow(self.await_end(), "") => {}
+        }
+        match self.ended.take() {
+            Some(Ok(started)) => self.started = started.filter(|started| started.pods_blocked),
+            Some(Err(error)) => warn!("{error:#}"),
+            None => {}
         }
     }
 

@@ -96,6 +96,13 @@ pub fn is_entry_point(scope: &Scope, key: &[u8]) -> bool {
         .is_some_and(|(_, relative)| ROUTES.iter().chain(&[SERVICES]).any(|directory| is_in(relative, directory)))
 }
 
+/// Whether a key is that of a mutating or a validating webhook configuration.
+pub fn is_webhook_configuration(scope: &Scope, key: &[u8]) -> bool {
+    let is_in =
+        |relative: &[u8]| WEBHOOK_DIRECTORIES.iter().any(|directory| relative.starts_with(directory.as_bytes()));
+    scope.split(key).is_some_and(|(_, relative)| is_in(relative))
+}
+
 /// Whether any object in the directory of a resource may wait. `directory` begins with the Kubernetes prefix.
 pub fn may_wait_in_directory(scope: &Scope, directory: &[u8]) -> bool {
     // A workload waits only in an excluded namespace.

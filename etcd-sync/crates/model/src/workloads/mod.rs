@@ -43,6 +43,8 @@ pub struct Problem {
     /// The workload's kind, namespace and name.
     pub workload: String,
     pub uid: String,
+    /// The number of its ready pods.
+    pub ready: u64,
     pub cause: Cause,
     /// Kubernetes' own words, without the names of single pods. May be empty.
     pub message: String,
@@ -99,8 +101,13 @@ impl Workloads {
         counts
     }
 
+    /// The pods that exist, and are not ready.
+    pub fn unready_pods(&self) -> impl Iterator<Item = &Pod> {
+        self.pods.values().flatten().filter(|pod| pod.problem().is_some())
+    }
+
     /// A Deployment's ReplicaSets, or else the workload itself.
-    pub fn controllers<'a>(&'a self, workload: &'a Workload) -> Vec<&'a Workload> {
+    fn controllers<'a>(&'a self, workload: &'a Workload) -> Vec<&'a Workload> {
         match self.replica_sets.get(&workload.uid) {
             Some(positions) => positions.iter().map(|&index| &self.all[index]).collect(),
             None => vec![workload],
@@ -127,7 +134,8 @@ impl Workloads {
     fn problem(&self, workload: &Workload) -> Option<Problem> {
         let controllers = self.controllers(workload);
         let pods = || controllers.iter().flat_map(|controller| self.pods_of(controller));
-        if pods().filter(|pod| pod.is_ready()).count() as u64 >= workload.wanted {
+        let ready = pods().filter(|pod| pod.is_ready()).count() as u64;
+        if ready >= workload.wanted {
             return None;
         }
         let of_pods = pods().filter_map(|pod| {
@@ -143,6 +151,7 @@ impl Workloads {
         Some(Problem {
             workload: workload.title(),
             uid: workload.uid.clone(),
+            ready,
             cause,
             message: message.to_owned(),
             subject: (key.clone(), uid.clone()),

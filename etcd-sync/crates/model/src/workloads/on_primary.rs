@@ -1,7 +1,7 @@
 //! Records the workloads that are not ready on the primary. The standby's controllers overwrite the copied status, so
 //! that is unknown after the primary's loss.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 
 use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
@@ -13,10 +13,11 @@ const READY_WITHIN_MS: u64 = 3_600_000;
 /// The number of recorded workloads. A promotion expects the others to become ready.
 const RECORDED_MAX: usize = 1_000;
 
-/// The UIDs of the workloads that are not ready on the primary. The JSON is a storage format.
+/// The workloads that are not ready on the primary. The JSON is a storage format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnreadyOnPrimary {
-    uids: BTreeSet<String>,
+    /// The number of ready pods, by the workload's UID.
+    ready: BTreeMap<String, u64>,
 }
 
 /// The time at which each of the primary's workloads last counted as ready.
@@ -26,15 +27,16 @@ pub struct ReadyTimes {
 }
 
 impl UnreadyOnPrimary {
-    pub fn contains(&self, uid: &str) -> bool {
-        self.uids.contains(uid)
+    /// Whether a workload was not ready, and had no more ready pods than these.
+    pub fn had_at_most(&self, uid: &str, ready: u64) -> bool {
+        self.ready.get(uid).is_some_and(|recorded| *recorded <= ready)
     }
 }
 
 impl ReadyTimes {
     /// Continues the record of an earlier leader, which may have seen any other workload ready.
     pub fn after<'a>(record: &UnreadyOnPrimary, all: impl Iterator<Item = &'a Workload>, now: UnixMs) -> ReadyTimes {
-        let ready = all.filter(|workload| !record.contains(&workload.uid));
+        let ready = all.filter(|workload| !record.ready.contains_key(&workload.uid));
         ReadyTimes { times: ready.map(|workload| (workload.uid.clone(), now)).collect() }
     }
 
@@ -45,8 +47,8 @@ impl ReadyTimes {
         for workload in all.filter(|workload| workload.wanted > 0) {
             if workload.reported_ready >= workload.wanted {
                 self.times.insert(workload.uid.clone(), now);
-            } else if !self.times.contains_key(&workload.uid) && record.uids.len() < RECORDED_MAX {
-                record.uids.insert(workload.uid.clone());
+            } else if !self.times.contains_key(&workload.uid) && record.ready.len() < RECORDED_MAX {
+                record.ready.insert(workload.uid.clone(), workload.reported_ready);
             }
         }
         record

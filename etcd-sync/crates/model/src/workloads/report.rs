@@ -38,7 +38,8 @@ pub struct Group {
 
 impl WorkloadReport {
     pub fn new(wanted: usize, problems: Vec<Problem>, on_primary: &UnreadyOnPrimary) -> WorkloadReport {
-        let (known, new): (Vec<_>, Vec<_>) = problems.into_iter().partition(|one| on_primary.contains(&one.uid));
+        let (known, new): (Vec<_>, Vec<_>) =
+            problems.into_iter().partition(|one| on_primary.had_at_most(&one.uid, one.ready));
         WorkloadReport {
             wanted: (wanted - known.len()) as u64,
             ready: (wanted - known.len() - new.len()) as u64,

@@ -103,5 +103,15 @@ fn workload_that_fails_shortly_before_the_primary_must_still_become_ready() {
     assert_eq!((found.wanted, found.ready), (1, 0));
     assert_eq!(found.not_ready_on_primary[0].workloads, ["StatefulSet shop/broken"]);
     assert_eq!(ReadyTimes::after(&record, after.iter(), UnixMs(1)).update(after.iter(), UnixMs(1)), record);
-    assert!(times.update(after.iter(), UnixMs(3_600_000)).contains("victim"));
+    assert!(times.update(after.iter(), UnixMs(3_600_000)).had_at_most("victim", 0));
+}
+
+#[test]
+fn workload_that_was_partly_ready_on_the_primary_must_get_as_many_ready_pods() {
+    let partly = workload("StatefulSet", "web", None, 3, json!({"readyReplicas": 2}));
+    let record = ReadyTimes::default().update([&partly].into_iter(), UnixMs(0));
+    for (pods, is_ready) in [(1, false), (2, true)] {
+        let workloads = Workloads::new(vec![partly.clone()], vec![pod("web", "a", ready()); pods]);
+        assert_eq!(report(&workloads, &record).is_ready(), is_ready);
+    }
 }

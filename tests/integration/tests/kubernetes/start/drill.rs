@@ -60,7 +60,7 @@ async fn run(fixture: &Fixture) -> Result<()> {
         ensure!(output.code == Some(1) && output.contains_text(expected), "{expected}: {output:?}");
     }
     images.sort();
-    ensure!(images == ["example.test/large", PRIVATE_IMAGE, "example.test/zonal"], "{images:?}");
+    ensure!(images == ["example.test/halted", "example.test/large", PRIVATE_IMAGE, "example.test/zonal"], "{images:?}");
     ensure!(pods(b, SHOP).await?.is_empty());
     Ok(())
 }

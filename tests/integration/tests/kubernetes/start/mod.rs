@@ -89,7 +89,7 @@ async fn await_unready_on_primary(standby: Site<'_>, count: usize) -> Result<()>
     await_true(&format!("{count} workloads are recorded as not ready"), WAIT_TIMEOUT, || async {
         let Some(record) = standby.etcd.get("/etcd-sync/default/unready-workloads").await? else { return Ok(false) };
         let record: Value = serde_json::from_slice(&record.value)?;
-        Ok(record["uids"].as_array().context("the record has no list")?.len() == count)
+        Ok(record["ready"].as_object().context("the record has no map")?.len() == count)
     })
     .await
 }

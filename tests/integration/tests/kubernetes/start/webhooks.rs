@@ -16,8 +16,8 @@ use crate::fixture::{Fixture, Site, Sites};
 use crate::passive::cut_power;
 use crate::passive::steps::await_copies;
 
-/// Longer than the probes of the waking, and than the wait after which the urgent tasks are printed.
-const SLOW_START: Duration = Duration::from_secs(12);
+/// The time by which the last backend is later than the others.
+const SLOW_START: Duration = Duration::from_secs(5);
 
 /// Waits until the primary's API server calls the webhooks of these sidecars.
 async fn await_admission(site: Site<'_>, expected: &[&str]) -> Result<()> {
@@ -71,12 +71,12 @@ async fn run_cold_start(fixture: &Fixture) -> Result<()> {
     });
     let database = workload("StatefulSet", "storage", "database", 1);
     api.create_all(&[quota, database, service("storage", "database")]).await?;
-    api.create_all(&[workload("Deployment", "shop", "web", 10), workload("Deployment", "edge", "ingress", 1)]).await?;
+    api.create_all(&[workload("Deployment", "shop", "web", 10), workload("Deployment", "edge", "ingress", 2)]).await?;
     await_pods(a, "shop", 10).await?;
     let _daemon = sites.sync(a, b).await?;
     await_unready_on_primary(b, 0).await?;
     await_copies(a, b).await?;
-    ensure!(containers(&await_pods(b, "edge", 1).await?[0]) == ["main"]);
+    ensure!(containers(&await_pods(b, "edge", 2).await?[0]) == ["main"]);
 
     cut_power(a)?;
     [&mesh, &policy, &vault].into_iter().for_each(Injector::stop);
@@ -84,6 +84,11 @@ async fn run_cold_start(fixture: &Fixture) -> Result<()> {
     let start_backends = async {
         await_pods(b, "policy", 1).await?;
         mesh.serve(b).await?;
+        // This backend does not work without the sidecar of the mesh.
+        await_true("the policy's pod has a sidecar", WAIT_TIMEOUT, || async {
+            Ok(pods(b, "policy").await?.iter().any(|pod| containers(pod).contains(&"mesh")))
+        })
+        .await?;
         policy.serve(b).await?;
         await_pods(b, "storage", 1).await?;
         tokio::time::sleep(SLOW_START).await;
@@ -95,17 +100,17 @@ async fn run_cold_start(fixture: &Fixture) -> Result<()> {
     let (output, served_at) = tokio::try_join!(sites.command("failover", a, b, &args), start_backends)?;
     let ended_at = Instant::now();
     let report: Value = serde_json::from_str(&output.stdout).with_context(|| format!("{output:?}"))?;
-    ensure_ready_with(b, "shop", 10, &ALL).await.context(report.to_string())?;
-    for namespace in ["edge", "storage"] {
-        ensure_ready_with(b, namespace, 1, &ALL).await.context(report.to_string())?;
+    for (namespace, count) in [("shop", 10), ("edge", 2), ("storage", 1)] {
+        ensure_ready_with(b, namespace, count, &ALL).await.context(report.to_string())?;
     }
     let workloads = &report["start"]["workloads"];
     ensure!(workloads["wanted"] == 6 && workloads["ready"] == 6, "{workloads}");
     // The only urgent task concerns clients with open watches.
     let is_urgent = |task: &&Value| task["urgent"] == true && !task["what"].to_string().contains("that watch");
     ensure!(report["leftToYou"].as_array().into_iter().flatten().find(is_urgent).is_none(), "{report}");
+    ensure!(output.code == Some(if report["run"]["accepted"]["staleClients"] == true { 3 } else { 0 }), "{output:?}");
     let recovery = Duration::from_millis(report["recoveryTimeMilliseconds"].as_u64().context("no recovery time")?);
-    ensure!(recovery > SLOW_START && recovery < ended_at - began, "{recovery:?}");
+    ensure!(recovery + SLOW_START > served_at - began && recovery < ended_at - began, "{recovery:?}");
     let step = |name: &str| report["run"]["steps"].as_array()?.iter().find(|step| step["step"] == name);
     let dns_ms = step("dns-verify").and_then(|step| step["endedMs"].as_u64()).context("no DNS step")?;
     let dns = Duration::from_millis(dns_ms - report["run"]["attempts"][0]["atMs"].as_u64().context("no attempt")?);
