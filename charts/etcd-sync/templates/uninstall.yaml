@@ -15,6 +15,42 @@ metadata:
 data:
   config.yaml: |
     {{- include "etcd-sync.config" . | nindent 4 }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $app }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- $labels | nindent 4 }}
+  annotations:
+    {{- include "etcd-sync.hook" (list $when "-10") | nindent 4 }}
+{{- /* Objects outside of the release's namespace need a separate name for each release. */}}
+{{- $name := printf "%s-%s" $app .Release.Namespace }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- $labels | nindent 4 }}
+  annotations:
+    {{- include "etcd-sync.hook" (list $when "-10") | nindent 4 }}
+rules:
+  # To restart the pods that lack a sidecar after a promotion. A dry run needs `create` too.
+  - {apiGroups: [""], resources: [pods], verbs: [list, create]}
+  - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- $labels | nindent 4 }}
+  annotations:
+    {{- include "etcd-sync.hook" (list $when "-9") | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $name }}}
+subjects: [{kind: ServiceAccount, name: {{ $app }}, namespace: {{ .Release.Namespace }}}]
 {{- if .Values.networkPolicy.enabled }}
 ---
 {{ include "etcd-sync.networkPolicy" (dict "root" . "app" $app "everywhere" true "hook" (list $when "-10")) }}
@@ -47,8 +83,7 @@ spec:
     metadata:
       {{- include "etcd-sync.podMetadata" (dict "root" . "app" $app "values" .Values.uninstall) | nindent 6 }}
     spec:
-      # The Job calls only the primary's API server, with the primary's token.
-      automountServiceAccountToken: false
+      serviceAccountName: {{ $app }}
       restartPolicy: Never
       {{- include "etcd-sync.pullSecrets" . | nindent 6 }}
       securityContext:

@@ -69,7 +69,8 @@ fn every_long_help_has_its_own_flags_and_the_exit_codes_and_names_a_topic_for_ea
             assert!(described.contains(&format!(" --{flag}")), "{name} lacks --{flag}");
         }
         let (_, codes) = text.split_once("\nExit codes:\n").expect(&name);
-        let may_need_action = matches!(command.get_name(), "etcd-sync" | "failover" | "switchover" | "undo");
+        let may_need_action =
+            matches!(command.get_name(), "etcd-sync" | "failover" | "switchover" | "activate" | "undo");
         assert_eq!(codes.contains("\n  3  "), may_need_action, "{name}");
     }
     let words = help("etcd-sync failover", "--help").split_whitespace().collect::<Vec<_>>().join(" ");

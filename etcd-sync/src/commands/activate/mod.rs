@@ -58,10 +58,7 @@ pub async fn run(config: Config, options: ActivateArgs) -> Result<Ending> {
         let needed = Proof::Needed { silent_for: options.outage.silent_for, serves_nothing };
         refuse_if_primary_serves(&config, if will_activate { needed } else { Proof::OneProbe }).await?;
     }
-    let api_server = config.api_servers.standby_cluster().await.unwrap_or_else(|error| {
-        warn!(%error, "the API server cannot be used");
-        None
-    });
+    let api_server = start::usable(config.api_servers.standby_cluster().await);
     let request = StartRequest { args: options.start, api_server: api_server.as_ref(), awaits_readiness: true };
     let operation = BecomePrimary { config: &config, etcd: &etcd, keys: &keys, encryption: &encryption };
     let (done, started) = Box::pin(operation.activate_and_start(request)).await?;

@@ -96,7 +96,8 @@ async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_f
     } else if promoting_link(&pair).await? != Some(PromotingLink::This) {
         refuse_if_primary_serves(config, Proof::Needed { silent_for, serves_nothing: false }).await?;
     }
-    let (done, started) = Box::pin(operation.activate_and_start(StartRequest::BRIEF)).await?;
+    let api_server = start::usable(config.api_servers.standby_cluster().await);
+    let (done, started) = Box::pin(operation.activate_and_start(StartRequest::brief(api_server.as_ref()))).await?;
     print(done.gate_text());
     if let Some(started) = started {
         print(&(paragraph(&started.message()) + &started.causes_text()));

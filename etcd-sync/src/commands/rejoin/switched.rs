@@ -16,7 +16,7 @@ use crate::output::site::Site;
 use crate::output::text::paragraph;
 use crate::output::{self, Confirmation, PARTLY_DONE, Unconfirmed, refuse, show_paragraph};
 use crate::switch::role::{BecomePrimary, PromotionRequest};
-use crate::switch::start::StartRequest;
+use crate::switch::start::{self, StartRequest};
 
 const NEEDS_BOTH: &str = "a rejoin needs both clusters, and one cannot be read";
 
@@ -123,7 +123,9 @@ impl Rejoin<'_> {
         let operation = BecomePrimary::new(self.config, &pair, &self.encryption);
         let request = PromotionRequest::new(PromotionKind::Failover, Promotion::BY_HAND);
         let promoted = operation.promote_or_fail(request, precondition).await?;
-        let (activated, started) = Box::pin(operation.activate_and_start(StartRequest::BRIEF)).await?;
+        let api_server = start::usable(self.config.api_servers.primary_cluster().await);
+        let (activated, started) =
+            Box::pin(operation.activate_and_start(StartRequest::brief(api_server.as_ref()))).await?;
         let blocked = started.filter(|started| started.pods_blocked);
         let advice = blocked.map(|started| format!("; {}. Run `etcd-sync activate` there", started.message()));
         Ok(format!("{}: {promoted}; {activated}{}", self.config.primary.label(), advice.unwrap_or_default()))

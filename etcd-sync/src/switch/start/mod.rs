@@ -63,9 +63,16 @@ pub struct StartRequest<'a> {
     pub awaits_readiness: bool,
 }
 
-impl StartRequest<'_> {
+impl<'a> StartRequest<'a> {
     /// The request of a command that has other work, and no flags for the start.
-    pub const BRIEF: Self = StartRequest { args: StartArgs::BRIEF, api_server: None, awaits_readiness: false };
+    pub fn brief(api_server: Option<&'a Cluster>) -> Self {
+        StartRequest { args: StartArgs::BRIEF, api_server, awaits_readiness: false }
+    }
+}
+
+/// The client for a [`StartRequest`]. A start must go on without one.
+pub fn usable(client: Result<Option<Cluster>, common_kube::Error>) -> Option<Cluster> {
+    client.inspect_err(|error| warn!(%error, "the API server cannot be used")).ok().flatten()
 }
 
 impl PromotedPair<'_> {

@@ -267,7 +267,7 @@ async fn check_uninstall(fixture: &Fixture, helm: &Helm) -> Result<()> {
         let (pod, output) =
             tokio::join!(fixture.finish_hook_pod("etcd-sync-before-uninstall", code), child.wait_with_output());
         let (pod, output) = (pod?, output?);
-        ensure!(pod["spec"]["automountServiceAccountToken"] == json!(false), "it has a token: {pod}");
+        ensure!(pod["spec"]["serviceAccountName"] == "etcd-sync-before-uninstall", "{pod}");
         ensure!(output.status.success() == (code == 0), "{output:?}");
         if code == 1 {
             let deployment = format!("/apis/apps/v1/namespaces/{NAMESPACE}/deployments/etcd-sync");
