@@ -187,5 +187,8 @@ async fn every_command_prints_one_document_before_and_after_a_failover() -> Resu
 
     commands.dry_run(&flags).await?.assert(&["rejoin", "undo"], 0, "plan")?;
     // Without --yes, nothing is confirmed.
-    commands.run(&flags).await?.assert(&["undo", "rejoin", "failover", "repair", "unlink", "activate"], 1, "refused")
+    let results = commands.run(&flags).await?;
+    // Nothing waits, so the old primary is no reason to leave the workloads alone.
+    results.assert(&["activate"], 0, "activated")?;
+    results.assert(&["undo", "rejoin", "failover", "repair", "unlink"], 1, "refused")
 }

@@ -57,6 +57,7 @@ fn typed_plan(command: Command) -> Vec<PlannedStep> {
         Action::VerifyDns { addresses },
         Action::ResolveInPod { domain: "example.com".into(), pod: "ns/pod".into() },
         Action::Restart { selectors, workload_clusters: Some(1), command: None },
+        Action::Start,
     ];
     let plan = Command::Switchover.steps().iter().zip(actions).map(|(&step, action)| PlannedStep { step, action });
     plan.filter(|planned| command.steps().contains(&planned.step)).collect()

@@ -129,6 +129,8 @@ async fn switch_over_and_rejoin(recorder: &mut Recorder<'_>, link: Link) -> Resu
         Ok(link.standby.get(&link.keys.paused_kinds).await?.is_none())
     })
     .await?;
+    // The end of the pause begins a resync.
+    link.await_caught_up(WAIT_TIMEOUT).await?;
     recorder.succeed(&link, "switchover", SWITCHOVER).await?;
     link.primary.put(UNREPLICATED, object("ConfigMap", UNREPLICATED, "after the switchover")).await?;
     recorder.stop(&link, daemon, "switched-over").await?;
