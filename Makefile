@@ -203,7 +203,7 @@ soak-dns: SOAK_FILTER = binary(etcd) & test(/^dns::/)
 soak-life: SOAK_FILTER = binary(etcd) & test(/^life::/)
 $(SOAK_FAULTS): SOAK_FILTER = binary(etcd) & test(/^request_faults::every_fault/)
 soak-kubernetes: SOAK_FILTER = binary(kubernetes)
-soak-kubernetes: require-argo-cd pod-identity-webhook
+soak-kubernetes: require-argo-cd
 soak-charts: SOAK_FILTER = binary(charts)
 soak-catalog: SOAK_FILTER = binary(catalog)
 soak-fleet: SOAK_FILTER = binary(fleet) - test(/^distribution::planning::/)
@@ -286,7 +286,7 @@ structure: ## Check dependencies between crates, pure code, import cycles, and s
 words: ## Words that were replaced, in texts and identifiers (scripts/words.txt)
 	@scripts/words
 
-TOOLS := etcd demo-etcd-3.6 etcd-3.6 etcd-3.7 kubernetes kubernetes-1.34 kwok prometheus helm kubeconform crds toxiproxy informer pool-operator cert-manager argocd pod-identity-webhook crane actionlint
+TOOLS := etcd demo-etcd-3.6 etcd-3.6 etcd-3.7 kubernetes kubernetes-1.34 kwok prometheus helm kubeconform crds toxiproxy informer pool-operator cert-manager argocd crane actionlint
 .PHONY: $(TOOLS)
 $(TOOLS):
 	@scripts/require go
