@@ -21,8 +21,8 @@ use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::reversed::is_replicating_in_reverse;
 use etcd_sync_pair::record::role::role;
 use etcd_sync_pair::situation::Observer;
+use etcd_sync_pair::starting::StartWatch;
 use etcd_sync_pair::status::{ANSWER_TIMEOUT, answer_within, read_primary_status, read_standby_status};
-use etcd_sync_pair::workloads::StartWatch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::board::StatusBoard;

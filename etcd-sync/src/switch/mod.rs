@@ -13,6 +13,7 @@ pub mod partition;
 pub mod plan;
 pub mod preflight;
 mod report;
+mod retry;
 pub mod role;
 pub mod space;
 pub mod start;

@@ -20,6 +20,7 @@ pub mod record;
 pub mod saved;
 pub mod sighting;
 pub mod situation;
+pub mod starting;
 pub mod status;
 pub mod undo_log;
 pub mod workloads;

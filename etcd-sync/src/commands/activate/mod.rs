@@ -24,8 +24,8 @@ use crate::output::site::Site;
 use crate::output::task::ManualTask;
 use crate::output::text::paragraph;
 use crate::output::{CommandOutcome, CommandReport, Ending, palette, refuse, to_json};
-use crate::switch::role::{Activated, ActivatedJson, BecomePrimary};
-use crate::switch::start::{self, StartRequest, Started};
+use crate::switch::role::BecomePrimary;
+use crate::switch::start::{self, Activated, ActivatedJson, StartRequest, Started};
 
 /// The proof that a primary whose role cannot be read is down.
 #[derive(Clone, Copy, Debug)]

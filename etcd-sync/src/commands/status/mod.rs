@@ -23,8 +23,8 @@ use etcd_sync_pair::saved::count_saved;
 use etcd_sync_pair::saved::reverted::reverted_edits;
 use etcd_sync_pair::sighting::share_contact;
 use etcd_sync_pair::situation::Observer;
+use etcd_sync_pair::starting::StartWatch;
 use etcd_sync_pair::status::{read_primary_status, read_standby_status};
-use etcd_sync_pair::workloads::StartWatch;
 use serde::Serialize;
 use serde_json::Value;
 

@@ -15,7 +15,8 @@ use etcd_sync_pair::guards::Guards;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::addresses::completed;
 
-use super::{BecomeStandby, with_retries};
+use super::BecomeStandby;
+use crate::switch::retry::with_retries;
 
 /// The operations on `pair.primary` while it has a demotion mark.
 #[derive(Clone, Copy)]

@@ -30,10 +30,9 @@ use futures_util::future::{try_join, try_join_all};
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::activation::Activated;
 use crate::output::refuse;
 use crate::switch::plan::{SwitchRefusal, rewind_record};
-use crate::switch::start::{Progress, PromotedPair, StartRequest, Started};
+use crate::switch::start::{Activated, Progress, PromotedPair, StartRequest, Started};
 use crate::write_back::undo_log::expire_if_promoted;
 
 /// Maximum attempts at the promotion. An attempt fails if the synchronizer updates the checkpoint at the same time.

@@ -18,7 +18,7 @@ use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::ledgers::local_keys;
 use etcd_sync_pair::record::role_change::{Committed, commit, migrated};
 
-use super::with_retries;
+use crate::switch::retry::with_retries;
 
 /// The operation for `pair.standby`, which was the primary.
 #[derive(Clone, Copy)]

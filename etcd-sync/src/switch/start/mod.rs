@@ -1,6 +1,7 @@
 //! Starts the workloads of a promoted cluster: the backends of its webhooks first, and then all others. Its state is in
 //! the cluster, so any command can continue an interrupted start.
 
+mod activation;
 mod backends;
 pub mod flags;
 mod needs;
@@ -30,16 +31,19 @@ use etcd_sync_pair::guards::holds::{Holds, RENEWAL_INTERVAL};
 use etcd_sync_pair::guards::{GuardError, Guards};
 use etcd_sync_pair::record::role::role;
 use etcd_sync_pair::record::snapshot::read_checkpoint;
-use etcd_sync_pair::workloads::{WorkloadReader, set_marker, unready_on_primary};
+use etcd_sync_pair::starting::set_marker;
+use etcd_sync_pair::workloads::{WorkloadReader, unready_on_primary};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
+use self::activation::Activation;
 use self::backends::Backend;
 use self::flags::StartArgs;
 use self::readmission::Readmission;
 use self::waits::Waits;
-use super::role::{Activated, Activation, with_retries};
+use super::retry::with_retries;
 
+pub use self::activation::{Activated, ActivatedJson};
 pub use self::progress::Progress;
 pub use self::report::{Started, tasks};
 

@@ -20,8 +20,7 @@ use tokio::time::{Instant, sleep};
 use super::backends::Backend;
 use super::readmission::Readmission;
 use super::report::WebhookDown;
-use super::{Progress, PromotedPair};
-use crate::switch::role::Activated;
+use super::{Activated, Progress, PromotedPair};
 
 /// The shortest pause between two looks. It is at least as long as the last look, so that etcd has time for the start.
 const PAUSE_MIN: Duration = Duration::from_millis(300);

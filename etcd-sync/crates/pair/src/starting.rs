@@ -12,9 +12,9 @@ use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::workloads::WorkloadReport;
 use tracing::debug;
 
-use super::{WorkloadReader, unready_on_primary};
 use crate::guards::Guards;
 use crate::pair::Pair;
+use crate::workloads::{WorkloadReader, unready_on_primary};
 
 /// Follows the start of the workloads after the promotion of `pair.standby`.
 pub struct StartWatch<'a> {

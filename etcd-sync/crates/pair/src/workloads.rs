@@ -1,7 +1,5 @@
 //! Reads from a cluster's etcd whether its [workloads](etcd_sync_model::workloads) run.
 
-mod starting;
-
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
@@ -15,8 +13,6 @@ use futures_util::future::try_join_all;
 
 use crate::cluster::mirror::Mirror;
 use crate::cluster::read::Scan;
-
-pub use self::starting::{StartWatch, set_marker};
 
 /// The number of workloads whose events are read.
 const EXPLAINED_MAX: usize = 200;
@@ -32,7 +28,7 @@ pub struct WorkloadReader<'a> {
 }
 
 impl<'a> WorkloadReader<'a> {
-    /// `scope` is from [`Guards::scope_for`](crate::guards::Guards::scope_for).
+    /// `scope` has the rules and the origins that the guards apply.
     pub fn new(etcd: &'a Etcd, encryption: &'a Encryption, scope: Scope) -> Self {
         let directories = WORKLOADS.iter().chain(&["deployments/"]);
         let ranges = directories.flat_map(|directory| scope.ranges_below(directory)).collect();

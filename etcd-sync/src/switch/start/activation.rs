@@ -46,9 +46,9 @@ const NOT_ACTIVATED: &str = "cannot activate the waiting objects (none are lost;
 pub struct Activated {
     activated: u64,
     dropped: u64,
-    pub(in crate::switch) lifted: GuardStatus,
+    pub(super) lifted: GuardStatus,
     /// The namespaces that have pods before the others, because the webhooks need them.
-    pub(in crate::switch) first_namespaces: BTreeSet<String>,
+    pub(super) first_namespaces: BTreeSet<String>,
     kept: BTreeMap<Blocker, (u64, Vec<String>)>,
 }
 
@@ -133,7 +133,7 @@ impl fmt::Display for Activated {
     }
 }
 
-pub(in crate::switch) struct Activation<'a> {
+pub(super) struct Activation<'a> {
     pub etcd: &'a Etcd,
     pub keys: &'a StateKeys,
     pub scope: &'a Scope,
