@@ -11,6 +11,7 @@ use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Compare, Op};
 use etcd_sync_core::link::holds::Change;
+use etcd_sync_core::link::waiting::WEBHOOK_DIRECTORIES;
 use etcd_sync_core::object::pod::without_refusal;
 use etcd_sync_model::workloads::Workload;
 use etcd_sync_model::workloads::waking::Waking;
@@ -18,7 +19,7 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::Pods;
-use crate::cluster::read::get_existing;
+use crate::cluster::read::{get_existing, has_any};
 use crate::cluster::space::{SpaceBudget, growth_by};
 use crate::guards::GuardError;
 use crate::guards::holds::commit_each;
@@ -29,6 +30,8 @@ const PAUSE_FIRST: Duration = Duration::from_millis(1_200);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// The time without a new pod after which the probes count as failed, as when no controller runs.
 const PROBE_TIME: Duration = Duration::from_secs(10);
+/// The time for the backends of webhooks to start, where no promotion starts them first.
+const WEBHOOK_TIME: Duration = Duration::from_secs(120);
 /// Workloads that are written at once.
 const WRITES_AT_ONCE: usize = 25;
 
@@ -139,10 +142,13 @@ impl Pods<'_> {
         }
         let mut reader = WorkloadReader::new(self.etcd, self.encryption, self.scope.clone());
         let mut waker = Waker::new(self.etcd, self.encryption, fence);
+        let webhooks = WEBHOOK_DIRECTORIES.map(|directory| self.scope.ranges_below(directory)).concat();
+        let has_webhooks = has_any(self.etcd, webhooks).await?;
         loop {
             let workloads = reader.read().await?;
             let lacking = workloads.lacking_pods();
-            if lacking.is_empty() || waker.is_exhausted() {
+            let may_be_admitted = has_webhooks && waker.waking.has_progressed() && waker.began.elapsed() < WEBHOOK_TIME;
+            if lacking.is_empty() || waker.is_exhausted() && !may_be_admitted {
                 return Ok(());
             }
             waker.wake(&lacking).await;
