@@ -33,6 +33,8 @@ pub struct Readmission<'a> {
     changed: Vec<Pod>,
     /// The number of ready pods that each controller had before the first eviction, by its UID.
     ready_before: HashMap<String, usize>,
+    /// The check must be repeated when the workloads are ready.
+    is_first_check: bool,
     report: Restarts,
 }
 
@@ -57,9 +59,19 @@ impl<'a> Readmission<'a> {
         if !backends.iter().any(|backend| backend.webhook.changes_pods()) {
             return Ok(Readmission::default());
         }
-        let pods = Scan::keys(pair.etcd, pair.scope.ranges_below(PODS), PAGE);
-        let unchecked = pods.map(|pod| namespaced_name(&pod.key)).await?;
-        Ok(Readmission { api_server, backends, unchecked, ..Readmission::default() })
+        let unchecked = pod_names(pair).await?;
+        Ok(Readmission { api_server, backends, unchecked, is_first_check: true, ..Readmission::default() })
+    }
+
+    /// Notes all pods once more, and returns whether it has. A ready endpoint does not prove that the API server has reached
+    /// it, because kube-proxy may be late, and a webhook that fails open hides that.
+    pub async fn repeat_once(&mut self, pair: &PromotedPair<'_>) -> Result<bool, common_etcd::Error> {
+        if !std::mem::take(&mut self.is_first_check) {
+            return Ok(false);
+        }
+        self.unchecked = pod_names(pair).await?;
+        self.unchecked.retain(|name| !self.report.left.contains(name));
+        Ok(true)
     }
 
     /// Notes some pods that are not ready. They serve nothing, so those of backends are restarted too.
@@ -144,7 +156,10 @@ impl<'a> Readmission<'a> {
                 Ok(false) => {}
                 Ok(true) if self.may_restart(&pod) => self.changed.push(pod),
                 Ok(true) => self.report.left.push(title(&pod)),
-                Err(error) if is_refused_by_admission(&error) => self.report.left.push(title(&pod)),
+                // A pod that was created after the webhooks is no suspect only because its quota is full.
+                Err(error) if is_refused_by_admission(&error) => {
+                    self.report.left.extend(self.is_first_check.then(|| title(&pod)));
+                }
                 Err(error) => drop(self.report.unchecked_because.get_or_insert(error.to_string())),
             }
         }
@@ -161,6 +176,10 @@ impl<'a> Readmission<'a> {
             && namespace != "kube-system"
             && !self.backends.iter().any(admits_pods)
     }
+}
+
+async fn pod_names(pair: &PromotedPair<'_>) -> Result<HashSet<String>, common_etcd::Error> {
+    Scan::keys(pair.etcd, pair.scope.ranges_below(PODS), PAGE).map(|pod| namespaced_name(&pod.key)).await
 }
 
 fn controller(pod: &Pod) -> Option<&OwnerReference> {

@@ -120,6 +120,9 @@ impl Waits<'_> {
             let is_settled =
                 stillness.of(&workloads) >= SETTLED && report.not_ready.iter().all(|group| group.cause.is_lasting());
             let is_over = is_watching && (report.is_ready() || !awaits_readiness || !self.has_nodes().await?);
+            if is_over && readmission.repeat_once(self.pair).await? {
+                continue;
+            }
             if is_over || is_settled || self.progress.is_interrupted() || Instant::now() >= self.deadline {
                 let ready_ms = report.is_ready().then(now_ms);
                 let problems = self.reader.explain(problems).await?;

@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 
 use super::injector::{Injector, containers};
 use super::{
-    FAILOVER, await_pods, await_unready_on_primary, manual_deployment, pods, service, set_status, waiting, workload,
+    FAILOVER, await_pods, await_unready_on_primary, manual_deployment, pods, ready, service, set_status, waiting,
+    workload,
 };
 use crate::fixture::{Fixture, Site, Sites};
 use crate::passive::cut_power;
@@ -93,7 +94,12 @@ async fn run_cold_start(fixture: &Fixture) -> Result<()> {
         await_pods(b, "storage", 1).await?;
         tokio::time::sleep(SLOW_START).await;
         ensure!(pods(b, "shop").await?.is_empty(), "the shop has started before the last injector");
+        // The endpoint is ready before the API server can reach it, as with a kube-proxy that is late.
+        fixture.nodes[1].pause()?;
+        set_status(b, "vault", ready()).await?;
+        await_pods(b, "shop", 10).await?;
         vault.serve(b).await?;
+        fixture.nodes[1].resume()?;
         Ok(Instant::now())
     };
     let args = [&FAILOVER[..], &["--output=json", "--accept=revisions"]].concat();
