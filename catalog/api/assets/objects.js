@@ -16,7 +16,7 @@ const VERSION_ANNOTATIONS = ["synced-at", "replaced-at", "deleted-at", "timeline
 /** The annotations of objects whose content is missing. */
 const FLAGS = ["undecodable", "cannot-be-decrypted", "cannot-be-stored"];
 /** The annotations of objects with emptied values. API servers refuse the second name. */
-const [REDACTED, APPLY_GUARD] = [`${PREFIX}redacted`, `${PREFIX}redacted, do not apply`];
+const [REDACTED, DO_NOT_APPLY] = [`${PREFIX}redacted`, `${PREFIX}redacted, do not apply`];
 
 /**
  * The current or waiting object. `object` is undefined if the cluster has neither.
@@ -87,7 +87,7 @@ export function flagOf(object) {
  * @param {KubeObject} object
  */
 export function isRedacted(object) {
-  return APPLY_GUARD in (object.metadata?.annotations ?? {});
+  return DO_NOT_APPLY in (object.metadata?.annotations ?? {});
 }
 
 /**
@@ -97,7 +97,7 @@ export function isRedacted(object) {
  */
 export function unmarked(object) {
   if (!isRedacted(object)) return object;
-  const annotations = without(object.metadata?.annotations, [REDACTED, APPLY_GUARD]);
+  const annotations = without(object.metadata?.annotations, [REDACTED, DO_NOT_APPLY]);
   return { ...without(object, ["stringData"]), metadata: { ...object.metadata, annotations } };
 }
 

@@ -10,22 +10,22 @@ pub const REDACTED_ANNOTATION: &str = "catalog.etcd-sync.io/redacted";
 
 /// An annotation that prevents applying a redacted object. Clients decode it, but an API server rejects its name and
 /// quotes it in the error.
-pub const APPLY_GUARD: &str = "catalog.etcd-sync.io/redacted, do not apply";
+pub const DO_NOT_APPLY: &str = "catalog.etcd-sync.io/redacted, do not apply";
 
 /// Whether JSON or YAML text contains an object that is annotated as redacted.
 pub fn has_mark(text: &str) -> bool {
-    text.contains(APPLY_GUARD)
+    text.contains(DO_NOT_APPLY)
 }
 
 /// Removes the redaction annotations, and returns whether they were present.
 pub fn remove_marks(object: &mut Value) -> bool {
     let annotations = object.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut);
-    let Some(annotations) = annotations.filter(|annotations| annotations.contains_key(APPLY_GUARD)) else {
+    let Some(annotations) = annotations.filter(|annotations| annotations.contains_key(DO_NOT_APPLY)) else {
         return false;
     };
-    annotations.retain(|name, _| name != APPLY_GUARD && name != REDACTED_ANNOTATION);
+    annotations.retain(|name, _| name != DO_NOT_APPLY && name != REDACTED_ANNOTATION);
     if let Value::Object(members) = object {
-        members.retain(|key, value| key != "stringData" || value.get(APPLY_GUARD).is_none());
+        members.retain(|key, value| key != "stringData" || value.get(DO_NOT_APPLY).is_none());
     }
     true
 }
@@ -37,7 +37,7 @@ pub fn add_marks(object: &mut Node<'_>, resource: &GroupResource) {
         metadata.set("annotations", Node::Object(Vec::new()));
     }
     let annotations = metadata.get_mut("annotations").expect("the annotations were just set");
-    for name in [REDACTED_ANNOTATION, APPLY_GUARD] {
+    for name in [REDACTED_ANNOTATION, DO_NOT_APPLY] {
         match annotations.get_mut(name) {
             Some(value) => *value = Node::text("true"),
             None => {
@@ -46,9 +46,9 @@ pub fn add_marks(object: &mut Node<'_>, resource: &GroupResource) {
             }
         }
     }
-    // Put the guard into a Secret's `stringData` too, because common ways of copying a Secret drop all annotations. API
+    // Put the name into a Secret's `stringData` too, because common ways of copying a Secret drop all annotations. API
     // servers never return `stringData`, but they validate its keys.
     if resource.group.is_empty() && resource.resource == "secrets" && matches!(object.get("stringData"), Node::Null) {
-        object.set("stringData", Node::object([(APPLY_GUARD, Node::text(""))]));
+        object.set("stringData", Node::object([(DO_NOT_APPLY, Node::text(""))]));
     }
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 pub(crate) use common_decode::convert::EVENT_FIELDS;
 pub use common_decode::kinds::{built_in, built_in_kinds, stored_resource};
-pub use common_decode::mark::{APPLY_GUARD, REDACTED_ANNOTATION, has_mark, remove_marks};
+pub use common_decode::mark::{DO_NOT_APPLY, REDACTED_ANNOTATION, has_mark, remove_marks};
 use common_decode::node::{DecodeError, Node};
 pub use common_decode::node::{MAX_OBJECT_BYTES, MAX_OBJECT_DEPTH};
 use common_decode::policy::Policy;

@@ -232,7 +232,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::decode::APPLY_GUARD;
+    use crate::decode::DO_NOT_APPLY;
     use crate::pair::samples::{row, with};
     use crate::row::Flag;
 
@@ -262,8 +262,8 @@ mod tests {
         let side = |is_redacted: bool, annotations: Value, password: &str| {
             let mut object = json!({"metadata": {"annotations": annotations}, "data": {"password": password}});
             if is_redacted {
-                object["metadata"]["annotations"][APPLY_GUARD] = "true".into();
-                object["stringData"] = json!({APPLY_GUARD: ""});
+                object["metadata"]["annotations"][DO_NOT_APPLY] = "true".into();
+                object["stringData"] = json!({DO_NOT_APPLY: ""});
             }
             Some(row("a", "web", 1, object))
         };

@@ -123,7 +123,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::decode::APPLY_GUARD;
+    use crate::decode::DO_NOT_APPLY;
     use crate::pair::samples::{row, with};
     use crate::query::parse_group_resource;
     use crate::row::Flag;
@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn redacted_object_is_classified_as_different_without_checkpoint() {
-        let side = |cluster| Some(row(cluster, "web", 1, json!({"metadata": {"annotations": {APPLY_GUARD: "true"}}})));
+        let side = |cluster| Some(row(cluster, "web", 1, json!({"metadata": {"annotations": {DO_NOT_APPLY: "true"}}})));
         assert_eq!(
             ReplicationState::of(&RowPair { left: side("a"), right: side("b") }, None),
             Some(ReplicationState::Different)

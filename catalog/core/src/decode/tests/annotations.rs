@@ -100,7 +100,7 @@ fn redaction_annotation_is_set_only_if_values_were_removed() {
         assert!(!complete.object.0.contains(REDACTED_ANNOTATION), "{}", complete.object.0);
     }
     assert!(has_mark(&decode("configmaps/shop/web", "garbage").object.0));
-    assert_eq!(object(&decode(SECRET, "garbage"))["stringData"], json!({APPLY_GUARD: ""}));
+    assert_eq!(object(&decode(SECRET, "garbage"))["stringData"], json!({DO_NOT_APPLY: ""}));
 }
 
 #[test]

@@ -6,7 +6,7 @@
 //! user's rollback is an edit in a parent that has the time.
 //!
 //! A standby also records the states that it leaves to the synchronizer. The primary's ledger is not copied, so only these
-//! entries guard the copied objects after a promotion.
+//! entries protect the copied objects after a promotion.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use crate::distribution::names::label_value;
 pub const UNINSTALLED: &str = "uninstalled";
 /// How long the ledger remembers an uninstallation.
 const RETENTION_MS: i64 = 30 * 24 * 3600 * 1000;
-/// The tolerated skew of a user's clock. A confirmation with a later time would turn the guard off, and is ignored.
+/// The tolerated skew of a user's clock. A confirmation with a later time would turn the protection off, and is ignored.
 const MAX_SKEW_MS: i64 = 300_000;
 
 /// A desired state of one Description or HelmRelease.

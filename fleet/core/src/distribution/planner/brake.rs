@@ -1,4 +1,4 @@
-//! Guards against mass uninstallation after a mistake such as `kubectl label mcls --all`, which changes one cluster at
+//! Prevents a mass uninstallation after a mistake such as `kubectl label mcls --all`, which changes one cluster at
 //! a time.
 //!
 //! Uninstallation from a deselected cluster is delayed until the deselections stop. If too many clusters were
@@ -21,7 +21,7 @@ const MAX_UNAPPROVED: usize = 3;
 
 /// Tracks the clusters deselected by label changes, keyed by dedicated namespace.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
-pub struct MassUninstallGuard {
+pub struct UninstallBrake {
     clusters: BTreeMap<String, Entry>,
 }
 
@@ -44,7 +44,7 @@ enum State {
     Started,
 }
 
-impl MassUninstallGuard {
+impl UninstallBrake {
     pub fn contains(&self, namespace: &str) -> bool {
         self.clusters.contains_key(namespace)
     }
@@ -60,7 +60,7 @@ impl MassUninstallGuard {
         subscription: &Metadata,
         selected: &BTreeSet<&str>,
         deselected: &BTreeSet<&str>,
-    ) -> MassUninstallGuard {
+    ) -> UninstallBrake {
         let mut next = self.clone();
         let now = input.now_ms;
         let counts_toward_threshold = |entry: &Entry| entry.state != State::Started || now - entry.time < WINDOW_MS;

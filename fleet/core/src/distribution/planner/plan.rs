@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::json;
 
 use super::action::{Action, Change, Kind};
-use super::brake::MassUninstallGuard;
+use super::brake::UninstallBrake;
 use super::claims::Annotator;
 use super::division::Clusters;
 use super::input::{DelayedRemoval, Input, Installed, Metadata, Timers};
@@ -20,7 +20,7 @@ use super::{confirmation, record, settle, uninstall};
 use crate::distribution::model::Reference;
 use crate::distribution::names::FINALIZER;
 
-/// The delay before planning again after the mass-uninstall guard changes state.
+/// The delay before planning again after the uninstall brake changes state.
 const BRAKE_PAUSE_MS: i64 = 500;
 
 /// The writes needed to reconcile one Subscription.
@@ -103,7 +103,7 @@ pub fn plan(input: &Input) -> Plan {
 }
 
 impl Plan {
-    /// Advances the state in the Subscription's record. Returns the clusters that the mass-uninstall guard blocks, and the
+    /// Advances the state in the Subscription's record. Returns the clusters that the uninstall brake blocks, and the
     /// schedule for the others.
     fn advance_state<'a>(
         &mut self,
@@ -118,9 +118,9 @@ impl Plan {
         let mut state = State::decode(record::data(input, subscription));
         let mut result = Default::default();
         if let Request::Deploy(selection) = request {
-            let blocked_clusters = self.advance_uninstall_guard(input, selection, intents, &mut state.brake);
+            let blocked_clusters = self.advance_uninstall_brake(input, selection, intents, &mut state.brake);
             let is_rollout_halted = state.rollout.as_ref().is_some_and(|rollout| rollout.is_halted(subscription));
-            let clusters = Clusters { selection, intents, guarded: &blocked_clusters, is_rollout_halted };
+            let clusters = Clusters { selection, intents, braked: &blocked_clusters, is_rollout_halted };
             let schedule = schedule(input, &clusters, &mut state, &mut self.report);
             self.plan_again_at(schedule.due_ms);
             self.needs_record = state.division.is_some() || state.rollout.is_some();
@@ -160,17 +160,17 @@ impl Plan {
         }
     }
 
-    /// Advances the mass-uninstall guard, and returns the clusters that it blocks. An uninstallation starts only after
-    /// the guard's state is persisted.
-    fn advance_uninstall_guard(
+    /// Advances the uninstall brake, and returns the clusters that it blocks. An uninstallation starts only after
+    /// the brake's state is persisted.
+    fn advance_uninstall_brake(
         &mut self,
         input: &Input,
         selection: &Selection,
         intents: &BTreeMap<&str, Intent>,
-        guard: &mut MassUninstallGuard,
+        brake: &mut UninstallBrake,
     ) -> BTreeMap<String, Problem> {
         let subscription = selection.subscription;
-        let old = &*guard;
+        let old = &*brake;
         let deselected = intents.iter().filter(|(namespace, intent)| match intent {
             Intent::Deselect => true,
             // Editing the selectors does not approve an uninstallation that is already blocked.
@@ -187,7 +187,7 @@ impl Plan {
         for namespace in deselected.into_iter().filter(|namespace| !old.is_started(namespace)) {
             problems.entry(namespace.to_owned()).or_insert(Problem::RemovalDelayed);
         }
-        *guard = new;
+        *brake = new;
         problems
     }
 

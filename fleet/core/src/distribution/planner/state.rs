@@ -3,14 +3,14 @@
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::brake::MassUninstallGuard;
+use super::brake::UninstallBrake;
 use super::division::Division;
 use super::rollout::Rollout;
 use crate::distribution::model::Raw;
 
 /// The parts of the state. One that is not stored starts again from what the clusters have.
 pub struct State {
-    pub brake: MassUninstallGuard,
+    pub brake: UninstallBrake,
     pub division: Option<Division>,
     pub rollout: Option<Rollout>,
 }

@@ -46,7 +46,7 @@ async fn ensure_refused(sites: &Sites, outputs: &[Output], reason: &str) -> Resu
 }
 
 /// A pair whose programs all reach the primary at one address, behind a firewall.
-struct Guarded {
+struct ObservedPair {
     sites: Sites,
     address: VirtualIp,
     port: u16,
@@ -55,8 +55,8 @@ struct Guarded {
     moment: i64,
 }
 
-impl Guarded {
-    async fn start(standby: ClusterOptions) -> Result<Guarded> {
+impl ObservedPair {
+    async fn start(standby: ClusterOptions) -> Result<ObservedPair> {
         let mut sites = start_sites(ClusterOptions::default(), standby).await?;
         let mut address = VirtualIp::new();
         let port = ports::free(1)?[0];
@@ -65,7 +65,7 @@ impl Guarded {
         let synchronizer = sites.synchronize().await?;
         let moment = sites.link.primary.put(KEY, "copied").await?;
         sites.await_value("copied").await?;
-        Ok(Guarded { sites, address, port, synchronizer, moment })
+        Ok(ObservedPair { sites, address, port, synchronizer, moment })
     }
 
     async fn filter(&mut self, firewall: Firewall) -> Result<()> {
@@ -109,7 +109,7 @@ impl Guarded {
 
 #[tokio::test]
 async fn contact_of_the_monitor_ends_the_silence() -> Result<()> {
-    let mut pair = Guarded::start(ClusterOptions::default()).await?;
+    let mut pair = ObservedPair::start(ClusterOptions::default()).await?;
     let monitor = Daemon::start_monitor("127.0.0.1", &pair.sites.flags, &[])?;
     pair.cut_off_synchronizer().await?;
     pair.ensure_restart_is_no_outage().await?;
@@ -122,7 +122,7 @@ async fn contact_of_the_monitor_ends_the_silence() -> Result<()> {
 
 #[tokio::test]
 async fn monitor_that_may_write_only_its_result_ends_the_silence() -> Result<()> {
-    let mut pair = Guarded::start(ClusterOptions { auth: true, ..ClusterOptions::default() }).await?;
+    let mut pair = ObservedPair::start(ClusterOptions { auth: true, ..ClusterOptions::default() }).await?;
     let password = pair.sites.folder.path().join("password");
     std::fs::write(&password, "secret")?;
     for command in [
@@ -150,7 +150,7 @@ async fn monitor_that_may_write_only_its_result_ends_the_silence() -> Result<()>
 
 #[tokio::test]
 async fn contact_of_a_command_ends_the_silence() -> Result<()> {
-    let mut pair = Guarded::start(ClusterOptions::default()).await?;
+    let mut pair = ObservedPair::start(ClusterOptions::default()).await?;
     pair.cut_off_synchronizer().await?;
     pair.sites.ensure_failover_is_refused().await?;
     pair.ensure_restart_is_no_outage().await

@@ -17,8 +17,8 @@ use crate::distribution::names::hash;
 pub struct Clusters<'a, 'g> {
     pub selection: &'a Selection<'a>,
     pub intents: &'a BTreeMap<&'a str, Intent>,
-    /// The deselected clusters that the mass-uninstall guard still holds. Their labels may be a mistake.
-    pub guarded: &'g BTreeMap<String, Problem>,
+    /// The deselected clusters that the uninstall brake still holds. Their labels may be a mistake.
+    pub braked: &'g BTreeMap<String, Problem>,
     /// Whether a paused or stopped rollout keeps new clusters from being installed.
     pub is_rollout_halted: bool,
 }
@@ -73,7 +73,7 @@ impl<'a> Clusters<'a, '_> {
         let reason = self.selection.placement.get(namespace).map_or(PlacementReason::NotSelected, |it| it.reason);
         let role = match (&self.intents[namespace], reason) {
             (Intent::Keep(_) | Intent::NeedsMoreInput, _) => Role::Pinned,
-            _ if self.guarded.contains_key(namespace) => Role::Pinned,
+            _ if self.braked.contains_key(namespace) => Role::Pinned,
             _ if self.is_rollout_halted && input.installed_in(namespace).generic().is_none() => Role::Pinned,
             (Intent::Uninstall | Intent::Deselect, _) => Role::Draining,
             (Intent::Install, _) if !has_weight => Role::Draining,

@@ -100,7 +100,7 @@ fn mass_uninstall_by_subscription_edit_or_deletion_needs_no_approval() {
 }
 
 #[tokio::test]
-async fn hub_chart_disables_mass_uninstall_guard_only_if_explicitly_set_to_false() -> Result<()> {
+async fn hub_chart_disables_uninstall_brake_only_if_explicitly_set_to_false() -> Result<()> {
     let chart = shipped("../charts/etcd-sync-fleet").display().to_string();
     for (value, is_off) in [("true", false), ("null", false), ("false", true)] {
         let values = format!("--set=hub.enabled=true,hub.tls.selfSigned=true,hub.uninstallBrake={value}");
