@@ -1,6 +1,11 @@
 # shellcheck shell=bash
 # The application in shop/, and what its users and its storage observe.
 
+# The longest time from the failover command until the application serves, without the injector's own start.
+export RECOVERY_SECONDS=20
+# The delay in injector/templates/injector.yaml.
+export INJECTOR_SECONDS=5
+
 install_application() {
   on site-a helm install injector /test/injector --namespace injector --create-namespace --wait
   await prints sidecar on site-a kubectl run trial --image=trial --labels=app=web --dry-run=server -o yaml \
@@ -15,6 +20,16 @@ serves() {
   local get=(on admin curl --fail --silent --show-error --max-time 1)
   [ "$("${get[@]}" http://global.example.com:30080/)" = "Welcome" ] &&
     [ "$("${get[@]}" http://global.example.com:30081/writers | tail -n 1)" = "$1" ]
+}
+
+# Prints the time until a site serves, rounded up. Gives up after five minutes, or when the lab is removed.
+seconds_until_serving() {
+  local began="${EPOCHREALTIME//[!0-9]/}" deadline=$((SECONDS + 300))
+  until serves "$1" 2>/dev/null; do
+    [[ "$SECONDS" -lt "$deadline" && -d "$LAB" ]] || fail "the application does not serve on $1"
+    sleep 0.25
+  done
+  echo $(((${EPOCHREALTIME//[!0-9]/} - began + 999999) / 1000000))
 }
 
 # Checks that exactly these sites have written to the volume, one after the other. Two writers at once would alternate.

@@ -140,14 +140,17 @@ rejoin() {
 }
 
 fail_over() {
-  local began
+  local client seconds limit=$((RECOVERY_SECONDS + INJECTOR_SECONDS))
   power_off site-a
   # An operator decides some time after the outage.
   sleep 45
-  began=$SECONDS
+  # The command goes on after the application serves, so a client measures beside it.
+  seconds_until_serving site-b >"$LAB/recovery-seconds" 9>&- &
+  client=$!
   operate site-b site-a failover
-  await serves site-b
-  echo $((SECONDS - began)) >"$LAB/recovery-seconds"
+  wait "$client"
+  seconds="$(<"$LAB/recovery-seconds")"
+  [ "$seconds" -le "$limit" ] || fail "the application served $seconds s after the failover command. The limit is $limit s"
 }
 
 # The node starts without access to the storage, as docs/way-back.md demands.
