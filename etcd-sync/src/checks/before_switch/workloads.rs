@@ -130,6 +130,7 @@ async fn read(primary: Objects<'_>, standby: Objects<'_>) -> Result<WorkloadsFac
             if header.owners.is_empty() && !node.is_empty() && !header.deleting && !is_exempt(&header) {
                 fact.unowned.push(namespaced_name(&stored.key));
             } else if let Some(revision) = header.label(REVISION_LABEL)
+                && !header.deleting
                 && let Some(pod) = Pod::decode(&encryption.keyring, stored)
             {
                 fact.revisions.entry(pod.controller.clone()).or_default().push((revision.to_owned(), pod.is_ready()));

@@ -1,8 +1,10 @@
 //! Starts the workloads of a promoted cluster: the backends of its webhooks first, and then all others. Its state is in
 //! the cluster, so any command can continue an interrupted start.
 
+mod activated;
 mod activation;
 mod backends;
+mod dry_run;
 pub mod flags;
 mod needs;
 mod progress;
@@ -42,8 +44,9 @@ use self::flags::StartArgs;
 use self::readmission::Readmission;
 use self::waits::Waits;
 use super::retry::with_retries;
+use crate::kubernetes::placement::Objects;
 
-pub use self::activation::{Activated, ActivatedJson};
+pub use self::activated::{Activated, ActivatedJson};
 pub use self::progress::Progress;
 pub use self::report::{Started, tasks};
 
@@ -128,6 +131,7 @@ impl PromotedPair<'_> {
             pair: self,
             reader: WorkloadReader::new(etcd, encryption, scope),
             api_server: request.api_server,
+            has_autoscaler: Objects { etcd, scope: &self.scope, encryption }.has_autoscaler().await?,
             on_primary: unready_on_primary(etcd, keys).await?.unwrap_or_default(),
             deadline: Instant::now() + request.args.start_timeout,
             progress,
@@ -137,7 +141,7 @@ impl PromotedPair<'_> {
         if is_staged {
             let backends = self.backends().await?;
             let is_patient = has_api_server && !request.args.start_without_webhooks;
-            started.webhooks_down = Box::pin(waits.for_backends(&backends, is_patient)).await?;
+            started.webhooks_down = Box::pin(waits.for_backends(&backends, is_patient, &mut started.restarts)).await?;
             let must_ask = !started.webhooks_down.is_empty() && !request.args.start_without_webhooks;
             if must_ask && self.guards().has_whole_block().await? {
                 return Ok(Some(Started { pods_blocked: true, ..started }));
@@ -150,7 +154,9 @@ impl PromotedPair<'_> {
             set_marker(etcd, keys, &keys.staged_start, false).await?;
         }
         set_marker(etcd, keys, &keys.starting, !workloads.is_ready()).await?;
-        Ok(Some(Started { workloads, ready_ms, restarts: readmission.into_report(), ..started }))
+        let mut restarts = readmission.into_report();
+        restarts.add_earlier(started.restarts);
+        Ok(Some(Started { workloads, ready_ms, restarts, ..started }))
     }
 
     fn guards(&self) -> Guards<'_> {

@@ -18,7 +18,7 @@ use etcd_sync_pair::workloads::WorkloadReader;
 use tokio::time::{Instant, sleep};
 
 use super::backends::Backend;
-use super::readmission::Readmission;
+use super::readmission::{Readmission, Restarts};
 use super::report::WebhookDown;
 use super::{Activated, Progress, PromotedPair};
 
@@ -30,13 +30,14 @@ const PROPAGATION: Duration = Duration::from_secs(2);
 const SETTLED: Duration = Duration::from_secs(30);
 /// The same for the backends. Everything depends on them, so an autoscaler gets the time to add a node.
 const BACKENDS_SETTLED: Duration = Duration::from_secs(180);
-/// The time after which a backend that is not ready may lack the sidecar of another one.
+/// The time after which a pod that is not ready may lack a sidecar.
 const STUCK: Duration = Duration::from_secs(30);
 
 pub struct Waits<'a> {
     pub pair: &'a PromotedPair<'a>,
     pub reader: WorkloadReader<'a>,
     pub api_server: Option<&'a Cluster>,
+    pub has_autoscaler: bool,
     pub on_primary: UnreadyOnPrimary,
     pub deadline: Instant,
     pub progress: &'a Progress,
@@ -51,7 +52,12 @@ struct Stillness {
 impl Waits<'_> {
     /// Waits until each backend has a ready endpoint, and then activates its configuration. Returns the others. Unless it
     /// `is_patient`, it looks only once.
-    pub async fn for_backends(&mut self, backends: &[Backend], is_patient: bool) -> Result<Vec<WebhookDown>> {
+    pub async fn for_backends(
+        &mut self,
+        backends: &[Backend],
+        is_patient: bool,
+        restarts: &mut Restarts,
+    ) -> Result<Vec<WebhookDown>> {
         let pair = self.pair;
         let fence = [is_primary(&pair.keys)];
         let mut waker = Waker::new(pair.etcd, pair.encryption, &fence);
@@ -70,13 +76,16 @@ impl Waits<'_> {
             }
             if stuck_at.take_if(|at| *at <= Instant::now()).is_some() {
                 let unready = workloads.unready_pods().map(|pod| namespaced_name(&pod.key));
-                Readmission::of_unready_pods(self.api_server, unready.collect()).restart_pods().await;
+                let mut readmission = Readmission::of_unready_pods(self.api_server, unready.collect());
+                readmission.restart_pods(self.limit()).await;
+                restarts.restarted.extend(readmission.into_report().restarted);
             }
             let mut lacking = workloads.lacking_pods();
             lacking.retain(|_, workload| first_namespaces.contains(&workload.namespace));
             let is_behind = |problem: &Problem| unserved.iter().any(|one| one.workloads.contains(&problem.uid));
             let problems = Vec::from_iter(workloads.problems().into_iter().filter(is_behind));
-            let is_hopeless = stillness.of(&workloads) >= BACKENDS_SETTLED && are_lasting(&problems)
+            let is_stuck = workloads.is_stuck(problems.iter().map(|problem| problem.cause), self.has_autoscaler);
+            let is_hopeless = stillness.of(&workloads) >= BACKENDS_SETTLED && is_stuck
                 || (lacking.is_empty() || waker.is_exhausted()) && !self.has_nodes().await?;
             let down = WebhookDown::all(&unserved, &self.reader.explain(problems).await?);
             if down.is_empty() || !is_patient || is_hopeless || Instant::now() >= self.deadline {
@@ -102,6 +111,8 @@ impl Waits<'_> {
         let mut stillness = Stillness::new();
         // The controllers must be woken, even if the backends have used up the time.
         self.deadline = self.deadline.max(Instant::now() + 2 * PROPAGATION);
+        let mut check_interval = STUCK;
+        let mut next_check_at = Instant::now() + check_interval;
         loop {
             let began = Instant::now();
             let workloads = self.read().await?;
@@ -109,7 +120,7 @@ impl Waits<'_> {
             waker.wake(&lacking).await;
             let has_pods = lacking.is_empty() || waker.is_exhausted();
             // A restart may take a program away that a webhook needs, so the new pods come first.
-            if has_pods && readmission.restart_pods().await {
+            if has_pods && readmission.restart_pods(self.limit()).await {
                 stillness = Stillness::new();
                 continue;
             }
@@ -117,19 +128,36 @@ impl Waits<'_> {
             let problems = workloads.problems();
             let report = WorkloadReport::new(wanted, problems.clone(), &self.on_primary);
             let is_watching = has_pods && !readmission.is_pending();
-            let is_settled =
-                stillness.of(&workloads) >= SETTLED && report.not_ready.iter().all(|group| group.cause.is_lasting());
+            let is_stuck = workloads.is_stuck(report.not_ready.iter().map(|group| group.cause), self.has_autoscaler);
+            let is_settled = stillness.of(&workloads) >= SETTLED && is_stuck;
             let is_over = is_watching && (report.is_ready() || !awaits_readiness || !self.has_nodes().await?);
-            if is_over && readmission.repeat_once(self.pair).await? {
+            if (is_over || is_settled) && readmission.repeat_finally(self.pair).await? {
                 continue;
             }
-            if is_over || is_settled || self.progress.is_interrupted() || Instant::now() >= self.deadline {
+            if is_over || is_settled || self.is_at_limit() {
                 let ready_ms = report.is_ready().then(now_ms);
                 let problems = self.reader.explain(problems).await?;
                 return Ok((WorkloadReport::new(wanted, problems, &self.on_primary), ready_ms));
             }
+            // A workload may never be ready because its pods lack a sidecar.
+            if has_pods && Instant::now() >= next_check_at {
+                readmission.repeat(self.pair).await?;
+                check_interval *= 2;
+                next_check_at = Instant::now() + check_interval;
+            }
             self.progress.set(progress_line(&report), is_watching);
             sleep(began.elapsed().max(PAUSE_MIN)).await;
+        }
+    }
+
+    fn is_at_limit(&self) -> bool {
+        self.progress.is_interrupted() || Instant::now() >= self.deadline
+    }
+
+    /// Completes at the deadline, or at Ctrl-C.
+    async fn limit(&self) {
+        while !self.is_at_limit() {
+            sleep(PAUSE_MIN).await;
         }
     }
 
@@ -160,10 +188,6 @@ impl Stillness {
         }
         self.since.elapsed()
     }
-}
-
-fn are_lasting(problems: &[Problem]) -> bool {
-    problems.iter().all(|problem| problem.cause.is_lasting())
 }
 
 fn progress_line(report: &WorkloadReport) -> String {

@@ -64,17 +64,13 @@ impl<'a> StartStep<'a> {
         let mut started = self.ended.take().transpose()?.flatten();
         // The API server, a backend or a workload may have started during the earlier steps.
         if has_ended_earlier && started.as_ref().is_none_or(|started| started.ready_ms.is_none()) {
-            let restarts = started.filter(|earlier| !earlier.pods_blocked).map(|earlier| earlier.restarts);
-            started = progress.follow(start(context, args, &progress), &tasks).await?;
-            if let Some((started, restarts)) = started.as_mut().zip(restarts) {
-                started.restarts = restarts;
-            }
+            started = progress.follow(start_again(context, args, &progress, started), &tasks).await?;
         }
         if let Some(blocked) = started.as_ref().filter(|started| started.pods_blocked)
             && accepts_missing_webhooks(context, blocked)?
         {
             args.start_without_webhooks = true;
-            started = progress.follow(start(context, args, &progress), "").await?;
+            started = progress.follow(start_again(context, args, &progress, started), "").await?;
         }
         self.started = started;
         Ok(self
@@ -114,6 +110,20 @@ impl<'a> StartStep<'a> {
 async fn start(context: &Context<'_>, args: StartArgs, progress: &Progress) -> StartResult {
     let request = StartRequest { args, api_server: context.standby.as_ref().ok(), awaits_readiness: true };
     Box::pin(context.become_primary().start(request, progress)).await
+}
+
+/// Repeats the start, and keeps the restarts of the `earlier` one.
+async fn start_again(
+    context: &Context<'_>,
+    args: StartArgs,
+    progress: &Progress,
+    earlier: Option<Started>,
+) -> StartResult {
+    let mut started = start(context, args, progress).await?;
+    if let Some((started, earlier)) = started.as_mut().zip(earlier) {
+        started.restarts.add_earlier(earlier.restarts);
+    }
+    Ok(started)
 }
 
 /// `--yes` does not answer this question, because the plan did not show it.

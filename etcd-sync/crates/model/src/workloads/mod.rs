@@ -30,13 +30,6 @@ named_enum! {
     }
 }
 
-impl Cause {
-    /// Whether the cause usually remains until someone acts.
-    pub fn is_lasting(self) -> bool {
-        matches!(self, Cause::Refused | Cause::Image | Cause::Unschedulable | Cause::NoPod)
-    }
-}
-
 /// A workload that is not ready.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
@@ -101,6 +94,16 @@ impl Workloads {
         counts
     }
 
+    /// Whether these causes usually remain until someone acts. A pod that is stopping may still free its quota or its node.
+    pub fn is_stuck(&self, causes: impl IntoIterator<Item = Cause>, has_autoscaler: bool) -> bool {
+        let is_lasting = |cause| match cause {
+            Cause::Refused | Cause::Image | Cause::NoPod => true,
+            Cause::Unschedulable => !has_autoscaler,
+            Cause::Volume | Cause::Crashing | Cause::Starting => false,
+        };
+        causes.into_iter().all(is_lasting) && self.pods.values().flatten().all(|pod| pod.state != PodState::Stopping)
+    }
+
     /// The pods that exist, and are not ready.
     pub fn unready_pods(&self) -> impl Iterator<Item = &Pod> {
         self.pods.values().flatten().filter(|pod| pod.problem().is_some())
@@ -114,13 +117,13 @@ impl Workloads {
         }
     }
 
+    /// The pods that keep a controller from creating others.
     fn pods_of(&self, controller: &Workload) -> impl Iterator<Item = &Pod> {
-        let is_job = controller.kind == "Job";
-        self.pods
-            .get(&controller.uid)
-            .into_iter()
-            .flatten()
-            .filter(move |pod| is_job || pod.state != PodState::Finished)
+        self.pods.get(&controller.uid).into_iter().flatten().filter(|pod| match pod.state {
+            PodState::Finished => controller.kind == "Job",
+            PodState::Stopping => matches!(controller.kind.as_str(), "StatefulSet" | "DaemonSet"),
+            PodState::Ready | PodState::NotReady(..) => true,
+        })
     }
 
     fn lacks_pods(&self, controller: &Workload) -> bool {

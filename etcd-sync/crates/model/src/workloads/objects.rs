@@ -58,7 +58,7 @@ pub struct Workload {
     pub is_own: bool,
 }
 
-/// A pod that has a controller, and is not being deleted.
+/// A pod that has a controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pod {
     pub key: Bytes,
@@ -72,6 +72,8 @@ pub struct Pod {
 pub enum PodState {
     Ready,
     Finished,
+    /// The pod is being deleted.
+    Stopping,
     NotReady(Cause, String),
 }
 
@@ -116,9 +118,9 @@ impl Workload {
 
 impl Pod {
     pub fn decode(keyring: &Keyring, stored: &KeyValue) -> Option<Pod> {
-        let header = content::header(keyring, stored).filter(|header| !header.deleting)?;
+        let header = content::header(keyring, stored)?;
         let controller = header.owners.into_iter().find(|owner| owner.controller)?.uid;
-        let state = PodState::of(&Fields::of(keyring, stored)?);
+        let state = if header.deleting { PodState::Stopping } else { PodState::of(&Fields::of(keyring, stored)?) };
         Some(Pod { key: Bytes::copy_from_slice(&stored.key), uid: header.uid, controller, state })
     }
 
@@ -129,6 +131,7 @@ impl Pod {
     pub(super) fn problem(&self) -> Option<(Cause, &str)> {
         match &self.state {
             PodState::NotReady(cause, message) => Some((*cause, message)),
+            PodState::Stopping => Some((Cause::Starting, "an older pod is stopping")),
             PodState::Ready | PodState::Finished => None,
         }
     }

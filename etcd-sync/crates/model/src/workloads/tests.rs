@@ -11,7 +11,11 @@ fn stored(kind: &str, name: &str, owner: Option<(&str, &str)>, mut object: Value
         |(kind, uid)| json!({"apiVersion": "apps/v1", "kind": kind, "name": uid, "uid": uid, "controller": true});
     let owners = Vec::from_iter(owner.map(reference));
     object["kind"] = json!(kind);
+    let deleted_at = object["metadata"]["deletionTimestamp"].take();
     object["metadata"] = json!({"name": name, "namespace": "shop", "uid": name, "ownerReferences": owners});
+    if !deleted_at.is_null() {
+        object["metadata"]["deletionTimestamp"] = deleted_at;
+    }
     let key = format!("/registry/{}s/shop/{name}", kind.to_lowercase());
     KeyValue { key: key.into(), value: object.to_string().into(), create_revision: 1, mod_revision: 1, lease: 0 }
 }
@@ -61,6 +65,29 @@ fn each_state_of_a_pod_gives_its_cause() {
         let problems = Workloads::new(vec![copied], [pod("web", node, status)]).problems();
         assert_eq!((problems[0].cause, problems[0].message.as_str()), (cause, message));
     }
+}
+
+#[test]
+fn pod_that_is_stopping_keeps_the_wait_open_and_delays_only_some_replacements() {
+    let object = json!({"metadata": {"deletionTimestamp": "2027-01-01T00:00:00Z"}, "status": ready()});
+    for (kind, cause) in
+        [("StatefulSet", Cause::Starting), ("DaemonSet", Cause::Starting), ("ReplicaSet", Cause::NoPod)]
+    {
+        let stopping = Pod::decode(&Keyring::none(), &stored("Pod", "pod", Some((kind, "web")), object.clone()));
+        let controller = workload(kind, "web", None, 1, json!({"desiredNumberScheduled": 1}));
+        let workloads = Workloads::new(vec![controller], stopping);
+        assert_eq!(workloads.problems()[0].cause, cause, "{kind}");
+        assert_eq!(workloads.lacking_pods().is_empty(), cause == Cause::Starting, "{kind}");
+        assert!(!workloads.is_stuck([cause], false), "{kind}");
+    }
+}
+
+#[test]
+fn autoscaler_may_still_help_only_a_pod_without_a_node() {
+    let workloads = Workloads::default();
+    assert!(workloads.is_stuck([Cause::Unschedulable, Cause::Image], false));
+    assert!(!workloads.is_stuck([Cause::Unschedulable, Cause::Image], true));
+    assert!(workloads.is_stuck([Cause::Refused, Cause::Image, Cause::NoPod], true));
 }
 
 #[test]

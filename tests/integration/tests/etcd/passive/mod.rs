@@ -55,6 +55,14 @@ fn owned_pod(owner: &str, uid: &str) -> String {
     pod.to_string()
 }
 
+/// A Pod with this status, whose controller is from [`object`].
+fn controlled_pod(kind: &str, controller: &str, status: Value) -> Result<String> {
+    let mut pod: Value = serde_json::from_str(&owned_pod(kind, &format!("{kind}-{controller}")))?;
+    pod["metadata"]["ownerReferences"][0]["controller"] = json!(true);
+    pod["status"] = status;
+    Ok(pod.to_string())
+}
+
 /// Starts a pair whose primary runs an operator that manages one machine.
 async fn start_pair() -> Result<Link> {
     start_pair_with(ClusterOptions::default()).await

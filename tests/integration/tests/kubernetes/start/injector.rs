@@ -26,6 +26,9 @@ use tokio_rustls::TlsAcceptor;
 use super::{manual_deployment, ready, service, set_status};
 use crate::fixture::Site;
 
+/// Returns the operation of a JSON patch, if any, from the name of a webhook and a pod.
+pub type Mutation = fn(&str, &Value) -> Option<Value>;
+
 /// The objects of a webhook. Its namespace, Deployment, Service and configuration have one name.
 pub struct Installation {
     pub name: &'static str,
@@ -91,6 +94,11 @@ impl Installation {
 
 impl Injector {
     pub async fn start(name: &'static str, number: u8) -> Result<Injector> {
+        Injector::start_with(name, number, add_sidecar).await
+    }
+
+    /// Starts a webhook that makes another change.
+    pub async fn start_with(name: &'static str, number: u8, mutation: Mutation) -> Result<Injector> {
         let installation = Installation::new(name, number)?;
         let CertifiedKey { cert, signing_key } = &installation.certificate;
         let key = rustls::pki_types::PrivatePkcs8KeyDer::from(signing_key.serialize_der());
@@ -107,7 +115,7 @@ impl Injector {
                 if answers.load(Ordering::SeqCst) {
                     let handshake = acceptor.accept(stream);
                     tokio::spawn(async move {
-                        let service = service_fn(|request| review(name, request));
+                        let service = service_fn(|request| review(name, mutation, request));
                         let stream = TokioIo::new(handshake.await?);
                         anyhow::Ok(http1::Builder::new().keep_alive(false).serve_connection(stream, service).await?)
                     });
@@ -138,15 +146,18 @@ pub fn containers(pod: &Value) -> Vec<&str> {
     names
 }
 
-async fn review(sidecar: &str, request: Request<Incoming>) -> Result<Response<Full<Bytes>>> {
+fn add_sidecar(name: &str, pod: &Value) -> Option<Value> {
+    let container = json!({"name": name, "image": "example.test/sidecar"});
+    (!containers(pod).contains(&name)).then(|| json!({"op": "add", "path": "/spec/containers/-", "value": container}))
+}
+
+async fn review(name: &str, mutation: Mutation, request: Request<Incoming>) -> Result<Response<Full<Bytes>>> {
     let mut review: Value = serde_json::from_slice(&request.into_body().collect().await?.to_bytes())?;
     let request = review["request"].take();
     review["response"] = json!({"uid": request["uid"], "allowed": true});
-    if !containers(&request["object"]).contains(&sidecar) {
-        let container = json!({"name": sidecar, "image": "example.test/sidecar"});
-        let patch = json!([{"op": "add", "path": "/spec/containers/-", "value": container}]);
+    if let Some(operation) = mutation(name, &request["object"]) {
         review["response"]["patchType"] = json!("JSONPatch");
-        review["response"]["patch"] = json!(STANDARD.encode(patch.to_string()));
+        review["response"]["patch"] = json!(STANDARD.encode(json!([operation]).to_string()));
     }
     Ok(Response::builder().header("content-type", "application/json").body(review.to_string().into())?)
 }

@@ -125,6 +125,72 @@ async fn run_cold_start(fixture: &Fixture) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_the_pod_that_crashes_without_its_sidecar_is_restarted() -> Result<()> {
+    let fixture = Fixture::start().await?;
+    let outcome = run_with_late_route(&fixture).await;
+    fixture.pair.explain(None, outcome)
+}
+
+/// A mutation that is not idempotent.
+fn prefix_image(name: &str, pod: &Value) -> Option<Value> {
+    let image = format!("{name}.test/{}", pod["spec"]["containers"][0]["image"].as_str()?);
+    Some(json!({"op": "replace", "path": "/spec/containers/0/image", "value": image}))
+}
+
+async fn run_with_late_route(fixture: &Fixture) -> Result<()> {
+    let sites = Sites { domain: false, ..fixture.sites() };
+    let Sites { a, b, .. } = sites;
+    let api = a.plane.api();
+    let [mirror, vault] = [Injector::start_with("mirror", 1, prefix_image).await?, Injector::start("vault", 2).await?];
+    for injector in [&mirror, &vault] {
+        injector.installation.create_backend(a).await?;
+    }
+    for injector in [&mirror, &vault] {
+        api.create(&injector.installation.configuration("Ignore", "v1")).await?;
+    }
+    await_admission(a, &["main", "vault"]).await?;
+    api.create_all(&["shop", "full"].map(namespace)).await?;
+    let quota = json!({
+        "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "pods", "namespace": "full"},
+        "spec": {"hard": {"pods": "1"}},
+    });
+    api.create_all(&[quota, workload("StatefulSet", "full", "database", 1), manual_deployment("shop", "web")]).await?;
+    set_status(a, "shop", ready()).await?;
+    let _daemon = sites.sync(a, b).await?;
+    await_pods(a, "full", 1).await?;
+    await_unready_on_primary(b, 0).await?;
+    await_copies(a, b).await?;
+
+    cut_power(a)?;
+    vault.stop();
+    let run_pods = async {
+        mirror.serve(b).await?;
+        set_status(b, "vault", ready()).await?;
+        let crashing = await_pods(b, "shop", 1).await?.remove(0);
+        ensure!(containers(&crashing) == ["main"]);
+        set_status(b, "shop", waiting("CrashLoopBackOff", "example.test/web")).await?;
+        await_pods(b, "full", 1).await?;
+        vault.serve(b).await?;
+        await_true("the pod is replaced", WAIT_TIMEOUT, || async {
+            Ok(pods(b, "shop").await?.iter().any(|pod| containers(pod).contains(&"vault")))
+        })
+        .await?;
+        set_status(b, "shop", ready()).await?;
+        Ok(format!("shop/{}", crashing["metadata"]["name"].as_str().context("no name")?))
+    };
+    let args = [&FAILOVER[..], &["--output=json"]].concat();
+    let (output, crashed) = tokio::try_join!(sites.command("failover", a, b, &args), run_pods)?;
+    let report: Value = serde_json::from_str(&output.stdout).with_context(|| format!("{output:?}"))?;
+    let restarts = &report["start"]["restarts"];
+    ensure!(restarts["restarted"] == json!([crashed]) && restarts["uncheckedBecause"].is_null(), "{restarts}");
+    let left = Vec::from_iter(restarts["left"].as_array().into_iter().flatten().filter_map(Value::as_str));
+    ensure!(left.contains(&"full/database-0") && !left.iter().any(|pod| pod.starts_with("shop/")), "{restarts}");
+    ensure_ready_with(b, "shop", 1, &["main", "vault"]).await?;
+    ensure!(b.etcd.get("/etcd-sync/default/staged-start").await?.is_none());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failover_names_what_does_not_start_and_its_advice_works() -> Result<()> {
     let fixture = Fixture::start().await?;
     let outcome = run_with_faults(&fixture).await;
@@ -165,7 +231,8 @@ async fn run_with_faults(fixture: &Fixture) -> Result<()> {
     ensure!(output.contains_text("NO APPLICATION RUNS YET") && output.contains_text("add --start-without-webhooks"));
     ensure!(pods(b, "shop").await?.is_empty());
 
-    let args = [&FAILOVER[..], &["--start-without-webhooks", "--start-timeout=20s"]].concat();
+    // All causes are lasting, so the wait ends by itself.
+    let args = [&FAILOVER[..], &["--start-without-webhooks"]].concat();
     let output = sites.command("failover", a, b, &args).await?;
     ensure_ready_with(b, "shop", 2, &["main"]).await.with_context(|| format!("{output:?}"))?;
     ensure!(output.code == Some(3) && !output.contains_text("Recovery time"), "{output:?}");
