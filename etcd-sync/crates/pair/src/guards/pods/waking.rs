@@ -144,15 +144,37 @@ impl Pods<'_> {
         let mut waker = Waker::new(self.etcd, self.encryption, fence);
         let webhooks = WEBHOOK_DIRECTORIES.map(|directory| self.scope.ranges_below(directory)).concat();
         let has_webhooks = has_any(self.etcd, webhooks).await?;
+        let mut has_warned = false;
         loop {
             let workloads = reader.read().await?;
             let lacking = workloads.lacking_pods();
-            let may_be_admitted = has_webhooks && waker.waking.has_progressed() && waker.began.elapsed() < WEBHOOK_TIME;
-            if lacking.is_empty() || waker.is_exhausted() && !may_be_admitted {
+            if lacking.is_empty() || waker.space.is_none() {
                 return Ok(());
+            }
+            if waker.is_exhausted() {
+                let time_left = WEBHOOK_TIME.saturating_sub(waker.began.elapsed());
+                let may_be_admitted = has_webhooks
+                    && waker.waking.has_progressed()
+                    && lacking.values().copied().any(may_wait_for_webhook);
+                if !may_be_admitted || time_left.is_zero() {
+                    return Ok(());
+                }
+                if !std::mem::replace(&mut has_warned, true) {
+                    warn!(
+                        workloads = lacking.len(),
+                        "pods are missing, perhaps until the backend of a webhook runs. Their controllers are woken for \
+                         up to {}s more",
+                        time_left.as_secs()
+                    );
+                }
             }
             waker.wake(&lacking).await;
             sleep(PAUSE_FIRST).await;
         }
     }
+}
+
+/// Whether the status of a controller gives no other reason for its missing pods.
+fn may_wait_for_webhook(workload: &Workload) -> bool {
+    workload.refusal.is_empty() || workload.refusal.contains("webhook")
 }
