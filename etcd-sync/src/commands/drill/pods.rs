@@ -76,7 +76,7 @@ async fn read(Context { pair, scope, encryption, .. }: &Context<'_>) -> Result<(
     // Without the record, no synchronizer has seen a workload on the primary.
     templates
         .retain(|template| on_primary.as_ref().is_some_and(|unready| !unready.had_at_most(&template.workload.uid, 0)));
-    Ok((distinct(templates), has_autoscaler))
+    Ok((distinct(templates, &objects.accounts_without_pull_secrets().await?), has_autoscaler))
 }
 
 /// Creates a pod, waits for its result, and deletes it.

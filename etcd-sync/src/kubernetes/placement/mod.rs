@@ -3,12 +3,16 @@
 pub mod nodes;
 pub mod trial_pod;
 
+use std::collections::HashSet;
+
 use common_decode::Parsed;
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::link::holds::name as namespaced_name;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::pods::NamespacePods;
+use etcd_sync_model::recovery::fields::{Fields, Path};
 use etcd_sync_model::workloads::Workload;
 use etcd_sync_pair::cluster::read::{Scan, has_any};
 use k8s_openapi::api::core::v1::{Node, PodSpec};
@@ -18,6 +22,7 @@ use serde_json::Value;
 const DIRECTORIES: [&str; 3] = ["deployments/", "statefulsets/", "daemonsets/"];
 /// The keys that show Cluster Autoscaler or Karpenter.
 const AUTOSCALERS: [&str; 2] = ["configmaps/kube-system/cluster-autoscaler-status", "karpenter.sh/nodepools/"];
+const PULL_SECRETS: Path = Path("/imagePullSecrets", &[3]);
 /// Values in one page.
 const PAGE: i64 = 100;
 
@@ -55,6 +60,16 @@ impl Objects<'_> {
         let is_due = |stored: &KeyValue| self.scope.in_scope(&stored.key) && self.starts_at_promotion(&stored.key);
         let all = Scan::objects(self.etcd, self.encryption, ranges, PAGE);
         all.filter_map(|stored| Some(stored).filter(is_due).and_then(template)).await
+    }
+
+    /// The ServiceAccounts that are known to give their pods no pull secret, as `NAMESPACE/NAME`.
+    pub async fn accounts_without_pull_secrets(&self) -> Result<HashSet<String>, Error> {
+        let name_if_without = |stored: KeyValue| {
+            let account = Fields::of(&self.encryption.keyring, &stored)?;
+            account.all(PULL_SECRETS).is_empty().then(|| namespaced_name(&stored.key))
+        };
+        let all = Scan::objects(self.etcd, self.encryption, self.scope.ranges_below("serviceaccounts/"), PAGE);
+        all.filter_map(name_if_without).await
     }
 
     /// The nodes. `None` if one cannot be read.

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashSet};
 use etcd_sync_core::link::trial_pods::{COMMAND, LABEL};
 use k8s_openapi::api::core::v1::{Affinity, Container, ContainerStatus, Pod, PodSpec};
 use kube::api::ObjectMeta;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{Template, nodes};
 
@@ -24,10 +24,10 @@ pub enum TrialResult {
 }
 
 /// Selects the workloads that have an image, pull secrets or demands on a node that no earlier one has.
-pub fn distinct(templates: Vec<Template>) -> Vec<Template> {
+pub fn distinct(templates: Vec<Template>, accounts_without_secrets: &HashSet<String>) -> Vec<Template> {
     let mut tried = HashSet::new();
     let is_new = |Template { workload, spec, .. }: &Template| {
-        let secrets = spec.image_pull_secrets.as_ref().map(|secrets| (&workload.namespace, secrets));
+        let secrets = pull_secrets(&workload.namespace, spec, accounts_without_secrets);
         let pulls = all_containers(spec).map(|container| json!([container.image, secrets]));
         let affinity = spec.affinity.as_ref().map(|all| &all.node_affinity);
         let demands = json!([spec.node_name, spec.node_selector, affinity, spec.tolerations, nodes::requests(spec)]);
@@ -109,6 +109,15 @@ impl TrialResult {
             _ => TrialResult::Sound,
         }
     }
+}
+
+/// Identifies the pull secrets of a pod. If it names none, it gets those of its ServiceAccount.
+fn pull_secrets(namespace: &str, spec: &PodSpec, accounts_without_secrets: &HashSet<String>) -> Value {
+    if let Some(secrets) = spec.image_pull_secrets.as_ref().filter(|secrets| !secrets.is_empty()) {
+        return json!([namespace, secrets]);
+    }
+    let account = format!("{namespace}/{}", spec.service_account_name.as_deref().unwrap_or("default"));
+    if accounts_without_secrets.contains(&account) { Value::Null } else { json!(account) }
 }
 
 fn all_containers(spec: &PodSpec) -> impl Iterator<Item = &Container> {

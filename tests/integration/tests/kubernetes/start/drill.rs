@@ -38,7 +38,8 @@ async fn run(fixture: &Fixture) -> Result<()> {
     // From here on, the test is the kubelet.
     fixture.nodes[1].pause()?;
 
-    let mut killed = sites.start("drill", a, b, &[])?;
+    // The names of trial pods have the end of this limit, so those of the two drills differ.
+    let mut killed = sites.start("drill", a, b, &["--trial-timeout=1d"])?;
     await_true("a trial pod exists", WAIT_TIMEOUT, || async { Ok(!pods(b, SHOP).await?.is_empty()) }).await?;
     killed.kill()?;
     let left = pods(b, SHOP).await?;
@@ -54,13 +55,14 @@ async fn run(fixture: &Fixture) -> Result<()> {
         "the workloads request 6.0 CPUs, and the standby's nodes have 4.0",
         "all pods get a revision that is not ready on the primary in StatefulSet shop/halted.",
         "no controller would create these again: shop/alone.",
-        "image: Deployment shop/private: cannot pull example.test/private",
+        "image: Deployment shop/private, Deployment shop/with-secret: cannot pull example.test/private",
         "NOT READY. Failed: image",
     ] {
         ensure!(output.code == Some(1) && output.contains_text(expected), "{expected}: {output:?}");
     }
     images.sort();
-    ensure!(images == ["example.test/halted", "example.test/large", PRIVATE_IMAGE, "example.test/zonal"], "{images:?}");
+    let expected = ["example.test/halted", "example.test/large", PRIVATE_IMAGE, PRIVATE_IMAGE, "example.test/zonal"];
+    ensure!(images == expected, "{images:?}");
     ensure!(pods(b, SHOP).await?.is_empty());
     Ok(())
 }
@@ -74,9 +76,19 @@ async fn create_workloads(primary: Site<'_>) -> Result<()> {
     large["spec"]["template"]["spec"]["containers"][0]["resources"] = json!({"requests": {"cpu": "2"}});
     let [private, mut same_image] = ["private", "second"].map(|name| workload("Deployment", SHOP, name, 2));
     same_image["spec"]["template"]["spec"]["containers"][0]["image"] = json!(PRIVATE_IMAGE);
+    // Each of these has the same image again. Only the first one pulls it with another secret.
+    for (name, secrets) in [("with-secret", json!([{"name": "registry"}])), ("without-secret", json!([]))] {
+        let metadata = json!({"name": name, "namespace": SHOP});
+        let account =
+            json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata, "imagePullSecrets": secrets});
+        let mut user = workload("Deployment", SHOP, name, 1);
+        user["spec"]["template"]["spec"]["containers"][0]["image"] = json!(PRIVATE_IMAGE);
+        user["spec"]["template"]["spec"]["serviceAccountName"] = json!(name);
+        api.create_all(&[account, user]).await?;
+    }
     let halted = workload("StatefulSet", SHOP, "halted", 2);
     api.create_all(&[zonal, large, private, same_image, halted.clone()]).await?;
-    await_pods(primary, SHOP, 10).await?;
+    await_pods(primary, SHOP, 12).await?;
     let spec = &halted["spec"]["template"]["spec"];
     let metadata = json!({"name": "alone", "namespace": SHOP});
     api.create(&json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})).await?;
