@@ -21,6 +21,7 @@ pub mod kinds;
 pub mod mark;
 pub mod node;
 mod parsed;
+pub mod path;
 pub mod policy;
 mod protobuf;
 mod redact;

@@ -61,6 +61,11 @@ impl Schema {
         self.kinds.get(&(api_version, kind)).copied()
     }
 
+    /// The `apiVersion` and the name of every kind.
+    pub(crate) fn kinds(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
+        self.kinds.keys().copied()
+    }
+
     /// The fields of a message in the order of its JSON.
     pub(crate) fn fields(&self, message: MessageId) -> &[Field] {
         &self.messages[message]

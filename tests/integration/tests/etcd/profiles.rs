@@ -36,6 +36,17 @@ async fn each_cluster_keeps_its_own_allocations_and_credentials() -> Result<()> 
         ("/registry/crd.projectcalico.org/ipamblocks/10-244-7-0-26", "crd.projectcalico.org/v1", "IPAMBlock"),
         ("/registry/cilium.io/ciliumidentities/4711", "cilium.io/v2", "CiliumIdentity"),
         ("/openshift.io/oauth/clients/console", "oauth.openshift.io/v1", "OAuthClient"),
+        ("/registry/namespaces/cattle-system", "v1", "Namespace"),
+        ("/registry/deployments/cattle-system/cattle-cluster-agent", "apps/v1", "Deployment"),
+        ("/registry/secrets/cattle-fleet-system/fleet-agent", "v1", "Secret"),
+        ("/registry/secrets/open-cluster-management-agent/hub-kubeconfig-secret", "v1", "Secret"),
+        ("/registry/secrets/karmada-system/karmada-kubeconfig", "v1", "Secret"),
+        (
+            "/registry/autopilot.k0sproject.io/controlnodes/controller-0",
+            "autopilot.k0sproject.io/v1beta2",
+            "ControlNode",
+        ),
+        ("/registry/autopilot.k0sproject.io/plans/autopilot", "autopilot.k0sproject.io/v1beta2", "Plan"),
     ];
     for (key, api_version, kind) in local_objects {
         link.primary.put(key, object(api_version, kind, "primary").to_string()).await?;
@@ -89,6 +100,96 @@ async fn snapshot_object_is_deferred_until_promotion() -> Result<()> {
     Ok(())
 }
 
+#[tokio::test]
+async fn virtual_machine_and_its_disk_appear_at_the_promotion_without_the_instance() -> Result<()> {
+    const INSTANCE: &str = "/registry/kubevirt.io/virtualmachineinstances/apps/a";
+    let owned = |api_version: &str, kind: &str, owner: &Value| {
+        let mut object = object(api_version, kind, kind);
+        let reference =
+            json!({"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": "a", "uid": owner["kind"]});
+        object["metadata"]["ownerReferences"] = json!([reference]);
+        object
+    };
+    let machine = object("kubevirt.io/v1", "VirtualMachine", "VirtualMachine");
+    let disk = owned("cdi.kubevirt.io/v1beta1", "DataVolume", &machine);
+    let mut claim = owned("v1", "PersistentVolumeClaim", &disk);
+    claim["metadata"]["annotations"] = json!({"pv.kubernetes.io/bind-completed": "yes"});
+    claim["spec"] = json!({"volumeName": "disk"});
+    let waiting = [
+        ("/registry/kubevirt.io/virtualmachines/apps/a", &machine),
+        ("/registry/cdi.kubevirt.io/datavolumes/apps/a", &disk),
+        ("/registry/persistentvolumeclaims/apps/a", &claim),
+    ];
+    let link = link().await?;
+    for (key, object) in waiting {
+        link.primary.put(key, object.to_string()).await?;
+    }
+    link.primary.put(INSTANCE, owned("kubevirt.io/v1", "VirtualMachineInstance", &machine).to_string()).await?;
+    let daemon = link.daemon(&[])?;
+    link.await_caught_up(WAIT_TIMEOUT).await.with_context(|| daemon.tail())?;
+    for (key, _) in waiting {
+        ensure!(link.standby.get(key).await?.is_none(), "{key} is live");
+    }
+
+    link.primary.kill_all()?;
+    let folder = tempfile::tempdir()?;
+    let journal = format!("--journal-folder={}", folder.path().display());
+    let output = link.run("failover", &["--yes", "--accept-unchecked", &journal]).await?;
+    for (key, object) in waiting {
+        ensure!(has(&link.standby, key, object.to_string()).await?, "{key}: {output:?}");
+    }
+    ensure!(link.standby.get(INSTANCE).await?.is_none(), "the instance was copied");
+    Ok(())
+}
+
+/// A Service with the annotation in which Rancher lists the addresses of its cluster.
+fn service_with_public_endpoints(addresses: &str) -> Vec<u8> {
+    let type_meta = [field(1, b"v1"), field(2, b"Service")].concat();
+    let annotation = [field(1, b"field.cattle.io/publicEndpoints"), field(2, addresses.as_bytes())].concat();
+    let metadata = [field(1, b"web"), field(3, b"apps"), field(5, b"uid-web"), field(12, &annotation)].concat();
+    [&b"k8s\0"[..], &field(1, &type_meta), &field(2, &field(1, &metadata))].concat()
+}
+
+fn aggregated_role(rules: &str) -> Vec<u8> {
+    let type_meta = [field(1, b"rbac.authorization.k8s.io/v1"), field(2, b"ClusterRole")].concat();
+    let metadata = [field(1, b"viewer"), field(5, b"uid-viewer")].concat();
+    let object = [field(1, &metadata), field(2, &field(1, rules.as_bytes())), field(3, &field(1, b""))].concat();
+    [&b"k8s\0"[..], &field(1, &type_meta), &field(2, &object)].concat()
+}
+
+#[tokio::test]
+async fn aggregated_rules_and_public_endpoints_stay_and_do_not_stop_a_switchover() -> Result<()> {
+    let objects = |site| {
+        [
+            ("/registry/clusterroles/viewer", aggregated_role(site)),
+            ("/registry/services/specs/apps/web", service_with_public_endpoints(site)),
+        ]
+    };
+    let (link, folder) = (link().await?, tempfile::tempdir()?);
+    for (key, value) in objects("primary") {
+        link.primary.put(key, value).await?;
+    }
+    link.primary.put(DEPENDENT, "x").await?;
+    let _daemon = link.daemon(&[])?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    for (key, value) in objects("standby") {
+        link.standby.put(key, value).await?;
+    }
+    // Changes are repaired in order, so this repair shows that the earlier ones were examined.
+    link.standby.put(DEPENDENT, "edited").await?;
+    await_true("the edit is repaired", WAIT_TIMEOUT, || has(&link.standby, DEPENDENT, "x")).await?;
+    let check = link.run("check", &["--deep"]).await?;
+    ensure!(check.code == Some(0), "{check:?}");
+
+    let journal = format!("--journal-folder={}", folder.path().display());
+    let output = link.run("switchover", &["--yes", "--stop-writers-command=true", &journal]).await?;
+    ensure!(output.is_complete(), "{output:?}");
+    for (key, value) in objects("standby") {
+        ensure!(has(&link.standby, key, value).await?, "{key} was reverted");
+    }
+    Ok(())
+}
+
 /// A link with live copies of a Widget and of its dependent, and no synchronizer.
 async fn with_live_widget(flags: &[&str]) -> Result<Link> {
     let link = link().await?;
@@ -133,6 +234,9 @@ async fn kind_without_profile_is_reported_until_one_is_added() -> Result<()> {
         refused.code == Some(2) && refused.contains_text("entry 1") && refused.contains_text("as kubectl does"),
         "{refused:?}"
     );
+    let misspelt = profiles_file(&folder, "{kinds: [Service], own-fields: [/spec/clusterIp]}")?;
+    let refused = link.run("plan", &[&misspelt]).await?;
+    ensure!(refused.code == Some(2) && refused.contains_text("would have no effect"), "{refused:?}");
     Ok(())
 }
 

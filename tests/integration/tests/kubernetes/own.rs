@@ -34,6 +34,7 @@ async fn local_objects_are_kept_and_user_objects_are_synchronized(pair: &KubePai
     let outcome = async {
         endpoints_and_locks(pair).await?;
         owners_out_of_scope(pair).await?;
+        fields_of_each_cluster_stay(pair).await?;
         global_cluster_stays_local(pair).await?;
         pair.primary.api().create(&namespace("gone")).await?;
         await_key(pair, "/registry/configmaps/gone/kube-root-ca.crt").await?;
@@ -116,6 +117,36 @@ async fn owners_out_of_scope(pair: &KubePair) -> Result<()> {
     ensure!(standby.get(&path(&objects[0])?).await?.is_none(), "an object without an owner came");
     pair.ensure_nothing_collected(&[APPS])?;
     await_consistent(pair).await
+}
+
+async fn fields_of_each_cluster_stay(pair: &KubePair) -> Result<()> {
+    const ROLE: &str = "/apis/rbac.authorization.k8s.io/v1/clusterroles/aggregated";
+    let (primary, standby) = (pair.primary.api(), pair.standby.api());
+    let role = |metadata: Value, field: &str, value: Value| json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": metadata, field: value});
+    let labels = json!({"example.com/aggregate": "true"});
+    let source = |name: &str, resource: &str| {
+        let rules = json!([{"apiGroups": [""], "resources": [resource], "verbs": ["get"]}]);
+        role(json!({"name": name, "labels": labels}), "rules", rules)
+    };
+    let selectors = json!({"clusterRoleSelectors": [{"matchLabels": labels}]});
+    primary.create(&source("read-pods", "pods")).await?;
+    primary.create(&role(json!({"name": "aggregated"}), "aggregationRule", selectors)).await?;
+    await_true("the primary fills the role", WAIT_TIMEOUT, || async {
+        Ok(primary.need(ROLE).await?["rules"][0].is_object())
+    })
+    .await?;
+    pair.caught_up().await?;
+    // The check ignores roles with this prefix. Any other source would count as a surplus key.
+    standby.create(&source("system:read-secrets", "secrets")).await?;
+    let has_both_rules = || async { Ok(standby.need(ROLE).await?["rules"][1].is_object()) };
+    await_true("the standby adds its own rule", WAIT_TIMEOUT, has_both_rules).await?;
+    pair.standby.kubectl(&["annotate", "service", "web", "-n", APPS, "field.cattle.io/publicEndpoints=[]"]).await?;
+
+    await_consistent(pair).await?;
+    let service = standby.need("/api/v1/namespaces/apps/services/web").await?;
+    ensure!(service["metadata"]["annotations"]["field.cattle.io/publicEndpoints"] == "[]", "{service}");
+    ensure!(standby.need(ROLE).await?["rules"][1].is_object(), "the rules were reverted");
+    Ok(())
 }
 
 async fn global_cluster_stays_local(pair: &KubePair) -> Result<()> {

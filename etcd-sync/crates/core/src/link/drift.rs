@@ -2,13 +2,19 @@
 
 use aws_lc_rs::digest::{Context, SHA256, digest};
 use bytes::Bytes;
+use common_decode::path::{Step, protobuf_path};
 
 use crate::named_enum;
 use crate::object::encryption::Keyring;
-use crate::object::wire::{Field, fields};
 use crate::object::{Encoding, Header, Owner, document};
 use crate::scope::Scope;
+use crate::scope::own_fields::{bytes_field, pointer_names, remaining_fields, remove_from_json};
 use crate::scope::profiles::Profiles;
+
+/// Field numbers in an object, and in the spec of a ReplicaSet.
+const METADATA: u32 = 1;
+const SPEC: u32 = 2;
+const REPLICAS: u32 = 1;
 
 /// Field numbers in ObjectMeta. Source: k8s.io/apimachinery/pkg/apis/meta/v1/generated.proto.
 const GENERATION: u32 = 7;
@@ -28,8 +34,12 @@ const CONTROLLER_ANNOTATIONS: [&str; 4] = [
 const SECRET_DATA: u32 = 2;
 const SECRET_TYPE: u32 = 3;
 const TOKEN: &[u8] = b"kubernetes.io/service-account-token";
-const TOKEN_CA_KEY: &[u8] = b"ca.crt";
-const MAP_ENTRY_KEY: u32 = 1;
+const TOKEN_CA_KEY: &str = "ca.crt";
+
+/// Field numbers in a ClusterRole. With an aggregation rule, each cluster's controller fills the rules from its own roles.
+/// Source: pkg/controller/clusterroleaggregation.
+const RULES: u32 = 2;
+const AGGREGATION_RULE: u32 = 3;
 
 named_enum! {
     /// How two values differ.
@@ -136,99 +146,69 @@ fn desired_state_from_protobuf(
     const ENVELOPE: usize = 4;
     const RAW: u32 = 2;
     let raw = bytes_field(plain.get(ENVELOPE..)?, RAW)?;
-    let own = profiles.own_fields(header).flat_map(|profile| &profile.own_protobuf_fields);
-    let own: Vec<&[u32]> = own.map(Vec::as_slice).collect();
-    let is_token = header.kind == "Secret"
-        && fields(raw).filter_map(Result::ok).any(|(tag, field)| tag == SECRET_TYPE && field.bytes() == Ok(TOKEN));
-    let mut remaining = Vec::new();
-    for field in fields(raw) {
-        match field.ok()? {
-            (tag, _) if own.contains(&&[tag][..]) => {}
-            (tag, Field::Bytes(message)) if tag != 1 && !subpaths(&own, tag).is_empty() => {
-                remaining.push((100 + tag, encode_without(message, &subpaths(&own, tag))?));
-            }
-            (SECRET_DATA, Field::Bytes(entry))
-                if is_token && bytes_field(entry, MAP_ENTRY_KEY) == Some(TOKEN_CA_KEY) => {}
-            (1, Field::Bytes(metadata)) => {
-                for field in fields(metadata) {
-                    let (tag, field) = field.ok()?;
-                    let is_ignored = match tag {
-                        GENERATION | MANAGED_FIELDS => true,
-                        ANNOTATIONS => is_controller_annotation(field),
-                        OWNER_REFERENCES => is_ignored_owner(field, ignored_owners),
-                        _ => false,
-                    };
-                    if is_ignored {
-                        continue;
-                    }
-                    remaining.push((tag, bytes(field)));
-                }
-            }
-            // The Deployment controller sets `spec.replicas` (field 1).
-            (2, Field::Bytes(spec)) if header.kind == "ReplicaSet" && header.owners.iter().any(is_deployment) => {
-                for field in fields(spec) {
-                    let (tag, field) = field.ok()?;
-                    if tag != 1 {
-                        remaining.push((200 + tag, bytes(field)));
-                    }
-                }
-            }
-            (tag, field) => remaining.push((100 + tag, bytes(field))),
-        }
+    let pointers: Vec<Vec<String>> = own_pointers(profiles, header).collect();
+    let mut own: Vec<Vec<Step<'_>>> = controller_fields(header, raw);
+    own.extend(pointers.iter().filter_map(|names| protobuf_path(&header.api_version, &header.kind, names)));
+    for numbers in profiles.own_fields(header).flat_map(|profile| &profile.own_protobuf_fields) {
+        own.push(numbers.iter().map(|number| Step::Items(*number, None)).collect());
     }
+
+    // Stored digests depend on which messages are listed field by field, and on the offsets of their numbers.
+    let mut listed = vec![(METADATA, 0)];
+    if is_scaled_by_deployment(header) {
+        listed.push((SPEC, 200));
+    }
+    let mut remaining = Vec::new();
+    for (number, offset) in listed {
+        let paths = own.iter().filter_map(|path| path.split_first());
+        let paths: Vec<&[Step<'_>]> = paths.filter(|(step, _)| step.number() == number).map(|(_, rest)| rest).collect();
+        if paths.iter().all(|path| !path.is_empty()) {
+            let fields = remaining_fields(bytes_field(raw, number).unwrap_or_default(), &paths)?;
+            remaining.extend(fields.into_iter().map(|(tag, content)| (offset + tag, content)));
+        }
+        own.push(vec![Step::Field(number)]);
+    }
+    let paths: Vec<&[Step<'_>]> = own.iter().map(Vec::as_slice).collect();
+    remaining.extend(remaining_fields(raw, &paths)?.into_iter().map(|(tag, content)| (100 + tag, content)));
+    remaining.retain(|(tag, content)| *tag != OWNER_REFERENCES || !is_ignored_owner(content, ignored_owners));
     // Map entries can be encoded in any order.
     remaining.sort();
     Some(DesiredState::Protobuf(remaining))
 }
 
+/// The paths of the fields that Kubernetes' own controllers write in this object, apart from those in the profiles.
+fn controller_fields(header: &Header, raw: &[u8]) -> Vec<Vec<Step<'static>>> {
+    let annotations = CONTROLLER_ANNOTATIONS.map(|name| Step::Entry(ANNOTATIONS, name));
+    let in_metadata = [Step::Field(GENERATION), Step::Field(MANAGED_FIELDS)].into_iter().chain(annotations);
+    let mut paths: Vec<_> = in_metadata.map(|step| vec![Step::Field(METADATA), step]).collect();
+    if header.kind == "Secret" && bytes_field(raw, SECRET_TYPE) == Some(TOKEN) {
+        paths.push(vec![Step::Entry(SECRET_DATA, TOKEN_CA_KEY)]);
+    }
+    if is_scaled_by_deployment(header) {
+        paths.push(vec![Step::Field(SPEC), Step::Field(REPLICAS)]);
+    }
+    if is_cluster_role(header) && bytes_field(raw, AGGREGATION_RULE).is_some() {
+        paths.push(vec![Step::Field(RULES)]);
+    }
+    paths
+}
+
+/// The names in each pointer that a profile lists for the object's kind.
+fn own_pointers<'a>(profiles: &'a Profiles, header: &'a Header) -> impl Iterator<Item = Vec<String>> {
+    profiles.own_fields(header).flat_map(|profile| &profile.own_fields).map(|pointer| pointer_names(pointer))
+}
+
 /// Whether an owner reference has one of these UIDs (its field 4).
-fn is_ignored_owner(owner: Field<'_>, ignored_owners: &[&str]) -> bool {
-    let uid = owner.bytes().ok().and_then(|owner| bytes_field(owner, 4));
-    uid.is_some_and(|uid| ignored_owners.iter().any(|ignored| ignored.as_bytes() == uid))
+fn is_ignored_owner(owner: &[u8], ignored_owners: &[&str]) -> bool {
+    bytes_field(owner, 4).is_some_and(|uid| ignored_owners.iter().any(|ignored| ignored.as_bytes() == uid))
 }
 
-/// The paths that start with field `tag`, without that first element.
-fn subpaths<'a>(paths: &[&'a [u32]], tag: u32) -> Vec<&'a [u32]> {
-    paths.iter().filter_map(|path| path.strip_prefix(&[tag])).collect()
+fn is_scaled_by_deployment(header: &Header) -> bool {
+    header.kind == "ReplicaSet" && header.owners.iter().any(|owner| owner.kind == "Deployment")
 }
 
-/// Encodes a message without the fields at `paths`. The result is only for comparison, and is not valid protobuf.
-fn encode_without(message: &[u8], paths: &[&[u32]]) -> Option<Vec<u8>> {
-    let mut remaining = Vec::new();
-    for field in fields(message) {
-        let (tag, field) = field.ok()?;
-        let nested_paths = subpaths(paths, tag);
-        let content = match field {
-            _ if nested_paths.iter().any(|rest| rest.is_empty()) => continue,
-            Field::Bytes(message) if !nested_paths.is_empty() => encode_without(message, &nested_paths)?,
-            _ => bytes(field),
-        };
-        remaining.extend(tag.to_le_bytes());
-        remaining.extend(content.len().to_le_bytes());
-        remaining.extend(content);
-    }
-    Some(remaining)
-}
-
-fn bytes_field(message: &[u8], number: u32) -> Option<&[u8]> {
-    fields(message).filter_map(Result::ok).find(|(tag, _)| *tag == number).and_then(|(_, field)| field.bytes().ok())
-}
-
-fn is_deployment(owner: &Owner) -> bool {
-    owner.kind == "Deployment"
-}
-
-fn is_controller_annotation(entry: Field<'_>) -> bool {
-    let key = entry.bytes().ok().and_then(|entry| bytes_field(entry, MAP_ENTRY_KEY));
-    key.is_some_and(|key| CONTROLLER_ANNOTATIONS.iter().any(|known| known.as_bytes() == key))
-}
-
-fn bytes(field: Field<'_>) -> Vec<u8> {
-    match field {
-        Field::Bytes(bytes) => bytes.to_vec(),
-        Field::Number(number) => number.to_le_bytes().to_vec(),
-        Field::Fixed => Vec::new(),
-    }
+fn is_cluster_role(header: &Header) -> bool {
+    header.kind == "ClusterRole" && header.api_version.starts_with("rbac.authorization.k8s.io/")
 }
 
 fn desired_state_from_json(
@@ -245,39 +225,27 @@ fn desired_state_from_json(
             owners.retain(|owner| !owner["uid"].as_str().is_some_and(|uid| ignored_owners.contains(&uid)));
         }
     }
-    for pointer in profiles.own_fields(header).flat_map(|profile| &profile.own_fields) {
-        let path: Vec<String> =
-            pointer.split('/').skip(1).map(|name| name.replace("~1", "/").replace("~0", "~")).collect();
-        remove(&mut object, &path);
+    if is_cluster_role(header) && object["aggregationRule"].is_object() {
+        object.as_object_mut()?.remove("rules");
+    }
+    for names in own_pointers(profiles, header) {
+        remove_from_json(&mut object, &names);
     }
     Some(DesiredState::Json(object))
-}
-
-/// Removes the field at `path` and any parent that becomes empty, because one cluster may not have written the parent
-/// yet.
-fn remove(value: &mut serde_json::Value, path: &[String]) {
-    match (value, path) {
-        (serde_json::Value::Array(items), [first, rest @ ..]) => {
-            let is_named = |index: usize| first == "*" || *first == index.to_string();
-            items.iter_mut().enumerate().filter(|(index, _)| is_named(*index)).for_each(|(_, item)| remove(item, rest));
-        }
-        (serde_json::Value::Object(fields), [first, rest @ ..]) => {
-            let Some(field) = fields.get_mut(first) else { return };
-            remove(field, rest);
-            if rest.is_empty() || field.as_object().is_some_and(serde_json::Map::is_empty) {
-                fields.remove(first);
-            }
-        }
-        _ => {}
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scope::{ScopeConfig, profile};
 
     fn drift_between(primary: &Bytes, standby: &Bytes) -> Drift {
-        let scope = Scope::new(&Default::default()).unwrap();
+        drift_with_profiles("", primary, standby)
+    }
+
+    fn drift_with_profiles(profiles: &str, primary: &Bytes, standby: &Bytes) -> Drift {
+        let config = ScopeConfig { profiles: profile::parse(profiles).unwrap(), ..ScopeConfig::default() };
+        let scope = Scope::new(&config).unwrap();
         Drift::between(&scope, &Keyring::none(), b"/registry/acme.io/widgets/apps/a", primary, standby)
     }
 
@@ -340,6 +308,74 @@ mod tests {
         // The third field of a Secret is its type.
         let secret = protobuf(b"Secret", b"data", b"Opaque", b"mine");
         assert_eq!(drift_between(&secret, &protobuf(b"Secret", b"data", b"other", b"mine")), Drift::Content);
+    }
+
+    /// An object with these fields after its metadata.
+    fn stored(api_version: &str, kind: &str, annotations: &[(&str, &str)], fields: &[(u8, &[u8])]) -> Bytes {
+        let mut metadata = message(&[(1, b"a"), (5, b"uid")]);
+        for (name, value) in annotations {
+            metadata.extend(message(&[(12, &message(&[(1, name.as_bytes()), (2, value.as_bytes())]))]));
+        }
+        let raw = [message(&[(1, &metadata)]), message(fields)].concat();
+        let type_meta = message(&[(1, api_version.as_bytes()), (2, kind.as_bytes())]);
+        [b"k8s\0".to_vec(), message(&[(1, &type_meta), (2, &raw)])].concat().into()
+    }
+
+    #[test]
+    fn rules_are_the_clusters_own_only_in_an_aggregated_role() {
+        let role = |fields: &[(u8, &[u8])]| stored("rbac.authorization.k8s.io/v1", "ClusterRole", &[], fields);
+        let aggregated = role(&[(2, b"get"), (3, b"selector")]);
+        assert_eq!(drift_between(&aggregated, &role(&[(2, b"get"), (2, b"list"), (3, b"selector")])), Drift::Status);
+        assert_eq!(drift_between(&aggregated, &role(&[(3, b"selector")])), Drift::Status);
+        assert_eq!(drift_between(&aggregated, &role(&[(2, b"get"), (3, b"other")])), Drift::Content);
+        assert_eq!(drift_between(&aggregated, &role(&[(2, b"get")])), Drift::Content);
+        assert_eq!(drift_between(&role(&[(2, b"get")]), &role(&[(2, b"list")])), Drift::Content);
+
+        let json = |verb: &str, aggregation: &str| {
+            format!(
+                r#"{{"apiVersion":"rbac.authorization.k8s.io/v1","kind":"ClusterRole","metadata":{{"uid":"u"}},"rules":[{{"verbs":["{verb}"]}}],"aggregationRule":{aggregation}}}"#
+            )
+        };
+        assert_eq!(drift(&json("get", "{}"), &json("list", "{}")), Drift::Status);
+        assert_eq!(drift(&json("get", "null"), &json("list", "null")), Drift::Content);
+    }
+
+    #[test]
+    fn ranchers_public_endpoints_are_the_clusters_own() {
+        const NAME: &str = "field.cattle.io/publicEndpoints";
+        for (api_version, kind) in [("v1", "Service"), ("apps/v1", "Deployment"), ("networking.k8s.io/v1", "Ingress")] {
+            let annotated = |annotations: &[(&str, &str)]| stored(api_version, kind, annotations, &[]);
+            let primary = annotated(&[(NAME, "a")]);
+            assert_eq!(drift_between(&primary, &annotated(&[(NAME, "b")])), Drift::Status, "{kind}");
+            assert_eq!(drift_between(&primary, &annotated(&[])), Drift::Status, "{kind}");
+            assert_eq!(drift_between(&primary, &annotated(&[(NAME, "b"), ("mine", "")])), Drift::Content, "{kind}");
+        }
+    }
+
+    #[test]
+    fn own_fields_apply_to_protobuf_objects() {
+        let service = |first: &[u8], second: &[u8]| {
+            let spec = message(&[(1, &message(&[(1, first)])), (1, &message(&[(1, second)]))]);
+            stored("v1", "Service", &[], &[(2, &spec)])
+        };
+        let map = |key: &[u8]| stored("v1", "ConfigMap", &[], &[(2, &message(&[(1, key), (2, b"x")]))]);
+        let empty_map = stored("v1", "ConfigMap", &[], &[]);
+        let route = |site| stored("route.openshift.io/v1", "Route", &[("site", site)], &[]);
+        let budget = |spec: &[u8]| stored("policy/v1", "PodDisruptionBudget", &[], &[(2, spec)]);
+        let with_selector = budget(&message(&[(2, &message(&[(1, &message(&[(1, b"site"), (2, b"a")]))]))]));
+        for (kind, pointer, primary, standby, expected) in [
+            ("Service", "/spec/ports/*/name", service(b"a", b"b"), service(b"c", b"d"), Drift::Status),
+            ("Service", "/spec/ports/1/name", service(b"a", b"b"), service(b"a", b"d"), Drift::Status),
+            ("Service", "/spec/ports/1/name", service(b"a", b"b"), service(b"c", b"b"), Drift::Content),
+            ("ConfigMap", "/data/site", map(b"site"), empty_map.clone(), Drift::Status),
+            ("ConfigMap", "/data/site", map(b"other"), empty_map, Drift::Content),
+            ("Route", "/metadata/annotations/site", route("a"), route("b"), Drift::Status),
+            ("PodDisruptionBudget", "/spec/selector/matchLabels/site", with_selector, budget(b""), Drift::Status),
+        ] {
+            let profiles = format!("- {{kinds: [{kind}], own-fields: ['{pointer}']}}");
+            assert_eq!(drift_with_profiles(&profiles, &primary, &standby), expected, "{pointer}");
+            assert_eq!(drift_between(&primary, &standby), Drift::Content, "{pointer}");
+        }
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::etcd::kv::KeyRange;
 use crate::scope::profile::Profile;
-use crate::scope::profiles::{UNHASHED_PATTERNS, local_lines};
+use crate::scope::profiles::{UNHASHED_PATTERNS, fingerprint_patterns};
 use crate::scope::{EXCLUDED_NAMESPACES, Fingerprint, Scope, ScopeConfig, platform, with_slashes};
 
 /// The patterns of the cluster-local policy of release 14450b8, one per line.
@@ -13,8 +13,8 @@ const FIRST_POLICY: &str = include_str!("policy-14450b8.txt");
 /// The cluster-local policy of release c497b89.
 const SECOND_POLICY: &str = include_str!("policy-c497b89.txt");
 
-/// The local patterns that the profiles have gained since then, oldest first. List new patterns here, so that existing
-/// pairs resume without a resync.
+/// The local patterns that the profiles have gained since then, oldest first. Later entries are
+/// [unhashed](Profile::unhashed), so they need no place here.
 const ADDED_PATTERNS: [&[&str]; 3] = [
     &["configmaps/*/etcd-sync-role", "apiregistration.k8s.io/apiservices/v1beta1.clusterpedia.io"],
     &["namespaces/clusternet-system*", "*/clusternet-system*/**", "*/*/clusternet-system*/**"],
@@ -72,7 +72,7 @@ impl Scope {
 /// The cluster-local policies since release c497b89, with the operator's profiles, that are a part of today's.
 fn earlier_policies(own: &[Profile]) -> Vec<BTreeSet<String>> {
     let of_operator: Vec<String> = own.iter().flat_map(Profile::patterns).collect();
-    let current: BTreeSet<String> = local_lines(own).into_iter().map(|line| line.pattern).collect();
+    let current = fingerprint_patterns(own);
     let added_by_operator = of_operator.iter().filter(|pattern| current.contains(*pattern)).cloned();
     let mut policies = vec![SECOND_POLICY.lines().map(String::from).chain(added_by_operator).collect::<BTreeSet<_>>()];
     let mut patterns = current.clone();

@@ -8,10 +8,12 @@ pub mod controllers;
 pub mod definitions;
 pub mod directory;
 mod error;
+pub mod filtered_owners;
 mod fingerprint;
 mod including;
 mod kinds;
 mod lease_pattern;
+pub(crate) mod own_fields;
 pub mod platform;
 pub mod pods;
 pub mod policy;
@@ -94,7 +96,7 @@ impl Scope {
         let mut rules = rules(config, &prefixes)?;
         let lines = local_lines(&config.profiles);
         let is_hashed = |pattern: &String| !profiles::UNHASHED_PATTERNS.contains(&pattern.as_str());
-        let patterns = lines.iter().map(|line| line.pattern.clone()).filter(is_hashed).collect();
+        let patterns = profiles::fingerprint_patterns(&config.profiles).into_iter().filter(is_hashed).collect();
         let mut policy = Policy::default();
         for line in lines {
             let pattern = line.pattern.clone();
@@ -313,8 +315,8 @@ impl Scope {
     }
 
     /// A hash of the normalized configuration and the policy's patterns, as 16 hex digits. It changes whenever a
-    /// decision could, except for `UNHASHED_PATTERNS`. Explanations are not hashed, and only the order of the rules
-    /// matters.
+    /// decision could, except for `UNHASHED_PATTERNS` and unhashed profiles. Explanations are not hashed, and only the
+    /// order of the rules matters.
     pub fn fingerprint(&self) -> String {
         self.fingerprint.to_string()
     }

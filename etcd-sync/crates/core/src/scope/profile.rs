@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::scope::directory::directory_of;
 use crate::scope::lease_pattern::is_pattern;
+use crate::scope::own_fields::KindName;
 use crate::scope::policy::{PatternError, Policy};
 
 /// Maximum total number of resources, keys, kinds, controllers and namespaces in one file.
@@ -41,6 +42,9 @@ pub struct Profile {
     pub class: Option<Class>,
     /// The name of a group of built-in local entries, for reports.
     pub label: Option<String>,
+    /// The scope's fingerprint omits this built-in local entry, so that adding it starts no resync of existing pairs.
+    #[serde(skip_serializing)]
+    pub unhashed: bool,
     /// All objects of the resources are routinely deleted within a minute, so the brake does not stop that.
     pub turnover: bool,
     /// Each cluster creates and removes such objects for itself. The brake never counts them, and a comparison explains
@@ -65,7 +69,7 @@ pub struct Profile {
     pub lock_annotations: Vec<String>,
     /// The kinds to which `own_fields` and `own_protobuf_fields` apply, as `Kind` or `Kind.group`.
     pub kinds: Vec<String>,
-    /// JSON pointers to fields that each cluster writes for itself. `*` is every element of a list.
+    /// JSON pointers to fields that each cluster writes for itself. `*` is every element of a list or map.
     pub own_fields: Vec<String>,
     /// Like `own_fields`, as paths of protobuf field numbers.
     pub own_protobuf_fields: Vec<Vec<u32>>,
@@ -98,13 +102,22 @@ pub enum EntryError {
     BadPattern { pattern: String, problem: PatternError },
     #[error("{0:?} is not a JSON pointer: write it like /spec/caBundle")]
     BadPointer(String),
+    #[error("{0:?} is not a kind: write it like Service, Deployment.apps or Widget.example.com")]
+    BadKind(String),
+    #[error(
+        "{0:?} would have no effect, because it is no known field of these kinds. Write `/` in a name as `~1`, and a \
+         custom kind with its group. For a protobuf field that etcd-sync does not know, use `own-protobuf-fields`"
+    )]
+    UnknownField(String),
+    #[error("a path in `own-protobuf-fields` is empty or contains 0: write it like [2, 1]")]
+    BadFieldNumbers,
     #[error(
         "it matches nothing: set `resources`, `keys`, `kinds`, `controllers`, `run-namespaces` or `lock-annotations`"
     )]
     MatchesNothing,
     #[error("`lock-annotations` applies to all ConfigMaps and Endpoints: give it an entry of its own, without `class`")]
     LockAnnotationsNotAlone,
-    #[error("`removable` needs `class: wait`")]
+    #[error("`removable` needs `class: wait` or `class: acts-outside`")]
     RemovableWithoutWait,
     #[error("`stays-live` needs `class: acts-outside`")]
     LiveWithoutActing,
@@ -184,6 +197,16 @@ impl Profile {
         if let Some(pointer) = self.own_fields.iter().find(|pointer| !pointer.starts_with('/')) {
             return Err(EntryError::BadPointer(pointer.clone()));
         }
+        if let Some(kind) = self.kinds.iter().find(|kind| !KindName::new(kind).is_possible()) {
+            return Err(EntryError::BadKind(kind.clone()));
+        }
+        let has_effect = |pointer: &str| self.kinds.iter().any(|kind| KindName::new(kind).can_omit(pointer));
+        if let Some(pointer) = self.own_fields.iter().find(|pointer| !self.kinds.is_empty() && !has_effect(pointer)) {
+            return Err(EntryError::UnknownField(pointer.clone()));
+        }
+        if self.own_protobuf_fields.iter().any(|path| path.is_empty() || path.contains(&0)) {
+            return Err(EntryError::BadFieldNumbers);
+        }
         if let Some(pattern) = self.controllers.iter().find(|pattern| !is_pattern(pattern)) {
             return Err(EntryError::BadController(pattern.clone()));
         }
@@ -203,7 +226,10 @@ impl Profile {
                 !self.lock_annotations.is_empty() && (names_keys || !self.kinds.is_empty() || self.class.is_some()),
                 EntryError::LockAnnotationsNotAlone,
             ),
-            (self.removable && self.class != Some(Class::Wait), EntryError::RemovableWithoutWait),
+            (
+                self.removable && !matches!(self.class, Some(Class::Wait | Class::ActsOutside)),
+                EntryError::RemovableWithoutWait,
+            ),
             (self.stays_live.is_some() && self.class != Some(Class::ActsOutside), EntryError::LiveWithoutActing),
             (has_fields == self.kinds.is_empty(), EntryError::UnpairedKinds),
             (
@@ -265,6 +291,11 @@ mod tests {
             ("{controllers: [a/b], keeps-pods: true}", "needs `run-namespaces`"),
             ("{kinds: [Widget]}", "together with `own-fields`"),
             ("{kinds: [Widget], own-fields: [spec.ca]}", "JSON pointer"),
+            ("{kinds: [services], own-fields: [/spec]}", "not a kind"),
+            ("{kinds: [Service.v1], own-fields: [/spec]}", "not a kind"),
+            ("{kinds: [Service], own-fields: [/spec/clusterIp]}", "no effect"),
+            ("{kinds: [Service], own-protobuf-fields: [[]]}", "is empty"),
+            ("{controllers: [a/b], own-fields: [/spec]}", "together with `own-fields`"),
         ] {
             let problem = parse(&format!("- {{resources: [a], turnover: true}}\n- {entry}")).unwrap_err().to_string();
             assert!(problem.starts_with("entry 2: ") && problem.contains(expected), "{problem}");

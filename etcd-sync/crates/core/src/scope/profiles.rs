@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use crate::object::{Header, LOCK_KINDS};
 use crate::scope::by_resource::ByResource;
 use crate::scope::directory::directory_of;
+use crate::scope::own_fields::KindName;
 use crate::scope::policy::{ADD_ON, Line};
 use crate::scope::profile::{BUILT_IN, Class, Profile};
 
-/// Local patterns that the fingerprint omits. Few clusters have these resources, and a new fingerprint would
-/// affect every pair: during an upgrade, each change of the leader would start a resync.
+/// Local patterns that the fingerprint omits, even in the operator's profiles. A new fingerprint would affect every pair:
+/// during an upgrade, each change of the leader would start a resync. New entries use [`Profile::unhashed`].
 pub(crate) const UNHASHED_PATTERNS: &[&str] = &[
     "cluster.alauda.io/moduleinfoes/global-*",
     "compositepodgroups/**",
@@ -166,20 +167,26 @@ impl Profiles {
 
     /// The profiles that list cluster-specific fields for the object's kind.
     pub fn own_fields<'a>(&'a self, header: &'a Header) -> impl Iterator<Item = &'a Profile> {
-        let group = header.api_version.split_once('/').map_or("", |(group, _)| group);
-        let is_named = move |kind: &String| match kind.split_once('.') {
-            Some(named) => named == (&header.kind, group),
-            None => *kind == header.kind,
-        };
+        let is_named = move |kind: &String| KindName::new(kind).matches(&header.api_version, &header.kind);
         self.own_fields.iter().filter(move |profile| profile.kinds.iter().any(is_named))
     }
 }
 
 /// The cluster-local policy: the patterns of all local entries, without those that the operator has given another class.
 pub fn local_lines(own: &[Profile]) -> Vec<Line> {
+    lines_of(own, BUILT_IN.iter())
+}
+
+/// The patterns of [`local_lines`], without those of the built-in entries that the fingerprint omits.
+pub(crate) fn fingerprint_patterns(own: &[Profile]) -> BTreeSet<String> {
+    let hashed = BUILT_IN.iter().filter(|profile| !profile.unhashed);
+    lines_of(own, hashed).into_iter().map(|line| line.pattern).collect()
+}
+
+fn lines_of<'a>(own: &'a [Profile], built_in: impl Iterator<Item = &'a Profile>) -> Vec<Line> {
     let mut decided = BTreeSet::new();
     let mut lines = Vec::new();
-    for (index, profile) in own.iter().chain(BUILT_IN.iter()).enumerate().filter(|(_, entry)| entry.class.is_some()) {
+    for (index, profile) in own.iter().chain(built_in).enumerate().filter(|(_, entry)| entry.class.is_some()) {
         let label = profile.label.as_deref().filter(|_| index >= own.len()).unwrap_or(ADD_ON);
         for pattern in profile.patterns() {
             if decided.insert(pattern.clone()) && profile.class == Some(Class::Local) {
@@ -193,6 +200,7 @@ pub fn local_lines(own: &[Profile]) -> Vec<Line> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scope::controllers::Controller;
     use crate::scope::lease_pattern::matches_any;
     use crate::scope::profile::parse;
     use crate::scope::{Scope, ScopeConfig};
@@ -292,6 +300,75 @@ mod tests {
         assert!(scope.is_local_add_on(&key("karpenter.sh/nodeclaims")));
         assert!(scope.in_scope(&key("karpenter.sh/nodepools")));
         assert_eq!(scope.fingerprint(), "06db55f43b04d9f2", "the fingerprint of 0.6.0");
+    }
+
+    #[test]
+    fn operators_entry_stays_in_the_fingerprint_when_it_becomes_built_in() {
+        let own = parse("- {resources: [virtualmachineinstances.kubevirt.io], class: local}").unwrap();
+        let pattern = "kubevirt.io/virtualmachineinstances/**";
+        assert!(fingerprint_patterns(&own).contains(pattern) && !fingerprint_patterns(&[]).contains(pattern));
+    }
+
+    #[test]
+    fn agents_are_local_and_keep_running() {
+        let scope = default_scope();
+        for namespace in [
+            "cattle-system",
+            "cattle-fleet-system",
+            "open-cluster-management-agent",
+            "open-cluster-management-agent-addon",
+            "karmada-system",
+            "k0s-autopilot",
+        ] {
+            assert!(!scope.in_scope(&key(&format!("secrets/{namespace}"))), "{namespace}");
+            assert!(!scope.blocks_pods("/registry/", namespace), "{namespace}");
+            let lease = key(&format!("leases/{namespace}"));
+            assert_eq!(scope.controller(&lease), Controller::InExcludedNamespace, "{namespace}");
+        }
+        for namespace in ["cattle-global-data", "fleet-default", "open-cluster-management-hub", "d8-shop"] {
+            assert!(scope.in_scope(&key(&format!("secrets/{namespace}"))), "{namespace}");
+        }
+    }
+
+    #[test]
+    fn included_namespace_of_a_server_is_copied_without_the_agents_credentials() {
+        let included_namespaces = ["cattle-system", "cattle-fleet-system", "karmada-system"].map(String::from).into();
+        let scope = Scope::new(&ScopeConfig { included_namespaces, ..ScopeConfig::default() }).unwrap();
+        for (relative, expected) in [
+            ("namespaces/cattle-system", true),
+            ("deployments/cattle-system/rancher", true),
+            ("deployments/cattle-fleet-system/fleet-controller", true),
+            ("secrets/karmada-system/karmada-cert", true),
+            ("secrets/cattle-system/cattle-credentials-5ec1f7e", false),
+            ("secrets/cattle-system/stv-aggregation", false),
+            ("secrets/cattle-fleet-system/fleet-agent", false),
+        ] {
+            assert_eq!(scope.in_scope(format!("/registry/{relative}").as_bytes()), expected, "{relative}");
+        }
+    }
+
+    #[test]
+    fn own_machines_networks_and_plans_are_local() {
+        let scope = default_scope();
+        for (relative, is_local) in [
+            ("autopilot.k0sproject.io/controlnodes/controller-0", true),
+            ("autopilot.k0sproject.io/plans/autopilot", true),
+            ("etcd.k0sproject.io/etcdmembers/controller-0", true),
+            ("kops.k8s.io/hosts/kops-system/vm0", true),
+            ("crd.projectcalico.org/ippools/default-pool", true),
+            ("crd.projectcalico.org/ippools/shop", false),
+            ("cluster.k8s.io/machinedeployments/workers/pool", true),
+            ("anywhere.eks.amazonaws.com/clusters/fleet/mgmt", true),
+            ("cluster.x-k8s.io/machines/eksa-system/mgmt-0", true),
+            ("cluster.x-k8s.io/machines/fleet/shop-0", false),
+            ("deckhouse.io/nodegroups/master", true),
+            ("deckhouse.io/yandexinstanceclasses/worker", true),
+            ("deckhouse.io/clusterauthorizationrules/admins", false),
+            ("operator.open-cluster-management.io/klusterlets/klusterlet", true),
+            ("operator.open-cluster-management.io/klusterlets/klusterlet-hosted", false),
+        ] {
+            assert_eq!(scope.is_local_add_on(format!("/registry/{relative}").as_bytes()), is_local, "{relative}");
+        }
     }
 
     #[test]

@@ -7,6 +7,8 @@
 # `acts-outside` resources wait for the promotion, unless `stays-live` gives a reason. The first entry that gives a resource a class
 # applies, so put an exception before its group.
 #
+# Give a new `local` entry `unhashed: true`, so that the scope's fingerprint stays the same.
+#
 # `controllers` lists Leases that are never held, as NAMESPACE/LEASE. List only what a standby needs for itself, and remember that
 # such a controller also sees the copied objects.
 #
@@ -495,6 +497,7 @@
 # Kubernetes and the platform: objects that change resources outside the cluster
 - resources: [cronjobs.batch, jobs.batch]
   class: acts-outside
+  removable: true
   why: The Jobs run on both clusters.
   source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controller/cronjob
 - resources: ["*.platform.tkestack.io"]
@@ -969,6 +972,160 @@
   why: The controller and its Jobs upgrade the standby's own nodes.
   source: https://github.com/rancher/system-upgrade-controller/blob/032b131d8e09/manifests/system-upgrade-controller.yaml
 
+# k0s
+- resources: [controlnodes.autopilot.k0sproject.io, etcdmembers.etcd.k0sproject.io]
+  class: local
+  unhashed: true
+  why: Each stands for a controller or an etcd member of one cluster, and can make it update or leave.
+  source: https://github.com/k0sproject/k0s/tree/794864cf9625/static/_crds
+- resources: [plans.autopilot.k0sproject.io, updateconfigs.autopilot.k0sproject.io]
+  class: local
+  unhashed: true
+  why: A copy would update the standby's nodes by the primary's plan.
+  source: https://github.com/k0sproject/k0s/tree/794864cf9625/static/_crds/autopilot
+- keys:
+    - namespaces/k0s-autopilot
+    - "*/k0s-autopilot/**"
+    - "*/*/k0s-autopilot/**"
+  class: local
+  unhashed: true
+  why: The controllers that update this cluster's nodes elect their leader here.
+  source: https://github.com/k0sproject/k0s/blob/794864cf9625/pkg/autopilot/controller/root_controller.go
+- keys:
+    - namespaces/k0s-system
+    - "*/k0s-system/**"
+    - "*/*/k0s-system/**"
+  class: local
+  unhashed: true
+  why: k0s collects the metrics of this cluster's control plane here.
+  source: https://github.com/k0sproject/k0s/blob/794864cf9625/pkg/component/controller/metrics.go
+
+# Talos
+- resources: [serviceaccounts.talos.dev]
+  class: acts-outside
+  why: The standby would issue credentials for its own machines, and overwrite the copied Secret with them.
+  source: https://github.com/siderolabs/talos/blob/c63093375d6b/internal/app/machined/pkg/controllers/kubeaccess/serviceaccount/crd_controller.go
+
+# kOps
+- resources: [hosts.kops.k8s.io]
+  class: local
+  unhashed: true
+  why: Each has the key with which a machine may join one cluster.
+  source: https://github.com/kubernetes/kops/blob/0963d73cc5f7/k8s/crds/kops.k8s.io_hosts.yaml
+
+# Kubespray
+- keys: [crd.projectcalico.org/ippools/default-pool, crd.projectcalico.org/ippools/default-pool-ipv6]
+  class: local
+  unhashed: true
+  why: Kubespray creates these pools for the pod network of each cluster.
+  source: https://github.com/kubernetes-sigs/kubespray/blob/bd87c7f3fee8/roles/network_plugin/calico/tasks/install.yml
+
+# KubeKey
+- keys:
+    - namespaces/kubekey-system
+    - "*/kubekey-system/**"
+    - "*/*/kubekey-system/**"
+  class: local
+  unhashed: true
+  why: KubeKey stores the kubeconfig of this cluster here.
+  source: https://github.com/kubesphere/kubekey/blob/v3.1.10/cmd/kk/pkg/kubernetes/tasks.go
+- resources: ["*.kubekey.kubesphere.io"]
+  class: acts-outside
+  why: Both clusters would run the same playbooks on the hosts of an inventory.
+  source: https://github.com/kubesphere/kubekey/tree/e85c16d422b5/config/kubekey/crds
+
+# Kubermatic's machine-controller, as in KubeOne
+- resources: [machines.cluster.k8s.io, machinesets.cluster.k8s.io, machinedeployments.cluster.k8s.io]
+  class: local
+  unhashed: true
+  why: They are the workers of the cluster that stores them.
+  source: https://github.com/kubermatic/machine-controller/blob/9ac0070d8ff3/examples/machine-controller.yaml
+- keys:
+    - namespaces/cloud-init-settings
+    - "*/cloud-init-settings/**"
+    - "*/*/cloud-init-settings/**"
+  class: local
+  unhashed: true
+  why: New workers read from here how to join this cluster.
+  source: https://github.com/kubermatic/machine-controller/blob/9ac0070d8ff3/sdk/bootstrap/types.go
+
+# EKS Anywhere
+- resources: ["*.anywhere.eks.amazonaws.com"]
+  class: local
+  unhashed: true
+  why: They describe the machines, networks and upgrades of this cluster, and of the clusters that it has created.
+  source: https://github.com/aws/eks-anywhere/tree/14e8dee3567d/config/crd/bases
+- keys:
+    - namespaces/eksa-system
+    - "*/eksa-system/**"
+    - "*/*/eksa-system/**"
+  class: local
+  unhashed: true
+  why: The Cluster API objects of this cluster's own machines are here.
+  source: https://github.com/aws/eks-anywhere/blob/14e8dee3567d/docs/content/en/docs/clustermgmt/cluster-backup-restore/restore-cluster.md
+
+# Deckhouse
+- resources:
+    - instances.deckhouse.io
+    - nodegroups.deckhouse.io
+    - nodegroupconfigurations.deckhouse.io
+    - nodegroupoperations.deckhouse.io
+    - nodeoperations.deckhouse.io
+    - nodeusers.deckhouse.io
+    - sshcredentials.deckhouse.io
+    - staticinstances.deckhouse.io
+    - nodeconfigs.internal.deckhouse.io
+    - nodebootstrapconfigs.bootstrap.deckhouse.io
+    - fencingfailednodestates.node-manager.deckhouse.io
+  class: local
+  unhashed: true
+  why: They describe, configure and restart the machines of one cluster.
+  source: https://github.com/deckhouse/deckhouse/tree/55fc594b3386/modules/040-node-manager/crds
+- keys: [deckhouse.io/*instanceclasses/**]
+  class: local
+  unhashed: true
+  why: A copy would replace the standby's machines with those of the primary's cloud.
+  source: https://github.com/deckhouse/deckhouse/tree/55fc594b3386/modules/030-cloud-provider-yandex/crds
+- resources: ["*.control-plane.deckhouse.io"]
+  class: local
+  unhashed: true
+  why: They describe and change the control plane nodes of one cluster.
+  source: https://github.com/deckhouse/deckhouse/tree/55fc594b3386/modules/040-control-plane-manager/crds
+- resources:
+    - deckhousereleases.deckhouse.io
+    - moduleconfigs.deckhouse.io
+    - modulereleases.deckhouse.io
+    - cnimigrations.network.deckhouse.io
+    - cninodemigrations.network.deckhouse.io
+  class: local
+  unhashed: true
+  why: A copy would upgrade the standby, or change its network.
+  source: https://github.com/deckhouse/deckhouse/tree/55fc594b3386/deckhouse-controller/crds
+- keys:
+    - namespaces/d8-system
+    - "*/d8-system/**"
+    - "*/*/d8-system/**"
+    - namespaces/d8-cloud-instance-manager
+    - "*/d8-cloud-instance-manager/**"
+    - "*/*/d8-cloud-instance-manager/**"
+    - namespaces/d8-cloud-provider-*
+    - "*/d8-cloud-provider-*/**"
+    - "*/*/d8-cloud-provider-*/**"
+    - namespaces/d8-cni-*
+    - "*/d8-cni-*/**"
+    - "*/*/d8-cni-*/**"
+  class: local
+  unhashed: true
+  why: Deckhouse manages this cluster's own machines and network from here.
+  source: https://github.com/deckhouse/deckhouse/tree/55fc594b3386/modules
+
+# Gardener's machine-controller-manager
+# A shoot's own objects are in kube-system, and its machines are in the seed.
+- resources: ["*.machine.sapcloud.io"]
+  class: acts-outside
+  why: The controllers of both clusters would create and delete the same machines.
+  source: https://github.com/deckhouse/deckhouse/blob/55fc594b3386/modules/040-node-manager/crds/mcm.yaml
+
 # OpenShift
 - keys: [oauth/clients/console]
   class: local
@@ -1022,6 +1179,46 @@
   source: https://github.com/operator-framework/operator-lifecycle-manager/blob/086134119d57/doc/design/architecture.md
 
 # Rancher
+# Rancher's server and Fleet's controller use the namespaces of their agents. A pair that hosts them needs `--include-namespace`.
+- keys:
+    - namespaces/cattle-system
+    - "*/cattle-system/**"
+    - "*/*/cattle-system/**"
+    - namespaces/cattle-impersonation-system
+    - "*/cattle-impersonation-system/**"
+    - "*/*/cattle-impersonation-system/**"
+  class: local
+  unhashed: true
+  why: Rancher's agent runs here, and a copy would register the standby as the primary.
+  source: https://github.com/rancher/rancher/blob/ec9ac6a3fe68/pkg/agent/clean/cluster.go
+- keys: [secrets/cattle-system/cattle-credentials-*, secrets/cattle-system/stv-aggregation]
+  class: local
+  unhashed: true
+  why: Rancher knows a cluster by the token in these Secrets.
+  source: https://github.com/rancher/rancher/blob/ec9ac6a3fe68/pkg/agent/clean/credentials.go
+- keys: [clusterroles/cattle-admin, clusterrolebindings/cattle-admin-binding]
+  class: local
+  unhashed: true
+  why: Each cluster's registration gives its own agent these permissions.
+  source: https://github.com/rancher/rancher/blob/ec9ac6a3fe68/pkg/systemtemplate/template.go
+- keys: [clusterroles/cattle-impersonation-*, clusterrolebindings/cattle-impersonation-*]
+  class: local
+  unhashed: true
+  why: Rancher creates them in each cluster, for the accounts in cattle-impersonation-system.
+  source: https://github.com/rancher/rancher/blob/ec9ac6a3fe68/pkg/impersonation/impersonation.go
+- keys: [mutatingwebhookconfigurations/rancher.cattle.io, validatingwebhookconfigurations/rancher.cattle.io]
+  class: local
+  unhashed: true
+  why: Each cluster's webhook in cattle-system has its own CA, so a copy would make the API server refuse writes.
+  source: https://github.com/rancher/rancher/blob/ec9ac6a3fe68/pkg/controllers/management/usercontrollers/controller.go
+- kinds: [CronJob, DaemonSet, Deployment, Ingress, Job, ReplicaSet, ReplicationController, Service, StatefulSet]
+  own-fields: [/metadata/annotations/field.cattle.io~1publicEndpoints]
+  why: The agent of each cluster writes the addresses of its own nodes and load balancers.
+  source: https://github.com/rancher/rancher/tree/ec9ac6a3fe68/pkg/controllers/managementagent/endpoints
+- kinds: [Namespace]
+  own-fields: [/metadata/annotations/cattle.io~1status]
+  why: Rancher records its progress in each cluster's namespace, with the time.
+  source: https://github.com/rancher/rancher/blob/ec9ac6a3fe68/pkg/namespace/namespace_utils.go
 - keys: [management.cattle.io/nodes/local/*]
   class: local
   why: The nodes of the cluster named local are the machines that this Rancher itself runs on.
@@ -1052,6 +1249,26 @@
   source: https://github.com/rancher/backup-restore-operator/blob/0fc349a69a51/README.md
 
 # Fleet
+- keys:
+    - namespaces/cattle-fleet-system
+    - "*/cattle-fleet-system/**"
+    - "*/*/cattle-fleet-system/**"
+  class: local
+  unhashed: true
+  why: Fleet's agent runs here, and a copy would deploy the primary's bundles and report as the primary.
+  source: https://github.com/rancher/fleet/blob/2a05de5c66c4/internal/cmd/agent/register/register.go
+- keys: [secrets/cattle-fleet-system/fleet-agent, secrets/cattle-fleet-system/fleet-agent-bootstrap]
+  class: local
+  unhashed: true
+  why: Fleet knows a cluster by the credentials in these Secrets.
+  source: https://github.com/rancher/fleet/blob/2a05de5c66c4/internal/cmd/agent/register/register.go
+- keys:
+    - clusterroles/cattle-fleet-system-fleet-agent-role
+    - clusterrolebindings/cattle-fleet-system-fleet-agent-role-binding
+  class: local
+  unhashed: true
+  why: They are part of the installation of each cluster's own agent.
+  source: https://github.com/rancher/fleet/blob/2a05de5c66c4/internal/cmd/controller/agentmanagement/agent/manifest.go
 - resources: [clusters.fleet.cattle.io]
   class: acts-outside
   why: With the cluster's kubeconfig, the standby's Fleet can redeploy the downstream agent and point it at the standby.
@@ -1078,6 +1295,25 @@
   class: acts-outside
   why: The core, bootstrap, control plane and infrastructure providers of both clusters would create, join and delete real machines.
   source: https://github.com/kubernetes-sigs/cluster-api/blob/011ed380b5a1/docs/book/src/user/concepts.md
+
+# KubeVirt
+- resources: [virtualmachineinstances.kubevirt.io, virtualmachineinstancemigrations.kubevirt.io]
+  class: local
+  unhashed: true
+  why: Like a Pod, an instance runs on a node of one cluster. Each cluster starts its own for a VirtualMachine.
+  source: https://github.com/kubevirt/kubevirt-velero-plugin/pull/1
+- resources: [virtualmachines.kubevirt.io, virtualmachineinstancereplicasets.kubevirt.io, "*.pool.kubevirt.io"]
+  class: acts-outside
+  why: The controller runs in an excluded namespace, and would start a second instance of each machine.
+  source: https://github.com/kubevirt/kubevirt/blob/6676edd14ff4/pkg/virt-controller/watch/vm/vm.go
+- resources: ["*.backup.kubevirt.io", "*.clone.kubevirt.io", "*.export.kubevirt.io", "*.snapshot.kubevirt.io"]
+  class: acts-outside
+  why: The standby would snapshot, restore, clone or export the disks of machines that wait.
+  source: https://github.com/kubevirt/kubevirt/tree/6676edd14ff4/staging/src/kubevirt.io/api
+- resources: [datavolumes.cdi.kubevirt.io, dataimportcrons.cdi.kubevirt.io]
+  class: acts-outside
+  why: The standby would import the disks again into volumes of its own, and delete older imports.
+  source: https://github.com/kubevirt/containerized-data-importer/blob/083836027991/doc/os-image-poll-and-update.md
 
 # Karpenter
 - resources: [nodeclaims.karpenter.sh]
@@ -1166,6 +1402,35 @@
   source: https://github.com/vmware-tanzu/velero/blob/183ead3944d5/site/content/docs/main/how-velero-works.md
 
 # Open Cluster Management
+- keys:
+    - namespaces/open-cluster-management-agent*
+    - "*/open-cluster-management-agent*/**"
+    - "*/*/open-cluster-management-agent*/**"
+  class: local
+  unhashed: true
+  why: The agents run here, with the certificates by which the hub knows this cluster.
+  source: https://github.com/open-cluster-management-io/ocm/blob/1202d27fb4d4/pkg/operator/helpers/queuekey.go
+- keys: [operator.open-cluster-management.io/klusterlets/klusterlet]
+  class: local
+  unhashed: true
+  why: It has the name under which this cluster registers. The Klusterlets of hosted agents have other names.
+  source: https://github.com/open-cluster-management-io/ocm/blob/1202d27fb4d4/deploy/klusterlet/chart/klusterlet/templates/_helpers.tpl
+- keys:
+    - "clusterroles/open-cluster-management:klusterlet-registration:*"
+    - "clusterroles/open-cluster-management:klusterlet-work:*"
+    - "clusterroles/open-cluster-management:management:klusterlet-registration:*"
+    - "clusterrolebindings/open-cluster-management:klusterlet-registration:*"
+    - "clusterrolebindings/open-cluster-management:klusterlet-work:*"
+    - "clusterrolebindings/open-cluster-management:management:klusterlet-registration:*"
+  class: local
+  unhashed: true
+  why: Each cluster's operator maintains these permissions for its own agents.
+  source: https://github.com/open-cluster-management-io/ocm/tree/1202d27fb4d4/manifests/klusterlet
+- resources: [clusterproperties.about.k8s.io]
+  class: local
+  unhashed: true
+  why: They state facts about the cluster that stores them, such as its unique ID.
+  source: https://github.com/open-cluster-management-io/ocm/blob/1202d27fb4d4/manifests/klusterlet/managed/clusterproperties.crd.yaml
 - controllers: ["*/managed-cluster-lease"]
   why: This Lease is a heartbeat, so a renewed hold would make a silent managed cluster look alive.
   source: https://github.com/open-cluster-management-io/ocm/blob/33310619d903/pkg/registration/hub/lease/controller.go
@@ -1189,6 +1454,39 @@
   class: acts-outside
   why: Every agent that connects to the standby applies or removes these workloads in its managed cluster.
   source: https://github.com/open-cluster-management-io/api/blob/1d0a8b80f5eb/work/v1/types.go
+
+# Karmada
+# Its control plane uses the namespace of its agent. A pair that hosts it needs `--include-namespace`.
+- keys:
+    - namespaces/karmada-system
+    - "*/karmada-system/**"
+    - "*/*/karmada-system/**"
+  class: local
+  unhashed: true
+  why: In pull mode, the agent runs here with this cluster's name and certificate.
+  source: https://github.com/karmada-io/karmada/blob/f0b7e919efe8/pkg/karmadactl/register/register.go
+- keys:
+    - namespaces/karmada-cluster
+    - "*/karmada-cluster/**"
+    - "*/*/karmada-cluster/**"
+  class: local
+  unhashed: true
+  why: Karmada reaches this cluster with the tokens of the accounts in this namespace.
+  source: https://github.com/karmada-io/karmada/blob/f0b7e919efe8/pkg/util/names/names.go
+- keys:
+    - clusterroles/karmada-agent
+    - "clusterroles/karmada-controller-manager:*"
+    - clusterrolebindings/karmada-agent
+    - "clusterrolebindings/karmada-controller-manager:*"
+  class: local
+  unhashed: true
+  why: They give this cluster's own agent or account its permissions.
+  source: https://github.com/karmada-io/karmada/blob/f0b7e919efe8/pkg/util/names/names.go
+- keys: [clusterroles/karmada-impersonator, clusterrolebindings/karmada-impersonator]
+  class: local
+  unhashed: true
+  why: Karmada lists the users who may reach this particular cluster in them.
+  source: https://github.com/karmada-io/karmada/blob/f0b7e919efe8/pkg/controllers/unifiedauth/unified_auth_controller.go
 
 # cert-manager
 - resources: [issuers.cert-manager.io, clusterissuers.cert-manager.io]
