@@ -19,6 +19,7 @@
 //! # Ok::<_, etcd_sync_core::scope::ScopeError>(())
 //! ```
 
+pub mod distribution;
 pub mod link;
 pub mod migrate;
 pub mod revision;

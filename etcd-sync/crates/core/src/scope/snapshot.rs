@@ -5,9 +5,7 @@ use common_object::object_key::Parts;
 use super::prefixes::Prefix;
 use super::rules::Rule;
 use super::{EXCLUDED_NAMESPACES, OWN_NAMES, Scope, sorted};
-
-/// Plain keys that are never restored: k3s's and RKE2's encrypted certificates, and the API server's compactor.
-const RESERVED_KEYS: [&str; 2] = ["/bootstrap/*", "compact_rev_key"];
+use crate::distribution::Distribution;
 
 /// The labels of the local profiles whose objects are transient, or are maintained by the control plane itself.
 const TRANSIENT: [&str; 8] =
@@ -39,7 +37,10 @@ impl Scope {
         scope.prefixes.extend(prefixes.iter().map(|text| Prefix { text: text.clone(), plain: false }));
         scope.prefixes.push(Prefix { text: String::new(), plain: true });
 
-        let mut exclusions = Vec::from(RESERVED_KEYS.map(|key| format!("exclude key={key}")));
+        // The keys of the API server's compactor and of a distribution are never restored.
+        let mut exclusions = vec!["exclude key=compact_rev_key".to_owned()];
+        let own_keys = Distribution::ALL.into_iter().flat_map(|distribution| &distribution.data().own_keys);
+        exclusions.extend(own_keys.map(|prefix| format!("exclude key={prefix}*")));
         for name in scope.excluded_namespaces.extract_if(.., |name| namespaces.contains(name)) {
             exclusions.extend(OWN_NAMES.map(|own| format!("exclude * namespace={name} name={own}*")));
         }
@@ -86,6 +87,8 @@ mod tests {
             ("/k/configmaps/kube-system/kubeadm-config", false),
             ("/k/ranges/serviceips", false),
             ("/bootstrap/1a2b/c", false),
+            ("k3s/apiaddresses", false),
+            ("rke2/etcd/learnerProgress", false),
             ("/etcd-sync/role", false),
             ("compact_rev_key", false),
         ] {

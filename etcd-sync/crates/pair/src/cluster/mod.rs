@@ -3,6 +3,7 @@
 pub mod api_servers;
 pub mod changes;
 pub mod directories;
+pub mod distribution;
 pub mod headroom;
 pub mod history_size;
 pub mod listing;
