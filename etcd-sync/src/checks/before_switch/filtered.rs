@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
+use common_text::first;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::link::side::Side;
@@ -14,6 +15,7 @@ use etcd_sync_core::scope::{Decision, Reason, STATE_ROOT, Scope};
 use etcd_sync_model::findings::filtered::{Cause, FilteredFact};
 use etcd_sync_model::findings::{Check, Finding, Level, WarningId};
 use etcd_sync_pair::cluster::directories::{directory_end, first_keys};
+use etcd_sync_pair::cluster::distribution;
 use etcd_sync_pair::cluster::prefixes::COMPACTOR;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::preflight::reads::{FactError, read_fact};
@@ -28,6 +30,8 @@ use crate::checks::options::SwitchOptions;
 
 /// Keys read at once.
 const PAGE: i64 = 10_000;
+/// The most objects that a finding names.
+const NAMED_MAX: usize = 5;
 /// Keys that Kubernetes creates in the namespace `default`.
 const DEFAULT_OBJECTS: [&[u8]; 2] = [b"namespaces/default", b"serviceaccounts/default/default"];
 /// Namespaces whose contents belong to one cluster.
@@ -56,6 +60,22 @@ pub async fn gather(context: &SwitchContext<'_>) -> Result<FilteredFact, FactErr
 }
 
 pub fn decide(facts: &Facts) -> Vec<Finding> {
+    default_objects(facts).into_iter().chain(counted_keys(facts)).collect()
+}
+
+/// Names the applications in `default` from the standby's record, which does not need the primary.
+fn default_objects(facts: &Facts) -> Option<Finding> {
+    let record = Some(&facts.standby.as_ref().ok()?.default_objects).filter(|record| record.exists())?;
+    let names = record.known().map(|objects| format!(": {}", first(&objects.first, objects.count, NAMED_MAX)));
+    Some(Finding::warn(
+        Check::Filtered,
+        WarningId::DefaultObjects.about(&[]),
+        format!("a switch loses the applications in the namespace default{}", names.unwrap_or_default()),
+        "give the synchronizer --include-namespace default, or accept the loss with --exclude-namespace default",
+    ))
+}
+
+fn counted_keys(facts: &Facts) -> Vec<Finding> {
     let check = Check::Filtered;
     let findings = |fact: &FilteredFact| {
         Vec::from_iter(fact.findings().into_iter().chain(left_behind::findings(&fact.left_behind)))
@@ -99,8 +119,9 @@ async fn count_filtered_keys(
     }
     fact.counts.extend(candidates.count(primary, encryption).await?);
     fact.left_behind = Box::pin(unexplained.left_behind(pair, encryption)).await?;
-    let known =
+    let mut known =
         [scope.ranges(), elsewhere, &[KeyRange::prefix(STATE_ROOT), KeyRange::single(COMPACTOR.into())]].concat();
+    known.extend(distribution::recognize(primary, scope).await?.own_ranges());
     match count_keys_by_directory(primary, KeyRange::all().without(&known)).await {
         Ok(counts) => fact.counts.extend(counts),
         Err(Error::PermissionDenied { .. }) => fact.is_outside_denied = true,
@@ -115,12 +136,15 @@ fn cause(scope: &Scope, kv: &KeyValue) -> Option<Cause> {
     let is_system = || {
         scope.is_cluster_local(&kv.key) || scope.split(&kv.key).is_some_and(|(_, key)| DEFAULT_OBJECTS.contains(&key))
     };
+    let is_chosen = |name: &str| {
+        scope.added_exclusions().any(|added| added == name) || name == "default" && scope.is_excluded_by_name(name)
+    };
     match reason {
         Reason::LeaseBound => Some(Cause::Lease),
-        Reason::ExcludedNamespace("default") if !is_system() => Some(Cause::DefaultNamespace),
-        Reason::ExcludedNamespace(name) if scope.added_exclusions().any(|added| added == name) && !is_system() => {
+        Reason::ExcludedNamespace(name) if is_chosen(name) && !is_system() => {
             Some(Cause::Chosen(format!("--exclude-namespace {name}")))
         }
+        Reason::ExcludedNamespace("default") if !is_system() => Some(Cause::DefaultNamespace),
         Reason::ExcludedNamespace(name) if !KUBERNETES_NAMESPACES.contains(&name) && !is_system() => {
             Some(Cause::PlatformNamespace(name.to_owned()))
         }
