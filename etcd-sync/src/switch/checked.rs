@@ -28,6 +28,7 @@ pub async fn prepare_switch(context: &Context<'_>, command: Command, plan: Vec<P
     let mut prepared = executor.prepare(open, plan)?;
     show(&prepared.history_text());
     prepared.run.without_platform = !context.has_platform;
+    prepared.run.distribution = context.distribution;
     Ok(prepared)
 }
 

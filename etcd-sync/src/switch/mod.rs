@@ -28,11 +28,12 @@ use common_kube::Cluster;
 use common_runtime::clock::now_ms;
 use common_text::UnixMs;
 use etcd_sync_config::Config;
+use etcd_sync_core::distribution::Distribution;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_dns::Dns;
 use etcd_sync_model::journal::{Command, SkipReason};
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_pair::cluster::platform;
+use etcd_sync_pair::cluster::{distribution, platform};
 use etcd_sync_pair::pair::Pair;
 use tokio::sync::Notify;
 use tracing::warn;
@@ -67,7 +68,9 @@ pub struct Context<'a> {
     pub known_contacts: RefCell<Contacts>,
     /// Alauda Container Platform is installed on the standby, or a flag for it is set.
     pub has_platform: bool,
-    /// The transient error that left `has_platform` unknown. No run may be planned then.
+    /// The standby's distribution.
+    distribution: Distribution,
+    /// The transient error that left `has_platform` or `distribution` unknown. No run may be planned then.
     platform_error: Option<String>,
     /// Signals that the standby may have been promoted, so that the old primary gets its guards beside the later steps.
     promoted: Notify,
@@ -99,12 +102,18 @@ impl<'a> Context<'a> {
             }
             loaded => loaded?,
         };
-        let installed = match procedure.before_elasticsearch_command {
-            Some(_) => Ok(true),
-            None => platform::is_installed(&pair.standby, &Vec::from_iter(config.scope.kubernetes_prefixes())).await,
+        let prefixes = Vec::from_iter(config.scope.kubernetes_prefixes());
+        let installed = async {
+            match procedure.before_elasticsearch_command {
+                Some(_) => Ok(true),
+                None => platform::is_installed(&pair.standby, &prefixes).await,
+            }
         };
+        let (installed, distribution) =
+            tokio::join!(Box::pin(installed), Box::pin(distribution::recognize(&pair.standby, &config.scope)));
         // A drill continues after an error, and a missing permission must not block a failover.
-        let platform_error = installed.as_ref().err().filter(|error| error.is_transient()).map(ToString::to_string);
+        let mut errors = installed.as_ref().err().into_iter().chain(distribution.as_ref().err());
+        let platform_error = errors.find(|error| error.is_transient()).map(ToString::to_string);
         let has_platform = installed.unwrap_or(true);
         Ok(Context {
             config,
@@ -117,6 +126,7 @@ impl<'a> Context<'a> {
             primary_silent_at: Cell::default(),
             known_contacts: RefCell::default(),
             has_platform,
+            distribution: distribution.unwrap_or_default(),
             platform_error,
             promoted: Notify::new(),
             started_ms,

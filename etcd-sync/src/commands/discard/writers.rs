@@ -4,6 +4,7 @@ use anyhow::Result;
 use common_runtime::shell;
 use etcd_sync_model::journal::redact::redacted_command;
 use etcd_sync_model::journal::{Details, StepOutcome};
+use etcd_sync_pair::cluster::distribution;
 use etcd_sync_pair::preflight::is_plain_pair;
 use tracing::warn;
 
@@ -14,7 +15,6 @@ use crate::output::task::command_text;
 use crate::output::text::paragraph;
 use crate::output::{Confirmation, instruct};
 use crate::switch::idle::{IDLE_TIME, IdleResult, Stop, await_idle};
-use crate::switch::plan::STOP_API_SERVER;
 
 /// Shows how to stop the writers and asks whether that is done, unless a command stops them.
 pub async fn ask_to_stop(shared: &Rejoin<'_>, options: &DiscardConfig) -> Result<Confirmation> {
@@ -27,7 +27,8 @@ pub async fn ask_to_stop(shared: &Rejoin<'_>, options: &DiscardConfig) -> Result
         text += &paragraph(&format!("Now stop every application that writes synchronized keys to {cluster}."));
     } else {
         let stop = format!("Now stop the API servers of {cluster}. On each of its control plane nodes, run:");
-        text += &(paragraph(&stop) + &command_text(STOP_API_SERVER, "  "));
+        let distribution = distribution::recognize(&shared.pair.standby, &shared.config.scope).await?;
+        text += &(paragraph(&stop) + &command_text(&distribution.data().api_server.stop, "  "));
     }
     text += &format!("The discard continues after {} s without a write.\n", IDLE_TIME.as_secs());
     instruct(&text);
@@ -57,7 +58,8 @@ pub async fn stop_writers(shared: &Rejoin<'_>, options: &DiscardConfig, run: &st
         }
     };
     let stop = if command.is_some() { Stop::ByCommand } else { Stop::Unverified };
-    let quiet = await_idle(&shared.pair.standby, scope.ranges(), api, &prefixes, stop, limit, report);
+    let quiet =
+        await_idle(&shared.pair.standby, scope.ranges(), api, (&prefixes, &shared.encryption), stop, limit, report);
     Ok(match quiet.await? {
         IdleResult::Idle(revision) => {
             let message = format!("writes stopped at revision {revision}");

@@ -23,6 +23,7 @@ use crate::output::text::paragraph;
 use crate::output::{CommandOutcome, CommandReport, Ending, palette, refuse, to_json};
 use crate::switch::journal::{Journal, is_out_of_space};
 use crate::switch::lock::RunLock;
+use crate::switch::plan::enable_api_servers_task;
 use crate::switch::plan::run_report::{self, table};
 use crate::switch::role::DemotedPrimary;
 use crate::switch::run_json;
@@ -247,7 +248,9 @@ async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -
         }
         if run.last(Step::StopWriters).is_some() && !run.without_kubernetes {
             let uncordon = volumes::cordons(config, &pair.primary).await.uncordon_task(primary.or("the primary"));
-            message += &ManualTask::text(uncordon.as_slice(), palette());
+            let distribution = run.primary_distribution.unwrap_or(run.distribution);
+            let enable = enable_api_servers_task(distribution, primary.or("the primary"));
+            message += &ManualTask::text(&Vec::from_iter(enable.into_iter().chain(uncordon)), palette());
         }
     }
     Ok((Some(run), message))

@@ -4,6 +4,7 @@ use anyhow::{Error, Result};
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_model::journal::Run;
+use etcd_sync_pair::cluster::distribution;
 
 use super::context::Rejoin;
 use super::handover::hand_over;
@@ -15,7 +16,7 @@ use crate::output::site::Site;
 use crate::output::task::ManualTask;
 use crate::output::{CommandOutcome, is_refusal, refuse, show};
 use crate::saved::backup::Backup;
-use crate::switch::plan::run_report;
+use crate::switch::plan::{enable_api_servers_task, run_report};
 use crate::switch::{AttemptResult, JournalCopy, PreparedRun, Steps};
 
 /// The work that is left. `P` is the command's plan.
@@ -126,6 +127,11 @@ impl Rejoin<'_> {
         let mut done = std::mem::take(steps.as_mut());
         if error.is_none() {
             hand_over(config, pair, &mut done).await;
+            // The report asks to start the API servers even without this command.
+            if let Ok(distribution) = distribution::recognize(&pair.standby, &config.scope).await {
+                let standby = Site::standby(config);
+                progress.manual_tasks.extend(enable_api_servers_task(distribution, standby.or("the standby")));
+            }
             progress.manual_tasks.extend(volumes::new_standby_tasks(config, pair, with_volumes).await);
             let cordons = volumes::cordons(config, pair.etcd(cordoned)).await;
             let site = Site::new(config.connection(cordoned).name());

@@ -1,6 +1,7 @@
 //! The manual tasks that remain after a switch.
 
 use common_text::style::Palette;
+use etcd_sync_core::distribution::Distribution;
 use etcd_sync_model::journal::{Action, Command, Run, State, Step, StepOutcome, StepStatus};
 use serde::Deserialize;
 
@@ -14,12 +15,12 @@ use crate::switch::start;
 /// The script that the platform requires before each restart of Elasticsearch.
 const SCRIPT: &str = "ensure-asm-template.sh";
 
-/// Stops the API server of a control plane node by moving its static pod manifest.
-pub const STOP_API_SERVER: &str =
-    "mkdir -p /etc/kubernetes/stopped && mv /etc/kubernetes/manifests/kube-apiserver.yaml /etc/kubernetes/stopped/";
-
-/// Undoes [`STOP_API_SERVER`].
-const START_API_SERVER: &str = "mv /etc/kubernetes/stopped/kube-apiserver.yaml /etc/kubernetes/manifests/";
+/// The task that starts the API servers of `cluster`, if restarting its service would leave them disabled.
+pub fn enable_api_servers_task(distribution: Distribution, cluster: &str) -> Option<ManualTask> {
+    let data = distribution.data();
+    let description = format!("If you stopped the API servers of {cluster}, run on each of its control plane nodes:");
+    data.etcd.service.is_some().then(|| ManualTask::later(description).with_command(&data.api_server.start))
+}
 
 /// The tasks for a promoted cluster that does not serve.
 fn start_tasks(run: &Run) -> Vec<ManualTask> {
@@ -31,7 +32,8 @@ fn start_tasks(run: &Run) -> Vec<ManualTask> {
         "Run the same `etcd-sync {}` again. It finishes the run, and lists the other tasks.",
         run.command.name()
     );
-    let mut tasks = vec![ManualTask::urgent(start).with_command(START_API_SERVER), ManualTask::urgent(again)];
+    let command = &run.distribution.data().api_server.start;
+    let mut tasks = vec![ManualTask::urgent(start).with_command(command), ManualTask::urgent(again)];
     tasks.extend(unstopped_task(&run.unstopped_pods, &Site::new(run.primary_name.as_deref())));
     tasks
 }
@@ -117,7 +119,7 @@ pub fn manual_tasks(run: &Run) -> Vec<ManualTask> {
             "When {old} is available, stop its API servers before anyone uses it. On each of its control plane nodes, \
              run:"
         ))
-        .with_command(STOP_API_SERVER)
+        .with_command(&run.primary_distribution.unwrap_or(run.distribution).data().api_server.stop)
     });
     let purpose = old_site.after("to bring back");
     tasks.push(ManualTask::later(format!(

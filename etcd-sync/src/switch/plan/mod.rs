@@ -15,7 +15,7 @@ mod tests;
 
 pub use decide::Confirmation;
 pub use manual_tasks::{
-    STOP_API_SERVER, has_urgent_tasks, leased_keys_warning, manual_tasks, manual_tasks_text, urgent_tasks_text,
+    enable_api_servers_task, has_urgent_tasks, leased_keys_warning, manual_tasks, manual_tasks_text, urgent_tasks_text,
 };
 pub use missing::MissingKeys;
 pub use orphans::Orphans;

@@ -1,13 +1,18 @@
 //! The step `stop-writers` of a switchover, and of a rewind whose primary is up.
 
+use std::time::Duration;
+
 use anyhow::Result;
+use common_runtime::countdown::Countdown;
 use common_runtime::shell;
 use common_text::wrap;
+use etcd_sync_core::distribution::Distribution;
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_model::journal::redact::redacted_command;
 use etcd_sync_model::journal::{Action, Details, StepOutcome};
+use etcd_sync_pair::cluster::distribution;
 use etcd_sync_pair::record::links::{Link, others, ranges_of_all_links};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use tracing::info;
 
 use super::leases::{HeldLeases, Leases};
@@ -19,7 +24,9 @@ use crate::switch::Context;
 use crate::switch::flags::WriterFlags;
 use crate::switch::idle::{IDLE_TIME, IdleResult, Stop, await_idle};
 use crate::switch::journal::Journal;
-use crate::switch::plan::STOP_API_SERVER;
+
+/// The pause between two requests to an etcd that has stopped.
+const ETCD_PAUSE: Duration = Duration::from_millis(500);
 
 /// Plans the step. Without `flags`, the plan shows the defaults.
 pub fn plan(flags: Option<&WriterFlags>) -> Action {
@@ -42,6 +49,10 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
     let kubernetes: Vec<KeyRange> = prefixes.iter().map(|prefix| KeyRange::prefix(prefix.as_bytes())).collect();
     let plain_ranges = ranges.iter().flat_map(|range| range.without(&kubernetes)).collect();
     let leases = Leases::find(&context.pair.primary, context.scope, plain_ranges).await?;
+    let distribution = distribution::recognize(&context.pair.primary, context.scope).await?;
+    if distribution != journal.run().distribution {
+        journal.update(|run| run.primary_distribution = Some(distribution)).await?;
+    }
     let stop = match command {
         Some(_) => Stop::ByCommand,
         None => Stop::by_hand(&context.pair.primary, &ranges, &prefixes).await?,
@@ -64,11 +75,10 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
                 "An API server may take 30 seconds to stop. Alternatively, block the client port of {primary}'s etcd \
                  for everything except this command and the synchronizer."
             );
-            let indented = |text: &str| wrap(text, "     ", "     ");
             let text = if journal.run().without_kubernetes {
                 indented(&format!("Now stop every application that writes synchronized keys to {primary}."))
             } else {
-                indented(&text) + &command_text(STOP_API_SERVER, "       ") + &indented(&rest)
+                indented(&text) + &stop_command_text(distribution) + &indented(&rest)
             };
             instruct(&text);
             let prompt = "Type stopped when you have done that: ";
@@ -76,6 +86,9 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
                 return Ok(StepOutcome::failed(Details::NotConfirmed, reason.to_string()));
             }
         }
+    }
+    if let Some(outcome) = Box::pin(await_etcd(context, distribution, *writers_timeout)).await {
+        return Ok(outcome);
     }
     let api = context.config.api_servers.primary.as_ref();
     // This wait comes first, so that the next one covers the last writes of an application that stops meanwhile.
@@ -94,14 +107,17 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
         journal.update(|run| run.leased_keys = keys).await?;
     }
     info!("waiting until the primary has had no writes for up to {} s", IDLE_TIME.as_secs());
-    let quiet = await_idle(&context.pair.primary, &ranges, api, &prefixes, stop, *writers_timeout, |last| {
+    let servers = (&prefixes[..], &context.encryption);
+    let quiet = await_idle(&context.pair.primary, &ranges, api, servers, stop, *writers_timeout, |last| {
         info!("the primary still receives writes, so the wait starts again: {last}")
     })
     .await?;
     let revision = match quiet {
         IdleResult::Idle(revision) => revision,
         IdleResult::TimedOut(timed_out) => {
-            return Ok(StepOutcome::failed(Details::NotIdle, timed_out.text(site.or("the primary"), *writers_timeout)));
+            let message = timed_out.text(site.or("the primary"), *writers_timeout);
+            let stopped_etcd = Box::pin(await_etcd(context, distribution, Duration::ZERO)).await;
+            return Ok(stopped_etcd.unwrap_or_else(|| StepOutcome::failed(Details::NotIdle, message)));
         }
     };
     Ok(match Box::pin(volumes.confirm_pods_stopped(journal)).await? {
@@ -114,4 +130,42 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
             StepOutcome::failed(Details::NotConfirmed, message)
         }
     })
+}
+
+/// Waits for the primary's etcd, if one service runs it and the API server. Stopping that service is the obvious way to
+/// stop the writers, but the later steps read this etcd. Returns the step's failure if it does not answer within `limit`.
+async fn await_etcd(context: &Context<'_>, distribution: Distribution, limit: Duration) -> Option<StepOutcome> {
+    let service = distribution.data().etcd.service.as_ref()?;
+    let is_down = async || context.pair.primary.identity().await.is_err_and(|error| error.is_transient());
+    if !is_down().await {
+        return None;
+    }
+    let site = Site::primary(context.config);
+    let primary = site.or("the primary");
+    let text = format!(
+        "The etcd of {primary} does not answer, and the switch needs it. If {service} is stopped, start it without \
+         the API server. On all control plane nodes at once, run:"
+    );
+    instruct(&(indented(&text) + &stop_command_text(distribution)));
+    let deadline = Instant::now() + limit;
+    let _countdown = Countdown::start("waiting for the primary's etcd, at most", limit);
+    while Instant::now() < deadline {
+        sleep(ETCD_PAUSE).await;
+        if !is_down().await {
+            return None;
+        }
+    }
+    let message = format!(
+        "the etcd of {primary} does not answer, so nothing was promoted. Start {service} without the API server. If \
+         {primary} is lost, run `etcd-sync journal --abandon` and fail over"
+    );
+    Some(StepOutcome::failed(Details::NotIdle, message))
+}
+
+fn indented(text: &str) -> String {
+    wrap(text, "     ", "     ")
+}
+
+fn stop_command_text(distribution: Distribution) -> String {
+    command_text(&distribution.data().api_server.stop, "       ")
 }

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use common_text::UnixMs;
+use etcd_sync_core::distribution::Distribution;
 use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_core::{migrate, named_enum};
@@ -50,6 +51,12 @@ pub struct Run {
     /// The standby has no Kubernetes data, so advice about API servers is omitted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub without_kubernetes: bool,
+    /// The standby's distribution, which selects the commands for its nodes.
+    #[serde(default, skip_serializing_if = "Distribution::is_default")]
+    pub distribution: Distribution,
+    /// The primary's distribution, if the step `stop-writers` has found another one than the standby's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub primary_distribution: Option<Distribution>,
     /// The primary's pods that used waiting volumes at the preflight. They are unknown if the primary was down.
     #[serde(default, skip_serializing_if = "VolumePods::is_empty")]
     pub volume_pods: VolumePods,
@@ -171,6 +178,8 @@ impl Run {
             accepted: AcceptedRisks::default(),
             without_platform: false,
             without_kubernetes: false,
+            distribution: Distribution::default(),
+            primary_distribution: None,
             volume_pods: VolumePods::default(),
             unstopped_pods: VolumePods::default(),
             leased_keys: LeasedKeys::default(),

@@ -315,9 +315,10 @@ fn commands_in_the_next_steps_can_be_pasted() {
     assert!(text.contains("\n       mkdir -p /etc/kubernetes/stopped &&\n       mv "), "{text}");
     assert!(text.contains("\n       kubectl -n cpaas-system delete pod -l 'service_name in\n       ("), "{text}");
     assert!(
-        manual_tasks(&run)
-            .iter()
-            .any(|left| serde_json::json!(left)["what"].as_str().unwrap().ends_with(STOP_API_SERVER)),
+        manual_tasks(&run).iter().any(|left| serde_json::json!(left)["what"]
+            .as_str()
+            .unwrap()
+            .ends_with(&run.distribution.data().api_server.stop)),
         "JSON has the command"
     );
 }
