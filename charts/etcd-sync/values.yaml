@@ -102,15 +102,15 @@ primary:
 
 # How to log in to this cluster's own etcd.
 standby:
-  # host: the bootstrap Job copies ca.crt, healthcheck-client.crt and healthcheck-client.key from the control-plane node into a Secret.
+  # host: the bootstrap Job copies etcd's CA certificate, a client certificate and its key from the control-plane node into a Secret.
   # secret: you create the Secret, with ca.crt, tls.crt and tls.key; without a name the endpoints are http.
   certificates: host
   # Name of that Secret. If the Job created it, it remains after uninstalling. Delete it yourself.
   secret: etcd-sync-standby-etcd
-  # Folder on control-plane nodes, with the CA certificate and a certificate that etcd accepts from a client. The default is kubeadm's.
-  # k3s: /var/lib/rancher/k3s/server/tls/etcd with server-ca.crt, client.crt and client.key.
-  hostPki: /etc/kubernetes/pki/etcd
-  hostFiles: {ca: ca.crt, cert: healthcheck-client.crt, key: healthcheck-client.key}
+  # Folder on control-plane nodes, with the CA certificate and a certificate that etcd accepts from a client. Empty: the default
+  # of kubeadm, k3s or RKE2 (files/distributions.yaml), by the cluster's version. The same holds for each file.
+  hostPki: ""
+  hostFiles: {ca: "", cert: "", key: ""}
   # Cron schedule for copying the node's renewed certificates, and for renewing the client certificate that the bootstrap
   # Job created for the primary. Empty: only helm upgrade does this.
   renew: "37 2 * * *"

@@ -12,7 +12,21 @@ helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- $_ := set $resources $key (include "etcd-sync.stringMap" (list $quantities) | fromJson) -}}
 {{- end -}}
 {{- $settings := include "etcd-sync.podSettings" (dict "root" . "values" .Values.bootstrap) | fromJson -}}
+{{- with .Values.standby.hostPki }}{{ $_ := set $settings "hostPki" . }}{{ end -}}
 {{ toJson (set $settings "resources" $resources) }}
+{{- end }}
+
+{{/* The directory with etcd's certificates on this cluster's nodes, and the names of its files, as JSON. */}}
+{{- define "etcd-sync.hostPki" -}}
+{{- $distributions := .Files.Get "files/distributions.yaml" | fromYaml -}}
+{{- $pki := $distributions.kubeadm.pki -}}
+{{- range $distributions -}}
+{{- if and .markers (contains .markers.version $.Capabilities.KubeVersion.Version) }}{{ $pki = .pki }}{{ end -}}
+{{- end -}}
+{{- range $key, $value := merge (dict "directory" .Values.standby.hostPki) .Values.standby.hostFiles -}}
+{{- if $value }}{{ $_ := set $pki $key $value }}{{ end -}}
+{{- end -}}
+{{ toJson $pki }}
 {{- end }}
 
 {{/* The commands whose settings the hook validates, one on each line. The monitor has no command. */}}
@@ -56,6 +70,7 @@ Usage: include "etcd-sync.bootstrapPod" (dict "root" . "app" NAME "configMap" NA
 {{- define "etcd-sync.bootstrapPod" -}}
 {{- $values := .root.Values -}}
 {{- $fromHost := include "etcd-sync.fromHost" .root -}}
+{{- $pki := include "etcd-sync.hostPki" .root | fromJson -}}
 {{- $encryption := include "etcd-sync.encryptionFromHost" .root -}}
 {{- $primary := include "etcd-sync.makesPrimary" .root -}}
 {{- $isHook := ne .only "--renew" -}}
@@ -84,9 +99,9 @@ spec:
         - bootstrap
         - --config=/etc/etcd-sync/config.yaml
         {{- if $fromHost }}
-        - --standby-cacert=/host/pki/{{ $values.standby.hostFiles.ca }}
-        - --standby-cert=/host/pki/{{ $values.standby.hostFiles.cert }}
-        - --standby-key=/host/pki/{{ $values.standby.hostFiles.key }}
+        - --standby-cacert=/host/pki/{{ $pki.ca }}
+        - --standby-cert=/host/pki/{{ $pki.cert }}
+        - --standby-key=/host/pki/{{ $pki.key }}
         - --standby-secret={{ $values.standby.secret }}
         {{- end }}
         {{- if $encryption }}
@@ -142,7 +157,7 @@ spec:
     {{- end }}
     {{- if $fromHost }}
     - name: host-pki
-      hostPath: {path: {{ quote $values.standby.hostPki }}, type: Directory}
+      hostPath: {path: {{ quote $pki.directory }}, type: Directory}
     {{- end }}
     {{- if $encryption }}
     # The folder, because mounting a missing file would create it on the node.

@@ -53,7 +53,7 @@ pub struct BootstrapArgs {
     #[arg(long, value_name = "IMAGE", value_parser = non_empty_text)]
     pub primary_image: Option<String>,
 
-    /// Settings of the pod that signs, in JSON: resources, podLabels and podAnnotations
+    /// Settings of the pod that signs, in JSON: resources, podLabels, podAnnotations and hostPki
     #[arg(long, hide = true, value_name = "JSON", value_parser = json::<PodSettings>)]
     pub primary_pod: Option<PodSettings>,
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use etcd_sync_core::distribution::{Distribution, Pki};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -11,9 +12,6 @@ pub const SIGNER_NAMESPACE: &str = "kube-system";
 
 /// The name of the signing pod.
 pub const SIGNER: &str = "etcd-sync-sign";
-
-/// The directory with etcd's CA and its key on kubeadm control plane nodes.
-const PKI: &str = "/etc/kubernetes/pki/etcd";
 
 /// The cert-manager Issuer for etcd's CA.
 const ISSUER: &str = "remote-etcd-issuer";
@@ -39,27 +37,31 @@ pub struct SecretNames {
     "cannot create the Secrets {} and {}, which hold the credentials for the primary's etcd: {why}\n{}",
     names.ca,
     names.client,
-    ManualSteps(names)
+    ManualSteps(names, *distribution)
 )]
 pub struct CredentialsError {
     pub why: String,
     pub names: SecretNames,
+    /// The distribution whose paths the manual steps use.
+    pub distribution: Distribution,
 }
 
 /// The commands that make both Secrets without this program.
-struct ManualSteps<'a>(&'a SecretNames);
+struct ManualSteps<'a>(&'a SecretNames, Distribution);
 
 impl fmt::Display for ManualSteps<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let SecretNames { namespace, ca, client } = self.0;
+        let Pki { directory, ca: ca_file, ca_key, .. } = &self.1.data().pki;
+        let ca_source = if ca_file == "ca.crt" { ca_file.clone() } else { format!("ca.crt={ca_file}") };
         write!(
             f,
             "Fix this and install again, or create them by hand. On a control-plane node of the primary, as root:\n\
              \n  openssl req -new -newkey rsa:2048 -nodes -subj /CN=etcd-sync -keyout client.key -out client.csr\
-             \n  openssl x509 -req -in client.csr -CA {PKI}/ca.crt -CAkey {PKI}/ca.key \\\
+             \n  openssl x509 -req -in client.csr -CA {directory}/{ca_file} -CAkey {directory}/{ca_key} \\\
              \n    -set_serial \"0x$(openssl rand -hex 16)\" -days 365 -extfile <(echo extendedKeyUsage=clientAuth) -out client.crt\n\
-             \nCopy client.crt, client.key and {PKI}/ca.crt to a host with kubectl access to this cluster, then run:\n\
-             \n  kubectl -n {namespace} create secret generic {ca} --from-file=ca.crt\
+             \nCopy client.crt, client.key and {directory}/{ca_file} to a host with kubectl access to this cluster, then run:\n\
+             \n  kubectl -n {namespace} create secret generic {ca} --from-file={ca_source}\
              \n  kubectl -n {namespace} create secret tls {client} --cert=client.crt --key=client.key"
         )
     }
@@ -78,10 +80,23 @@ pub struct PodSettings {
     pub resources: Option<BTreeMap<String, BTreeMap<String, String>>>,
     pub pod_labels: BTreeMap<String, String>,
     pub pod_annotations: BTreeMap<String, String>,
+    /// The directory with etcd's certificates on the standby's nodes, if the operator has set it.
+    pub host_pki: Option<String>,
+}
+
+impl PodSettings {
+    /// The directories that may have the CA on the primary's nodes, in the order in which they are tried. The standby's
+    /// comes last, because it may hold only a client certificate.
+    pub fn ca_directories<'a>(&'a self, pki: &'a Pki) -> impl Iterator<Item = &'a str> {
+        let is_default = |path: &str| Distribution::ALL.iter().any(|one| one.data().pki.directory == path);
+        let moved = self.host_pki.as_deref().filter(|path| !path.is_empty() && !is_default(path));
+        std::iter::once(pki.directory.as_str()).chain(moved)
+    }
 }
 
 /// The pod that signs a certificate for `public_key` (PEM) on a control-plane node. Only the certificate leaves the node, in the log.
-pub fn signer_pod(image: &str, public_key: &str, settings: &PodSettings) -> Value {
+/// `directory` has the files of `pki`.
+pub fn signer_pod(image: &str, public_key: &str, settings: &PodSettings, pki: &Pki, directory: &str) -> Value {
     let mut labels = json!(settings.pod_labels);
     labels["app"] = json!(SIGNER);
     labels["app.kubernetes.io/name"] = json!("etcd-sync");
@@ -113,14 +128,19 @@ pub fn signer_pod(image: &str, public_key: &str, settings: &PodSettings) -> Valu
                 "name": "sign",
                 "image": image,
                 "command": ["/usr/local/bin/etcd-sync"],
-                "args": ["sign", "--ca-cert=/host/pki/ca.crt", "--ca-key=/host/pki/ca.key", format!("--public-key={public_key}")],
+                "args": [
+                    "sign",
+                    format!("--ca-cert=/host/pki/{}", pki.ca),
+                    format!("--ca-key=/host/pki/{}", pki.ca_key),
+                    format!("--public-key={public_key}"),
+                ],
                 "resources": resources,
                 "securityContext": {
                     "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]},
                 },
                 "volumeMounts": [{"name": "pki", "mountPath": "/host/pki", "readOnly": true}],
             }],
-            "volumes": [{"name": "pki", "hostPath": {"path": PKI, "type": "Directory"}}],
+            "volumes": [{"name": "pki", "hostPath": {"path": directory, "type": "Directory"}}],
             "tolerations": [{"operator": "Exists"}],
             "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}},
         },
@@ -160,7 +180,8 @@ mod tests {
     #[test]
     fn credentials_error_includes_the_manual_commands() {
         let names = SecretNames { namespace: "dr".into(), ca: "one".into(), client: "two".into() };
-        let message = CredentialsError { why: "no token".into(), names }.to_string();
+        let message =
+            CredentialsError { why: "no token".into(), names, distribution: Distribution::Kubeadm }.to_string();
         for line in [
             "credentials for the primary's etcd: no token\n",
             "\n  openssl x509 -req -in client.csr -CA /etc/kubernetes/pki/etcd/ca.crt -CAkey /etc/kubernetes/pki/etcd/ca.key \\\n",
@@ -173,9 +194,38 @@ mod tests {
 
     #[test]
     fn signer_pod_has_no_token_and_mounts_the_ca_read_only() {
-        let pod = signer_pod("example.test/etcd-sync:1", "PEM", &PodSettings::default());
+        let pki = &Distribution::Kubeadm.data().pki;
+        let pod = signer_pod("example.test/etcd-sync:1", "PEM", &PodSettings::default(), pki, &pki.directory);
         assert_eq!(pod["spec"]["automountServiceAccountToken"], false);
         assert_eq!(pod["spec"]["containers"][0]["volumeMounts"][0]["readOnly"], true);
         assert_eq!(pod["spec"]["containers"][0]["args"][3], "--public-key=PEM");
+    }
+
+    #[test]
+    fn signer_pod_uses_the_ca_of_the_primarys_distribution() {
+        let pki = &Distribution::of_version("v1.34.1+rke2r1").data().pki;
+        let mounts = |host_pki: &str| {
+            let settings = PodSettings { host_pki: Some(host_pki.to_owned()), ..PodSettings::default() };
+            let mount = |directory| {
+                let pod = signer_pod("image", "PEM", &settings, pki, directory);
+                assert_eq!(pod["spec"]["containers"][0]["args"][1], "--ca-cert=/host/pki/server-ca.crt");
+                assert_eq!(pod["spec"]["containers"][0]["args"][2], "--ca-key=/host/pki/server-ca.key");
+                pod["spec"]["volumes"][0]["hostPath"]["path"].clone()
+            };
+            settings.ca_directories(pki).map(mount).collect::<Vec<_>>()
+        };
+        let default = "/var/lib/rancher/rke2/server/tls/etcd";
+        for host_pki in ["", default, "/etc/kubernetes/pki/etcd"] {
+            assert_eq!(mounts(host_pki), [default], "{host_pki}");
+        }
+        assert_eq!(mounts("/data/server/tls/etcd"), [default, "/data/server/tls/etcd"]);
+    }
+
+    #[test]
+    fn manual_commands_for_k3s_store_its_ca_as_ca_crt() {
+        let names = SecretNames { namespace: "dr".into(), ca: "one".into(), client: "two".into() };
+        let message = ManualSteps(&names, Distribution::K3s).to_string();
+        assert!(message.contains("-CAkey /var/lib/rancher/k3s/server/tls/etcd/server-ca.key "), "{message}");
+        assert!(message.contains("generic one --from-file=ca.crt=server-ca.crt\n"), "{message}");
     }
 }

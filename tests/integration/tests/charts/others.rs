@@ -108,6 +108,28 @@ fn null_run_as_omits_the_user_id() -> Result<()> {
 }
 
 #[test]
+fn host_certificate_paths_follow_the_clusters_version() -> Result<()> {
+    for (version, directory, cert) in [
+        ("v1.34.1", "/etc/kubernetes/pki/etcd", "healthcheck-client.crt"),
+        ("v1.34.1+k3s1", "/var/lib/rancher/k3s/server/tls/etcd", "client.crt"),
+        ("v1.34.1+rke2r1", "/var/lib/rancher/rke2/server/tls/etcd", "client.crt"),
+    ] {
+        let spec = pod("Job", "etcd-sync-bootstrap", &["--kube-version", version])?.to_string();
+        ensure!(spec.contains(&format!("\"path\":\"{directory}\"")), "{version}: {spec}");
+        ensure!(spec.contains(&format!("--standby-cert=/host/pki/{cert}")), "{version}: {spec}");
+    }
+    // A moved data directory keeps the distribution's file names, and the signing pod gets it too.
+    let moved = ["--kube-version=v1.34.1+k3s1", "--set=standby.hostPki=/data/server/tls/etcd"];
+    let spec = pod("Job", "etcd-sync-bootstrap", &moved)?.to_string();
+    for part in
+        [r#""path":"/data/server/tls/etcd""#, "/host/pki/server-ca.crt", r#"\"hostPki\":\"/data/server/tls/etcd"#]
+    {
+        ensure!(spec.contains(part), "{part} is missing: {spec}");
+    }
+    Ok(())
+}
+
+#[test]
 fn host_certificate_paths_are_configurable() -> Result<()> {
     let k3s = [
         "--set=standby.hostPki=/var/lib/rancher/k3s/server/tls/etcd",

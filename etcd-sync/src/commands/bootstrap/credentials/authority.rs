@@ -1,5 +1,5 @@
 //! Finds the CA of the primary's etcd, and has it sign a client certificate. Cluster API keeps the CA's key in a
-//! Secret, and kubeadm keeps it only on the control plane nodes.
+//! Secret, and distributions keep it only on the control plane nodes.
 
 use std::time::{Duration, SystemTime};
 
@@ -8,6 +8,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use common_kube::Cluster;
 use common_runtime::pem;
 use etcd_sync_config::Config;
+use etcd_sync_core::distribution::Distribution;
 use futures_util::future::join_all;
 use rcgen::KeyPair;
 use rustls::pki_types::CertificateDer;
@@ -80,23 +81,40 @@ pub async fn sign_with_cluster_api(
     Ok(Some(NewCredentials { identity, authority: Some(authority) }))
 }
 
-/// Signs with kubeadm's CA in a pod on a control plane node. The CA's key stays on the node.
+/// Recognizes the distribution from the API server's version, which needs no permission.
+pub async fn distribution(cluster: &Cluster) -> Result<Distribution> {
+    let version = cluster.request("read the version", cluster.client().apiserver_version()).await?;
+    Ok(Distribution::of_version(&version.git_version))
+}
+
+/// Signs with the distribution's CA in a pod on a control plane node. The CA's key stays on the node.
 pub async fn sign_on_node(primary: &Cluster, image: &str, settings: &PodSettings, key: &KeyPair) -> Result<Identity> {
+    let pki = &distribution(primary).await?.data().pki;
     let place = format!("{SIGNER_NAMESPACE}/{SIGNER}");
     print(&format!(
         "The CA key is on the primary's control-plane nodes. The pod {place} signs the certificate there.\n"
     ));
-    let log = match run_once(primary, &signer_pod(image, &key.public_key_pem(), settings), POD_TIMEOUT).await? {
-        PodOutcome::Succeeded(log) => log,
-        PodOutcome::Failed(log) => bail!("the pod {place} on the primary failed: {}", log.trim()),
-        PodOutcome::NoImage(reason) => bail!(
-            "the primary cannot pull the image {image} ({reason}). Set bootstrap.primaryImage in the chart to an image \
-             of this etcd-sync version that the primary can pull"
-        ),
-        PodOutcome::TimedOut(reason) => {
-            bail!("the pod {place} on the primary did not finish within {}s: {reason}", POD_TIMEOUT.as_secs())
-        }
-    };
+    let mut failures = Vec::new();
+    for directory in settings.ca_directories(pki) {
+        let pod = signer_pod(image, &key.public_key_pem(), settings, pki, directory);
+        failures.push(match run_once(primary, &pod, POD_TIMEOUT).await? {
+            PodOutcome::Succeeded(log) => return parse_identity(&log, key),
+            PodOutcome::Failed(log) => format!("the pod {place} on the primary failed: {}", log.trim()),
+            PodOutcome::NoImage(reason) => bail!(
+                "the primary cannot pull the image {image} ({reason}). Set bootstrap.primaryImage in the chart to an \
+                 image of this etcd-sync version that the primary can pull"
+            ),
+            PodOutcome::TimedOut(reason) => format!(
+                "the pod {place} on the primary did not finish within {}s: {reason}. It mounts {directory}",
+                POD_TIMEOUT.as_secs()
+            ),
+        });
+    }
+    bail!("{}", failures.join("; then "))
+}
+
+/// Reads the client's and the CA's certificate from the log of the signing pod.
+fn parse_identity(log: &str, key: &KeyPair) -> Result<Identity> {
     let end = "-----END CERTIFICATE-----\n";
     let (cert, ca) =
         log.split_once(end).filter(|(_, ca)| ca.contains(end)).context("the pod printed no certificates")?;
@@ -104,7 +122,7 @@ pub async fn sign_on_node(primary: &Cluster, image: &str, settings: &PodSettings
 }
 
 /// Prints the fingerprint of the CA that was trusted on first use.
-pub fn print_api_server_ca(found: &[u8]) -> Result<()> {
+pub fn print_api_server_ca(found: &[u8], distribution: Distribution) -> Result<()> {
     let der =
         CertificateDer::from_pem_slice(found).ok().context("the primary's API server returned no CA certificate")?;
     let hash: Vec<String> = digest(&SHA256, &der).as_ref().iter().map(|byte| format!("{byte:02X}")).collect();
@@ -112,9 +130,10 @@ pub fn print_api_server_ca(found: &[u8]) -> Result<()> {
         "no CA is configured for the primary's API server, so this first connection sent the token and trusted \
          the CA that the server returned. Its SHA-256 fingerprint is\n  \
          {}\n\
-         Compare it with the output of `openssl x509 -noout -fingerprint -sha256 -in /etc/kubernetes/pki/ca.crt` on \
+         Compare it with the output of `openssl x509 -noout -fingerprint -sha256 -in {}` on \
          the primary. If they differ, revoke the token.\n",
-        hash.join(":")
+        hash.join(":"),
+        distribution.data().api_server_ca
     ));
 
     Ok(())

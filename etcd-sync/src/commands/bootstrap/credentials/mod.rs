@@ -17,6 +17,7 @@ use common_runtime::clock::now_ms;
 use common_runtime::pem;
 use common_text::causes;
 use etcd_sync_config::{Config, Connection, ConnectionFiles, certificates};
+use etcd_sync_core::distribution::Distribution;
 use rcgen::KeyPair;
 use zeroize::Zeroizing;
 
@@ -93,7 +94,9 @@ pub async fn prepare(config: &mut Config, options: &BootstrapArgs, link: Option<
                 expiry_s.is_some_and(|expiry_s| expiry_s > now_s || link.is_some_and(Link::needs_no_copy))
             };
             if ca_secret.is_none() || !can_wait {
-                return Err(creation_error(names, &error));
+                // The primary may be unreachable, and a pair usually has one distribution.
+                let distribution = authority::distribution(&standby).await.unwrap_or_default();
+                return Err(creation_error(names, distribution, &error));
             }
             print_warning(&format!(
                 "the Secret {namespace}/{client} may need renewal, but could not be renewed: {error:#}\n"
@@ -155,10 +158,10 @@ fn expiry(found: &StoredSecret) -> Option<i64> {
 }
 
 /// Turns a permanent failure into a refusal, so that the Job retries only transient errors.
-fn creation_error(names: &SecretNames, error: &Error) -> Error {
+fn creation_error(names: &SecretNames, distribution: Distribution, error: &Error) -> Error {
     let is_transient =
         error.chain().any(|cause| cause.downcast_ref::<ClusterError>().is_some_and(ClusterError::is_transient));
-    let refusal = CredentialsError { why: causes(error.as_ref()), names: names.clone() };
+    let refusal = CredentialsError { why: causes(error.as_ref()), names: names.clone(), distribution };
     if is_transient { refusal.into() } else { refuse::<()>(refusal).expect_err("it refuses") }
 }
 
@@ -192,12 +195,16 @@ async fn create_credentials(
              secret generic {secret} --from-literal=token=TOKEN`"
         );
     }
-    if let Some(found) = common_kube::fetch_ca_certificates("primary", server, SIGNER_NAMESPACE).await? {
-        server.cacert = Some(write_temp_file("api-server-ca.crt", &found)?);
-        authority::print_api_server_ca(&found)?;
-        pending.api_server_ca = Some(found);
+    let fetched_ca = common_kube::fetch_ca_certificates("primary", server, SIGNER_NAMESPACE).await?;
+    if let Some(found) = &fetched_ca {
+        server.cacert = Some(write_temp_file("api-server-ca.crt", found)?);
     }
     let primary = config.api_servers.primary_cluster().await?.context("no API server is configured for the primary")?;
+    if let Some(found) = fetched_ca {
+        // The fingerprint matters most if the server then fails.
+        authority::print_api_server_ca(&found, authority::distribution(&primary).await.unwrap_or_default())?;
+        pending.api_server_ca = Some(found);
+    }
     if let Some(created) = authority::sign_with_cluster_api(config, &primary, &key).await? {
         return Ok(created);
     }

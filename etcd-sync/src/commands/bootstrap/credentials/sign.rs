@@ -44,16 +44,26 @@ mod tests {
     /// kubeadm's CA has a PKCS#1 RSA key, and encodes names differently from rcgen.
     #[test]
     fn openssl_verifies_a_certificate_signed_by_a_kubeadm_ca() {
+        verify_with_openssl("genrsa -traditional -out ca.key 2048", "BEGIN RSA PRIVATE KEY");
+    }
+
+    /// The CAs of k3s and RKE2 have SEC 1 keys.
+    #[test]
+    fn openssl_verifies_a_certificate_signed_by_a_k3s_ca() {
+        verify_with_openssl("ecparam -name prime256v1 -genkey -noout -out ca.key", "BEGIN EC PRIVATE KEY");
+    }
+
+    fn verify_with_openssl(key_command: &str, key_header: &str) {
         let folder = tempfile::tempdir().unwrap();
         let openssl = |args: &str| {
             let run = Command::new("openssl").args(args.split(' ')).current_dir(folder.path()).output().unwrap();
             assert!(run.status.success(), "{args}: {}", String::from_utf8_lossy(&run.stderr));
         };
-        openssl("genrsa -traditional -out ca.key 2048");
+        openssl(key_command);
         let usage = "-addext keyUsage=critical,digitalSignature,keyEncipherment,keyCertSign";
         openssl(&format!("req -x509 -new -key ca.key -subj /CN=etcd-ca -days 3650 -out ca.crt {usage}"));
         let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
-        assert!(read("ca.key").contains("BEGIN RSA PRIVATE KEY"));
+        assert!(read("ca.key").contains(key_header));
         let client = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let now = SystemTime::now();
         let signed = sign(&client.public_key_pem(), &read("ca.crt"), &read("ca.key"), now).unwrap();
