@@ -1,11 +1,12 @@
 //! The flags of `config`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use common_runtime::config::Environment;
 use common_runtime::flags::non_empty_text;
 use etcd_sync_config::environment::variable;
+use etcd_sync_core::distribution::Distribution;
 
 use crate::flags::output::TableOutput;
 
@@ -29,12 +30,28 @@ pub struct InstalledArgs {
     pub kubeconfig: PathBuf,
 }
 
-/// The kubeconfig on a kubeadm control plane node.
-const NODE_KUBECONFIG: &str = "/etc/kubernetes/admin.conf";
-
 impl InstalledArgs {
     pub fn with_environment(mut self, environment: &Environment) -> Self {
-        self.kubeconfig = variable(environment, "KUBECONFIG").unwrap_or(NODE_KUBECONFIG).into();
+        self.kubeconfig = variable(environment, "KUBECONFIG").unwrap_or_else(|| node_kubeconfig(Path::exists)).into();
         self
+    }
+}
+
+/// The administrator's kubeconfig on this control plane node. Without one, errors name that of kubeadm.
+fn node_kubeconfig(exists: impl Fn(&Path) -> bool) -> &'static str {
+    let found = Distribution::ALL.into_iter().find(|distribution| exists(Path::new(&distribution.data().kubeconfig)));
+    &found.unwrap_or_default().data().kubeconfig
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn kubeconfig_of_each_distribution_is_found() {
+        for file in ["/etc/kubernetes/admin.conf", "/etc/rancher/k3s/k3s.yaml", "/etc/rancher/rke2/rke2.yaml"] {
+            assert_eq!(node_kubeconfig(|path| path == Path::new(file)), file);
+        }
+        assert_eq!(node_kubeconfig(|_| false), "/etc/kubernetes/admin.conf");
     }
 }

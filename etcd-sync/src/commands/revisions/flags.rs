@@ -24,9 +24,9 @@ pub struct RevisionsArgs {
     #[arg(long, value_name = "FILE", value_parser = file_or_stdout)]
     pub script: Option<FileOrStdout>,
 
-    /// How the standby's etcd runs: kubeadm, k3s or systemd.
+    /// How the standby's etcd runs: kubeadm, k3s, rke2 or systemd.
     ///
-    /// Default: systemd if only plain keys are synchronized, otherwise kubeadm.
+    /// Default: systemd if only plain keys are synchronized, otherwise the standby's distribution.
     #[arg(long, value_name = "NAME")]
     pub layout: Option<Layout>,
 

@@ -14,6 +14,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::direction::Purpose;
+use etcd_sync_pair::cluster::distribution;
 use etcd_sync_pair::direction::directed;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::preflight::is_plain_pair;
@@ -141,6 +142,6 @@ async fn layout(config: &Config, standby: &Etcd, given: Option<Layout>) -> Resul
     Ok(match given {
         Some(layout) => layout,
         None if is_plain_pair(standby, &config.scope).await? => Layout::Systemd,
-        None => Layout::Kubeadm,
+        None => distribution::recognize(standby, &config.scope).await?.into(),
     })
 }

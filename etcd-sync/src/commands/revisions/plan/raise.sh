@@ -50,7 +50,7 @@ fail() {
 
 is_running() {
   if [ -n "$SERVICE" ]; then
-    systemctl is-active --quiet "$SERVICE"
+    systemctl is-active --quiet "$SERVICE" || { [ -n "$CONTAINERS" ] && pgrep -f "$CONTAINERS" >/dev/null; }
   else
     # Pods may run other etcd processes.
     pgrep -f "^([^ ]*/)?etcd .*--data-dir=$DATA( |\$)|^kube-apiserver .*--etcd-servers=https://127.0.0.1:2379" >/dev/null
@@ -72,6 +72,8 @@ stop_servers() {
   local deadline=$((SECONDS + 300))
   if [ -n "$SERVICE" ]; then
     systemctl stop "$SERVICE"
+    # RKE2's service leaves its containers running.
+    [ -z "$CONTAINERS" ] || pkill -f "$CONTAINERS" || true
   else
     move_manifests "$manifests" "$work"
   fi

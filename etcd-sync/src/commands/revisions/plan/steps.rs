@@ -1,6 +1,7 @@
 //! The commands that raise the revision on the standby's etcd hosts.
 
 use clap::ValueEnum;
+use etcd_sync_core::distribution::{Distribution, EtcdHost, Pki};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::band::BAND;
 use serde::Serialize;
@@ -14,6 +15,8 @@ pub enum Layout {
     Kubeadm,
     /// Embedded in k3s.
     K3s,
+    /// A static pod created by RKE2.
+    Rke2,
     /// The systemd service etcd, with its data in or below /var/lib/etcd.
     Systemd,
 }
@@ -48,50 +51,41 @@ impl Step {
     }
 }
 
-/// The data directory and the stop and start commands of a layout.
-pub struct Host {
-    pub data: &'static str,
-    /// The systemd service. `None` for static pods.
-    pub service: Option<&'static str>,
-    /// A shell word that expands to the CA certificate, a client certificate and its key.
-    pub certificates: Option<&'static str>,
-    stop: &'static [&'static str],
-    start: &'static str,
-}
-
-/// A working directory outside etcd's data directory.
+/// A working directory outside etcd's data directory. The commands of kubeadm's layout name it too.
 const WORK_DIR: &str = "/root/etcd-band";
 
+impl From<Distribution> for Layout {
+    fn from(distribution: Distribution) -> Layout {
+        match distribution {
+            Distribution::Kubeadm => Layout::Kubeadm,
+            Distribution::K3s => Layout::K3s,
+            Distribution::Rke2 => Layout::Rke2,
+        }
+    }
+}
+
 impl Layout {
-    pub fn host(self) -> Host {
-        match self {
-            Layout::Kubeadm => Host {
-                data: "/var/lib/etcd",
-                service: None,
-                certificates: Some("/etc/kubernetes/pki/etcd/{ca.crt,healthcheck-client.crt,healthcheck-client.key}"),
-                stop: &[
-                    "mv /etc/kubernetes/manifests/kube-apiserver.yaml /etc/kubernetes/manifests/etcd.yaml /root/etcd-band/",
-                    // Match only this cluster's control plane, because pods may run other etcd processes.
-                    "while pgrep -f '^etcd .*--data-dir=/var/lib/etcd( |$)|^kube-apiserver .*--etcd-servers=https://127.0.0.1:2379'; do sleep 1; done",
-                ],
-                start: "mv /root/etcd-band/kube-apiserver.yaml /root/etcd-band/etcd.yaml /etc/kubernetes/manifests/",
-            },
-            Layout::Systemd => Host {
-                data: "/var/lib/etcd",
-                service: Some("etcd"),
-                certificates: None,
-                stop: &["systemctl stop etcd"],
-                start: "systemctl start --no-block etcd",
-            },
-            Layout::K3s => Host {
-                data: "/var/lib/rancher/k3s/server/db/etcd",
-                service: Some("k3s"),
-                certificates: Some("/var/lib/rancher/k3s/server/tls/etcd/{server-ca.crt,client.crt,client.key}"),
-                stop: &["systemctl stop k3s"],
-                // Do not block: the first member waits for a quorum.
-                start: "systemctl start --no-block k3s",
+    pub fn host(self) -> EtcdHost {
+        match self.distribution() {
+            Some(distribution) => distribution.data().etcd.clone(),
+            None => EtcdHost {
+                data: "/var/lib/etcd".to_owned(),
+                service: Some("etcd".to_owned()),
+                containers: None,
+                stop: vec!["systemctl stop etcd".to_owned()],
+                start: "systemctl start --no-block etcd".to_owned(),
             },
         }
+    }
+
+    /// A shell word that expands to the CA certificate, a client certificate and its key.
+    pub fn certificates(self) -> Option<String> {
+        let Pki { directory, ca, cert, key, .. } = &self.distribution()?.data().pki;
+        Some(format!("{directory}/{{{ca},{cert},{key}}}"))
+    }
+
+    fn distribution(self) -> Option<Distribution> {
+        Distribution::ALL.into_iter().find(|distribution| Layout::from(*distribution) == self)
     }
 }
 
@@ -108,7 +102,7 @@ pub fn steps(
         let name = if joining.name.is_empty() { joining.peer_urls.join(",") } else { joining.name.clone() };
         return Err(RevisionsRefusal::Joining(name));
     }
-    let Host { data, stop, start, .. } = layout.host();
+    let EtcdHost { data, containers, stop, start, .. } = layout.host();
     let mut members: Vec<&Member> = members.iter().collect();
     members.sort_by_key(|member| &member.name);
     let all: Vec<String> = members.iter().map(|member| member.name.clone()).collect();
@@ -119,7 +113,7 @@ pub fn steps(
             "start etcd again, without waiting between hosts",
             "when etcd answers, verify the result (expect exit code 0)",
         ],
-        Layout::Kubeadm | Layout::K3s => [
+        Layout::Kubeadm | Layout::K3s | Layout::Rke2 => [
             "stop the API server and etcd",
             "start both again, without waiting between hosts",
             "when the API server answers, verify the result (expect exit code 0)",
@@ -141,7 +135,11 @@ pub fn steps(
         commands,
     });
     let mut commands = vec![format!("mkdir -p -m 700 {WORK_DIR}")];
-    commands.extend(lines(stop));
+    commands.extend(stop);
+    if let Some(pattern) = containers {
+        commands.push(format!("pkill -f '{pattern}' || true"));
+        commands.push(format!("while pgrep -f '{pattern}'; do sleep 1; done"));
+    }
     steps.push(Step { on: all.clone(), what: stop_what, commands });
     if let Some((last, others)) = members.split_last() {
         // The member that stops last has all the data.
@@ -175,7 +173,7 @@ pub fn steps(
         );
         steps.push(Step { on: vec![member.name.clone()], what: "restore the database", commands: vec![restore] });
     }
-    steps.push(Step { on: all.clone(), what: start_what, commands: lines(&[start]) });
+    steps.push(Step { on: all.clone(), what: start_what, commands: vec![start] });
     steps.push(Step { on: vec![], what: proof_what, commands: lines(&["etcd-sync revisions"]) });
     // `rmdir` fails if the manifests were not moved back, whereas `rm -r` would delete them.
     let commands = vec![format!("rmdir {WORK_DIR} && rm -r {data}/member-before {data}/band")];
@@ -239,6 +237,16 @@ mod tests {
         let commands = all(&steps);
         assert_eq!(commands[0], "etcd-sync revisions --prepare");
         assert!(commands.contains(&"systemctl stop k3s") && !commands.iter().any(|command| command.contains("scp")));
+    }
+
+    #[test]
+    fn rke2_ends_its_containers_after_the_service_and_before_the_copy() {
+        let steps = steps(Layout::Rke2, &[member("cp-1")], 203, BAND, true).unwrap();
+        let commands = all(&steps);
+        let order =
+            ["systemctl stop rke2-server", "pkill ", "while pgrep ", "cp /var/lib/rancher/rke2/server/db/etcd/"]
+                .map(|start| commands.iter().position(|command| command.starts_with(start)).unwrap());
+        assert!(order.is_sorted(), "{commands:#?}");
     }
 
     #[test]
