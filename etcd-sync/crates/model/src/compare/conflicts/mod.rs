@@ -28,7 +28,7 @@ pub use self::kind::Kind;
 pub use self::names::Names;
 pub use self::outside::{ExternalResources, is_load_balancer, may_act_outside, needs_value};
 pub use self::report::{ConflictReport, Example, Group};
-pub use self::service::{Allocation, allocations, cluster_ips};
+pub use self::service::{Allocation, allocations, cluster_ips, service_networks};
 pub use self::version::{CRD_STORAGE_VERSION, ServedVersions};
 pub use self::volume::{NeededClaim, needed_claim};
 
@@ -176,10 +176,14 @@ impl Conflicts {
         if let Some(primary) = primary.filter(|_| action == KeyAction::Written) {
             self.add_synchronized_object(scope, key, prefix, &name, primary);
             if let Some(standby) = standby.filter(|standby| standby.header.uid != primary.header.uid) {
-                if kind_of(scope, key).is_some_and(|kind| kind.until == WaitUntil::Promotion) {
+                let until = kind_of(scope, key).map(|kind| kind.until);
+                if until == Some(WaitUntil::Promotion) {
                     self.volumes.add_name_collision(key);
                 } else if is_entry_point(scope, key) && waits(scope, key, Some(primary.header)) {
                     self.add(Kind::EntryPointName, key);
+                    self.add_local_object(key, &name, standby);
+                } else if until == Some(WaitUntil::Deferred) && !scope.is_removable(key) {
+                    self.add(Kind::OwnObject, key);
                     self.add_local_object(key, &name, standby);
                 } else {
                     self.identities.add_replaced(key, &standby.header.uid);
@@ -190,6 +194,17 @@ impl Conflicts {
             let written = uid(primary).filter(|_| action == KeyAction::Written);
             self.volumes.add_claim(key, written.as_deref(), uid(standby).as_deref(), action == KeyAction::Deleted);
         }
+    }
+
+    /// Records that the standby keeps its own bound claim, so that the primary's claim and volume are omitted.
+    pub fn add_own_claim(&mut self, key: &[u8]) {
+        self.add(Kind::OwnClaim, key);
+        self.volumes.add_own_claim(key);
+    }
+
+    /// Records an object that is filtered by its content, so that a copy filters its dependents too.
+    pub fn add_filtered_owner(&mut self, uid: &str) {
+        self.owners.add_filtered_uid(uid);
     }
 
     /// Records a filtered role binding that the standby does not have.

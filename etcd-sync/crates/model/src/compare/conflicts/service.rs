@@ -23,6 +23,11 @@ pub fn cluster_ips(plain: &[u8]) -> Vec<String> {
     addresses
 }
 
+/// Returns the networks of a stored ServiceCIDR, or `None` if decoding fails.
+pub fn service_networks(plain: &[u8]) -> Option<Vec<String>> {
+    Some(spec::read::<spec::ServiceCidr>(plain)?.spec.cidrs)
+}
+
 #[derive(Debug)]
 pub(super) struct Services {
     written: BoundedMap<Allocation, Bytes>,

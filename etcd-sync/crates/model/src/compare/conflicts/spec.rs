@@ -1,6 +1,6 @@
 //! Decodes the object fields needed for conflict detection, from protobuf or JSON.
 //!
-//! Tags are those of k8s.io/api v0.36.3: `core/v1/generated.proto` and `admissionregistration/v1/generated.proto`.
+//! Tags are those of k8s.io/api v0.36.3: `generated.proto` in `core/v1`, `networking/v1` and `admissionregistration/v1`.
 
 use etcd_sync_core::object::wire::{Field, WireError, fields};
 use etcd_sync_core::object::{Encoding, document};
@@ -113,6 +113,9 @@ spec!(ServiceSpec {
     18 "clusterIPs" cluster_ips: Vec<String> = texts,
 });
 spec!(ServicePort { 5 "nodePort" node_port: i64 = port });
+
+spec!(ServiceCidr { 2 "spec" spec: ServiceCidrSpec = nested_message });
+spec!(ServiceCidrSpec { 1 "cidrs" cidrs: Vec<String> = texts });
 
 spec!(
     /// A RoleBinding or a ClusterRoleBinding.
