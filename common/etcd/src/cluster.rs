@@ -21,6 +21,7 @@ use crate::labels::Labels;
 use crate::options::Options;
 use crate::pool::{Member, Pool};
 use crate::proto::ResponseHeader;
+use crate::quota_metric::MetricReadings;
 use crate::replaced::Replaced;
 use crate::route::{MemberList, Route};
 use crate::rpc::{EtcdResponse, Rpc, Transport};
@@ -72,8 +73,7 @@ pub(crate) struct Inner {
     pub(crate) omits_leases: AtomicBool,
     /// Whether any member supports `RangeStream`.
     pub(crate) has_range_stream: AtomicBool,
-    /// See [`Options::quota_bytes`].
-    pub(crate) quota_bytes: Option<i64>,
+    pub(crate) metric_readings: MetricReadings,
     /// Whether any member has denied this user's Status request.
     pub(crate) denies_status: AtomicBool,
 }
@@ -133,7 +133,7 @@ impl Etcd {
                 txn_limits: TxnLimits::default(),
                 omits_leases: AtomicBool::new(false),
                 has_range_stream: AtomicBool::new(false),
-                quota_bytes: options.quota_bytes,
+                metric_readings: MetricReadings::default(),
                 denies_status: AtomicBool::new(false),
             }),
         })

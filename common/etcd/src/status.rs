@@ -26,8 +26,8 @@ pub struct MemberStatus {
     pub db_size_bytes: i64,
     /// Excludes the space that a defragmentation would free.
     pub db_size_in_use_bytes: i64,
-    /// etcd reports its quota from 3.6 on. Before that, this is [`Options::quota_bytes`](crate::Options::quota_bytes).
-    pub db_quota_bytes: Option<i64>,
+    /// `None` before etcd 3.6, and negative if the quota is turned off. Use [`Etcd::quotas`].
+    pub(crate) reported_quota_bytes: Option<i64>,
     pub is_learner: bool,
     /// ID of the leader according to this member, or 0.
     pub leader: u64,
@@ -84,7 +84,7 @@ impl Inner {
         }
         let header = status.response_header().unwrap_or_default();
         Ok(MemberStatus {
-            db_quota_bytes: quota_bytes(status.version(), status.db_size_quota()).or(self.quota_bytes),
+            reported_quota_bytes: quota_bytes(status.version(), status.db_size_quota()),
             version: status.version().to_owned(),
             cluster_id: ClusterId(header.cluster_id),
             member_id: header.member_id,

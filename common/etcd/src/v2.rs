@@ -2,13 +2,11 @@
 
 use std::io;
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncReadExt;
 
 use crate::cluster::Etcd;
-use crate::connection::{ConnectionDetails, DialConfig, connect};
-
-/// A response to HTTP/1.0 has no chunks, and ends with the connection.
-const REQUEST: &[u8] = b"GET /v2/keys/ HTTP/1.0\r\n\r\n";
+use crate::connection::DialConfig;
+use crate::http1;
 
 /// The headers and the start of the body, in which the root directory begins to list its keys.
 const RESPONSE_BYTES_MAX: u64 = 4 << 10;
@@ -35,9 +33,7 @@ impl Etcd {
 }
 
 async fn request(dial: &DialConfig) -> io::Result<String> {
-    let mut stream = connect(dial, &ConnectionDetails::default(), b"http/1.1").await.map_err(io::Error::other)?;
-    stream.write_all(REQUEST).await?;
-    stream.flush().await?;
+    let stream = http1::get(dial, "/v2/keys/").await?;
     let mut response = Vec::new();
     match stream.take(RESPONSE_BYTES_MAX).read_to_end(&mut response).await {
         Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => Err(error),

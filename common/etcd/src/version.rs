@@ -47,13 +47,13 @@ pub(crate) fn has_range_stream(version: &str) -> bool {
 /// (etcd-io/etcd#20790). A negative quota is turned off.
 pub(crate) fn quota_bytes(version: &str, reported: i64) -> Option<i64> {
     match reported {
-        1.. => Some(reported),
-        0 if parse(version).is_some_and(|version| version >= (3, 6, 0)) => Some(DEFAULT_QUOTA_BYTES),
-        _ => None,
+        0 => parse(version).is_some_and(|version| version >= (3, 6, 0)).then_some(DEFAULT_QUOTA_BYTES),
+        _ => Some(reported),
     }
 }
 
-const DEFAULT_QUOTA_BYTES: i64 = 2 << 30;
+/// The default of etcd's `--quota-backend-bytes`.
+pub const DEFAULT_QUOTA_BYTES: i64 = 2 << 30;
 
 const OLDEST_SUPPORTED: &[Version] = &[(3, 5, 21), (3, 6, 5)];
 
@@ -95,7 +95,7 @@ mod tests {
     fn quota_of_zero_is_the_default_only_where_quotas_are_reported() {
         assert_eq!(quota_bytes("3.6.5", 0), Some(2 << 30));
         assert_eq!(quota_bytes("3.6.5", 1 << 20), Some(1 << 20));
-        assert_eq!(quota_bytes("3.6.5", -1), None);
+        assert_eq!(quota_bytes("3.6.5", -1), Some(-1));
         assert_eq!(quota_bytes("3.5.21", 0), None);
     }
 

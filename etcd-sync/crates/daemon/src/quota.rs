@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
-use common_etcd::Etcd;
+use common_etcd::{Etcd, MemberQuota};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::state::Phase;
-use tracing::{info, warn};
+use etcd_sync_pair::cluster::space::ASSUMED_QUOTA_HINT;
+use tracing::warn;
 
 /// Polling interval for the members' database sizes.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -41,11 +42,11 @@ struct Usage {
     is_near_reserve: AtomicBool,
     full: AtomicBool,
     exhausted: AtomicBool,
-    /// Whether the log already says that a member does not report its quota.
-    logged_missing_quota: AtomicBool,
+    /// Whether the quota of any member is only assumed.
+    is_quota_assumed: AtomicBool,
     /// Bytes that the fullest member can take before it reaches the reserve.
     bytes_until_reserve: AtomicI64,
-    /// The reserve of the fullest member, or 0 if no member reports its quota.
+    /// The reserve of the fullest member, or 0 if no member has a quota.
     reserve_bytes: AtomicI64,
     /// Estimated growth of the database since the last poll, in bytes.
     growth: AtomicI64,
@@ -120,23 +121,15 @@ impl QuotaReserve {
         let mut worst = FreeSpace::Enough;
         let mut tightest = None;
         self.usage.earlier_growth.store(self.usage.growth.swap(0, Ordering::Relaxed), Ordering::Relaxed);
-        for (endpoint, member) in standby.answering_members(STATUS_TIMEOUT).await {
+        let members = standby.quotas(standby.answering_members(STATUS_TIMEOUT).await).await;
+        self.usage.is_quota_assumed.store(members.iter().any(|member| member.quota.is_assumed), Ordering::Relaxed);
+        for MemberQuota { endpoint, status: member, quota } in members {
             // Do not pause if the alarm is already raised, because the next write fails with a more specific message.
             if member.errors.iter().any(|error| error.contains("NOSPACE")) {
                 self.usage.reserve_bytes.store(0, Ordering::Relaxed);
                 return None;
             }
-            let Some(quota) = member.db_quota_bytes else {
-                if !self.usage.logged_missing_quota.swap(true, Ordering::Relaxed) {
-                    info!(
-                        endpoint,
-                        version = member.version,
-                        "this member of the standby does not report its quota (etcd 3.6 and later do), so \
-                         --standby-quota-reserve does not apply to it"
-                    );
-                }
-                continue;
-            };
+            let quota = quota.bytes;
             let left = classify_free_space(member.db_size_bytes, quota, self.reserve, self.is_full());
             if left == FreeSpace::TooLittle && !self.is_full() {
                 let size = member.db_size_bytes;
@@ -174,9 +167,10 @@ impl QuotaReserve {
             "the database of the standby's etcd has less than {}% of its quota left (--standby-quota-reserve), or \
              would have after the next write. At the quota, etcd refuses all writes (alarm NOSPACE), including those of \
              the standby's API server. Compact it and run etcdctl defrag on every member, because the file size counts, \
-             not the size in use. Or raise --quota-backend-bytes. Replication continues automatically when {}% is free",
+             not the size in use. Or raise --quota-backend-bytes. Replication continues automatically when {}% is free{}",
             self.reserve,
-            resume_percent(self.reserve)
+            resume_percent(self.reserve),
+            if self.usage.is_quota_assumed.load(Ordering::Relaxed) { ASSUMED_QUOTA_HINT } else { "" }
         )
     }
 }

@@ -84,7 +84,7 @@ pub struct SynchronizerArgs {
     ///
     /// Replication pauses before any member of the standby's etcd has less than this percentage of its quota left. At
     /// the quota, etcd refuses all writes, including those of the standby's API server. From 0 to 50; 0 turns the check
-    /// off. etcd before 3.6 does not report its quota.
+    /// off.
     #[arg(
         long, value_name = "PERCENT", default_value = "10", value_parser = number(0, 50),
         help_heading = "Limits of replication"
@@ -143,19 +143,13 @@ pub struct RewindConfig {
     /// How long to keep replaced and deleted values.
     ///
     /// The standby keeps them in an undo log, for `etcd-sync rewind` and `etcd-sync failover --to`. From 1s to 7d; 0
-    /// deletes the log. Default: 1h. A pair that an earlier release began has no log until this flag is set.
-    #[arg(long = "rewind-window", id = "rewind_window", value_name = "DURATION", value_parser = duration_or_never("1s", "7d"), help_heading = "Undo log")]
-    pub window: Option<Duration>,
+    /// deletes the log.
+    #[arg(long = "rewind-window", id = "rewind_window", value_name = "DURATION", default_value = "1h", value_parser = duration_or_never("1s", "7d"), help_heading = "Undo log")]
+    pub window: Duration,
 
     /// Size limit of the undo log.
     ///
     /// Deleted parts count until the standby compacts. The log never takes more than 5% of the standby's quota.
     #[arg(long = "rewind-max-bytes", id = "rewind_max_bytes", value_name = "BYTES", default_value = "256M", value_parser = bytes, help_heading = "Undo log")]
     pub max_bytes: u64,
-}
-
-impl RewindConfig {
-    pub fn window_or_default(&self) -> Duration {
-        self.window.unwrap_or(Duration::from_hours(1))
-    }
 }

@@ -1,7 +1,7 @@
 //! Checks that the standby's etcd has enough space for the activation of the waiting objects.
 
 use etcd_sync_model::findings::{Check, Finding, WarningId};
-use etcd_sync_pair::cluster::space::{SpaceBudget, SpaceEstimate, mebibytes};
+use etcd_sync_pair::cluster::space::{ASSUMED_QUOTA_HINT, SpaceBudget, SpaceEstimate};
 use etcd_sync_pair::preflight::FactError;
 use etcd_sync_pair::preflight::reads::read_fact;
 use etcd_sync_pair::record::waiting::activation_growth;
@@ -33,14 +33,11 @@ pub fn decide(facts: &Facts, estimate: Result<Option<SpaceEstimate>, FactError>)
         }
     };
     let usage = format!("the promotion {}", estimate.summary());
-    if estimate.fits() {
+    if estimate.check().is_ok() {
         return vec![Finding::pass(Check::Quota, usage)];
     }
     let evidence = format!("{usage}. At the quota, etcd refuses all writes");
-    if let Some(database) = estimate.database.filter(|database| database.is_quota_assumed) {
-        let [used, quota, growth] = [database.in_use_bytes, database.quota_bytes, estimate.growth_bytes].map(mebibytes);
-        let warning = WarningId::NoSpaceForPromotion.about(&[&used, &quota, &growth]);
-        return vec![Finding::warn(Check::Quota, warning, evidence, FIX)];
-    }
-    vec![Finding::fail(Check::Quota, evidence, FIX)]
+    let is_assumed = estimate.database.is_some_and(|database| database.is_quota_assumed);
+    let hint = if is_assumed { ASSUMED_QUOTA_HINT } else { "" };
+    vec![Finding::fail(Check::Quota, evidence, format!("{FIX}{hint}"))]
 }

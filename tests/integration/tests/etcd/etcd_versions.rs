@@ -1,9 +1,12 @@
 //! The oldest supported versions of etcd, and 3.7, whose key-only reads have no leases.
 
 use anyhow::{Context, Result, ensure};
+use etcd_sync_harness::daemon::run_command;
+use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::{WAIT_TIMEOUT, single};
 use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_harness::tools::EtcdVersion;
+use tokio::net::{TcpListener, TcpStream};
 
 async fn check_leased_keys_are_detected(primary: EtcdVersion, standby: EtcdVersion) -> Result<()> {
     let (gains_lease, local) = ("/registry/configmaps/team-a/settings-0000", "/registry/configmaps/team-a/local");
@@ -36,6 +39,45 @@ async fn leased_keys_are_detected_on_etcd_3_7_primary() -> Result<()> {
 #[tokio::test]
 async fn leased_keys_are_detected_on_etcd_3_7_standby() -> Result<()> {
     check_leased_keys_are_detected(EtcdVersion::V3_6, EtcdVersion::V3_7).await
+}
+
+#[tokio::test]
+async fn quota_of_etcd_3_5_is_read_from_its_metrics_or_given_or_assumed() -> Result<()> {
+    let large = || ClusterOptions { quota_bytes: Some(8 << 30), ..single(EtcdVersion::V3_5) };
+    let given = "--quota-backend-bytes=4GiB";
+    for (standby, expected) in
+        [(large().secured(), "of its 8192 MiB quota"), (single(EtcdVersion::V3_5), "of its 2048 MiB quota")]
+    {
+        let link = Link::start(ClusterOptions::default(), standby).await?;
+        let plan = link.run("plan", &["--verbose", given]).await?;
+        ensure!(plan.contains_text(expected), "{expected}: {plan:?}");
+    }
+
+    let link = Link::start(ClusterOptions::default(), large()).await?;
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let primary = format!("--primary-endpoints={}", link.primary.endpoint(0));
+    let standby = format!("--standby-endpoints=http://{}", listener.local_addr()?);
+    let _proxy = tokio::spawn(forward_only_grpc(listener, link.standby.endpoint(0).replace("http://", "")));
+    for (flag, expected) in [(Some(given), "of its 4096 MiB quota"), (None, "of its (assumed) 2048 MiB quota")] {
+        let args = ["plan", "--verbose", &primary, &standby].into_iter().chain(flag).map(String::from);
+        let plan = run_command(&Vec::from_iter(args)).await?;
+        ensure!(plan.contains_text(expected), "{expected}: {plan:?}");
+    }
+    Ok(())
+}
+
+/// Closes the connections of HTTP/1 clients, like the client endpoint of k3s and RKE2.
+async fn forward_only_grpc(listener: TcpListener, target: String) -> Result<()> {
+    loop {
+        let (mut client, _) = listener.accept().await?;
+        let mut server = TcpStream::connect(&target).await?;
+        tokio::spawn(async move {
+            let mut first_byte = [0];
+            client.peek(&mut first_byte).await?;
+            ensure!(first_byte == *b"P", "this is not the preface of HTTP/2");
+            Ok(tokio::io::copy_bidirectional(&mut client, &mut server).await?)
+        });
+    }
 }
 
 /// Replicates, checks that the preflight prints `expected`, switches over and rejoins.

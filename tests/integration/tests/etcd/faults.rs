@@ -120,7 +120,16 @@ async fn replication_pauses_at_standby_quota_reserve() -> Result<()> {
 /// The quota is exhausted between two periodic size checks.
 #[tokio::test]
 async fn quota_reserve_accounts_for_writes_since_last_database_size_check() -> Result<()> {
-    let standby = ClusterOptions { quota_bytes: Some(16 << 20), ..Default::default() };
+    check_pause_before_the_quota(ClusterOptions::default()).await
+}
+
+#[tokio::test]
+async fn quota_reserve_is_kept_on_etcd_3_5_without_a_setting() -> Result<()> {
+    check_pause_before_the_quota(ClusterOptions { version: EtcdVersion::V3_5, ..Default::default() }).await
+}
+
+async fn check_pause_before_the_quota(standby: ClusterOptions) -> Result<()> {
+    let standby = ClusterOptions { quota_bytes: Some(16 << 20), ..standby };
     let link = Link::start(ClusterOptions::default(), standby).await?;
     link.primary.put(&config_keys(1)[0], "first").await?;
     let daemon = link.daemon(&[])?;
@@ -161,16 +170,6 @@ async fn quota_reserve_holds_during_a_backlog_of_large_edits() -> Result<()> {
     let size = link.standby.database_bytes().await?;
     ensure!(size <= QUOTA_BYTES / 100 * 95, "more than half of the reserve is used: {size}");
     Ok(())
-}
-
-#[tokio::test]
-async fn free_space_reserve_is_not_enforced_if_standby_quota_is_unknown() -> Result<()> {
-    let standby = ClusterOptions { version: EtcdVersion::V3_5, ..Default::default() };
-    let link = Link::start(ClusterOptions::default(), standby).await?;
-    link.primary.put(&config_keys(1)[0], "first").await?;
-    let daemon = link.daemon(&[])?;
-    daemon.wait_line("does not report its quota", WAIT_TIMEOUT).await?;
-    link.await_equal(WAIT_TIMEOUT).await
 }
 
 /// A daemon that starts during the alarm cannot even become the leader.

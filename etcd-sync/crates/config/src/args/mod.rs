@@ -96,7 +96,7 @@ pub struct GlobalArgs {
 
     /// The quota of an etcd that does not report it.
     ///
-    /// etcd 3.6 and later report theirs. It applies to both clusters. Default: 2GiB is assumed, as in etcd.
+    /// That is one before 3.6 whose /metrics cannot be read. It applies to both clusters. Default: 2GiB, as in etcd.
     #[arg(long, global = true, value_name = "SIZE", value_parser = bytes, help_heading = "Standby etcd")]
     pub quota_backend_bytes: Option<u64>,
 

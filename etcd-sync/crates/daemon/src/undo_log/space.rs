@@ -1,7 +1,6 @@
 //! The space that the standby can spare for the undo log.
 
-use common_etcd::MemberStatus;
-use etcd_sync_pair::cluster::space::DEFAULT_QUOTA_BYTES;
+use common_etcd::{DEFAULT_QUOTA_BYTES, MemberQuota};
 
 /// The log's largest share of the quota, in percent.
 const QUOTA_PERCENT_MAX: u64 = 5;
@@ -14,20 +13,23 @@ pub(super) struct Space {
 }
 
 impl Space {
-    /// Returns `None` if no member has answered.
-    pub(super) fn of(members: &[MemberStatus], max_bytes: u64, reserve_percent: u64) -> Option<Space> {
-        let quota = |member: &MemberStatus| member.db_quota_bytes.map(i64::unsigned_abs);
-        let smallest = members.iter().map(|member| quota(member).unwrap_or(DEFAULT_QUOTA_BYTES)).min()?;
+    /// Returns `None` if there are no members.
+    pub(super) fn of(members: &[MemberQuota], max_bytes: u64, reserve_percent: u64) -> Option<Space> {
+        let quota = |member: &MemberQuota| member.quota.bytes.unsigned_abs();
+        let smallest = members.iter().map(quota).min()?;
         // The margin is twice the log's share, because the database grows by up to twice the bytes written.
         let used_percent_max = 100_u64.saturating_sub(reserve_percent + 2 * QUOTA_PERCENT_MAX);
-        let is_low = members.iter().any(|member| {
-            quota(member).is_some_and(|quota| member.db_size_bytes.unsigned_abs() > quota / 100 * used_percent_max)
-        });
+        let is_low = members
+            .iter()
+            .any(|member| member.status.db_size_bytes.unsigned_abs() > quota(member) / 100 * used_percent_max);
         Some(Space { limit_bytes: max_bytes.min(smallest / 100 * QUOTA_PERCENT_MAX), is_low })
     }
 
     /// The space until a member reports its own.
     pub(super) fn assumed(max_bytes: u64) -> Space {
-        Space { limit_bytes: max_bytes.min(DEFAULT_QUOTA_BYTES / 100 * QUOTA_PERCENT_MAX), is_low: false }
+        Space {
+            limit_bytes: max_bytes.min(DEFAULT_QUOTA_BYTES.unsigned_abs() / 100 * QUOTA_PERCENT_MAX),
+            is_low: false,
+        }
     }
 }

@@ -70,7 +70,7 @@ impl Writer {
         let keys = LogKeys::new(&self.fence.keys);
         loop {
             self.feed.set_recorder(None);
-            let ended = if self.config.window == Some(Duration::ZERO) {
+            let ended = if self.config.window.is_zero() {
                 match undo_log::clear(&self.standby, &keys, &self.fence.leads_standby()).await {
                     Ok(()) => return,
                     Err(error) => Err(error.into()),
@@ -160,7 +160,7 @@ impl Writer {
             }
         }
         retention.head.reserve_percent = Some(self.quota.reserve_percent());
-        retention.head.window_ms = self.config.window_or_default().as_millis() as u64;
+        retention.head.window_ms = self.config.window.as_millis() as u64;
         let space = Space::assumed(self.config.max_bytes);
         Ok(Some(OpenLog {
             keys: keys.clone(),
@@ -181,12 +181,13 @@ impl Writer {
     async fn check_limits(&self, log: &mut OpenLog) -> Result<()> {
         let is_compacted = async |revision| undo_log::is_compacted(&self.standby, &self.fence.keys, revision).await;
         let members = self.standby.answering_members(STATUS_TIMEOUT).await;
-        let members: Vec<_> = members.into_iter().map(|(_, member)| member).collect();
-        let space = Space::of(&members, self.config.max_bytes, self.quota.reserve_percent()).unwrap_or(log.space);
+        let quotas = self.standby.quotas(members.clone()).await;
+        let last = if members.is_empty() { log.space } else { Space::assumed(self.config.max_bytes) };
+        let space = Space::of(&quotas, self.config.max_bytes, self.quota.reserve_percent()).unwrap_or(last);
         // A span begins one check after manifests are written again, because a commit without one would end it.
         log.may_begin = !space.is_low && self.feed.wants_manifests();
         log.space = space;
-        log.database_bytes = members.iter().map(|member| member.db_size_in_use_bytes.unsigned_abs()).max();
+        log.database_bytes = members.iter().map(|(_, member)| member.db_size_in_use_bytes.unsigned_abs()).max();
         let head = &mut log.retention.head;
         head.limit_bytes = log.space.limit_bytes;
         while let Some(&(deleted_at, _)) = head.uncompacted.first()

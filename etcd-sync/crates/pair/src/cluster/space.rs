@@ -3,7 +3,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use common_etcd::{Etcd, MemberStatus};
+use common_etcd::{Etcd, MemberQuota};
 use etcd_sync_core::etcd::kv::KeyValue;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
@@ -20,8 +20,9 @@ pub const NEGLIGIBLE_GROWTH_BYTES: u64 = 256 << 10;
 /// The percentage of the quota that the file must leave free, even if it has free pages. They may be too scattered.
 const FILE_RESERVE_PERCENT: u64 = 2;
 
-/// The default of etcd's `--quota-backend-bytes`.
-pub const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
+/// The sentence to append to a refusal that depends on an assumed quota.
+pub const ASSUMED_QUOTA_HINT: &str = ". etcd's default quota is assumed, because its /metrics cannot be read. If it has \
+    another, give etcd-sync the same --quota-backend-bytes";
 
 /// The size of etcd's own fields in an entry.
 const ENTRY_OVERHEAD_BYTES: u64 = 64;
@@ -80,8 +81,6 @@ pub struct SpaceEstimate {
 #[derive(Clone, Copy, Debug)]
 struct Rules {
     reserve_percent: u64,
-    /// A quota that is only assumed refuses writes too.
-    trusts_assumed_quota: bool,
     /// A compaction would remove the values that the command works with.
     needs_history: bool,
 }
@@ -89,14 +88,13 @@ struct Rules {
 /// The writes would use the reserve.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error(
-    "the database could grow to {} of its {}quota of {}, but {}% must stay free. At the quota, etcd refuses every \
+    "the database could grow to {} of its quota of {}, but {}% must stay free. At the quota, etcd refuses every \
      client's writes. {}. Or raise etcd's --quota-backend-bytes{}",
     mebibytes(.database.size_after(*.growth_bytes)),
-    if .database.is_quota_assumed { "assumed " } else { "" },
     mebibytes(.database.quota_bytes),
     .rules.reserve_percent,
     if .rules.needs_history { DEFRAGMENT } else { COMPACT },
-    if .database.is_quota_assumed { ". This etcd does not report its quota, so pass that flag to this command too" } else { "" }
+    if .database.is_quota_assumed { ASSUMED_QUOTA_HINT } else { "" }
 )]
 pub struct NoSpace {
     database: Database,
@@ -123,11 +121,9 @@ impl<'a> SpaceBudget<'a> {
         SpaceBudget::with_reserve(etcd, RESERVE_PERCENT)
     }
 
-    /// The budget for the activation of the waiting objects. A guess at the quota must not keep a cluster from serving.
+    /// The budget for the activation of the waiting objects.
     pub fn for_promotion(etcd: &'a Etcd) -> Self {
-        let mut budget = SpaceBudget::with_reserve(etcd, PROMOTION_RESERVE_PERCENT);
-        budget.rules.trusts_assumed_quota = false;
-        budget
+        SpaceBudget::with_reserve(etcd, PROMOTION_RESERVE_PERCENT)
     }
 
     /// The same budget, whose refusal does not advise a compaction.
@@ -138,17 +134,16 @@ impl<'a> SpaceBudget<'a> {
 
     pub fn with_reserve(etcd: &'a Etcd, reserve_percent: u64) -> Self {
         let allowance = Allowance { bytes: NEGLIGIBLE_GROWTH_BYTES, read_at: None };
-        let rules = Rules { reserve_percent, trusts_assumed_quota: true, needs_history: false };
+        let rules = Rules { reserve_percent, needs_history: false };
         SpaceBudget { etcd, rules, allowance: Mutex::new(allowance) }
     }
 
     pub async fn estimate(&self, growth_bytes: u64) -> SpaceEstimate {
-        let members = self.etcd.answering_members(STATUS_TIMEOUT).await;
-        let databases = members.iter().filter_map(|(_, member)| Database::of(member));
+        let members = self.etcd.quotas(self.etcd.answering_members(STATUS_TIMEOUT).await).await;
+        let databases = members.iter().map(Database::of);
         let database =
             databases.min_by_key(|database| database.quota_bytes.saturating_sub(database.size_after(growth_bytes)));
-        let enforced = database.filter(|database| self.rules.apply_to(database));
-        let room = enforced.map_or(u64::MAX, |database| {
+        let room = database.map_or(u64::MAX, |database| {
             database.room(self.rules.reserve_percent / 2).min(database.quota_bytes.saturating_sub(database.size_bytes))
         });
         // Half of the room is left for other clients until the next reading.
@@ -200,13 +195,8 @@ impl SpaceEstimate {
         self.check_reserve(self.rules.reserve_percent)
     }
 
-    /// Whether the plan leaves the reserve of the reported or assumed quota.
-    pub fn fits(&self) -> bool {
-        self.database.is_none_or(|database| self.growth_bytes <= database.room(self.rules.reserve_percent))
-    }
-
     fn check_reserve(&self, percent: u64) -> Result<(), NoSpace> {
-        match self.database.filter(|database| self.rules.apply_to(database)) {
+        match self.database {
             Some(database) if self.growth_bytes > database.room(percent) => {
                 Err(NoSpace { database, growth_bytes: self.growth_bytes, rules: self.rules })
             }
@@ -233,23 +223,14 @@ impl SpaceEstimate {
     }
 }
 
-impl Rules {
-    fn apply_to(self, database: &Database) -> bool {
-        self.trusts_assumed_quota || !database.is_quota_assumed
-    }
-}
-
 impl Database {
-    /// Returns `None` if the quota is not reported or given, and the size shows that it is not the default.
-    fn of(member: &MemberStatus) -> Option<Database> {
-        let size_bytes = member.db_size_bytes.unsigned_abs();
-        let known = member.db_quota_bytes.map(i64::unsigned_abs).filter(|quota| *quota > 0);
-        Some(Database {
-            size_bytes,
-            in_use_bytes: member.db_size_in_use_bytes.unsigned_abs(),
-            quota_bytes: known.or((size_bytes <= DEFAULT_QUOTA_BYTES).then_some(DEFAULT_QUOTA_BYTES))?,
-            is_quota_assumed: known.is_none(),
-        })
+    fn of(MemberQuota { status, quota, .. }: &MemberQuota) -> Database {
+        Database {
+            size_bytes: status.db_size_bytes.unsigned_abs(),
+            in_use_bytes: status.db_size_in_use_bytes.unsigned_abs(),
+            quota_bytes: quota.bytes.unsigned_abs(),
+            is_quota_assumed: quota.is_assumed,
+        }
     }
 
     /// etcd compares the file's size with the quota, and the file never shrinks by itself.

@@ -100,7 +100,7 @@ async fn deferred_volume_activation_respects_etcd_transaction_limits() -> Result
 
 #[tokio::test]
 #[ignore = "runs in make soak"]
-async fn failover_only_warns_about_space_if_etcd_quota_is_unknown() -> Result<()> {
+async fn failover_uses_the_space_beyond_the_default_quota_on_etcd_3_5() -> Result<()> {
     let standby =
         ClusterOptions { version: EtcdVersion::V3_5, quota_bytes: Some(8 << 30), ..ClusterOptions::default() };
     let link = Link::start(ClusterOptions::default(), standby).await?;
@@ -110,12 +110,8 @@ async fn failover_only_warns_about_space_if_etcd_quota_is_unknown() -> Result<()
         load(&link.standby.client(), junk.collect(), 1).await?;
     }
     let link = synchronize(link, 0).await?;
-    let preflight = link.run("preflight", &[]).await?;
-    ensure!(
-        preflight.contains_text("warn quota the standby's quota may be too small")
-            && preflight.contains_text("(assumed) 2048 MiB"),
-        "{preflight:?}"
-    );
+    let preflight = link.run("preflight", &["--verbose"]).await?;
+    ensure!(preflight.contains_text("of its 8192 MiB quota"), "{preflight:?}");
     fail_over(&link, &[]).await?;
     ensure!(role(&link.standby, &link).await? == "primary");
     Ok(())

@@ -1,54 +1,53 @@
 //! Checks that the standby's etcd has enough space for a copy.
 
+use common_etcd::Quota;
 use etcd_sync_model::findings::{Check, Finding, WarningId};
 
 use super::context::CopyContext;
-use crate::cluster::space::{DEFAULT_QUOTA_BYTES, mebibytes};
-use crate::preflight::sources::members::Member;
+use crate::cluster::space::{ASSUMED_QUOTA_HINT, mebibytes};
+use crate::preflight::sources::members::{Member, Members};
 
 #[derive(Clone, Debug, Default)]
 pub struct Input {
     pub is_first_sync: bool,
-    pub primary_members: Vec<Member>,
-    pub standby_members: Vec<Member>,
+    pub members: Members,
 }
 
 pub async fn gather(context: &CopyContext<'_>) -> Input {
-    let members = context.members().await;
-    let is_first_sync = context.clients.is_first_sync;
-    Input { is_first_sync, primary_members: members.primary, standby_members: members.standby }
+    Input { is_first_sync: context.clients.is_first_sync, members: context.members().await }
 }
 
-pub fn decide(input: &Input) -> Vec<Finding> {
+pub fn decide(Input { is_first_sync, members }: &Input) -> Vec<Finding> {
     let in_use = |members: &[Member]| members.iter().map(|member| member.in_use_bytes).max();
-    // Use the smallest quota, because one full member stops writes in the whole cluster.
-    let reported = input.standby_members.iter().filter_map(|member| member.quota_bytes).min();
-    let quota = reported.unwrap_or(DEFAULT_QUOTA_BYTES.cast_signed());
-    let fix = "raise --quota-backend-bytes of the standby's etcd, or free space there (etcdctl compact, then etcdctl \
-               defrag)";
-    let Some((primary, standby)) = in_use(&input.primary_members).zip(in_use(&input.standby_members)) else {
+    let Some((primary, standby)) = in_use(&members.primary).zip(in_use(&members.standby)) else {
         return vec![Finding::pass(Check::Quota, "not checked: the database size of one cluster is not known")];
     };
-    let need = primary + standby;
+    let Some(Quota { bytes: quota, is_assumed }) = members.standby_quota else {
+        let evidence = "not checked: the standby's quota is turned off, or is too large to be the default";
+        return vec![Finding::pass(Check::Quota, evidence)];
+    };
+    let (mark, hint) = if is_assumed { ("(assumed) ", ASSUMED_QUOTA_HINT) } else { ("", "") };
     let usage = format!(
-        "the primary uses {}, and the standby uses {} of its {}{} quota",
+        "the primary uses {}, and the standby uses {} of its {mark}{} quota",
         size(primary),
         size(standby),
-        if reported.is_some() { "" } else { "(assumed) " },
         size(quota)
     );
-    let id = if reported.is_some() { WarningId::SmallQuota } else { WarningId::SmallDefaultQuota };
-    if need <= quota {
+    if primary + standby <= quota {
         return vec![Finding::pass(Check::Quota, usage)];
     }
+    let fix = format!(
+        "raise --quota-backend-bytes of the standby's etcd, or free space there (etcdctl compact, then etcdctl \
+         defrag){hint}"
+    );
     // A standby that cannot hold the primary's data cannot be filled or promoted. This is a failure only for a
     // first sync, because later the standby already has most of that data.
-    if reported.is_some() && input.is_first_sync && primary > quota {
+    if *is_first_sync && primary > quota {
         return vec![Finding::fail(Check::Quota, format!("the standby's quota is too small: {usage}"), fix)];
     }
     vec![Finding::warn(
         Check::Quota,
-        id.about(&[&size(primary), &size(standby), &size(quota)]),
+        WarningId::SmallQuota.about(&[&size(primary), &size(standby), &size(quota)]),
         format!("the standby's quota may be too small: {usage}"),
         fix,
     )]

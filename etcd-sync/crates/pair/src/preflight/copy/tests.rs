@@ -1,5 +1,6 @@
 use std::collections::BTreeSet;
 
+use common_etcd::Quota;
 use etcd_sync_core::object::encryption::{EncryptedBy, KeyUse};
 use etcd_sync_model::findings::{Check, Finding, Level, refusal};
 
@@ -282,7 +283,8 @@ fn versions(primary: ApiFact, standby: ApiFact, stored: &[(&str, &str)]) -> (Lev
 fn service_networks_are_reported_only_if_they_differ() {
     let found = |primary: &[&str], standby: &[&str]| {
         let to_strings = |addresses: &[&str]| addresses.iter().map(|&address| address.to_owned()).collect();
-        networks::decide(&[to_strings(primary), to_strings(standby)])
+        let first_addresses = [to_strings(primary), to_strings(standby)];
+        networks::decide(&networks::Input::Read { first_addresses, missing: Vec::new() })
             .into_iter()
             .find(|finding| finding.check == Check::Networks)
             .map(|finding| finding.evidence)
@@ -314,42 +316,35 @@ fn version_skew_and_unserved_versions_warn() {
     assert_eq!(versions(api("nonsense", None), api("nonsense", None), &[]).0, Level::Warn);
 }
 
-fn member(in_use: i64, quota: Option<i64>) -> Member {
-    Member {
-        endpoint: "http://a:1".into(),
-        version_warning: None,
-        in_use_bytes: in_use << 20,
-        quota_bytes: quota.map(|mib| mib << 20),
-        alarms: Vec::new(),
-    }
+fn member(in_use: i64) -> Member {
+    Member { endpoint: "http://a:1".into(), version_warning: None, in_use_bytes: in_use << 20, alarms: Vec::new() }
 }
 
 #[test]
 fn quota_fails_only_if_the_data_cannot_fit() {
-    let quota = |first, primary, standby| {
-        let facts = quota::Input {
-            is_first_sync: first,
-            primary_members: vec![member(primary, Some(1))],
-            standby_members: vec![standby],
-        };
-        worst(quota::decide(&facts), Check::Quota)
+    let known = |mebibytes: i64| Some(Quota { bytes: mebibytes << 20, is_assumed: false });
+    let quota = |is_first_sync, primary, standby, standby_quota| {
+        let (primary, standby) = (vec![member(primary)], vec![member(standby)]);
+        let members = Members { primary, standby, standby_quota, ..Members::default() };
+        worst(quota::decide(&quota::Input { is_first_sync, members }), Check::Quota)
     };
-    assert_eq!(quota(true, 100, member(100, Some(2048))).0, Level::Pass);
-    assert_eq!(quota(true, 1900, member(200, Some(2048))).0, Level::Warn);
-    assert_eq!(quota(true, 1900, member(200, Some(8192))).0, Level::Pass);
-    let (level, text) = quota(true, 3000, member(200, Some(2048)));
+    assert_eq!(quota(true, 100, 100, known(2048)).0, Level::Pass);
+    assert_eq!(quota(true, 1900, 200, known(2048)).0, Level::Warn);
+    assert_eq!(quota(true, 1900, 200, known(8192)).0, Level::Pass);
+    let (level, text) = quota(true, 3000, 200, known(2048));
     assert!(level == Level::Fail && text.contains("3000 MiB") && text.contains("--quota-backend-bytes"), "{text}");
-    assert_eq!(quota(false, 3000, member(200, Some(2048))).0, Level::Warn);
-    let (level, text) = quota(true, 3000, member(200, None));
-    assert!(level == Level::Warn && text.contains("(assumed) 2048 MiB"), "{text}");
+    assert_eq!(quota(false, 3000, 200, known(2048)).0, Level::Warn);
+    let (level, text) = quota(true, 3000, 200, Some(Quota { bytes: 2 << 30, is_assumed: true }));
+    assert!(level == Level::Fail && text.contains("(assumed) 2048 MiB") && text.contains("give etcd-sync"), "{text}");
+    assert_eq!(quota(true, 3000, 200, None).0, Level::Pass);
 }
 
 #[test]
 fn standby_alarms_fail_while_primary_alarms_and_version_bugs_warn() {
     let check_with_member = |change: fn(&mut Member)| {
-        let mut bad = member(1, None);
+        let mut bad = member(1);
         change(&mut bad);
-        Members { primary: vec![member(1, None)], standby: vec![member(1, None), bad], ..Default::default() }
+        Members { primary: vec![member(1)], standby: vec![member(1), bad], ..Default::default() }
     };
     let nospace_result = check_with_member(|member| member.alarms = vec!["memberID:1 alarm:NOSPACE ".into()]);
     let (level, text) = worst(alarms::decide(&nospace_result), Check::Alarms);
