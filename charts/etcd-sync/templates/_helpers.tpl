@@ -223,7 +223,9 @@ true{{ end }}
 {{- $given := include "etcd-sync.givenConfig" . | fromYaml -}}
 {{- /* The release's own objects must never be copied, whichever namespace it is in. */ -}}
 {{- $excluded := without (splitList "," (include "etcd-sync.list" (get $given "exclude-namespace" | default list))) "" .Release.Namespace -}}
-{{- $_ := set $config "exclude-namespace" (append $excluded .Release.Namespace) -}}
+{{- /* `default` is excluded anyway, and to name it would accept the loss of the applications there. */ -}}
+{{- if or (ne .Release.Namespace "default") (has "none" $excluded) (has "default" (splitList "," (include "etcd-sync.list" (get $given "exclude-namespace" | default list)))) }}{{ $excluded = append $excluded .Release.Namespace }}{{ end -}}
+{{- with $excluded }}{{ $_ := set $config "exclude-namespace" . }}{{ end -}}
 {{- if has .Release.Namespace (splitList "," (include "etcd-sync.list" (get $given "include-namespace" | default list))) }}{{ fail (printf "config.include-namespace: etcd-sync itself is installed in %s, so that namespace must not be copied. Use config.rule to include single objects" .Release.Namespace) }}{{ end -}}
 {{- range $key, $value := $given }}
 {{- if ne $key "exclude-namespace" }}

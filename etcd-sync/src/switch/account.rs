@@ -46,6 +46,7 @@ pub async fn link_state(pair: &Pair, link: &str, account: &mut Account) -> LinkS
             unexamined: 0,
             sighting: record.current_sighting().and_then(|sighting| sighting.contact()),
             paused_kinds: record.paused_kinds,
+            default_objects: record.default_objects,
             other_links,
             ledgers,
         };

@@ -8,6 +8,7 @@ mod approval;
 mod brake;
 mod condition;
 mod contact;
+mod default_objects;
 mod direction;
 mod drive;
 mod encrypted;
@@ -210,7 +211,7 @@ fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdo
         checkpoint_interval_ms: run.settings.checkpoint_interval.as_millis() as u64,
         deletion_limits: run.settings.deletion_limits.into(),
         brake: run.settings.brake(),
-        undo_log: false,
+        undo_log: !run.settings.rewind.window.is_zero(),
         detail: config.log.detail,
     };
     // Warn here, because a link that resumes skips the preflight.

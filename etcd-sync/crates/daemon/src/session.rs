@@ -8,7 +8,7 @@ use common_etcd::election::Leadership;
 use common_runtime::Shutdown;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
-use etcd_sync_core::link::fence::{Fence, other_role};
+use etcd_sync_core::link::fence::{Fence, is_standby, other_role};
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::paused::Pause;
 use etcd_sync_core::link::side::Sides;
@@ -16,6 +16,7 @@ use etcd_sync_core::link::state::Phase;
 use etcd_sync_pair::api_server::standby_served_versions;
 use etcd_sync_pair::cluster::workload_clusters;
 use etcd_sync_pair::copy::overwrites;
+use etcd_sync_pair::copy::replacements::{ReplacementSearch, Replacements};
 use etcd_sync_pair::copy::skew::SkewReader;
 use etcd_sync_pair::copy::start::gather;
 use etcd_sync_pair::migrate::{self, RoleError};
@@ -23,13 +24,16 @@ use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::site_names;
 use etcd_sync_session::{Ended, Overwrites, Session, SessionRefusal, Start, decide_start};
 use etcd_sync_undo_log::LogKeys;
+use futures_util::TryFutureExt;
 use futures_util::future::try_join;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::info;
 
 use super::condition::ConditionKey;
+use super::default_objects::DefaultObjectTracker;
 use super::drive::{Driver, SessionOutcome};
+use super::guards::failure;
 use super::leased_keys::LeasedKeyTracker;
 use super::probes::treats_kubernetes_as_plain_keys;
 use super::read_back::Reader;
@@ -53,6 +57,7 @@ impl Daemon {
                 outcome @ SessionOutcome::Ended(Ended::Refused(
                     SessionRefusal::Overwrites { .. }
                     | SessionRefusal::LeasedKeys { .. }
+                    | SessionRefusal::Orphans { .. }
                     | SessionRefusal::Undecided { .. }
                     | SessionRefusal::Readers(_),
                 )),
@@ -64,6 +69,7 @@ impl Daemon {
         repair.shutdown().await;
         self.health.begin_session();
         let leased_keys = LeasedKeyTracker::new(Arc::clone(&self.scope));
+        let default_objects = DefaultObjectTracker::new(Arc::clone(&self.scope));
         let driver = Driver {
             pair: &self.pair(),
             leadership,
@@ -76,6 +82,7 @@ impl Daemon {
             quota: &self.quota,
             undo_feed: self.session.undo_log.then_some(&self.undo_feed),
             leased_keys: &leased_keys,
+            default_objects: &default_objects,
         };
         let reader = Reader {
             standby: self.standby.clone(),
@@ -89,6 +96,7 @@ impl Daemon {
         let mut tasks = JoinSet::new();
         tasks.spawn(reader.run(session.checkpoint().phase != Phase::Streaming));
         tasks.spawn(leased_keys.clone().record(self.pair(), fence.clone()));
+        tasks.spawn(default_objects.clone().record(self.pair(), self.encryption.clone(), fence.clone()));
         let scope = Arc::clone(&self.scope);
         tasks.spawn(unready_workloads::record(self.pair(), scope, self.encryption.clone(), fence.clone()));
         let (outcome, phase, carried, inherited) = driver.run(session, &mut self.stop).await;
@@ -200,11 +208,15 @@ impl Daemon {
         self.served_versions = start.skew.served.clone();
         self.primary_cluster = start.primary_cluster;
         start.overwrites = while_leading(&mut stop, leadership, Box::pin(self.count_overwrites(&start))).await?;
+        let mut replacements = while_leading(&mut stop, leadership, Box::pin(self.find_replacements(&start))).await?;
+        start.carried.collisions.extend(replacements.examined());
         let no_role = start.role.is_none();
         let is_log_stored = undo_head?.0.is_some();
-        self.session.undo_log = self.has_undo_log(&start, is_log_stored).await?;
         self.session.range_stream = primary.has_range_stream();
         let session = Session::begin(self.session.clone(), Arc::clone(&self.scope), start)?;
+        if let Some(refusal) = replacements.refusal.take() {
+            return Err(refusal.into());
+        }
         // A resuming session passed the preflight before its copy. Repeat it only if an API server has since begun to
         // use either etcd.
         if session.checkpoint().phase != Phase::Streaming
@@ -221,6 +233,8 @@ impl Daemon {
         if self.session.undo_log && !is_log_stored {
             self.create_undo_log(fence).await?;
         }
+        let saving = async { replacements.prepare(&pair, &is_standby(&self.keys), session.checkpoint()).await };
+        while_leading(&mut stop, leadership, Box::pin(saving.map_err(failure))).await?;
         let recorded = recorded.as_ref().map(|checkpoint| &checkpoint.pods);
         let change = self.change_guards(fence, &guards, recorded, session.checkpoint().phase);
         while_leading(&mut stop, leadership, Box::pin(change)).await?;
@@ -240,6 +254,14 @@ impl Daemon {
             info!(replaced, installer_objects, "counted the standby's values that the first sync would replace");
         }
         Ok(counted)
+    }
+
+    /// Finds the standby's own objects that the session will replace.
+    async fn find_replacements(&self, start: &Start) -> Result<Replacements, Error> {
+        let Ok(mode) = decide_start(start, &self.scope.fingerprint()) else { return Ok(Replacements::default()) };
+        let scope = &start.guards.apply(&self.scope);
+        let encryption = &self.encryption;
+        ReplacementSearch { pair: &self.pair(), scope, encryption, start, is_full: false }.run(&mode).await
     }
 
     /// The configured addresses, without the members.

@@ -5,6 +5,7 @@ use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest};
 use etcd_sync_core::link::band::BandMark;
+use etcd_sync_core::link::default_namespace::DefaultObjects;
 use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::history::HistoryRecord;
 use etcd_sync_core::link::holds::{HoldFault, HoldFaultRecord};
@@ -60,6 +61,8 @@ pub struct ClusterSnapshot {
     pub primary_addresses: Fact<PrimaryAddresses>,
     /// The leader's report about the holds. Read it with [`ClusterSnapshot::current_hold_fault`].
     pub hold_fault: Fact<HoldFaultRecord>,
+    /// The applications in the primary's namespace `default` that are not copied.
+    pub default_objects: Fact<DefaultObjects>,
     /// The standby's revision up to which it was repaired while no session ran.
     pub repaired_revision: Option<StandbyRevision>,
     /// Whether the standby's API server can read what was copied; `None`: not known yet.
@@ -161,6 +164,6 @@ impl ClusterSnapshot {
 
     /// The latest write of any synchronizer of the link; 0 when there was none.
     pub fn last_write(&self) -> StandbyRevision {
-        StandbyRevision(self.checkpoint.mod_revision().max(self.copied.as_ref().map_or(0, |kv| kv.mod_revision)))
+        self.checkpoint.committed_at().max(StandbyRevision(self.copied.as_ref().map_or(0, |kv| kv.mod_revision)))
     }
 }

@@ -155,6 +155,7 @@ fn healthy_scenario() -> Scenario {
             paused_kinds: Default::default(),
             needs_api_server: true,
             hold_fault: None,
+            default_objects: Default::default(),
             primary_contact: None,
             compared: None,
             open_run: None,

@@ -5,6 +5,8 @@ use std::time::Duration;
 use common_etcd::{Error, WatchError};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::link::default_namespace::DefaultObjects;
+use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::holds::HoldFault;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::role::Role;
@@ -60,6 +62,7 @@ pub struct StandbyFact {
     /// The primary has had an API server.
     pub needs_api_server: bool,
     pub hold_fault: Option<HoldFault>,
+    pub default_objects: Fact<DefaultObjects>,
     pub primary_contact: Option<PrimaryContact>,
     /// The monitor's last comparison, if it is recorded and still valid.
     pub compared: Option<Comparison>,
@@ -144,6 +147,7 @@ async fn standby(pair: &Pair) -> Result<StandbyFact, Error> {
         paused_kinds: record.paused_kinds.clone(),
         needs_api_server,
         hold_fault,
+        default_objects: record.default_objects,
         unreadable: record.read_back.as_ref().and_then(read_back::unreadable),
         unasked_servers: record.read_back.as_ref().and_then(read_back::unasked),
         primary_contact: record.primary_contact,

@@ -187,6 +187,16 @@ fn release_namespace_is_always_excluded() -> Result<()> {
     }
     assert_eq!(excluded("--set=config.exclude-namespace=2024")?, json!(["2024", "dr"]));
     ensure!(excluded(r#"--set-json=config={"exclude-namespace":[]}"#)? == json!(["dr"]));
+    // Only the user accepts the loss of the applications in `default`.
+    for (given, expected) in [
+        ("[]", json!(null)),
+        (r#"["a"]"#, json!(["a"])),
+        (r#"["default"]"#, json!(["default"])),
+        (r#"["none"]"#, json!(["none", "default"])),
+    ] {
+        let rendered = helm.render("default", &[VIP, &format!("--set-json=config.exclude-namespace={given}")])?;
+        assert_eq!(config(&rendered)?["exclude-namespace"], expected);
+    }
     let refused = helm.render("cpaas-system", &[VIP, "--set=config.include-namespace={default,cpaas-system}"]);
     let refused = format!("{:#}", refused.err().context("it would copy itself")?);
     ensure!(refused.contains("etcd-sync itself is installed in cpaas-system"), "{refused}");

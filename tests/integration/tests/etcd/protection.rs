@@ -21,6 +21,7 @@ use crate::passive::stream;
 
 const API_SERVER: &str = "/registry/masterleases/192.0.2.1";
 const CONTROLLER: &str = "/registry/leases/shop/operator";
+const CLAIM: &str = "/registry/persistentvolumeclaims/default/data";
 const SCREEN_LINES: usize = 24;
 const FAIL: &[&str] = &["--fail"];
 
@@ -30,6 +31,7 @@ const REVIEWED: &[&str] = &["--reviewed=revisions", "--reviewed=api-servers:addr
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
     MissedKey,
+    ClaimInDefault,
     TooManyHolds,
     /// The standby's Leases are encrypted with an unknown key, so that no hold can be renewed.
     FailingHolds,
@@ -41,7 +43,8 @@ enum Fault {
 
 impl Fault {
     /// The faults in an order in which each can follow the earlier ones.
-    const ALL: [Fault; 7] = [
+    const ALL: [Fault; 8] = [
+        Fault::ClaimInDefault,
         Fault::MissedKey,
         Fault::TooManyHolds,
         Fault::FailingHolds,
@@ -109,6 +112,10 @@ impl Pair {
             Fault::MissedKey => {
                 primary.put("/registry/configmaps/shop/large", vec![b'x'; 900_000]).await?;
                 self.await_record("verdict", |verdict| verdict["missed"]["count"] == 1).await
+            }
+            Fault::ClaimInDefault => {
+                primary.put(CLAIM, "claim").await?;
+                self.await_record("default-objects", |record| record["count"] == 1).await
             }
             Fault::TooManyHolds => {
                 let leases = (0..HOLDS_MAX).map(|index| (format!("{CONTROLLER}-{index}").into_bytes(), leader()));
@@ -212,6 +219,57 @@ async fn check_state(faults: &[Fault]) -> Result<()> {
         (_, document) = pair.fail_over(&["--yes"], true).await?;
     }
     ensure!(document["run"]["state"] == "completed", "{document:#}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn applications_in_default_need_a_decision_and_a_failover_names_them() -> Result<()> {
+    const DATABASE: &str = "/registry/example.com/databases/default/shop";
+    let mut pair = Pair::start().await?;
+    let await_status = async |pair: &Pair, code: i32| {
+        await_until("the status is as expected", WAIT_TIMEOUT, || async {
+            let status = pair.link.run("status", FAIL).await?;
+            let has_reason = status.contains_text("NOT PROTECTED: applications in the namespace default");
+            Ok((status.code != Some(code) || has_reason != (code == 1)).then_some(status.stdout))
+        })
+        .await
+    };
+    let crd = json!({
+        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+        "metadata": {"name": "databases.example.com", "uid": "crd"},
+        "spec": {"group": "example.com", "names": {"plural": "databases", "kind": "Database"}, "scope": "Namespaced"},
+    });
+    let primary = &pair.link.primary;
+    primary
+        .put("/registry/apiextensions.k8s.io/customresourcedefinitions/databases.example.com", crd.to_string())
+        .await?;
+    primary.put("/registry/secrets/default/login", "secret").await?;
+    primary.put(DATABASE, "database").await?;
+    await_status(&pair, 1).await?;
+    primary.delete(DATABASE).await?;
+    await_status(&pair, 0).await?;
+    primary.put(DATABASE, "database").await?;
+    primary.put(CLAIM, "claim").await?;
+    await_status(&pair, 1).await?;
+
+    for (flags, code) in [(&["--exclude-namespace=default"][..], 0), (&[], 1)] {
+        pair.synchronizer.terminate(WAIT_TIMEOUT).await?;
+        pair.synchronizer = stream(&pair.link, flags).await?;
+        await_status(&pair, code).await?;
+        let preflight = pair.link.run("preflight", flags).await?;
+        ensure!(preflight.contains_text("warn filtered") == (code == 1), "{preflight:?}");
+        ensure!(preflight.contains_text(CLAIM) == (code == 1), "{preflight:?}");
+    }
+
+    pair.link.primary.kill_all()?;
+    let plan = pair.link.run("failover", &["--dry-run"]).await?;
+    let loss =
+        format!("LOSS: 2 objects of applications in the namespace default, which is not copied {DATABASE} {CLAIM}");
+    ensure!(plan.contains_text(&loss), "{plan:?}");
+    let (output, document) = pair.fail_over(&["--yes"], true).await?;
+    let entry = &document["account"]["entries"][0];
+    ensure!(document["run"]["state"] == "completed" && entry["effect"] == "loss", "{output:?}");
+    ensure!(entry["cause"] == "default-objects" && entry["names"] == json!([DATABASE, CLAIM]), "{output:?}");
     Ok(())
 }
 

@@ -5,6 +5,7 @@ pub mod approval;
 pub mod band;
 mod codec;
 pub mod commit_log;
+pub mod default_namespace;
 pub mod drift;
 pub mod fact;
 pub mod fence;

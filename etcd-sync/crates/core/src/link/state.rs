@@ -62,6 +62,8 @@ pub struct StateKeys {
     pub leased_keys: Bytes,
     /// The workloads that are not ready on the primary (`etcd_sync_model::workloads::on_primary`).
     pub unready_workloads: Bytes,
+    /// The [`super::default_namespace::DefaultObjects`].
+    pub default_objects: Bytes,
     /// Marks a promotion that starts the backends of webhooks first, until it has checked the pods that ran before them.
     pub staged_start: Bytes,
     /// Marks a promotion whose workloads have not all been ready yet.
@@ -70,6 +72,8 @@ pub struct StateKeys {
     pub uninstall_hook: Bytes,
     /// The [`NamespaceOrigins::left_behind`](crate::scope::pods::NamespaceOrigins::left_behind), as JSON.
     pub left_behind: Bytes,
+    /// The Kubernetes prefixes below which a demoted cluster has this link's guards, as JSON.
+    pub guarded_prefixes: Bytes,
     pub history: Bytes,
     /// The pending approval request, if any.
     pub approval_request: Bytes,
@@ -101,6 +105,8 @@ pub struct StateKeys {
     /// Prefix of the entries for synchronized keys that other clients changed on the standby, or whose value the
     /// standby refuses ([`super::too_large::TooLarge`]).
     pub edited_prefix: Bytes,
+    /// Prefix of the [`FilteredOwners`](crate::scope::filtered_owners::FilteredOwners): one empty entry for each.
+    pub filtered_prefix: Bytes,
     /// Prefix of the values that were saved before a deletion or overwrite that might lose data.
     pub saved_prefix: Bytes,
     /// Prefix of the waiting objects ([`super::waiting`]).
@@ -133,10 +139,12 @@ impl StateKeys {
             hold_fault: name("hold-fault"),
             leased_keys: name("leased-keys"),
             unready_workloads: name("unready-workloads"),
+            default_objects: name("default-objects"),
             staged_start: name("staged-start"),
             starting: name("starting"),
             uninstall_hook: name("uninstall-hook"),
             left_behind: name("left-behind"),
+            guarded_prefixes: name("guarded-prefixes"),
             history: name("history"),
             approval_request: name("question"),
             approval: name("acceptance"),
@@ -152,6 +160,7 @@ impl StateKeys {
             leader_prefix: name("leader/"),
             local_prefix: name("local/"),
             edited_prefix: name("edited/"),
+            filtered_prefix: name("filtered/"),
             saved_prefix: name("saved/"),
             waiting_prefix: name("waiting/"),
             holds_prefix: name("holds/"),
@@ -265,7 +274,7 @@ pub struct Checkpoint {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted_deletions: Option<u64>,
     /// During a first sync into a newly installed standby: the end of the installation, in Unix seconds. The objects
-    /// from before it are replaced without being counted or saved.
+    /// from before it are replaced without an approval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub installed_until: Option<i64>,
     /// The running first sync replaces only objects from the standby's installation. See

@@ -42,6 +42,16 @@ impl Scope {
         self.excluded_namespaces.iter().map(String::as_str).filter(|name| !EXCLUDED_NAMESPACES.contains(name))
     }
 
+    /// Whether `--exclude-namespace` names a namespace, which may also be one of the defaults.
+    pub fn is_excluded_by_name(&self, namespace: &str) -> bool {
+        self.fingerprint_source.config.excluded_namespaces.iter().any(|name| name == namespace)
+    }
+
+    /// Whether the name of an object in an excluded namespace shows that it installs the synchronizer.
+    pub(crate) fn is_own_installation(&self, key: &[u8]) -> bool {
+        self.split(key).is_some_and(|(_, relative)| super::is_own_installation(relative))
+    }
+
     /// The directories of the resources in `--defer`, relative to a Kubernetes prefix.
     pub fn deferred_directories(&self) -> &[String] {
         &self.deferred

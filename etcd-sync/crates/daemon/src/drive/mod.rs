@@ -27,6 +27,7 @@ use self::timers::{Reading, Schedule};
 use self::watches::{WatchEvent, on_watch_event};
 use crate::condition::ConditionKey;
 use crate::health::Health;
+use crate::default_objects::DefaultObjectTracker;
 use crate::leased_keys::LeasedKeyTracker;
 use crate::notes::NoteLimit;
 use crate::quota::QuotaReserve;
@@ -78,6 +79,7 @@ pub struct Driver<'a> {
     /// `None` if the link has no undo log.
     pub(super) undo_feed: Option<&'a Feed>,
     pub(super) leased_keys: &'a LeasedKeyTracker,
+    pub(super) default_objects: &'a DefaultObjectTracker,
 }
 
 /// The state that the handlers of all events change.

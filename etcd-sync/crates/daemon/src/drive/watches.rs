@@ -27,7 +27,10 @@ impl Driver<'_> {
     pub(super) fn open_watch(&self, side: Side, range: KeyRange, from: Revision, state: &mut LoopState<'_>) {
         let LoopState { tasks, watches, .. } = state;
         match side {
-            Side::Primary => self.leased_keys.on_watch(from),
+            Side::Primary => {
+                self.leased_keys.on_watch(from);
+                self.default_objects.on_watch();
+            }
             Side::Standby => watches.assembler = Some(Assembler::new(StandbyRevision(from))),
         }
         watches.generation += 1;
@@ -57,6 +60,7 @@ impl Driver<'_> {
         }
         if let (Side::Primary, Ok(message)) = (side, &message) {
             self.leased_keys.on_message(message);
+            self.default_objects.on_message(message);
         }
         if let (Side::Standby, Ok(WatchMessage::Events { complete, .. })) = (side, &message) {
             watches.is_within_revision = !complete;

@@ -128,6 +128,9 @@ pub fn summary(entry: &Entry) -> String {
         Cause::DeletedByOthers => format!("{keys} deleted or marked for deletion on the standby by other clients"),
         Cause::EditedByOthers => format!("{keys} edited on the standby by other clients, and left in place"),
         Cause::PausedKinds => format!("skipped changes of {}", count(entry.count, "paused kind")),
+        Cause::DefaultObjects => {
+            format!("{} of applications in the namespace default, which is not copied", count(entry.count, "object"))
+        }
         Cause::Unapproved => {
             format!("the primary's deletion or rollback of {keys}, which was not approved and is not applied")
         }
@@ -184,6 +187,7 @@ fn label(cause: &Cause) -> &'static str {
         Cause::DeletedByOthers => "Deleted",
         Cause::EditedByOthers => "Edited",
         Cause::PausedKinds => "Paused",
+        Cause::DefaultObjects => "Not copied",
         Cause::Unapproved => "Unapproved",
         Cause::Reverted => "Reverted",
         Cause::Saved => "Saved",

@@ -19,6 +19,8 @@ pub enum Defect {
     BlockedPods,
     HoldsFailing,
     TooManyHolds,
+    /// The primary has applications in the namespace `default`, which the operator has neither included nor excluded.
+    DefaultNamespace,
 }
 
 impl Defect {
@@ -33,6 +35,7 @@ impl Defect {
             Defect::BlockedPods => "a copied program runs on the standby",
             Defect::HoldsFailing => "the standby's controllers cannot be held",
             Defect::TooManyHolds => "some of the standby's controllers are not held",
+            Defect::DefaultNamespace => "applications in the namespace default are not copied",
         }
     }
 
@@ -57,6 +60,9 @@ impl Defect {
             Defect::TooManyHolds => {
                 format!("{standby} can hold only {HOLDS_MAX} Leases, so its other controllers can act on production")
             }
+            Defect::DefaultNamespace => {
+                format!("{standby} gets no workloads, claims or custom resources of the namespace default")
+            }
         }
     }
 
@@ -79,6 +85,10 @@ impl Defect {
             Defect::TooManyHolds => {
                 format!("Delete unused Leases on {primary}, or name those that are no elections with --run-controller")
             }
+            Defect::DefaultNamespace => format!(
+                "Give the synchronizer that writes to {standby} --include-namespace default, or accept the loss with \
+                 --exclude-namespace default. `etcd-sync preflight` names the objects"
+            ),
         }
     }
 }

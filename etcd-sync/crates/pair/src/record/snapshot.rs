@@ -12,6 +12,7 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest};
 use etcd_sync_core::link::band::BandMark;
+use etcd_sync_core::link::default_namespace::DefaultObjects;
 use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::history::HistoryRecord;
 use etcd_sync_core::link::holds::HoldFaultRecord;
@@ -94,6 +95,7 @@ async fn read_once(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterSnapshot, Err
         &keys.primary_sighting,
         &keys.primary_addresses,
         &keys.hold_fault,
+        &keys.default_objects,
         &reclaim_key,
         &link_role_key,
     ];
@@ -134,6 +136,7 @@ async fn read_once(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterSnapshot, Err
         sighting: Fact::decode(take(&keys.primary_sighting), Sighting::decode),
         primary_addresses: Fact::decode(take(&keys.primary_addresses), PrimaryAddresses::decode),
         hold_fault: Fact::decode(take(&keys.hold_fault), HoldFaultRecord::decode),
+        default_objects: Fact::decode(take(&keys.default_objects), DefaultObjects::decode),
         copied: take(&keys.copied),
         condition: conflict.or_else(|| Condition::decode(&condition.as_ref()?.value).ok()),
         condition_revision: condition.map_or(StandbyRevision::ZERO, |kv| StandbyRevision(kv.mod_revision)),

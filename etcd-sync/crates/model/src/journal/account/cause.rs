@@ -26,6 +26,8 @@ pub enum Cause {
     EditedByOthers,
     /// Changes of these resources were skipped.
     PausedKinds,
+    /// Applications in the namespace `default` are not copied, and the operator has not decided that.
+    DefaultObjects,
     /// The primary deleted or rolled back keys, and the change waits for an approval.
     Unapproved,
     /// Other clients' edits on the standby were reverted while the primary was silent. Their values are saved.
@@ -108,6 +110,7 @@ impl Cause {
             | Cause::DeletedByOthers
             | Cause::EditedByOthers
             | Cause::PausedKinds
+            | Cause::DefaultObjects
             | Cause::Unapproved
             | Cause::Reverted
             | Cause::UnknownOrigin

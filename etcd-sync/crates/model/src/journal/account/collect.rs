@@ -31,6 +31,11 @@ impl Account {
         }
         self.add_ledgers(&state.ledgers);
         self.add_named(Cause::PausedKinds, state.paused_kinds.resources());
+        match state.default_objects.get() {
+            Ok(Some(objects)) => self.add_counted(Cause::DefaultObjects, objects.count, objects.first),
+            Ok(None) => {}
+            Err(_) => self.add(Cause::FilteredNotCounted),
+        }
         let is_sibling = |name: &String| {
             self.entries.iter().any(|entry| matches!(&entry.cause, Cause::SiblingLink { link, .. } if link == name))
         };

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::approval::ApprovalRequest;
+use etcd_sync_core::link::default_namespace::DefaultObjects;
+use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::foreign::{Damage, DamageKind};
 use etcd_sync_core::link::ledger::UNKNOWN_ORIGIN;
 use etcd_sync_core::link::paused::Paused;
@@ -22,6 +24,7 @@ pub struct LinkState {
     pub approval_request: Option<ApprovalRequest>,
     /// The kinds whose changes are skipped.
     pub paused_kinds: Paused,
+    pub default_objects: Fact<DefaultObjects>,
     /// The monitor's last result, if it is still valid.
     pub last_check: Option<CheckRecord>,
     /// The number of differences in that result that have no name, and that replication has probably resolved since.

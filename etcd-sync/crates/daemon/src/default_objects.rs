@@ -1,0 +1,110 @@
+//! Keeps the record of the [applications in the primary's namespace `default`](etcd_sync_core::link::default_namespace).
+//! The pair is not protected while it exists, and a failover names them without the primary.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use common_etcd::{Error, Etcd, WatchMessage};
+use common_kms::Encryption;
+use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue};
+use etcd_sync_core::etcd::request::{Op, Page, ReadRange, Txn};
+use etcd_sync_core::link::default_namespace::{
+    DEFAULT_NAMESPACE, DefaultObjects, built_in_directories, is_undecided, may_be_application,
+};
+use etcd_sync_core::link::fence::Fence;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::content::CRDS;
+use etcd_sync_pair::cluster::read::Scan;
+use etcd_sync_pair::pair::Pair;
+use futures_util::TryStreamExt;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep};
+use tracing::debug;
+
+const KEYS_PAGE: i64 = 5_000;
+const VALUES_PAGE: i64 = 200;
+/// The pause after an update is this multiple of its time, within the limits.
+const PAUSE_FACTOR: u32 = 20;
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+
+/// Reads the namespace whenever the primary's watch shows that the list may have changed. Clones share their state.
+#[derive(Clone)]
+pub(super) struct DefaultObjectTracker {
+    scope: Arc<Scope>,
+    outdated: Arc<Notify>,
+}
+
+impl DefaultObjectTracker {
+    pub(super) fn new(scope: Arc<Scope>) -> Self {
+        DefaultObjectTracker { scope, outdated: Arc::default() }
+    }
+
+    /// Notes a new watch of the primary, which may have skipped changes.
+    pub(super) fn on_watch(&self) {
+        self.outdated.notify_one();
+    }
+
+    pub(super) fn on_message(&self, message: &WatchMessage) {
+        let WatchMessage::Events { events, .. } = message else { return };
+        let is_edit = |event: &Event| matches!(event, Event::Put(kv) if kv.create_revision != kv.mod_revision);
+        if events.iter().any(|event| !is_edit(event) && may_be_application(&self.scope, event.key())) {
+            self.outdated.notify_one();
+        }
+    }
+
+    /// Keeps the record up to date until it is dropped.
+    pub(super) async fn record(self, pair: Pair, encryption: Encryption, fence: Fence) {
+        while self.scope.has_kubernetes() {
+            let began = Instant::now();
+            let update = async { store(&pair, &fence, &self.read(&pair.primary, &encryption).await?).await };
+            if let Err(error) = Box::pin(update).await {
+                debug!(%error, "cannot record the applications in the namespace default");
+                self.outdated.notify_one();
+            }
+            sleep((PAUSE_FACTOR * began.elapsed()).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+            self.outdated.notified().await;
+        }
+    }
+
+    async fn read(&self, primary: &Etcd, encryption: &Encryption) -> Result<DefaultObjects, Error> {
+        let scope = &*self.scope;
+        let mut found = DefaultObjects::default();
+        if is_undecided(scope) {
+            let mut pages = Scan::objects(primary, encryption, used_ranges(primary, scope).await?, VALUES_PAGE);
+            while let Some(page) = pages.next().await? {
+                page.kvs.iter().for_each(|kv| found.add(scope, &encryption.keyring, kv));
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// The namespace's range of each resource that counts, and that has an object there.
+async fn used_ranges(primary: &Etcd, scope: &Scope) -> Result<Vec<KeyRange>, Error> {
+    let directory_of = |crd: KeyValue| {
+        let (plural, group) = scope.object_key(&crd.key)?.name.split_once('.')?;
+        Some(format!("{group}/{plural}/"))
+    };
+    let custom: Vec<String> = Scan::keys(primary, scope.ranges_below(CRDS), KEYS_PAGE).filter_map(directory_of).await?;
+    let directories = built_in_directories().map(String::from).chain(custom);
+    let ranges: Vec<KeyRange> =
+        directories.flat_map(|directory| scope.ranges_below(&format!("{directory}{DEFAULT_NAMESPACE}/"))).collect();
+    let first_key = |range: &KeyRange| ReadRange { range: range.clone(), limit: 1, keys_only: true, revision: 0 };
+    let pages: Vec<Page> = primary.read_many(ranges.iter().map(first_key).collect()).try_collect().await?;
+    Ok(ranges.into_iter().zip(pages).filter(|(_, page)| !page.kvs.is_empty()).map(|(range, _)| range).collect())
+}
+
+async fn store(Pair { standby, keys, .. }: &Pair, fence: &Fence, found: &DefaultObjects) -> Result<(), Error> {
+    let key = keys.default_objects.clone();
+    let wanted = (found.count > 0).then(|| found.encode());
+    if standby.get(&key).await?.0.map(|kv| kv.value) == wanted {
+        return Ok(());
+    }
+    let change = match wanted {
+        Some(value) => Op::Put { key, value, lease: 0 },
+        None => Op::Delete { key },
+    };
+    let txn = Txn { compares: fence.leads_standby(), success: vec![change], failure: Vec::new() };
+    standby.txn(txn).await.map(drop).map_err(|failure| failure.error().clone())
+}
