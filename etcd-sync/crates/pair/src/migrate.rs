@@ -1,5 +1,5 @@
-//! The requests of [`etcd_sync_core::migrate`]: reads and moves the roles of release 14450b8, and completes the ledger
-//! for a scope that an upgrade has widened.
+//! The requests of [`etcd_sync_core::migrate`]: reads and moves the roles of release 14450b8, raises the checkpoint's
+//! format, and completes the ledger for a scope that an upgrade has widened.
 
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
@@ -69,11 +69,17 @@ pub async fn move_roles(etcd: &Etcd) -> Result<bool, RoleError> {
     Err(RoleError::MigrationFailed)
 }
 
-/// Brings the standby's record up to date before a session begins.
+/// Brings the standby's record up to date before a session begins, and so before it sets any guard.
 pub async fn prepare_session(standby: &Etcd, fence: &Fence, scope: &Scope) -> Result<(), RoleError> {
     move_roles(standby).await?;
-    let checkpoint = Checkpoint::read(standby.get(&fence.keys.checkpoint).await?.0.as_ref()).known();
-    if checkpoint.is_some_and(|checkpoint| scope.is_upgrade_of(&checkpoint.scope)) {
+    let checkpoint = Checkpoint::read(standby.get(&fence.keys.checkpoint).await?.0.as_ref());
+    if let Some((stored, value)) = checkpoint.entry().zip(checkpoint.raised()) {
+        let put = Op::Put { key: stored.key.clone(), value, lease: 0 };
+        // If this fails because of the role or the epoch, so does every write of a guard. Whoever else changes
+        // the checkpoint changes the role or begins a rewind, and the session refuses both.
+        standby.txn(fence.txn(Some(&stored.value), vec![put])).await.map_err(|failure| failure.error().clone())?;
+    }
+    if checkpoint.known().is_some_and(|checkpoint| scope.is_upgrade_of(&checkpoint.scope)) {
         record_added_keys(standby, fence, scope).await?;
     }
     Ok(())

@@ -41,10 +41,10 @@ pub async fn is_record_outdated(
 
 /// The revision up to which all damage is repaired or in the ledger.
 pub(super) fn examined_revision(record: &ClusterSnapshot, checkpoint: &Checkpoint) -> StandbyRevision {
-    let last_commit = record.checkpoint.entry().map(|kv| kv.mod_revision);
+    let last_commit = record.checkpoint.committed_at();
     let mut examined = checkpoint.seen.max(record.repaired_revision.unwrap_or(StandbyRevision::ZERO));
     // The synchronizer's own revisions contain no changes by other clients.
-    while checkpoint.own.contains(examined + 1) || last_commit == Some((examined + 1).get()) {
+    while checkpoint.own.contains(examined + 1) || last_commit == examined + 1 {
         examined += 1;
     }
     examined

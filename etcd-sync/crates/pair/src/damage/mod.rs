@@ -252,7 +252,7 @@ impl<'a> History<'a> {
             checkpoint.as_ref().map(|checkpoint| (checkpoint.seen, checkpoint.revision)).unwrap_or_default();
         let damaged = damaged_keys(self.standby, self.keys).await?.into_keys().collect();
         let classified_until = checkpoint.map(|checkpoint| examined_revision(&record, &checkpoint)).unwrap_or_default();
-        let last_commit = StandbyRevision(record.checkpoint.mod_revision());
+        let last_commit = record.checkpoint.committed_at();
         Ok(TrackerBaseline { ledger_revision: seen, classified_until, last_commit, damaged, position })
     }
 

@@ -6,7 +6,7 @@ use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, await_ready};
 
 use super::switches::{FORCED, run};
-use super::{create_namespace, deploy, is_blocked, start_pair, stream};
+use super::{LEASE, await_hold, create_namespace, deploy, is_blocked, is_held, leader, start_pair, stream};
 
 const WORKLOAD: &str = "/registry/deployments/dns/a";
 const POD: &str = "/registry/pods/dns/a";
@@ -53,11 +53,40 @@ async fn first_sync_waits_for_one_of_three_choices() -> Result<()> {
 
 #[tokio::test]
 async fn wider_scope_asks_the_same_question() -> Result<()> {
+    const OWN_LEASE: &str = "/registry/leases/dns/a";
     let link = start_with_both_programs(true).await?;
+    for cluster in [&link.primary, &link.standby] {
+        cluster.put(OWN_LEASE, leader(1)).await?;
+    }
     stream(&link, &["--exclude-namespace=dns"]).await?.terminate(WAIT_TIMEOUT).await?;
     let daemon = link.daemon(&[])?;
     await_ready(&daemon, 503, QUESTION, WAIT_TIMEOUT).await?;
+    // The holds that were in place are kept during the pause.
+    for _ in 0..2 {
+        link.standby.delete(LEASE).await?;
+        await_hold(&link.standby, LEASE, true).await?;
+    }
     ensure!(!has_copy(&link).await? && link.standby.get(POD).await?.is_some());
+    ensure!(!is_held(&link.standby, OWN_LEASE).await?, "the standby's controller is held before the decision");
+    daemon.terminate(WAIT_TIMEOUT).await?;
+
+    let _daemon = stream(&link, &["--block-namespace=dns"]).await?;
+    ensure!(is_held(&link.standby, OWN_LEASE).await?);
+    Ok(())
+}
+
+#[tokio::test]
+async fn hook_of_the_chart_asks_before_anything_is_written() -> Result<()> {
+    let link = start_with_both_programs(true).await?;
+    let before = link.standby.revision().await?;
+    let refused = link.run("bootstrap", &[]).await?;
+    ensure!(refused.code == Some(1) && refused.contains_text(QUESTION), "{refused:?}");
+    ensure!(refused.contains_text("these settings are below `config`"), "{refused:?}");
+    ensure!(link.standby.revision().await? == before);
+    for choice in ["--exclude-namespace=dns", "--block-namespace=dns", "--run-namespace=dns"] {
+        let accepted = link.run("bootstrap", &[choice]).await?;
+        ensure!(accepted.code == Some(0), "{choice}: {accepted:?}");
+    }
     Ok(())
 }
 

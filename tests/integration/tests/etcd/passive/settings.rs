@@ -4,19 +4,50 @@ use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{ACTING, await_ready};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
-    API_SERVER, LEASE, MACHINE, await_settled, block_keys, deploy, downgrade, first_change, is_acting, is_blocked,
-    is_passive, leader, object, start_pair, status, stream,
+    API_SERVER, LEASE, MACHINE, await_settled, begin_without_pod_block, block_keys, create_namespace, deploy,
+    downgrade, first_change, is_acting, is_blocked, is_passive, leader, object, start_pair, status, stream,
 };
 
 const POD: &str = "/registry/pods/shop/a";
+const GATE: &str = "/registry/configmaps/kube-public/etcd-sync";
+
+fn has_current_format(checkpoint: &[u8]) -> Result<bool> {
+    Ok(serde_json::from_slice::<Value>(checkpoint)?["format"] == 6)
+}
+
+#[tokio::test]
+async fn format_is_raised_without_the_primary_and_later_keys_stay_local() -> Result<()> {
+    const LOCAL: &str = "/registry/configmaps/shop/local";
+    let link = start_pair().await?;
+    begin_without_pod_block(&link).await?;
+    link.standby.put(LOCAL, object("v1", "ConfigMap", "local").to_string()).await?;
+    link.primary.kill_all()?;
+    let daemon = link.daemon(&[])?;
+    await_true("the format is raised", WAIT_TIMEOUT, || async {
+        has_current_format(&link.standby.get(&link.keys.checkpoint).await?.context("no checkpoint")?.value)
+    })
+    .await?;
+    daemon.terminate(WAIT_TIMEOUT).await?;
+
+    // Only the revision of the last commit now shows that the synchronizer has not written the key.
+    link.standby.compact(link.standby.revision().await?).await?;
+    link.primary.restart_all().await?;
+    let _daemon = stream(&link, &[]).await?;
+    let entry = link.keys.local_entry(LOCAL.as_bytes());
+    await_true("the ledger has the key", WAIT_TIMEOUT, || async { Ok(link.standby.get(&entry).await?.is_some()) })
+        .await?;
+    ensure!(link.standby.get(&entry).await?.is_some_and(|entry| entry.value.is_empty()), "its origin is unknown");
+    Ok(())
+}
 
 #[tokio::test]
 async fn pair_without_guards_gets_all_of_them_and_saves_the_dependents_of_what_begins_to_wait() -> Result<()> {
     const OWN_DEPENDENT: &str = "/registry/configmaps/shop/own";
     let link = start_pair().await?;
+    create_namespace(&link.standby, "kube-public", "standbys").await?;
     deploy(&link.primary, "shop", "copy", false).await?;
     let daemon = stream(&link, &ACTING).await?;
     deploy(&link.standby, "shop", "copy", true).await?;
@@ -28,6 +59,7 @@ async fn pair_without_guards_gets_all_of_them_and_saves_the_dependents_of_what_b
     link.record_check_result(&ACTING).await?;
     daemon.terminate(WAIT_TIMEOUT).await?;
     downgrade(&link, None).await?;
+    link.standby.delete(GATE).await?;
     ensure!(is_acting(&link.standby).await?);
     let plan = link.run("plan", &[]).await?;
     ensure!(plan.contains_text("This ends 1 pod (shop/a)"), "{plan:?}");
@@ -39,6 +71,11 @@ async fn pair_without_guards_gets_all_of_them_and_saves_the_dependents_of_what_b
     let history = link.standby_history(before + 1).await?;
     let hidden = first_change(&history, MACHINE, false)?;
     let block = first_change(&history, &block_keys("/registry/")[1], true)?;
+    let gate = first_change(&history, GATE, true)?;
+    let raised =
+        history.iter().find(|event| event.key() == &link.keys.checkpoint).context("the checkpoint has not changed")?;
+    ensure!(has_current_format(raised.value().unwrap_or_default())?);
+    ensure!(raised.revision() < gate.min(block).min(first_change(&history, LEASE, true)?));
     ensure!([block, first_change(&history, POD, false)?, hidden].is_sorted());
     ensure!(first_change(&history, LEASE, true)? < hidden);
     let saved = link.run("restore", &["--saved", "--dry-run"]).await?;

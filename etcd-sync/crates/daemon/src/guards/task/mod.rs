@@ -71,6 +71,12 @@ impl GuardTask {
         Guards::new(&self.pair.standby, &self.pair.keys, &self.encryption, &self.scope)
     }
 
+    /// Whether a session has accepted these settings. Until then, they may await the operator's decision, and only a
+    /// session looks for the workloads that they would stop.
+    fn is_current(&self, checkpoint: &Checkpoint) -> bool {
+        checkpoint.pods.is_decided && self.scope.matches(&checkpoint.scope)
+    }
+
     /// Keeps the holds from the moment at which the cluster is a standby with a checkpoint or a session.
     async fn keep_holds(&self) {
         let primary = loop {
@@ -78,9 +84,10 @@ impl GuardTask {
                 break Some(session.primary);
             }
             match self.read_record().await {
-                // If the checkpoint cannot be read, the holds that are in place must still not expire.
+                // Without a current checkpoint, no hold is added, but those that are in place must not expire.
                 Ok([role, Some(stored)]) if Role::of_key(role.as_ref()) == Role::Standby => {
-                    break Checkpoint::read(Some(&stored)).known().map(|checkpoint| checkpoint.primary);
+                    let checkpoint = Checkpoint::read(Some(&stored)).known().filter(|found| self.is_current(found));
+                    break checkpoint.map(|checkpoint| checkpoint.primary);
                 }
                 Ok(_) => return,
                 Err(error) => debug!(%error, "cannot read whether the pair has holds"),
@@ -127,13 +134,14 @@ impl GuardTask {
 
     async fn check(&self, checked: &mut Checked) -> Result<(), GuardError> {
         let [role, checkpoint] = self.read_record().await?;
+        let checkpoint = Checkpoint::read(checkpoint.as_ref());
         match (Role::of_key(role.as_ref()), &self.session) {
             (Role::Primary, _) => self.remove_old_gate(StandbyRevision(role.map_or(0, |role| role.mod_revision))).await,
             (_, Some(session)) => self.restore(Some(&session.rules), checked).await,
+            // The first attempt at a session raises the format.
+            (Role::Standby, None) if checkpoint.has_earlier_format() => Ok(()),
             (Role::Standby, None) => {
-                // Only a session may change the block for other settings, because it first looks for copies.
-                let is_current = |found: &Checkpoint| found.pods.is_decided && self.scope.matches(&found.scope);
-                let checkpoint = Checkpoint::read(checkpoint.as_ref()).known().filter(is_current);
+                let checkpoint = checkpoint.known().filter(|found| self.is_current(found));
                 self.restore(checkpoint.as_ref().map(|checkpoint| &checkpoint.pods), checked).await
             }
             (Role::None | Role::Demoted { .. } | Role::Other(_), None) => Ok(()),
