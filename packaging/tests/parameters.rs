@@ -32,7 +32,7 @@ A setting comes from the first of these that has it:
 3. The YAML file of `--config`. Each key is a flag without the leading dashes:
    `primary-endpoints: [https://10.0.0.1:2379]`. One file serves the synchronizer, the monitor and the catalog. Keys of other commands
    are ignored, a key without a value is not set, and an unknown key is an error. The commands of a failover only warn of it:
-   `status`, `failover`, `journal`, `activate`, `dns` and `restart-services`.
+   `status`, `failover`, `undo`, `journal`, `activate`, `dns` and `restart-services`.
 4. The default.
 
 Flags that confirm a plan work only on the command line, so that a shared file cannot confirm every plan. In a variable

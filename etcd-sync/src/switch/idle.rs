@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use axum::http::Uri;
 use common_etcd::{Etcd, WatchMessage};
+use common_kms::Encryption;
 use common_kube::ApiServer;
 use common_runtime::clock::now_ms;
 use common_runtime::countdown::Countdown;
@@ -13,7 +14,7 @@ use common_runtime::retry;
 use common_text::{moment, span};
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision, printable};
 use etcd_sync_pair::api_server::is_responding;
-use etcd_sync_pair::cluster::api_servers::{EndpointLease, endpoint_leases};
+use etcd_sync_pair::cluster::api_servers::{EndpointLease, GRACE_SECONDS, endpoint_leases, is_running_below};
 use futures_util::future::join_all;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -84,13 +85,13 @@ pub async fn await_idle(
     etcd: &Etcd,
     ranges: &[KeyRange],
     api: Option<&ApiServer>,
-    prefixes: &[&str],
+    (prefixes, encryption): (&[&str], &Encryption),
     stop: Stop,
     limit: Duration,
     writes: impl Fn(&str),
 ) -> Result<IdleResult> {
     let deadline = Instant::now() + limit;
-    let has_lease = has_api_server_lease(etcd, prefixes).await?;
+    let was_running = is_running_below(etcd, prefixes, encryption, GRACE_SECONDS).await?;
     let mut first_revision = None;
     let required_idle_time = if stop == Stop::ByCommand { IDLE_TIME_IF_STOPPED } else { IDLE_TIME };
     let mut timed_out = IdleTimeout { last: None, required_idle_time };
@@ -117,7 +118,7 @@ pub async fn await_idle(
             // An unreachable API server alone is no proof, because the cluster may have others.
             let stopped = !may_have_servers
                 && match &stop {
-                    Stop::ByCommand => !has_lease || is_reachable(api).await == Some(false),
+                    Stop::ByCommand => !was_running || is_reachable(api).await == Some(false),
                     Stop::OfServers(servers) => {
                         is_reachable(api).await == Some(false) && are_closed(servers, api).await
                     }
@@ -187,19 +188,6 @@ impl IdleTimeout {
 fn is_expiry(event: &Event, previous: Option<&KeyValue>, prefixes: &[&str]) -> bool {
     let is_plain = !prefixes.iter().any(|prefix| event.key().starts_with(prefix.as_bytes()));
     is_plain && matches!(event, Event::Delete { .. }) && previous.is_some_and(|kv| kv.lease != 0)
-}
-
-/// Whether the cluster has an API server's endpoint or identity lease. These are gone an hour after the last server
-/// stops.
-async fn has_api_server_lease(etcd: &Etcd, prefixes: &[&str]) -> Result<bool> {
-    for prefix in prefixes {
-        for part in ["masterleases/", "leases/kube-system/apiserver-"] {
-            if etcd.count(&KeyRange::prefix(format!("{prefix}{part}").as_bytes())).await?.0 > 0 {
-                return Ok(true);
-            }
-        }
-    }
-    Ok(false)
 }
 
 /// Whether the API server sends any response. `None` if it cannot be asked, or if it does not respond through a proxy.

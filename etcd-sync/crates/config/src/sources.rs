@@ -25,7 +25,8 @@ pub const SOURCES: Sources = Sources {
     standalone: &["completion"],
     // The hook `bootstrap` refuses an upgrade before the synchronizer would.
     copying: &["run", "rejoin", "discard", "repair", "rewind restore", "bootstrap", "clustersynchro-manager"],
-    urgent: &["status", "failover", "journal", "activate", "dns switch", "dns verify", "restart-services"],
+    // `undo --reclaim` is the failover after a switchover. No form of `undo` copies keys.
+    urgent: &["status", "failover", "undo", "journal", "activate", "dns switch", "dns verify", "restart-services"],
 };
 
 const CONFIRMATIONS: &[&str] = &[

@@ -1,9 +1,8 @@
-//! Checks that a switchover can set the guards of the old primary. Otherwise both clusters would act.
+//! Checks that a switchover can set the guards of all pairs on the old primary. Otherwise both clusters would act.
 
 use common_etcd::Error;
-use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::findings::{Check, Finding, Purpose};
-use etcd_sync_pair::guards::{GuardError, Guards};
+use etcd_sync_pair::guards::{DemotedPair, GuardError};
 
 use super::context::SwitchContext;
 use super::facts::Facts;
@@ -11,14 +10,18 @@ use super::facts::Facts;
 /// Returns the reason why the guards cannot be written.
 pub async fn gather(context: &SwitchContext<'_>) -> Option<GuardError> {
     let SwitchContext { options, pair, .. } = context;
-    let scope = &options.config.scope;
-    let is_due = context.purpose == Purpose::Switchover && options.demotes_primary && scope.has_kubernetes();
+    let is_due = context.purpose == Purpose::Switchover && options.demotes_primary;
     // Other checks report a cluster that does not answer.
     if !is_due || context.etcds().await.primary.is_err() {
         return None;
     }
-    let guards = Guards::new(&pair.primary, &pair.keys, options.encryption, scope);
-    Box::pin(guards.rehearse(&PodRules::of_new_standby(scope, None).apply(scope))).await.err()
+    let rehearse = async {
+        for one in DemotedPair::all(pair, &options.config.scope, options.encryption).await? {
+            one.guards(options.encryption).rehearse(&one.rules.apply(&one.scope)).await?;
+        }
+        Ok(())
+    };
+    Box::pin(rehearse).await.err()
 }
 
 pub fn decide(_: &Facts, failure: Option<GuardError>) -> Vec<Finding> {

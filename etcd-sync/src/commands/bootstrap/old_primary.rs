@@ -6,7 +6,6 @@ use common_etcd::Etcd;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::direction::ClusterRecord;
 use etcd_sync_model::role_change::RoleChange;
 use etcd_sync_model::snapshot::ClusterSnapshot;
@@ -43,9 +42,8 @@ pub(super) async fn guard_if_superseded(config: &Config, namespace: &str) -> Res
     let committed = commit(own, &decided, &RoleChange::demote(keys, &run)).await;
     ensure!(matches!(committed.context("this cluster cannot be marked as demoted")?, Committed::Applied(_)), changed);
 
-    let rules = PodRules::of_new_standby(&config.scope, promoted.checkpoint.get()?.as_ref());
     let demoted = DemotedPrimary { config, pair: &pair, encryption: &config.encryption()? };
-    let guarded = demoted.guard(&read_snapshot(own, keys).await?, &rules, &run).await;
+    let guarded = demoted.guard(&read_snapshot(own, keys).await?, &run).await;
     guarded.context("the guards of this cluster cannot be set. Install again")?;
     if let Err(error) = demoted.record_successor().await {
         warn!(error = format!("{error:#}"), "the members of the new primary cannot be recorded");

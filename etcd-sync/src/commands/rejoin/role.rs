@@ -75,7 +75,7 @@ impl Rejoin<'_> {
 
     /// Shows the part of the plan that names the pods which end.
     pub async fn show_ending_pods(&self, state: &RejoinState) -> Result<()> {
-        let pods = ending_pods(self.config, &self.pair, &self.encryption, &state.rules).await?;
+        let pods = ending_pods(&self.config.scope, &self.pair, &self.encryption, &state.rules).await?;
         show(&ending_text(&self.config.standby.label(), &pods));
         Ok(())
     }

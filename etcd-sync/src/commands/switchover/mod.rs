@@ -6,7 +6,7 @@ mod virtual_ip;
 
 use std::collections::BTreeSet;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_model::findings::Check;
@@ -14,6 +14,7 @@ use etcd_sync_model::findings::filtered::FilteredFact;
 use etcd_sync_model::journal::account::Account;
 use etcd_sync_model::journal::{Command, Run, loss_report};
 use etcd_sync_pair::cluster::history_size;
+use etcd_sync_pair::guards::DemotedPair;
 use serde::Serialize;
 
 use self::flags::SwitchoverConfig;
@@ -75,9 +76,12 @@ async fn check<'a>(context: &'a Context<'a>, flags: &'a SwitchoverFlags) -> Resu
         add_preflight(&mut account, &state, &preflight);
         show(&loss_report::brief(&account));
         if flags.writers.mark_primary_demoted {
-            let rules = steps::rules_of_demoted(context).await?;
-            let pods = ending_pods(config, &context.pair.reversed(), &context.encryption, &rules).await?;
-            show(&pods::ending_text(&config.labels().primary, &pods));
+            let encryption = &context.encryption;
+            let all = Box::pin(DemotedPair::all(&context.pair, context.scope, encryption)).await;
+            for DemotedPair { pair, scope, rules } in all.context("the pairs of the two clusters cannot be read")? {
+                let pods = ending_pods(&scope, &pair.reversed(), encryption, &rules).await?;
+                show(&pods::ending_text(&config.labels().primary, &pods));
+            }
         }
         prepared.run.set_account(account);
         findings = Some(preflight.findings);

@@ -115,7 +115,7 @@ impl<'a> Undo<'a> {
         if !readers.0.is_empty() {
             return refuse(UndoRefusal::Readers(readers));
         }
-        let ending = ending_pods(config, pair, &self.encryption, &rules).await?;
+        let ending = ending_pods(&config.scope, pair, &self.encryption, &rules).await?;
         Ok(Promoted { record, promotion, revision, checkpoint, ending, written, dependents, space, old_role })
     }
 

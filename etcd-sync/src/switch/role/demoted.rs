@@ -5,17 +5,18 @@ use std::slice::from_ref;
 use anyhow::{Context, Result};
 use common_kms::Encryption;
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::request::{Op, Txn};
+use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::rejoining::role_unchanged;
-use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::dependents::{Dependents, Removal};
-use etcd_sync_pair::guards::Guards;
+use etcd_sync_pair::guards::{DemotedPair, Guards};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::addresses::completed;
+use futures_util::future::join_all;
+use tracing::warn;
 
-use super::BecomeStandby;
+use super::standby::stop_programs;
 use crate::switch::retry::with_retries;
 
 /// The operations on `pair.primary` while it has a demotion mark.
@@ -27,20 +28,31 @@ pub struct DemotedPrimary<'a> {
 }
 
 impl DemotedPrimary<'_> {
-    /// Sets all guards, after the promotion of `run`. Their keys are out of scope, so none counts as a lost write. The
-    /// objects that the ending pods own are saved first.
-    pub async fn guard(&self, demoted: &ClusterSnapshot, rules: &PodRules, run: &str) -> Result<()> {
-        let DemotedPrimary { config, encryption, .. } = *self;
-        let pair = &self.pair.reversed();
-        let fence = role_unchanged(&pair.keys, demoted.role_entry.as_ref());
-        let guards = self.guards();
-        let scope = &guards.scope_for(&config.scope, rules).await?;
-        with_retries(|| Box::pin(guards.set_objects(scope, from_ref(&fence)))).await?;
+    /// Sets the guards of all pairs, after the promotion of `run`. Their keys are out of scope, so none counts as a lost
+    /// write.
+    pub async fn guard(&self, demoted: &ClusterSnapshot, run: &str) -> Result<()> {
+        let DemotedPrimary { config, pair, encryption } = *self;
+        let fence = &role_unchanged(&pair.keys, demoted.role_entry.as_ref());
+        let read = || async { Ok(Box::pin(DemotedPair::all(pair, &config.scope, encryption)).await?) };
+        let all = with_retries(read).await?;
+        // A failure of one pair must not leave the others without guards.
+        join_all(all.iter().map(|one| Box::pin(self.guard_pair(one, fence, run)))).await.into_iter().collect()
+    }
+
+    /// The objects that the ending pods own are saved first.
+    async fn guard_pair(&self, demoted: &DemotedPair, fence: &Compare, run: &str) -> Result<()> {
+        let DemotedPair { pair, scope: settings, rules } = demoted;
+        let encryption = self.encryption;
+        let pair = &pair.reversed();
+        let guards = demoted.guards(encryption);
+        let scope = &guards.scope_for(settings, rules).await?;
+        with_retries(|| guards.record_prefixes(from_ref(fence))).await?;
+        with_retries(|| Box::pin(guards.set_objects(scope, from_ref(fence)))).await?;
         let mut removal = Removal::default();
         let pods = guards.pods(scope);
         pods.for_each_unwanted(|pod| removal.pods.extend(pod.header().map(|header| header.uid.clone()))).await?;
-        Box::pin(Dependents { pair, scope, encryption }.save(&removal, &fence, run)).await?;
-        BecomeStandby { config, pair, encryption, rules }.stop_programs(fence).await
+        Box::pin(Dependents { pair, scope, encryption }.save(&removal, fence, run)).await?;
+        stop_programs(settings, pair, encryption, rules, fence.clone()).await
     }
 
     /// Records the addresses of the standby, so that `undo --reclaim` has the same evidence as a failover.
@@ -77,7 +89,9 @@ impl DemotedPrimary<'_> {
     }
 
     pub async fn wake_workloads(&self) {
-        self.guards().wake_workloads(&self.config.scope, &PodRules::all_running(), &[]).await;
+        if let Err(error) = Box::pin(self.guards().wake_for_all_links(&self.config.scope)).await {
+            warn!(%error, "cannot find the other pairs, so their pods may start up to 17 minutes late");
+        }
     }
 
     fn guards(&self) -> Guards<'_> {

@@ -11,16 +11,15 @@ use common_text::count;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::request::{Compare, Op};
 use etcd_sync_core::link::fence::other_role;
-use etcd_sync_core::link::overlap::kubernetes_prefixes;
 use etcd_sync_core::link::reclaim::Reclaim;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::migrate::roles::promotion_ops;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_model::journal::{Details, LateWrites, StepOutcome, StepStatus};
 use etcd_sync_model::role_change::RoleChange;
 use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::guards::pairs_of_same_primary;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::links::{Link, leaders, links};
 use etcd_sync_pair::record::role_change::{Committed, commit, migrated};
@@ -264,20 +263,4 @@ fn promotion_outcome(
         late_writes: LateWrites::Unchecked,
     };
     StepOutcome::done(details, message)
-}
-
-/// The other complete Kubernetes pairs that have copied from the same primary, which a promotion has replaced for them too.
-/// Their settings are not recorded, so each gets the default scope of its prefixes.
-async fn pairs_of_same_primary(etcd: &Etcd, keys: &StateKeys) -> Result<Vec<(StateKeys, Scope)>> {
-    let (own, others): (Vec<Link>, _) =
-        links(etcd).await?.into_iter().partition(|link| StateKeys::new(&link.name) == *keys);
-    let primary = own.first().and_then(|link| link.checkpoint.known()).map(|checkpoint| checkpoint.primary);
-    let with_scope = |link: &Link| {
-        let is_complete = |checkpoint: &Checkpoint| checkpoint.phase == Phase::Streaming && !checkpoint.is_rewinding();
-        link.checkpoint.known().filter(|checkpoint| is_complete(checkpoint) && Some(checkpoint.primary) == primary)?;
-        let prefixes = kubernetes_prefixes(&link.prefix_list()?).cloned().collect();
-        let scope = Scope::new(&ScopeConfig { prefixes, ..ScopeConfig::default() }).ok()?;
-        Some((StateKeys::new(&link.name), scope))
-    };
-    Ok(others.iter().filter_map(with_scope).collect())
 }

@@ -10,6 +10,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::request::Compare;
 use etcd_sync_core::link::guards::Readers;
 use etcd_sync_core::link::pods::PodList;
+use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::role_change::RoleChange;
 use etcd_sync_model::snapshot::ClusterSnapshot;
@@ -51,19 +52,7 @@ impl BecomeStandby<'_> {
     /// Sets all guards while `fence` is true. It returns when no program that could miss its objects acts any more.
     pub async fn stop_programs(&self, fence: Compare) -> Result<()> {
         let BecomeStandby { config, pair, encryption, rules } = *self;
-        if !config.scope.has_kubernetes() {
-            return Ok(());
-        }
-        let guards = &Guards::new(&pair.standby, &pair.keys, encryption, &config.scope);
-        let set = || async {
-            let fence = from_ref(&fence);
-            // The gate and the block must not depend on an answer of the primary.
-            Box::pin(guards.set_objects(&guards.scope_for(&config.scope, rules).await?, fence)).await?;
-            let scope = Box::pin(guards.scope_beside(&pair.primary, &config.scope, rules)).await?;
-            Box::pin(guards.record_origins(&scope, fence)).await?;
-            Box::pin(guards.set(&scope, HeldLeases::OfBoth(&pair.primary), fence)).await
-        };
-        with_retries(set).await.context("the programs of the new standby have not stopped")
+        stop_programs(&config.scope, pair, encryption, rules, fence).await
     }
 
     /// The programs that would miss objects, and that the operator has not allowed.
@@ -89,9 +78,32 @@ impl BecomeStandby<'_> {
     }
 }
 
+/// [`BecomeStandby::stop_programs`] for any pair.
+pub(super) async fn stop_programs(
+    scope: &Scope,
+    pair: &Pair,
+    encryption: &Encryption,
+    rules: &PodRules,
+    fence: Compare,
+) -> Result<()> {
+    if !scope.has_kubernetes() {
+        return Ok(());
+    }
+    let guards = &Guards::new(&pair.standby, &pair.keys, encryption, scope);
+    let set = || async {
+        let fence = from_ref(&fence);
+        // The gate and the block must not depend on an answer of the primary.
+        Box::pin(guards.set_objects(&guards.scope_for(scope, rules).await?, fence)).await?;
+        let scope = Box::pin(guards.scope_beside(&pair.primary, scope, rules)).await?;
+        Box::pin(guards.record_origins(&scope, fence)).await?;
+        Box::pin(guards.set(&scope, HeldLeases::OfBoth(&pair.primary), fence)).await
+    };
+    with_retries(set).await.context("the programs of the new standby have not stopped")
+}
+
 /// The pods that end when the standby of `pair` gets these rules, for a plan.
-pub async fn ending_pods(config: &Config, pair: &Pair, encryption: &Encryption, rules: &PodRules) -> Result<PodList> {
-    let guards = Guards::new(&pair.standby, &pair.keys, encryption, &config.scope);
-    let read = async { guards.pods(&guards.scope_beside(&pair.primary, &config.scope, rules).await?).unwanted().await };
+pub async fn ending_pods(scope: &Scope, pair: &Pair, encryption: &Encryption, rules: &PodRules) -> Result<PodList> {
+    let guards = Guards::new(&pair.standby, &pair.keys, encryption, scope);
+    let read = async { guards.pods(&guards.scope_beside(&pair.primary, scope, rules).await?).unwanted().await };
     Box::pin(read).await.context("the pods that would end cannot be read")
 }

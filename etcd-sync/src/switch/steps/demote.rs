@@ -7,7 +7,6 @@ use common_etcd::{Error, Etcd, WriteError};
 use common_runtime::retry::{self, Retryable};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::journal::{Action, Details, SkipReason, StepOutcome};
 use etcd_sync_model::role_change::RoleChange;
 use etcd_sync_model::snapshot::ClusterSnapshot;
@@ -127,24 +126,18 @@ async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<StepOutc
     }
 }
 
-/// The rules that the primary gets after a switchover.
-pub async fn rules_of_demoted(context: &super::Context<'_>) -> Result<PodRules> {
-    Ok(PodRules::of_new_standby(context.scope, context.record().await?.checkpoint.get()?.as_ref()))
-}
-
 /// Guards the old primary, if `run` has demoted it and promoted the standby. Before that, the old primary may have to
 /// serve again, so none of its pods may end. A failure only warns, because the rejoin sets the guards too.
 pub async fn guard_demoted(context: &super::Context<'_>, run: &str) {
     let guard = async {
         let record = context.record().await?;
         let is_from_run = record.promotion.get()?.is_some_and(|promotion| promotion.run == run);
-        if !context.scope.has_kubernetes() || record.role() != Role::Primary || !is_from_run {
+        if record.role() != Role::Primary || !is_from_run {
             return Ok(());
         }
-        let rules = PodRules::of_new_standby(context.scope, record.checkpoint.get()?.as_ref());
         let found = read(&context.pair).await?;
         match found.role() {
-            Role::Demoted { token } if token == run => context.demoted_primary().guard(&found, &rules, run).await,
+            Role::Demoted { token } if token == run => context.demoted_primary().guard(&found, run).await,
             _ => Ok(()),
         }
     };

@@ -35,7 +35,7 @@ use super::plan::decide;
 use super::start::Started;
 use super::{Context, Steps};
 
-pub use demote::{clear_demoted, clear_without_waking, demoted_by, guard_demoted, rules_of_demoted};
+pub use demote::{clear_demoted, clear_without_waking, demoted_by, guard_demoted};
 pub use dns::await_lookup_in_pod;
 pub use promote::is_promoted;
 pub use rewind::{Planned, Released, RewindSteps, release_rewind};

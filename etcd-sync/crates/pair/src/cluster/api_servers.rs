@@ -57,10 +57,20 @@ pub async fn is_running(
     encryption: &Encryption,
     grace_seconds: u64,
 ) -> Result<bool, Error> {
-    if !endpoint_leases(etcd, &Vec::from_iter(scope.kubernetes_prefixes())).await?.is_empty() {
+    is_running_below(etcd, &Vec::from_iter(scope.kubernetes_prefixes()), encryption, grace_seconds).await
+}
+
+/// [`is_running`] for the API servers with these etcd prefixes.
+pub async fn is_running_below(
+    etcd: &Etcd,
+    prefixes: &[&str],
+    encryption: &Encryption,
+    grace_seconds: u64,
+) -> Result<bool, Error> {
+    if !endpoint_leases(etcd, prefixes).await?.is_empty() {
         return Ok(true);
     }
-    has_renewed_identity(etcd, scope, encryption, IDENTITY_AGE_MAX_SECONDS + grace_seconds).await
+    has_renewed_identity(etcd, prefixes, encryption, IDENTITY_AGE_MAX_SECONDS + grace_seconds).await
 }
 
 /// Whether an API server renews a lease after the revision `since`. That of a killed server remains for a while.
@@ -82,11 +92,12 @@ pub async fn await_renewal(etcd: &Etcd, scope: &Scope, since: Revision) -> Resul
 /// With `--endpoint-reconciler-type=none`, a server has only its identity Lease.
 async fn has_renewed_identity(
     etcd: &Etcd,
-    scope: &Scope,
+    prefixes: &[&str],
     encryption: &Encryption,
     age_max_seconds: u64,
 ) -> Result<bool, Error> {
-    for range in scope.ranges_below(IDENTITY_LEASES) {
+    for prefix in prefixes {
+        let range = KeyRange::prefix(format!("{prefix}{IDENTITY_LEASES}").as_bytes());
         let found = etcd.read(ReadRange { range, limit: SERVERS_MAX, keys_only: false, revision: 0 }).await?.kvs;
         encryption.unwrap_keys(&found).await;
         let plain = found.iter().filter_map(|stored| encryption.keyring.decrypt(&stored.key, &stored.value).ok());

@@ -7,6 +7,7 @@ mod gate;
 pub mod hiding;
 pub mod holds;
 mod origins;
+mod pairs;
 pub mod pods;
 
 use std::sync::Arc;
@@ -24,12 +25,11 @@ use tracing::warn;
 
 use self::holds::{Holds, Keeper};
 use self::pods::Pods;
-use crate::cluster::prefixes::other_prefixes;
-use crate::cluster::read::link_names;
 use crate::record::links::Link;
 
 pub use self::error::GuardError;
 pub use self::holds::HeldLeases;
+pub use self::pairs::{DemotedPair, pairs_of_same_primary};
 
 /// The guards of one link in one cluster. Each change takes a `fence`: the conditions of all its writes.
 #[derive(Clone)]
@@ -96,6 +96,7 @@ impl<'a> Guards<'a> {
         let pods = self.prefixes.iter().map(|prefix| Op::Delete { key: format!("{prefix}{PODS}any").into() });
         let mut keeper = self.keeper(scope, never);
         let results = [
+            self.record_prefixes(never).await,
             Box::pin(self.write_gates(scope, never)).await.map(drop),
             Box::pin(self.write_block(scope, never)).await.map(drop),
             Box::pin(keeper.hold_controllers(HeldLeases::OfPrimary(self.etcd))).await,
@@ -123,20 +124,6 @@ impl<'a> Guards<'a> {
             has_gate: self.delete(fence, self.stored_gates().await?).await?,
             holds: self.holds().release(fence).await?,
         })
-    }
-
-    /// Lifts the guards of every link of a demoted cluster. It does not record their prefixes, so they are searched.
-    pub async fn lift_for_all_links(&self, fence: &[Compare]) -> Result<GuardStatus, GuardError> {
-        let mut lifted = self.lift(fence).await?;
-        let mut others: Vec<StateKeys> =
-            link_names(self.etcd, 0).await?.iter().map(|name| StateKeys::new(name)).collect();
-        others.retain(|keys| *keys != self.keys);
-        for keys in others {
-            let known = Vec::from_iter(self.prefixes.iter().map(String::as_str));
-            let prefixes = other_prefixes(self.etcd, &known).await?;
-            lifted.add(Guards { keys, prefixes, ..*self }.lift(fence).await?);
-        }
-        Ok(lifted)
     }
 
     /// Wakes the controllers of the workloads that may have pods under `rules`, after the block has refused those.

@@ -1,7 +1,7 @@
 //! Every path that makes a standby ends the copied pods before their objects are hidden.
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_core::etcd::kv::Event;
+use etcd_sync_core::etcd::kv::{Event, KeyRange};
 use etcd_sync_core::object::header;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::etcd::Cluster;
@@ -11,8 +11,8 @@ use serde_json::json;
 
 use super::switches::{FORCED, run};
 use super::{
-    API_SERVER, LEASE, MACHINE, POD, await_settled, begin_without_pod_block, exempt_namespaces, first_change,
-    is_acting, is_blocked, is_held, is_passive, object, pod, start_pair, stream,
+    API_SERVER, LEASE, MACHINE, POD, await_settled, begin_without_pod_block, create_namespace, deploy,
+    exempt_namespaces, first_change, is_acting, is_blocked, is_held, is_passive, object, pod, start_pair, stream,
 };
 
 const GATE: &str = "/registry/configmaps/kube-public/etcd-sync";
@@ -151,8 +151,12 @@ async fn undo_lifts_the_guards_of_the_demoted_primary() -> Result<()> {
 async fn reclaim_lifts_the_guards_of_the_demoted_primary() -> Result<()> {
     let link = switch_over().await?;
     link.standby.kill_all()?;
-    let reclaim = link.run("undo", &["--reclaim", "--yes", "--silent-for=1s"]).await?;
-    ensure!(reclaim.code == Some(3), "{reclaim:?}");
+    // A setting that an upgrade has removed must not stop a recovery.
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, "state-format: 6\n")?;
+    let config = format!("--config={}", file.path().display());
+    let reclaim = link.run("undo", &["--reclaim", "--yes", "--silent-for=1s", &config]).await?;
+    ensure!(reclaim.code == Some(3) && reclaim.contains_text("unknown key 'state-format'"), "{reclaim:?}");
     ensure_unguarded(&link.primary).await
 }
 
@@ -169,20 +173,54 @@ async fn key_of_an_api_server_without_a_lease_delays_nothing() -> Result<()> {
 }
 
 #[tokio::test]
-async fn command_of_another_pair_lifts_the_guards_too() -> Result<()> {
+async fn key_of_an_api_server_without_a_lease_does_not_lengthen_the_write_pause() -> Result<()> {
+    let link = start_pair().await?;
+    link.primary.put(API_SERVER, "").await?;
+    let _daemon = stream(&link, &[]).await?;
+    let output = run(&link, "switchover", None, &[&SWITCHOVER[..], &["--writers-timeout=14s"]].concat()).await?;
+    ensure!(output.is_complete(), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn commands_of_another_pair_set_and_lift_the_guards_too() -> Result<()> {
+    const REPLICA_SET: &str = "/registry/replicasets/shop/web";
+    const EXCLUDED_POD: &str = "/registry/pods/dns/a";
+    const OWN: [&str; 1] = ["--exclude-namespace=dns"];
     const OTHER: [&str; 3] = ["--link=other", "--prefix=none", "--plain-prefix=/app/"];
-    for switching in [&[][..], &OTHER] {
+    for switching in [&OWN[..], &OTHER] {
         let link = start_pair().await?;
         link.primary.put("/app/key", "value").await?;
-        let _daemon = stream(&link, &[]).await?;
+        let mut workload = object("apps/v1", "ReplicaSet", "web");
+        workload["spec"] = json!({"replicas": 1});
+        link.primary.put(REPLICA_SET, workload.to_string()).await?;
+        start_pods(&link.primary).await?;
+        create_namespace(&link.primary, "dns", "primarys").await?;
+        create_namespace(&link.standby, "dns", "standbys").await?;
+        deploy(&link.primary, "dns", "primarys", true).await?;
+        let _daemon = stream(&link, &OWN).await?;
         let other = link.daemon(&OTHER)?;
         other.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
         let output = run(&link, "switchover", None, &[&SWITCHOVER, switching].concat()).await?;
         ensure!(output.is_complete(), "{output:?}");
         ensure_unguarded(&link.standby).await?;
+        let old = &link.primary;
+        ensure!(is_blocked(old, "shop").await? && is_held(old, LEASE).await? && old.get(POD).await?.is_none());
+        ensure!(output.contains_text("This ends 1 pod (shop/operator)"), "{output:?}");
+        ensure!(!is_blocked(old, "dns").await? && old.get(EXCLUDED_POD).await?.is_some());
+        ensure!(old.client().count(&KeyRange::prefix(b"/app/")).await? == 1, "plain keys have got guards");
 
         link.standby.kill_all()?;
-        let reclaim = link.run("undo", &[&["--reclaim", "--yes", "--silent-for=1s"][..], &OTHER].concat()).await?;
+        old.put_leased(API_SERVER, "").await?;
+        let before = old.revision().await?;
+        let flags = [&["--reclaim", "--yes", "--silent-for=1s"][..], &OTHER].concat();
+        // The command would wait for the workload's pod.
+        let delete_when_woken = async {
+            let is_woken = || async { Ok(old.get(REPLICA_SET).await?.is_some_and(|kv| kv.mod_revision > before)) };
+            await_true("the workload is woken", WAIT_TIMEOUT, is_woken).await?;
+            old.delete(REPLICA_SET).await
+        };
+        let (reclaim, _) = tokio::try_join!(link.run("undo", &flags), delete_when_woken)?;
         ensure!(reclaim.code == Some(3), "{reclaim:?}");
         ensure_unguarded(&link.primary).await?;
     }
