@@ -15,9 +15,7 @@ use std::time::Duration;
 use common_etcd::Error;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::{Fence, is_standby};
-use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_session::Start;
 use etcd_sync_undo_log::{Head, LogKeys};
 use tokio::task::JoinSet;
 use tracing::warn;
@@ -59,30 +57,7 @@ impl Daemon {
         }
     }
 
-    /// Whether the link has an undo log, or gets one now. Without `--rewind-window`, only a new link gets one.
-    pub(crate) async fn has_undo_log(&self, start: &Start, is_stored: bool) -> Result<bool, Error> {
-        if let Some(window) = self.run.settings.rewind.window {
-            return Ok(!window.is_zero());
-        }
-        match start.checkpoint.get().transpose() {
-            _ if is_stored => Ok(true),
-            None => Ok(true),
-            // After a rejoin, the link keeps the setting that it had in the other direction.
-            Some(Ok(checkpoint)) if checkpoint.phase != Phase::Streaming && start.diverged.on_this_link => {
-                match self.primary.get(&LogKeys::new(&self.keys).head).await {
-                    // A user that may not read this key must still be able to replicate.
-                    Err(error @ Error::PermissionDenied { .. }) => {
-                        warn!(%error, "cannot tell whether this pair had an undo log; set --rewind-window to keep one");
-                        Ok(false)
-                    }
-                    head => Ok(head?.0.is_some()),
-                }
-            }
-            Some(_) => Ok(false),
-        }
-    }
-
-    /// Creates the head. This precedes the session's first write, which would make a new link look like an upgraded one.
+    /// Creates the head, before the session's first write.
     pub(crate) async fn create_undo_log(&self, fence: &Fence) -> Result<(), Error> {
         let key = LogKeys::new(&self.keys).head;
         let is_absent = Compare::absent(key.clone());

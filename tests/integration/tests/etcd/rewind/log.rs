@@ -37,7 +37,7 @@ async fn ensure_refused(link: &Link, to: &str, text: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn existing_link_has_no_undo_log_until_the_window_is_set() -> Result<()> {
+async fn existing_link_gets_an_undo_log_unless_the_window_is_zero() -> Result<()> {
     let keys = config_maps("shop", 3);
     let (link, daemon) = start_link(&keys, &[]).await?;
     link.primary.delete(&keys[0]).await?;
@@ -47,17 +47,15 @@ async fn existing_link_has_no_undo_log_until_the_window_is_set() -> Result<()> {
 
     let daemon = link.daemon(&["--rewind-window=0"])?;
     await_true("the log is deleted", WAIT_TIMEOUT, || async { Ok(stored_keys(&link).await? == 0) }).await?;
-    daemon.terminate(WAIT_TIMEOUT).await?;
-
-    // The link now looks like one of an earlier release.
-    let (daemon, to) = (link.daemon(&[])?, to_now(&link).await?);
+    let to = to_now(&link).await?;
     link.primary.delete(&keys[1]).await?;
     link.await_caught_up(WAIT_TIMEOUT).await?;
     ensure!(stored_keys(&link).await? == 0 && reach(&link).await?["enabled"] == false);
     ensure_refused(&link, &to, "Set --rewind-window").await?;
     daemon.terminate(WAIT_TIMEOUT).await?;
 
-    let _daemon = link.daemon(&["--rewind-window=10m"])?;
+    // The link now looks like one of an earlier release.
+    let _daemon = link.daemon(&[])?;
     await_recording(&link).await?;
     let to = to_now(&link).await?;
     link.primary.delete(&keys[2]).await?;
