@@ -13,7 +13,7 @@ use super::*;
 
 /// A point within a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum KillPoint {
+pub enum KillPoint {
     /// The journal has the step's start, and the step has done nothing yet.
     Started,
     /// The step has done its work, and the journal does not have its outcome.
@@ -27,7 +27,7 @@ impl KillPoint {
 }
 
 /// A failover or a switchover. All its attempts use one relay, because a run can resume only with the same endpoints.
-pub(super) struct KillableSwitch<'a> {
+pub struct KillableSwitch<'a> {
     link: &'a Link,
     args: Vec<String>,
     relay: Relay,
@@ -35,7 +35,7 @@ pub(super) struct KillableSwitch<'a> {
 }
 
 impl<'a> KillableSwitch<'a> {
-    pub(super) async fn new(link: &'a Link, mut args: Vec<String>) -> Result<Self> {
+    pub async fn new(link: &'a Link, mut args: Vec<String>) -> Result<Self> {
         let (held, messages) = mpsc::unbounded_channel();
         let breakpoint = Some(Breakpoint { fragment: b"/journal/", held });
         let relay = Relay::in_front_of(&link.standby, RelayOptions { breakpoint, ..RelayOptions::default() }).await?;
@@ -45,7 +45,7 @@ impl<'a> KillableSwitch<'a> {
     }
 
     /// Starts an attempt, and kills it in a step. Returns whether the journal shows that step as unfinished.
-    pub(super) async fn kill_at(&mut self, step: Step, point: KillPoint) -> Result<bool> {
+    pub async fn kill_at(&mut self, step: Step, point: KillPoint) -> Result<bool> {
         let before = open_run(self.link).await?;
         // A completed step will not be reached again.
         let is_finished =
@@ -84,7 +84,7 @@ impl<'a> KillableSwitch<'a> {
     }
 
     /// Runs the last attempt to its end.
-    pub(super) async fn finish(self) -> Result<Output> {
+    pub async fn finish(self) -> Result<Output> {
         self.relay.stop_withholding();
         run_command(&self.args).await
     }

@@ -1,34 +1,35 @@
 //! Takes a pair through random commands, settings, upgrades and kills. Imitated controllers start every pod that a
 //! cluster admits, and the guards' invariants are checked after each step.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod invariants;
+
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_core::etcd::kv::{Event, Revision, printable};
+use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::data::Random;
-use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::link::{Link, history};
+use etcd_sync_harness::link::Link;
 use etcd_sync_harness::soak;
+use etcd_sync_model::journal::Step as JournalStep;
 use serde_json::{Value, json};
 
+use self::invariants::{ensure_serves, pods, start_pods};
 use super::definitions::{add_reader, define, definition_key};
 use super::switches::{FORCED, run};
-use super::{
-    LEASE, MACHINE, block_keys, create_namespace, deploy, downgrade, exempt_namespaces, is_blocked, is_held, object,
-    owned_pod, start_pair,
-};
+use super::{MACHINE, block_keys, create_namespace, deploy, downgrade, object, start_pair};
+use crate::failover::kill_point::{KillPoint, KillableSwitch};
 
-const STEPS: usize = 14;
 const SOAK_STEPS: usize = 200;
 
 /// Both clusters begin with a program in the first namespace, only the standby in the last, and only the primary in the
 /// others.
 const NAMESPACES: [&str; 5] = ["both", "shop", "dns", "monitoring", "own"];
-const PODS: &str = "/registry/pods/";
+const OWN_KEYS: [&str; 3] = [OWN_POD, "/registry/deployments/own/a", "/registry/namespaces/own"];
+const OWN_POD: &str = "/registry/pods/own/a";
 const AGENT: &str = "/registry/daemonsets/shop/agent";
 const WIDGET: &str = "/registry/acme.io/widgets/shop/a";
 /// The objects for which the standby's own controllers would take over production's load balancer.
@@ -37,7 +38,7 @@ const INGRESS: &str = "/registry/ingress/shop/web";
 /// The custom resources that may wait, as their object's key, group, plural and kind.
 const CUSTOM: [(&str, &str, &str, &str); 2] =
     [(MACHINE, "cluster.x-k8s.io", "machines", "Machine"), (WIDGET, "acme.io", "widgets", "Widget")];
-const GATE: &str = "/registry/configmaps/kube-public/etcd-sync";
+const SWITCHOVER: [&str; 3] = ["--yes", "--stop-writers-command=true", "--accept=revisions"];
 const QUESTION: &str = "a copy would end or replace";
 
 #[derive(Clone, Copy, Debug)]
@@ -45,25 +46,33 @@ enum Step {
     ToggleRunning,
     ToggleExcluded,
     ToggleDeferred,
-    Upgrade,
+    UpgradeFrom060,
+    UpgradeFrom070,
     Kill,
     FailOverAndUndo,
+    FailOverAndDiscard,
     FailOverAndRejoin,
     SwitchOverAndRejoin,
+    SwitchOverAndReclaim,
     AbandonSwitchover,
+    KillSwitchover,
     Uninstall,
 }
 
-const ALL_STEPS: [Step; 10] = [
+const ALL_STEPS: [Step; 14] = [
     Step::ToggleRunning,
     Step::ToggleExcluded,
     Step::ToggleDeferred,
-    Step::Upgrade,
+    Step::UpgradeFrom060,
+    Step::UpgradeFrom070,
     Step::Kill,
     Step::FailOverAndUndo,
+    Step::FailOverAndDiscard,
     Step::FailOverAndRejoin,
     Step::SwitchOverAndRejoin,
+    Step::SwitchOverAndReclaim,
     Step::AbandonSwitchover,
+    Step::KillSwitchover,
     Step::Uninstall,
 ];
 
@@ -75,6 +84,8 @@ struct World {
     settings: BTreeSet<&'static str>,
     /// The revisions up to which the histories of the primary and the standby are checked.
     checked: [Revision; 2],
+    /// The revision up to which the standby's history is checked for the end of its own Pod.
+    own_checked: Revision,
 }
 
 #[tokio::test]
@@ -83,7 +94,7 @@ async fn no_copy_acts_and_the_serving_cluster_loses_nothing() -> Result<()> {
     let mut world = World::start().await?;
     // Each kind of step occurs once before any is repeated.
     let mut steps = Vec::new();
-    for _ in 0..soak::rounds(STEPS, SOAK_STEPS) {
+    for _ in 0..soak::rounds(ALL_STEPS.len(), SOAK_STEPS) {
         if steps.is_empty() {
             steps.extend(ALL_STEPS);
         }
@@ -91,7 +102,8 @@ async fn no_copy_acts_and_the_serving_cluster_loses_nothing() -> Result<()> {
         eprintln!("{step:?} with {:?}", world.settings);
         let taken = async {
             Box::pin(world.take(step, &mut random)).await?;
-            world.check().await
+            world.check().await?;
+            world.ensure_own_program_runs().await
         };
         taken
             .await
@@ -128,9 +140,10 @@ impl World {
             link.primary.put(key, value.to_string()).await?;
         }
         let checked = [link.primary.revision().await?, link.standby.revision().await?];
-        let mut world = World { link, daemon: None, settings: BTreeSet::new(), checked };
+        let mut world = World { link, daemon: None, settings: BTreeSet::new(), checked, own_checked: checked[1] };
         world.restart().await?;
         world.check().await.context("the first sync")?;
+        world.ensure_own_program_runs().await.context("the first sync")?;
         Ok(world)
     }
 
@@ -148,12 +161,8 @@ impl World {
             Step::ToggleRunning => self.toggle("--run-namespace=monitoring"),
             Step::ToggleExcluded => self.toggle("--exclude-namespace=dns"),
             Step::ToggleDeferred => self.toggle("--defer=widgets.acme.io"),
-            Step::Upgrade => {
-                self.stop().await?;
-                downgrade(&self.link, None).await?;
-                start_pods(&self.link.standby).await?;
-                self.checked[1] = self.link.standby.revision().await?;
-            }
+            Step::UpgradeFrom060 => self.downgrade(None).await?,
+            Step::UpgradeFrom070 => self.downgrade(Some("shop")).await?,
             Step::Kill => {
                 self.stop().await?;
                 self.toggle("--defer=widgets.acme.io");
@@ -168,24 +177,35 @@ impl World {
                 ensure!(undo.code == Some(3), "{undo:?}");
                 self.check().await?;
             }
+            Step::FailOverAndDiscard => {
+                self.promote("failover", &FORCED).await?;
+                self.discard().await?;
+            }
             Step::FailOverAndRejoin => {
                 self.promote("failover", &FORCED).await?;
                 self.rejoin(&["--yes"]).await?;
             }
             Step::SwitchOverAndRejoin => {
-                self.promote("switchover", &["--yes", "--stop-writers-command=true", "--accept=revisions"]).await?;
-                start_pods(&self.link.primary).await?;
-                self.ensure_no_copy_runs(&self.link.primary, &self.link.standby)
-                    .await
-                    .context("the demoted cluster")?;
+                self.promote("switchover", &SWITCHOVER).await?;
+                self.ensure_demoted_cluster_is_guarded().await?;
                 self.rejoin(&["--yes"]).await?;
             }
+            Step::SwitchOverAndReclaim => {
+                self.promote("switchover", &SWITCHOVER).await?;
+                self.ensure_demoted_cluster_is_guarded().await?;
+                self.checked[0] = self.link.primary.revision().await?;
+                self.link.standby.kill_all()?;
+                let reclaim = self.link.run("undo", &self.flags(&["--reclaim", "--yes", "--silent-for=1s"])).await?;
+                ensure!(reclaim.code == Some(3), "{reclaim:?}");
+                ensure_serves(&self.link.primary).await.context("the reclaimed cluster")?;
+                self.link.standby.restart_all().await?;
+                self.discard().await?;
+            }
+            Step::KillSwitchover => self.kill_switchover(random.range(0..2) == 0).await?,
             Step::AbandonSwitchover => {
                 let flags = self.flags(&["--yes", "--stop-writers-command=false", "--accept=revisions"]);
                 ensure!(!run(&self.link, "switchover", None, &flags).await?.is_complete());
-                self.check().await?;
-                let abandoned = run(&self.link, "journal", None, &self.flags(&["--abandon"])).await?;
-                ensure!(abandoned.code == Some(0), "{abandoned:?}");
+                self.abandon().await?;
             }
             Step::Uninstall => {
                 self.stop().await?;
@@ -252,121 +272,73 @@ impl World {
         self.stop().await
     }
 
+    /// Makes the pair one of 0.6.0, or one of 0.7.0 that has guessed that a namespace should run.
+    async fn downgrade(&mut self, guessed: Option<&str>) -> Result<()> {
+        self.stop().await?;
+        let standby = &self.link.standby;
+        downgrade(&self.link, guessed.as_ref().map(std::slice::from_ref)).await?;
+        let [key, _] = block_keys("/registry/");
+        if let Some((guessed, stored)) = guessed.zip(standby.get(&key).await?) {
+            let mut policy: Value = serde_json::from_slice(&stored.value)?;
+            let exempt = &mut policy["spec"]["matchConstraints"]["namespaceSelector"]["matchExpressions"][0]["values"];
+            exempt.as_array_mut().context("no exempt namespaces")?.push(guessed.into());
+            policy["metadata"]["labels"]["etcd-sync.io/spec"] = "of-0.7.0".into();
+            standby.put(key, policy.to_string()).await?;
+        }
+        start_pods(standby).await?;
+        self.checked[1] = standby.revision().await?;
+        Ok(())
+    }
+
+    /// Kills a switchover just before its promotion and abandons it, or just after it and runs it again.
+    async fn kill_switchover(&mut self, is_promoted: bool) -> Result<()> {
+        let folder = tempfile::tempdir()?;
+        let command = vec!["switchover".to_owned(), format!("--journal-folder={}", folder.path().display())];
+        let args = [command, self.link.flags(&self.flags(&SWITCHOVER))].concat();
+        let mut switch = KillableSwitch::new(&self.link, args).await?;
+        let point = if is_promoted { KillPoint::Unrecorded } else { KillPoint::Started };
+        ensure!(switch.kill_at(JournalStep::Promote, point).await?, "the kill came too late");
+        if !is_promoted {
+            drop(switch);
+            return self.abandon().await;
+        }
+        let output = switch.finish().await?;
+        ensure!(output.is_complete(), "{output:?}");
+        ensure_serves(&self.link.standby).await.context("the promoted cluster")?;
+        self.stop().await?;
+        self.ensure_demoted_cluster_is_guarded().await?;
+        self.rejoin(&["--yes"]).await
+    }
+
+    async fn abandon(&mut self) -> Result<()> {
+        self.check().await?;
+        let abandoned = run(&self.link, "journal", None, &self.flags(&["--abandon"])).await?;
+        ensure!(abandoned.code == Some(0), "{abandoned:?}");
+        Ok(())
+    }
+
+    async fn discard(&mut self) -> Result<()> {
+        let cluster = format!("--cluster={}", self.link.standby.endpoint(0));
+        let flags = [&self.flags(&["--yes", "--stop-discarded-command=true"])[..], &[&cluster]].concat();
+        let discard = run(&self.link, "discard", Some("--save-to"), &flags).await?;
+        ensure!(discard.code == Some(0), "{discard:?}");
+        self.check().await
+    }
+
+    /// Exchanges the roles. The namespace `own` moves too, so that only the standby has it.
     async fn rejoin(&mut self, flags: &[&'static str]) -> Result<()> {
+        for key in OWN_KEYS {
+            tokio::try_join!(self.link.primary.delete(key), self.link.standby.delete(key))?;
+        }
         let rejoin = run(&self.link, "rejoin", Some("--backup"), &self.flags(flags)).await?;
         ensure!(rejoin.code == Some(0), "{rejoin:?}");
         std::mem::swap(&mut self.link.primary, &mut self.link.standby);
         self.checked.swap(0, 1);
         self.checked[0] = self.link.primary.revision().await?;
+        let standby = &self.link.standby;
+        self.own_checked = standby.revision().await?;
+        create_namespace(standby, "own", &format!("namespace-own-{}", self.own_checked)).await?;
+        deploy(standby, "own", &format!("own-{}", self.own_checked), false).await?;
         self.check().await
     }
-
-    async fn check(&mut self) -> Result<()> {
-        let Link { primary, standby, .. } = &self.link;
-        ensure_serves(primary).await?;
-        for event in history(&primary.client(), self.checked[0] + 1).await? {
-            ensure!(event.value().is_some() || !is_pod(&event), "production has lost {}", printable(event.key()));
-        }
-        start_pods(standby).await?;
-        self.ensure_no_copy_runs(standby, primary).await?;
-        // After an undo, the synchronizer makes the objects wait.
-        for key in [BALANCER, INGRESS].into_iter().filter(|_| self.daemon.is_some()) {
-            ensure!(standby.get(key).await?.is_none(), "the standby's controllers see {key}");
-        }
-        self.ensure_no_program_missed_objects().await?;
-        self.checked = [primary.revision().await?, standby.revision().await?];
-        Ok(())
-    }
-
-    async fn ensure_no_copy_runs(&self, cluster: &Cluster, serving: &Cluster) -> Result<()> {
-        let (running, in_production) = (pods(cluster).await?, pods(serving).await?);
-        for (key, owner) in &running {
-            let namespace = key.split('/').nth(3).unwrap_or_default();
-            ensure!(in_production.get(key) != Some(owner) || self.runs(namespace), "the copy {key} runs");
-        }
-        Ok(())
-    }
-
-    /// Pods end before an object waits. The programs of excluded namespaces do not end, so a CRD is never live while
-    /// its object waits.
-    async fn ensure_no_program_missed_objects(&self) -> Result<()> {
-        let mut stored = BTreeSet::new();
-        let events = history(&self.link.standby.client(), 1).await?;
-        for changes in events.chunk_by(|a, b| a.revision() == b.revision()) {
-            let before = stored.clone();
-            for event in changes {
-                let key = printable(event.key());
-                _ = if event.value().is_some() { stored.insert(key) } else { stored.remove(&key) };
-            }
-            for (key, group, plural, _) in CUSTOM.into_iter().filter(|_| changes[0].revision() > self.checked[1]) {
-                let is_hidden = before.contains(key) && !stored.contains(key);
-                let running = stored.iter().find(|pod| is_hidden && pod.starts_with(PODS));
-                ensure!(running.is_none(), "{key} was hidden from {running:?}");
-                let entry = printable(&self.link.keys.waiting_entry(key.as_bytes()));
-                let waits = is_hidden || !stored.contains(key) && stored.contains(&entry);
-                ensure!(!waits || !stored.contains(&definition_key(group, plural)), "{key} waits, and its CRD is live");
-            }
-        }
-        Ok(())
-    }
-}
-
-fn is_pod(event: &Event) -> bool {
-    event.key().starts_with(PODS.as_bytes())
-}
-
-async fn uid(cluster: &Cluster, key: &str) -> Result<Option<String>> {
-    let Some(stored) = cluster.get(key).await? else { return Ok(None) };
-    Ok(serde_json::from_slice::<Value>(&stored.value)?["metadata"]["uid"].as_str().map(str::to_owned))
-}
-
-/// The key of each workload, its kind and namespace, and the key of its Pod.
-fn workloads() -> impl Iterator<Item = (String, &'static str, &'static str, String)> {
-    let deployment =
-        |name| (format!("/registry/deployments/{name}/a"), "Deployment", name, format!("/registry/pods/{name}/a"));
-    NAMESPACES.into_iter().map(deployment).chain([(
-        AGENT.to_owned(),
-        "DaemonSet",
-        "shop",
-        "/registry/pods/shop/agent".to_owned(),
-    )])
-}
-
-/// The Pods of a cluster, with the UIDs of their owners.
-async fn pods(cluster: &Cluster) -> Result<BTreeMap<String, String>> {
-    let mut found = BTreeMap::new();
-    for (.., key) in workloads() {
-        if let Some(stored) = cluster.get(&key).await? {
-            let pod: Value = serde_json::from_slice(&stored.value)?;
-            found.insert(key, pod["metadata"]["ownerReferences"][0]["uid"].to_string());
-        }
-    }
-    Ok(found)
-}
-
-/// Gives each workload a Pod of its current version, if the cluster's policy admits it.
-async fn start_pods(cluster: &Cluster) -> Result<()> {
-    let policy = cluster.get(&block_keys("/registry/")[0]).await?.map(|stored| printable(&stored.value));
-    for (key, kind, namespace, pod_key) in workloads() {
-        let Some(uid) = uid(cluster, &key).await? else { continue };
-        let mut pod: Value = serde_json::from_str(&owned_pod(kind, &uid))?;
-        pod["metadata"]["ownerReferences"][0]["name"] = key.rsplit('/').next().into();
-        let is_exempt = policy.as_ref().is_some_and(|policy| policy.contains(kind));
-        let is_current = cluster.get(&pod_key).await?.is_some_and(|stored| stored.value == pod.to_string());
-        if !is_current && (is_exempt || !is_blocked(cluster, namespace).await?) {
-            cluster.put(pod_key, pod.to_string()).await?;
-        }
-    }
-    Ok(())
-}
-
-/// Checks that a cluster has no guard, and starts its pods.
-async fn ensure_serves(cluster: &Cluster) -> Result<()> {
-    ensure!(exempt_namespaces(cluster).await?.is_none(), "production has the pod block");
-    ensure!(cluster.get(GATE).await?.is_none() && !is_held(cluster, LEASE).await?, "production has a guard");
-    let definitions = CUSTOM.map(|(_, group, plural, _)| definition_key(group, plural));
-    for key in definitions.iter().map(String::as_str).chain([MACHINE, WIDGET, BALANCER, INGRESS]) {
-        ensure!(cluster.get(key).await?.is_some(), "{key} waits in production");
-    }
-    start_pods(cluster).await
 }
