@@ -19,6 +19,11 @@ pub fn last_manager(plain: &[u8]) -> Option<String> {
     Some(last.manager).filter(|manager| !manager.is_empty())
 }
 
+/// The field managers of a decrypted object, without those that have written only its status.
+pub fn all_managers(plain: &[u8]) -> Vec<String> {
+    entries(plain).unwrap_or_default().into_iter().map(|entry| entry.manager).collect()
+}
+
 /// The field manager that changed an object from `before` to `after`, apart from its status. `None` unless exactly one manager has a
 /// new or renewed entry.
 ///

@@ -1,6 +1,6 @@
 //! Finds the objects that the standby's garbage collector would delete because of a command, and that have no copy.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::slice::from_ref;
 
 use anyhow::{Context, Result};
@@ -36,6 +36,15 @@ pub struct Removal {
     pub replaced: HashSet<Bytes>,
     /// The UIDs of the Pods that end.
     pub pods: HashSet<String>,
+}
+
+/// The effect of replacing objects with others of the same name.
+#[derive(Debug, Default)]
+pub struct Orphans {
+    /// The objects that the garbage collector deletes.
+    pub dependents: Vec<ObjectId>,
+    /// The keys of the replaced objects that own, at any depth, one of those with a finalizer.
+    pub owners: Vec<Bytes>,
 }
 
 /// The search in the standby of `pair`.
@@ -82,12 +91,30 @@ impl Dependents<'_> {
         Box::pin(search).await.context(UNREADABLE)
     }
 
-    /// Reads all objects, also those out of scope. It omits the ones that describe the processes of one cluster.
+    /// Finds the orphans if the standby's objects under these keys are replaced.
+    pub async fn of_replaced(self, keys: &BTreeSet<Bytes>) -> Result<Orphans, Error> {
+        let removal = Removal { replaced: keys.iter().cloned().collect(), ..Removal::default() };
+        let (ownership, replaced, _) = Box::pin(self.read_ownership(&removal)).await?;
+        let dependents = ownership.clone().collected(&replaced.iter().map(|object| object.uid.clone()).collect());
+        let with_finalizers = Vec::from_iter(dependents.iter().filter(|object| object.has_finalizers).cloned());
+        let ancestors = ownership.ancestors(&with_finalizers);
+        let owners = replaced.into_iter().filter(|object| ancestors.contains(&object.uid)).map(|object| object.key);
+        Ok(Orphans { dependents, owners: owners.collect() })
+    }
+
     async fn collected(self, removal: &Removal) -> Result<Vec<ObjectId>, Error> {
+        let (ownership, replaced, mut removed) = self.read_ownership(removal).await?;
+        removed.extend(self.lacking_on_primary(replaced).await?.into_iter().map(|object| object.uid));
+        Ok(ownership.collected(&removed))
+    }
+
+    /// Reads all objects, also those out of scope. It omits the ones that describe the processes of one cluster. Also
+    /// returns the replaced objects, and the UIDs of the removed ones.
+    async fn read_ownership(self, removal: &Removal) -> Result<(Ownership, Vec<ObjectId>, HashSet<String>), Error> {
         let Dependents { pair, scope, encryption } = self;
         let is_object = |key: &Bytes| scope.object_key(key).is_some();
         if removal.pods.is_empty() && !removal.removed.iter().chain(&removal.replaced).any(is_object) {
-            return Ok(Vec::new());
+            return Ok(Default::default());
         }
         let skipped = SKIPPED.map(|directory| scope.ranges_below(directory)).concat();
         let ranges = Vec::from_iter(scope.ranges_below("").iter().flat_map(|range| range.without(&skipped)));
@@ -106,8 +133,7 @@ impl Dependents<'_> {
                 }
             }
         }
-        removed.extend(self.lacking_on_primary(replaced).await?.into_iter().map(|object| object.uid));
-        Ok(ownership.collected(&removed))
+        Ok((ownership, replaced, removed))
     }
 
     /// Keeps the objects whose key the primary lacks, or has with another UID.

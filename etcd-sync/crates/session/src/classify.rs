@@ -73,6 +73,9 @@ impl Classifier<'_> {
     /// Classifies an event, given the scope's decision for its key and lease.
     pub(super) fn classify_change(&mut self, event: Event, decision: Decision<'_>) -> Result<Change, Ended> {
         self.track_workload_clusters(&event);
+        if let Event::Delete { key, .. } = &event {
+            self.on_deleted(key);
+        }
         let kv = match (event, decision) {
             (Event::Put(kv), _) => kv,
             (Event::Delete { key, .. }, Decision::InScope) if self.is_withheld(&key) => {
@@ -141,7 +144,9 @@ impl Classifier<'_> {
             Ok(header) => header,
             Err(why) => return Ok(self.classify_undecodable(kv, why.to_string())),
         };
-        match content::decide(scope, &self.schema.kinds, &kv.key, &header) {
+        let decision = content::decide(scope, &self.schema.kinds, &kv.key, &header);
+        self.learn_filtered(&kv.key, decision);
+        match decision {
             Decision::InScope if self.is_paused(&kv.key, &name, &header)? => Ok(ValueAction::Paused),
             Decision::InScope => match check_entry(&self.ctx.config.keyring, &name, &header, kv) {
                 Err(why) if !self.ctx.config.accept_undecryptable => self.withhold(kv, &name, &why),
@@ -207,6 +212,7 @@ impl Classifier<'_> {
                 || self.standby.waits_with_owners(&self.ctx.scope, &self.schema.kinds, &kv.key, header)
                 || self.definition_waits(&kv.key)
                 || self.has_withheld_owners(kv, header)
+                || self.standby.yields_to_own_claim(&self.ctx.scope, &kv.key, header)
                 || self.standby.is_volume_taken(&self.ctx.scope, &kv.key, header)
         };
         let waits =

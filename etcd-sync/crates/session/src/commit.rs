@@ -125,7 +125,7 @@ impl Committer<'_> {
     /// Commits pending ledger entries and returns `None`. If there are none, returns the standby's revision up to which
     /// the stored ledgers are complete. `watched` is the position of the standby's watch.
     pub(super) fn try_commit_ledger(&mut self, watched: StandbyRevision) -> Option<StandbyRevision> {
-        if self.try_commit_paused() {
+        if self.try_commit_paused() || self.try_commit_filtered_owners() {
             return None;
         }
         let ops_max = LEDGER_OPS_MAX.min(self.ctx.config.limits.ops);
@@ -176,6 +176,20 @@ impl Committer<'_> {
         let checkpoint = Checkpoint { revision, offset, seen, witness, ..self.standby.checkpoint.clone() };
         changes.purpose = if changes.compares.is_empty() { Purpose::Changes } else { Purpose::Conditional };
         self.commit_checkpoint(checkpoint, changes);
+    }
+
+    /// Commits changes of the list of filtered owners, before the checkpoint passes the objects that caused them.
+    fn try_commit_filtered_owners(&mut self) -> bool {
+        let changes = std::iter::from_fn(|| self.standby.unwritten_owners.pop_first()).take(copy_limits(self.ctx).ops);
+        let ops = Vec::from_iter(changes.map(|(key, is_listed)| {
+            let key = [&self.ctx.fence.keys.filtered_prefix[..], &key].concat().into();
+            if is_listed { Op::Put { key, value: Bytes::new(), lease: 0 } } else { Op::Delete { key } }
+        }));
+        if ops.is_empty() {
+            return false;
+        }
+        self.commit(Changes { ops, ..Changes::default() });
+        true
     }
 
     /// Commits the list of paused kinds if it changed, before the checkpoint passes a skipped value. Requires that no

@@ -143,6 +143,7 @@ impl Session {
             self.on_input(input)?;
             next = self.shared.pipeline.next_in_order();
         }
+        self.shared.standby.check_removal(self.shared.ctx.now.ms)?;
         self.advance()?;
         self.update_stats();
         Ok(())
@@ -243,6 +244,8 @@ impl Session {
             kinds: self.shared.schema.kinds.clone(),
             kinds_known: self.shared.schema.kinds_known,
             lost,
+            collisions: self.shared.standby.open_collisions(),
+            next_removal_ms: self.shared.standby.own.next_removal_ms,
             audit,
             page_budget,
             brake,

@@ -51,6 +51,7 @@ mod effect;
 mod facts;
 pub mod families;
 mod feed;
+mod filtered_owners;
 mod flight;
 mod foreign;
 mod history;

@@ -25,6 +25,7 @@ pub struct OverwriteCounter<'a> {
     kinds: Kinds,
     base: StandbyRevision,
     own: OwnRevisions,
+    own_claims: HashSet<Bytes>,
     approval: Option<Approval>,
     now_ms: UnixMs,
     /// See [`Self::set_pending_request`].
@@ -54,6 +55,7 @@ impl<'a> OverwriteCounter<'a> {
             kinds: Kinds::with_platform(start.platform.clone()),
             base: recorded.as_ref().map_or(start.standby_revision, |recorded| recorded.base),
             own: recorded.as_ref().map(|recorded| start.own_revisions(recorded)).unwrap_or_default(),
+            own_claims: start.own_claims.clone(),
             approval: start.history.valid_approval(start.primary_cluster, start.now.unix_ms).cloned(),
             now_ms: start.now.unix_ms,
             reported_prefixes: Vec::new(),
@@ -90,7 +92,7 @@ impl<'a> OverwriteCounter<'a> {
         if let Some(evidence) = &mut self.evidence {
             evidence.add_key(primary.is_some());
         }
-        if content::is_filtered(self.scope, &self.kinds, self.keyring, primary.unwrap_or(standby)) {
+        if content::learn_if_filtered(self.scope, &mut self.kinds, self.keyring, primary.unwrap_or(standby)) {
             self.result.keys = self.result.keys.saturating_sub(1);
             return;
         }
@@ -167,6 +169,7 @@ impl<'a> OverwriteCounter<'a> {
     fn replaces(&self, primary: &KeyValue, standby: &KeyValue) -> bool {
         let uid = |kv| content::header(self.keyring, kv).map(|header| header.uid);
         let is_same_object = || uid(primary).is_some_and(|primary| uid(standby) == Some(primary));
-        primary.value != standby.value && (!value_waits(self.scope, self.keyring, primary) || is_same_object())
+        let waits = || self.own_claims.contains(&primary.key) || value_waits(self.scope, self.keyring, primary);
+        primary.value != standby.value && (!waits() || is_same_object())
     }
 }

@@ -63,7 +63,7 @@ impl Pipeline {
 
     /// Whether another commit may be pipelined after those in flight.
     pub(super) fn can_pipeline(&self, ctx: &Context, standby: &StandbyState, skew: &Skew) -> bool {
-        let is_recorded = standby.ledger.unwritten() + standby.edited.unwritten() == 0 && skew.recorded == skew.paused;
+        let is_recorded = standby.are_lists_written() && skew.recorded == skew.paused;
         is_recorded
             && self.fastest_commit_ms >= ctx.config.pipeline_from_ms
             && self.pipelined.len() < DEPTH_MAX.min(ctx.config.in_flight_max - 1)

@@ -17,6 +17,9 @@ use crate::deletion_limits::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 /// Maximum number of namespaces that a message names.
 const NAMESPACES_NAMED_MAX: usize = 50;
 
+/// Maximum number of keys that a message names.
+const KEYS_NAMED_MAX: usize = 5;
+
 /// The location on the primary of a value that cannot be decrypted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Encrypted {
@@ -155,6 +158,15 @@ pub enum SessionRefusal {
         prefixes.join(", ")
     )]
     LeasedKeys { prefixes: Vec<String> },
+    /// The finalizers of an object often delete something real, such as a disk or a backup.
+    #[error(
+        "a copy would replace the standby's own {}. The garbage collector would then delete {}, whose finalizers may \
+         destroy data outside the cluster. To keep the standby's objects, exclude the replaced keys with --rule. \
+         Otherwise, run `etcd-sync accept`",
+        common_text::first(&owners.first, owners.overwrites, KEYS_NAMED_MAX),
+        common_text::first(dependents, dependents.len() as u64, KEYS_NAMED_MAX)
+    )]
+    Orphans { owners: Box<Losses>, dependents: Vec<String> },
     /// A copy exceeds the deletion limits.
     #[error(
         "this copy would {}, out of {} on the standby. That is more than the limit. These changes were not applied. \
@@ -226,7 +238,9 @@ impl SessionRefusal {
             SessionRefusal::EmptyPrimary => PauseReason::EmptyPrimary,
             SessionRefusal::Swapped => PauseReason::Swapped,
             SessionRefusal::Undecided { .. } | SessionRefusal::Readers(_) => PauseReason::Undecided,
-            SessionRefusal::Overwrites { .. } | SessionRefusal::LeasedKeys { .. } => PauseReason::Overwrites,
+            SessionRefusal::Overwrites { .. } | SessionRefusal::LeasedKeys { .. } | SessionRefusal::Orphans { .. } => {
+                PauseReason::Overwrites
+            }
             SessionRefusal::Deletions { .. } => PauseReason::DeletionLimits,
             SessionRefusal::Unproved { .. } => PauseReason::Unproved,
             SessionRefusal::Brake { .. } => PauseReason::Brake,
@@ -255,6 +269,10 @@ impl SessionRefusal {
             SessionRefusal::Overwrites { .. } => (Topic::Deletions, Evidence::OverwriteLimit, None),
             SessionRefusal::LeasedKeys { prefixes } => {
                 (Topic::Deletions, Evidence::LeasedKeys { prefixes: prefixes.clone() }, None)
+            }
+            SessionRefusal::Orphans { owners, .. } => {
+                let named = owners.first.iter().take(KEYS_NAMED_MAX).cloned().collect();
+                (Topic::Deletions, Evidence::Orphans { owners: named }, Some((**owners).clone()))
             }
             SessionRefusal::Deletions { losses, .. } => {
                 (Topic::Deletions, Evidence::DeletionLimit, Some((**losses).clone()))

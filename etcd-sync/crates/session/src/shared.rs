@@ -47,6 +47,7 @@ impl Shared {
         let history = HistoryState::new(&start, &checkpoint, trust);
         let standby = StandbyState::new(&scope, &mut start, checkpoint);
         start.carried.kinds.platform = std::mem::take(&mut start.platform);
+        start.carried.kinds.filtered_owners = std::mem::take(&mut start.filtered_owners);
         Shared {
             losses: LossTally::new(start.history.saved, std::mem::take(&mut start.overwrites)),
             history,

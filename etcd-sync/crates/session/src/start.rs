@@ -2,6 +2,7 @@
 
 mod continuity;
 
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -24,6 +25,7 @@ use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::content::Kinds;
+use etcd_sync_core::scope::filtered_owners::FilteredOwners;
 use etcd_sync_core::scope::platform::PlatformObjects;
 use etcd_sync_core::walk::PageBudget;
 
@@ -80,6 +82,11 @@ pub struct CarryOver {
     pub kinds_known: bool,
     /// Keys that were deleted on the standby and are not repaired yet.
     pub lost: Vec<Bytes>,
+    /// Keys of local objects that the primary's changes replace. The driver must save them, and check their dependents,
+    /// before the next session runs.
+    pub collisions: BTreeSet<Bytes>,
+    /// The earliest time at which a session ends so that the driver removes an object in the place of a waiting one.
+    pub(super) next_removal_ms: u64,
     /// Compare all keys while streaming.
     pub audit: bool,
     /// The page size that the last copy reached.
@@ -117,6 +124,9 @@ pub struct Start {
     pub overwrites: Overwrites,
     /// The ledger of local keys.
     pub local_keys: Vec<Bytes>,
+    pub filtered_owners: FilteredOwners,
+    /// The standby's own bound claims. They stay, and the primary's claims of these names wait.
+    pub own_claims: HashSet<Bytes>,
     /// Synchronized keys that other clients changed on the standby.
     pub edited_keys: Vec<Bytes>,
     /// Edited keys that are not repaired yet.

@@ -13,6 +13,7 @@ use etcd_sync_core::link::pods::PodList;
 use etcd_sync_core::walk::Walk;
 use etcd_sync_model::findings::Level;
 use etcd_sync_pair::copy::plan::{Planning, walk_options};
+use etcd_sync_pair::copy::replacements::ReplacementSearch;
 use etcd_sync_pair::copy::{overwrites, start};
 use etcd_sync_pair::guards::pods::namespaces_of_both;
 use etcd_sync_pair::guards::{Guards, holds};
@@ -46,7 +47,8 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
     let role = record.role();
     let promotion = record.promotion.known();
     let start = Box::pin(start::preview(&pair, &config.scope, &encryption)).await?;
-    let refusal = decide_start(&start, &config.scope.fingerprint()).err();
+    let mode = decide_start(&start, &config.scope.fingerprint());
+    let refusal = mode.as_ref().err().cloned();
     let mut overwrites = match refusal {
         None | Some(SessionRefusal::Swapped | SessionRefusal::Undecided { .. }) => {
             overwrites::count(&pair, &config.scope, &encryption, &start).await?
@@ -61,7 +63,13 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
     overwrites.prefer_saving(limits, start.history.saved);
     let too_many = overwrites.check(limits, start.history.saved).err();
     let first_sync = FirstSync { overwrites, needs_approval: too_many.is_some() };
-    let refusal = refusal.or(too_many);
+    let guarded = start.guards.apply(&config.scope);
+    let mut refusal = refusal.or(too_many);
+    if let (Ok(mode), None) = (&mode, &refusal) {
+        let search =
+            ReplacementSearch { pair: &pair, scope: &guarded, encryption: &encryption, start: &start, is_full: true };
+        refusal = Box::pin(search.run(mode)).await.context("the plan is incomplete")?.refusal;
+    }
     let pause_text =
         |palette| refusal.as_ref().map(|refusal| link_status::paused(refusal, &role, promotion.as_ref(), palette));
     if let Some(paused) = pause_text(palette()) {
@@ -84,7 +92,6 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
     let (leases, _) = holds::leases(&pair.primary, &scope).await.context("the plan is incomplete")?;
     // A primary without Leases runs no controllers, for example because it has only plain keys.
     let namespaces = namespaces_of_both(&pair, &scope).await.context("the plan is incomplete")?;
-    let guarded = start.guards.apply(&config.scope);
     let controllers = (!leases.is_empty()).then(|| Controllers::new(&guarded, &namespaces, &leases, None));
     let ending_pods = if start.guards.ends_pods {
         let guards = Guards::new(&pair.standby, &pair.keys, &encryption, &guarded);

@@ -13,7 +13,8 @@ use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::side::Side;
-use etcd_sync_core::link::waiting::value_waits;
+use etcd_sync_core::link::waiting::{CLAIMS, VOLUMES, bound_claim, value_waits};
+use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::content::{self, CRDS, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
@@ -22,7 +23,7 @@ use etcd_sync_model::saved::{Location, SavedBy};
 use etcd_sync_pair::cluster::space::growth_by;
 use etcd_sync_pair::cluster::workload_clusters;
 use etcd_sync_pair::dependents::{Dependents, Removal};
-use etcd_sync_pair::record::ledgers::{local_keys, waiting_values};
+use etcd_sync_pair::record::ledgers::{filtered_owners, local_keys, waiting_values};
 use futures_util::TryStreamExt;
 
 use super::context::Rejoin;
@@ -113,6 +114,19 @@ struct Classifier {
     /// Superseded values are dropped, because etcd would keep offering them. A file gets every value.
     drops_superseded: bool,
     replicated: Option<ReplicatedKeys>,
+}
+
+impl Classifier {
+    /// Whether the old primary's object is a bound claim that one of the clusters made for itself, or the volume of such a
+    /// claim. Each cluster has its own replica of the data then. `is_listed` says that the object is a local one.
+    fn has_own_data(&self, keyring: &Keyring, old: &KeyValue, new: Option<&KeyValue>, is_listed: bool) -> bool {
+        let relative = self.scope.split(&old.key).map_or(&[][..], |(_, relative)| relative);
+        let is_storage = [CLAIMS, VOLUMES].iter().any(|directory| relative.starts_with(directory.as_bytes()));
+        let Some(header) = is_storage.then(|| content::header(keyring, old)).flatten() else { return false };
+        let is_same = new.and_then(|new| content::header(keyring, new)).is_some_and(|new| new.uid == header.uid);
+        let claim = bound_claim(&self.scope, &old.key, &header);
+        !is_same && claim.is_some_and(|claim| is_listed || self.local.contains(&claim))
+    }
 }
 
 impl Rejoin<'_> {
@@ -206,6 +220,10 @@ impl Rejoin<'_> {
         let read_platform = |pair| workload_clusters::read_pair(pair, &self.config.scope, &self.encryption);
         let mut old_kinds = Kinds::with_platform(read_platform(&before_rejoin).await?);
         let mut new_kinds = Kinds::with_platform(read_platform(&self.pair).await?);
+        // Each cluster has recorded the other's filtered owners, if it has been its standby.
+        let Rejoin { pair, .. } = self;
+        (old_kinds.filtered_owners, new_kinds.filtered_owners) =
+            tokio::try_join!(filtered_owners(&pair.primary, &pair.keys), filtered_owners(&pair.standby, &pair.keys))?;
         self.pages(&self.config.scope.ranges_below(CRDS), async |chunk| {
             let load_crd_kinds = |kvs: &[KeyValue], kinds: &mut Kinds| {
                 let open = kvs.iter().filter_map(|kv| self.encryption.keyring.decrypt(&kv.key, &kv.value).ok());
@@ -282,8 +300,10 @@ impl Rejoin<'_> {
             kv.as_ref().is_some_and(|kv| content::is_filtered(&self.config.scope, kinds, keyring, kv))
         };
         let is_listed = old.as_ref().zip(state.local.as_ref()).is_some_and(|(kv, local)| local.contains(kv));
-        let is_local = is_listed || filtered(&old, &classifier.old_kinds);
-        let waits = new.as_ref().is_some_and(|kv| value_waits(&classifier.scope, keyring, kv));
+        let has_own_data =
+            old.as_ref().is_some_and(|old| classifier.has_own_data(keyring, old, new.as_ref(), is_listed));
+        let is_local = is_listed || has_own_data || filtered(&old, &classifier.old_kinds);
+        let waits = has_own_data || new.as_ref().is_some_and(|kv| value_waits(&classifier.scope, keyring, kv));
         let is_hidden = waits && old.is_some() && !is_local;
         let pair = Pair {
             old: old.as_ref(),

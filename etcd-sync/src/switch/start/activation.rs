@@ -1,34 +1,33 @@
 //! Activates the waiting objects of a promoted cluster. An interrupted activation can safely
 //! be repeated.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
+use std::collections::{BTreeSet, HashSet};
 
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, WriteError};
 use common_kms::Encryption;
-use common_text::{count, first};
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
-use etcd_sync_core::etcd::request::{ReadRange, TxnReply};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
+use etcd_sync_core::etcd::request::{ReadRange, Txn, TxnReply};
+use etcd_sync_core::link::fence::is_primary;
 use etcd_sync_core::link::paused::Paused;
+use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::{ROLE_PRIMARY, StateKeys};
-use etcd_sync_core::link::waiting::{WaitUntil, is_webhook_configuration, kind_of, volume_of};
+use etcd_sync_core::link::waiting::{CLAIMS, WaitUntil, bound_claim, is_webhook_configuration, kind_of, volume_of};
 use etcd_sync_core::migrate::autoscalers::is_in_place;
 use etcd_sync_core::object::Header;
-use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
-use etcd_sync_model::journal::Details;
+use etcd_sync_core::scope::{self, Scope};
 use etcd_sync_model::recovery::families::{GENERATION_DELAY, Item, order};
-use etcd_sync_model::status::GuardStatus;
+use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::cluster::space::{SpaceBudget, growth_by};
+use etcd_sync_pair::record::ledgers::{filtered_owners, values};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use serde::Serialize;
 use tokio::time::sleep;
 
-use crate::output::guards::gate;
+use super::activated::Activated;
 use etcd_sync_model::recovery::activation::{
-    ActivationDecision, Blocker, activation_txn, decide, is_bound_elsewhere, required_claim,
+    AbsentOwners, ActivationDecision, Blocker, activation_txn, decide, is_bound_elsewhere, required_claim, save_op,
 };
 
 /// Values read at once.
@@ -36,102 +35,8 @@ const PAGE: i64 = 250;
 const READS_AT_ONCE: usize = 250;
 /// The attempts for objects that change concurrently.
 const TRIES: usize = 5;
-/// The maximum number of keys listed for each reason.
-const NAMED_MAX: usize = 5;
 
 const NOT_ACTIVATED: &str = "cannot activate the waiting objects (none are lost; run the command again)";
-
-/// The result of an activation.
-#[derive(Debug, Default)]
-pub struct Activated {
-    activated: u64,
-    dropped: u64,
-    pub(super) lifted: GuardStatus,
-    /// The namespaces that have pods before the others, because the webhooks need them.
-    pub(super) first_namespaces: BTreeSet<String>,
-    kept: BTreeMap<Blocker, (u64, Vec<String>)>,
-}
-
-impl Activated {
-    /// Whether no object is still waiting.
-    pub fn is_complete(&self) -> bool {
-        self.kept.is_empty()
-    }
-
-    /// Whether there were no waiting objects, no holds and no pod block.
-    pub fn is_empty(&self) -> bool {
-        let has_guards = self.lifted.stops_programs() || !self.first_namespaces.is_empty();
-        self.is_complete() && !has_guards && self.activated + self.dropped == 0
-    }
-
-    pub fn details(&self, other_links: Vec<String>) -> Details {
-        let waiting = self.kept.values().map(|(count, _)| count).sum();
-        Details::Activated {
-            activated: self.activated,
-            discarded: self.dropped,
-            waiting,
-            released: self.lifted.holds.len() as u64,
-            other_links,
-        }
-    }
-
-    pub fn json(&self) -> ActivatedJson<'_> {
-        let waiting = self.kept.iter();
-        let waiting =
-            waiting.map(|(blocker, (count, keys))| WaitingJson { reason: blocker.to_string(), count: *count, keys });
-        ActivatedJson {
-            activated: self.activated,
-            discarded: self.dropped,
-            waiting: waiting.collect::<Vec<_>>(),
-            released_holds: self.lifted.holds.len() as u64,
-            removed_gate: self.lifted.has_gate,
-            lifted_pod_block: self.lifted.has_pod_block,
-        }
-    }
-
-    /// The line about the gate. Empty if there was none.
-    pub fn gate_text(&self) -> &'static str {
-        if self.lifted.has_gate { gate::REMOVED } else { "" }
-    }
-
-    fn count(&mut self, kv: &KeyValue, decision: ActivationDecision) {
-        match decision {
-            ActivationDecision::Activate => self.activated += 1,
-            ActivationDecision::Discard => self.dropped += 1,
-            ActivationDecision::KeepWaiting(blocker) => {
-                let (count, keys) = self.kept.entry(blocker).or_default();
-                *count += 1;
-                if keys.len() < NAMED_MAX {
-                    keys.push(printable(&kv.key));
-                }
-            }
-        }
-    }
-}
-
-impl fmt::Display for Activated {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} activated", count(self.activated, "object"))?;
-        if self.dropped > 0 {
-            write!(f, "; {} discarded (already present in this cluster)", count(self.dropped, "object"))?;
-        }
-        if !self.lifted.holds.is_empty() {
-            write!(f, "; {} released", count(self.lifted.holds.len() as u64, "hold"))?;
-        }
-        if self.lifted.has_pod_block {
-            write!(f, "; pods unblocked")?;
-        }
-        if !self.first_namespaces.is_empty() {
-            let names = first(&Vec::from_iter(&self.first_namespaces), self.first_namespaces.len() as u64, NAMED_MAX);
-            write!(f, "; pods start first in {names}, for the webhooks")?;
-        }
-        for (blocker, (number, keys)) in &self.kept {
-            let more = if *number > keys.len() as u64 { ", …" } else { "" };
-            write!(f, "; {} still waiting ({blocker}): {}{more}", count(*number, "object"), keys.join(", "))?;
-        }
-        Ok(())
-    }
-}
 
 pub(super) struct Activation<'a> {
     pub etcd: &'a Etcd,
@@ -145,10 +50,26 @@ pub(super) struct Activation<'a> {
     pub held: &'a BTreeSet<Bytes>,
 }
 
+/// The state of one activation.
+struct Progress<'a> {
+    done: &'a mut Activated,
+    absent: AbsentOwners,
+    recorded: Recorded,
+}
+
+/// The synchronizer's knowledge from the time when this cluster was the standby.
+struct Recorded {
+    /// The keys of the claims that this cluster made itself.
+    local_claims: HashSet<Bytes>,
+    kinds: Kinds,
+}
+
 impl Activation<'_> {
     /// Activates claims, then volumes, then deferred objects, dependents and finished Jobs. CRDs come last, so that no
     /// program lists a part of their objects. Fails unless the cluster is a primary.
     pub async fn run(&self, done: &mut Activated) -> Result<()> {
+        let (absent, recorded) = tokio::try_join!(self.omitted(), self.recorded())?;
+        let progress = &mut Progress { done, absent, recorded };
         let mut remaining = Vec::new();
         for volumes in [false, true] {
             let range = KeyRange::prefix(&self.keys.waiting_prefix);
@@ -162,20 +83,20 @@ impl Activation<'_> {
                 };
                 let (kinds, others): (Vec<_>, Vec<_>) = page.into_iter().partition(of_storage);
                 let now = kinds.into_iter().filter(|kv| self.is_volume(kv) == volumes).collect();
-                self.move_all(now, done).await?;
+                self.move_all(now, progress).await?;
                 if volumes {
                     remaining.extend(others);
                 }
             }
         }
         let definitions = remaining.extract_if(.., |kv| content::crd_name(self.scope, &kv.key).is_some()).collect();
-        self.move_by_generation(remaining, done).await?;
-        self.move_all(definitions, done).await
+        self.move_by_generation(remaining, progress).await?;
+        self.move_all(definitions, progress).await
     }
 
     /// Activates objects one ownership level at a time, because the garbage collector must see owners before their
     /// dependents.
-    async fn move_by_generation(&self, waiting: Vec<KeyValue>, done: &mut Activated) -> Result<()> {
+    async fn move_by_generation(&self, waiting: Vec<KeyValue>, progress: &mut Progress<'_>) -> Result<()> {
         let items: Vec<Item> = waiting.iter().map(|kv| Item::new(self.scope, &self.encryption.keyring, kv)).collect();
         let all: Vec<usize> = (0..waiting.len()).collect();
         let paused = self.live(&self.keys.paused_kinds).await?.and_then(|kv| serde_json::from_slice(&kv.value).ok());
@@ -197,12 +118,12 @@ impl Activation<'_> {
             });
             for (kv, lacks_owners) in checks.buffered(READS_AT_ONCE).try_collect::<Vec<_>>().await? {
                 if lacks_owners {
-                    done.count(kv, ActivationDecision::KeepWaiting(Blocker::OwnerWithheld))
+                    progress.done.count(kv, ActivationDecision::KeepWaiting(Blocker::OwnerWithheld))
                 } else {
                     now.push(kv.clone())
                 }
             }
-            self.move_all(now, done).await?;
+            self.move_all(now, progress).await?;
         }
         Ok(())
     }
@@ -252,10 +173,12 @@ impl Activation<'_> {
         entries
     }
 
-    async fn move_all(&self, mut waiting: Vec<KeyValue>, done: &mut Activated) -> Result<()> {
+    async fn move_all(&self, mut waiting: Vec<KeyValue>, progress: &mut Progress<'_>) -> Result<()> {
+        let Progress { done, absent, recorded } = progress;
         for _ in 0..TRIES {
-            let decided = stream::iter(waiting).map(|kv| self.decide(kv)).buffered(READS_AT_ONCE);
-            let decided: Vec<(KeyValue, ActivationDecision)> = decided.try_collect().await?;
+            let decided = stream::iter(waiting).map(|kv| self.decide(kv, recorded)).buffered(READS_AT_ONCE);
+            let mut decided: Vec<(KeyValue, ActivationDecision)> = decided.try_collect().await?;
+            absent.pass_on(&self.encryption.keyring, &mut decided);
             let (kept, moved): (Vec<_>, Vec<_>) =
                 decided.into_iter().partition(|(_, decision)| matches!(decision, ActivationDecision::KeepWaiting(_)));
             kept.iter().for_each(|(kv, decision)| done.count(kv, *decision));
@@ -281,13 +204,18 @@ impl Activation<'_> {
         bail!("the waiting objects keep changing during activation; run the command again")
     }
 
-    async fn decide(&self, kv: KeyValue) -> Result<(KeyValue, ActivationDecision)> {
+    async fn decide(&self, kv: KeyValue, recorded: &Recorded) -> Result<(KeyValue, ActivationDecision)> {
         let keyring = &self.encryption.keyring;
         // An earlier release stored this value before a profile made its resource local.
         if self.has_settings && self.scope.is_local_add_on(&kv.key) {
             return Ok((kv, ActivationDecision::Discard));
         }
         let live = self.live(&kv.key).await?;
+        if self.has_filtered_owners(&kv, &recorded.kinds)
+            || self.yields_to_own_claim(&kv, live.as_ref(), &recorded.local_claims).await?
+        {
+            return Ok((kv, ActivationDecision::Omit));
+        }
         let decision = match required_claim(self.scope, keyring, &kv) {
             Err(blocker) => ActivationDecision::KeepWaiting(blocker),
             Ok(None) if live.as_ref().is_some_and(|live| is_in_place(self.scope, keyring, &kv, live)) => {
@@ -304,12 +232,85 @@ impl Activation<'_> {
                 decide(keyring, &kv, Some(Blocker::VolumeNameTaken), live.as_ref(), Some((&needed, claim.as_ref())))
             }
         };
+        let decision = match (decision, &live) {
+            (ActivationDecision::KeepWaiting(Blocker::ObjectNameTaken), Some(live)) => {
+                self.settle_name(&kv, live).await?
+            }
+            _ => decision,
+        };
         Ok((kv, decision))
+    }
+
+    /// Decides for an object whose name this cluster has given to another.
+    async fn settle_name(&self, kv: &KeyValue, live: &KeyValue) -> Result<ActivationDecision> {
+        if self.has_settings && !self.scope.in_scope(&kv.key) {
+            return Ok(ActivationDecision::Omit);
+        }
+        let uid = |kv| content::header(&self.encryption.keyring, kv).map(|header| header.uid);
+        if !self.scope.is_removable(&kv.key) || uid(kv) == uid(live) || self.is_since_promotion(live).await? {
+            return Ok(ActivationDecision::KeepWaiting(Blocker::ObjectNameTaken));
+        }
+        let success = vec![save_op(self.keys, live, Reason::Own)];
+        let saving = Txn { compares: vec![is_primary(self.keys)], success, failure: Vec::new() };
+        self.etcd.txn(saving).await.context(NOT_ACTIVATED)?;
+        Ok(ActivationDecision::Replace(live.mod_revision))
+    }
+
+    /// Reads the objects that were omitted since the promotion.
+    async fn omitted(&self) -> Result<AbsentOwners> {
+        let saved = values(self.etcd, &AbsentOwners::saved_prefix(self.keys)).await;
+        let mut saved = saved.context("cannot read the saved values")?;
+        if !saved.is_empty() {
+            let promoted_at = self.live(&self.keys.role).await?.map_or(0, |role| role.mod_revision);
+            saved.retain(|kv| kv.mod_revision > promoted_at);
+            self.encryption.unwrap_keys(&saved).await;
+        }
+        Ok(AbsentOwners::new(&self.encryption.keyring, &saved))
+    }
+
+    async fn recorded(&self) -> Result<Recorded> {
+        let entries = self.scope.ranges_below(CLAIMS).into_iter();
+        let entries = Vec::from_iter(entries.map(|range| KeyRange::prefix(&self.keys.local_entry(&range.start))));
+        let claims = Scan::keys(self.etcd, entries, PAGE).filter_map(|entry| self.keys.local_key(&entry.key));
+        let mut kinds = Kinds::default();
+        let local_claims;
+        (local_claims, kinds.filtered_owners) =
+            tokio::try_join!(claims, filtered_owners(self.etcd, self.keys)).context("cannot read the pair's record")?;
+        Ok(Recorded { local_claims, kinds })
+    }
+
+    /// Whether a copy stored the object before it found that its owners are filtered.
+    fn has_filtered_owners(&self, kv: &KeyValue, kinds: &Kinds) -> bool {
+        let may_have = self.has_settings && !kinds.filtered_owners.is_empty();
+        let header = may_have.then(|| content::header(&self.encryption.keyring, kv)).flatten();
+        let reason = header.and_then(|header| content::owner_reason(self.scope, kinds, &kv.key, &header.owners));
+        reason == Some(scope::Reason::OwnerIsLocal)
+    }
+
+    /// Whether the object is a bound claim or its volume, and this cluster has its own bound claim of that name.
+    async fn yields_to_own_claim(
+        &self,
+        kv: &KeyValue,
+        live: Option<&KeyValue>,
+        local_claims: &HashSet<Bytes>,
+    ) -> Result<bool> {
+        let header = |kv: &KeyValue| content::header(&self.encryption.keyring, kv);
+        let may_yield = !local_claims.is_empty() && live.is_none_or(|live| live.value != kv.value);
+        let Some(object) = may_yield.then(|| header(kv)).flatten() else { return Ok(false) };
+        let key = bound_claim(self.scope, &kv.key, &object);
+        let Some(key) = key.filter(|key| local_claims.contains(key)) else { return Ok(false) };
+        let Some(own) = self.live(&key).await?.and_then(|own| header(&own)) else { return Ok(false) };
+        let is_own_volume = live.is_none() && volume_of(self.scope, &key, &own).is_some_and(|volume| volume == kv.key);
+        Ok(own.is_claim_bound() && !is_own_volume)
     }
 
     /// Whether this is a webhook configuration from after the promotion. Some backends create theirs when they start.
     async fn is_installed_by_backend(&self, live: Option<&KeyValue>) -> Result<bool> {
         let Some(live) = live.filter(|live| is_webhook_configuration(self.scope, &live.key)) else { return Ok(false) };
+        self.is_since_promotion(live).await
+    }
+
+    async fn is_since_promotion(&self, live: &KeyValue) -> Result<bool> {
         Ok(self.live(&self.keys.role).await?.is_some_and(|role| role.mod_revision < live.create_revision))
     }
 
@@ -354,23 +355,4 @@ fn is_committed(outcome: Result<TxnReply, WriteError>) -> Result<bool> {
         bail!("this cluster is not the primary; waiting objects can be activated only after the promotion");
     }
     Ok(reply.succeeded)
-}
-
-/// An [`Activated`] in a JSON document.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ActivatedJson<'a> {
-    activated: u64,
-    discarded: u64,
-    waiting: Vec<WaitingJson<'a>>,
-    released_holds: u64,
-    removed_gate: bool,
-    lifted_pod_block: bool,
-}
-
-#[derive(Serialize)]
-struct WaitingJson<'a> {
-    reason: String,
-    count: u64,
-    keys: &'a [String],
 }

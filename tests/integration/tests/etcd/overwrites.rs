@@ -103,6 +103,9 @@ async fn first_sync_overwrites_fresh_install_but_pauses_before_overwriting_produ
     let daemon = link.daemon(&[])?;
     daemon.wait_line(SYNCED, WAIT_TIMEOUT).await?;
     link.verify(&Keys::new()).await?;
+    let saved = dump(&link.standby.client(), &KeyRange::prefix(&link.keys.saved_runs_prefix()), 0).await?;
+    assert_eq!(saved.len(), 2_000);
+    ensure!(saved.values().all(|kv| String::from_utf8_lossy(&kv.value).contains(LATER)), "a copy was saved");
     Ok(())
 }
 

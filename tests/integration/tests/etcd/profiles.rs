@@ -36,7 +36,6 @@ async fn each_cluster_keeps_its_own_allocations_and_credentials() -> Result<()> 
         ("/registry/crd.projectcalico.org/ipamblocks/10-244-7-0-26", "crd.projectcalico.org/v1", "IPAMBlock"),
         ("/registry/cilium.io/ciliumidentities/4711", "cilium.io/v2", "CiliumIdentity"),
         ("/openshift.io/oauth/clients/console", "oauth.openshift.io/v1", "OAuthClient"),
-        ("/registry/namespaces/cattle-system", "v1", "Namespace"),
         ("/registry/deployments/cattle-system/cattle-cluster-agent", "apps/v1", "Deployment"),
         ("/registry/secrets/cattle-fleet-system/fleet-agent", "v1", "Secret"),
         ("/registry/secrets/open-cluster-management-agent/hub-kubeconfig-secret", "v1", "Secret"),

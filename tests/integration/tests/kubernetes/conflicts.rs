@@ -70,7 +70,6 @@ async fn create_and_check_conflicts(pair: &KubePair) -> Result<()> {
                 "serviceaccounts/apps/default",
             ],
         ),
-        ("owner-absent", vec!["configmaps/apps/chained"]),
         ("owner-reference-absent", vec!["configmaps/apps/mixed"]),
         ("cluster-ip", vec!["services/specs/apps/web"]),
         ("node-port", vec!["services/specs/apps/web"]),

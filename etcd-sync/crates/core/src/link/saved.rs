@@ -34,13 +34,17 @@ named_enum! {
         Replaced = "replaced",
         /// The command removed its owner, so the garbage collector deleted it.
         Dependent = "dependent",
+        /// The standby had made the value itself, and a copy replaced it.
+        Own = "own",
+        /// The promotion omitted the primary's object, in favour of the standby's own.
+        Omitted = "omitted",
         /// A newer release saved the value for a reason that this one does not know.
         Unknown = "unknown",
     }
 }
 
 impl Reason {
-    const KNOWN: [Reason; 11] = [
+    const KNOWN: [Reason; 13] = [
         Reason::NotReplicated,
         Reason::Unproved,
         Reason::NeverActivated,
@@ -52,6 +56,8 @@ impl Reason {
         Reason::Discarded,
         Reason::Replaced,
         Reason::Dependent,
+        Reason::Own,
+        Reason::Omitted,
     ];
 
     /// The inverse of [`Reason::name`].

@@ -25,6 +25,9 @@ pub const WAITING_KEYS_MAX: usize = 100_000;
 /// Directory of PersistentVolumes, relative to the Kubernetes prefix.
 pub const VOLUMES: &str = "persistentvolumes/";
 
+/// Directory of PersistentVolumeClaims, relative to the Kubernetes prefix.
+pub const CLAIMS: &str = "persistentvolumeclaims/";
+
 /// Directory of Services, relative to the Kubernetes prefix.
 pub const SERVICES: &str = "services/specs/";
 
@@ -54,7 +57,7 @@ pub const KINDS: [WaitingKind; 2] = [
     // If its claim were deleted or replaced, the standby would release the volume, and destroy the real storage.
     WaitingKind { kind: "PersistentVolume", directory: VOLUMES, until: WaitUntil::Promotion },
     // The standby's provisioner would create its own real volume for an unbound claim.
-    WaitingKind { kind: "PersistentVolumeClaim", directory: "persistentvolumeclaims/", until: WaitUntil::Bound },
+    WaitingKind { kind: "PersistentVolumeClaim", directory: CLAIMS, until: WaitUntil::Bound },
 ];
 
 const CALLING_KINDS: [WaitingKind; 4] = [
@@ -145,6 +148,15 @@ pub fn volume_of(scope: &Scope, claim: &[u8], header: &Header) -> Option<Bytes> 
     let (prefix, _) = scope.split(claim)?;
     let is_claim = header.kind == "PersistentVolumeClaim" && !header.bound_to.is_empty();
     is_claim.then(|| format!("{prefix}{VOLUMES}{}", header.bound_to).into())
+}
+
+/// The key of the claim that a volume names, or that of a bound claim itself.
+pub fn bound_claim(scope: &Scope, key: &[u8], header: &Header) -> Option<Bytes> {
+    let (prefix, _) = scope.split(key)?;
+    if header.kind == "PersistentVolume" && !header.bound_to.is_empty() {
+        return Some(format!("{prefix}{CLAIMS}{}", header.bound_to).into());
+    }
+    header.is_claim_bound().then(|| Bytes::copy_from_slice(key))
 }
 
 /// Like [`waits`], but decodes the stored value first.

@@ -55,7 +55,7 @@ const MANAGED_BY: [(&str, &str); 3] = [
     ("endpointslice.kubernetes.io/managed-by", "endpointslicemirroring-controller.k8s.io"),
 ];
 
-/// Field manager names of the programs that run the endpoint controllers.
+/// Field manager names of the programs that run the built-in controllers.
 const CONTROLLER_MANAGERS: [&str; 3] = ["kube-controller-manager", "k3s", "kubelite"];
 
 /// Built-in resources whose controllers create dependents.
@@ -93,19 +93,12 @@ pub fn decide<'a>(scope: &'a Scope, kinds: &Kinds, key: &[u8], header: &Header) 
     if installation || header.label(FLEET_CLUSTER_LOCAL) == Some("true") {
         return Decision::Out(Reason::OwnInstallation);
     }
-    let out = |owner: &Owner| {
-        let mut keys = kinds.keys_of(scope, owner, key);
-        // It is known whether a built-in kind is namespaced, so only one of the two possible keys is valid. Drop the
-        // other: it could be in scope although the owner's namespace is excluded.
-        if keys_omit_group(owner.api_version.split_once('/').map_or("", |(group, _)| group)) && keys.len() > 1 {
-            keys.remove(usize::from(!is_cluster_scoped(&owner.kind)));
-        }
-        !keys.is_empty() && keys.iter().all(|key| !scope.in_scope(key))
-    };
-    if !header.owners.is_empty() && header.owners.iter().all(out) {
-        let mut keys = header.owners.iter().flat_map(|owner| kinds.keys_of(scope, owner, key));
-        let is_add_on = keys.any(|key| scope.is_local_add_on(&key));
-        return Decision::Out(if is_add_on { Reason::OwnerIsLocal } else { Reason::OwnerOutOfScope });
+    if let Some(reason) = owner_reason(scope, kinds, key, &header.owners) {
+        return Decision::Out(reason);
+    }
+    // The owner may be gone long before the finalizers of its dependent have finished.
+    if header.deleting && kinds.filtered_owners.contains(key) {
+        return Decision::Out(Reason::OwnerIsLocal);
     }
     let needed = scope.split(key).and_then(|(prefix, _)| Some(format!("{prefix}{}", reference(header)?)));
     if needed.is_some_and(|needed| !scope.in_scope(needed.as_bytes())) && !scope.includes_by_name(key) {
@@ -118,6 +111,28 @@ pub fn decide<'a>(scope: &'a Scope, kinds: &Kinds, key: &[u8], header: &Header) 
         }
     }
     Decision::InScope
+}
+
+/// The reason to filter an object if all its owners are filtered, by their keys or by their content.
+pub fn owner_reason(scope: &Scope, kinds: &Kinds, key: &[u8], owners: &[Owner]) -> Option<Reason<'static>> {
+    let mut reason = None;
+    for owner in owners {
+        let mut keys = kinds.keys_of(scope, owner, key);
+        // It is known whether a built-in kind is namespaced, so only one of the two possible keys is valid. Drop the
+        // other: it could be in scope although the owner's namespace is excluded.
+        if keys_omit_group(owner.api_version.split_once('/').map_or("", |(group, _)| group)) && keys.len() > 1 {
+            keys.remove(usize::from(!is_cluster_scoped(&owner.kind)));
+        }
+        let is_listed = keys.iter().any(|key| kinds.filtered_owners.contains(key));
+        if !is_listed && (keys.is_empty() || keys.iter().any(|key| scope.in_scope(key))) {
+            return None;
+        }
+        if is_listed || keys.iter().any(|key| scope.is_local_add_on(key)) {
+            reason = Some(Reason::OwnerIsLocal);
+        }
+        reason.get_or_insert(Reason::OwnerOutOfScope);
+    }
+    reason
 }
 
 /// Whether an object is the Flux or Argo CD object that installs the synchronizer into its cluster. Its values name the
@@ -154,6 +169,13 @@ pub fn cluster_specific_reason(profiles: &Profiles, header: &Header) -> Option<R
 /// The reason to filter an object that is a leader election lock or contains pod addresses.
 pub fn process_local_reason(profiles: &Profiles, header: &Header) -> Option<Reason<'static>> {
     profiles.is_lock(header).then_some(Reason::ElectionLock).or(header.targets_pods.then_some(Reason::PodAddresses))
+}
+
+/// Whether only the built-in controllers have written a decrypted object.
+pub fn is_made_by_kubernetes(plain: &[u8]) -> bool {
+    let managers = object::managers::all_managers(plain);
+    let is_built_in = |name: &String| CONTROLLER_MANAGERS.contains(&name.as_str()) || name == "kube-scheduler";
+    !managers.is_empty() && managers.iter().all(is_built_in)
 }
 
 /// The CRD name in a key, such as `widgets.example.com`, or `None` if the key is not a CRD.
@@ -210,11 +232,21 @@ pub fn header(keyring: &Keyring, kv: &KeyValue) -> Option<Header> {
 /// Whether a value is filtered by its content. A value that cannot be decrypted or decoded stays in scope, unless it
 /// could belong to the platform's cluster `global`.
 pub fn is_filtered(scope: &Scope, kinds: &Kinds, keyring: &Keyring, kv: &KeyValue) -> bool {
-    let is_object = scope.object_key(&kv.key).is_some();
-    let header = is_object.then(|| header(keyring, kv)).flatten();
-    match header {
-        Some(header) => decide(scope, kinds, &kv.key, &header) != Decision::InScope,
-        None => scope.depends_on_membership(&kv.key),
+    decide_value(scope, kinds, keyring, kv) != Decision::InScope
+}
+
+/// Like [`is_filtered`], and filters the object's dependents that are passed later.
+pub fn learn_if_filtered(scope: &Scope, kinds: &mut Kinds, keyring: &Keyring, kv: &KeyValue) -> bool {
+    let decision = decide_value(scope, kinds, keyring, kv);
+    kinds.filtered_owners.learn(scope, &kv.key, decision);
+    decision != Decision::InScope
+}
+
+fn decide_value<'a>(scope: &'a Scope, kinds: &Kinds, keyring: &Keyring, kv: &KeyValue) -> Decision<'a> {
+    match scope.object_key(&kv.key).and_then(|_| header(keyring, kv)) {
+        Some(header) => decide(scope, kinds, &kv.key, &header),
+        None if scope.depends_on_membership(&kv.key) => Decision::Out(Reason::NoWorkloadCluster),
+        None => Decision::InScope,
     }
 }
 

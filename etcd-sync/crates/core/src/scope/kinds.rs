@@ -10,14 +10,17 @@ use crate::object::object_key::ObjectKey;
 use crate::object::plural::{Spelling, plural};
 use crate::scope::Scope;
 use crate::scope::directory::directory;
+use crate::scope::filtered_owners::FilteredOwners;
 use crate::scope::platform::PlatformObjects;
 
-/// The kinds that the CRDs seen so far define, and the clusters of the platform's objects.
+/// The kinds that the CRDs seen so far define, the clusters of the platform's objects, and the filtered owners.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Kinds {
     by_kind: HashMap<(String, String), Resource>,
     /// Empty without `--workload-clusters`. Where it was not read, only labels assign an object to a workload cluster.
     pub platform: PlatformObjects,
+    /// Where it was not read, only an owner's key can filter its dependents.
+    pub filtered_owners: FilteredOwners,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,7 +49,7 @@ struct CrdNames {
 
 impl Kinds {
     pub fn with_platform(platform: PlatformObjects) -> Self {
-        Kinds { by_kind: HashMap::new(), platform }
+        Kinds { platform, ..Kinds::default() }
     }
 
     /// For decisions about values that a synchronizer has copied, without the primary.

@@ -312,14 +312,7 @@ mod tests {
     #[test]
     fn agents_are_local_and_keep_running() {
         let scope = default_scope();
-        for namespace in [
-            "cattle-system",
-            "cattle-fleet-system",
-            "open-cluster-management-agent",
-            "open-cluster-management-agent-addon",
-            "karmada-system",
-            "k0s-autopilot",
-        ] {
+        for namespace in ["open-cluster-management-agent", "open-cluster-management-agent-addon", "k0s-autopilot"] {
             assert!(!scope.in_scope(&key(&format!("secrets/{namespace}"))), "{namespace}");
             assert!(!scope.blocks_pods("/registry/", namespace), "{namespace}");
             let lease = key(&format!("leases/{namespace}"));
@@ -331,15 +324,16 @@ mod tests {
     }
 
     #[test]
-    fn included_namespace_of_a_server_is_copied_without_the_agents_credentials() {
-        let included_namespaces = ["cattle-system", "cattle-fleet-system", "karmada-system"].map(String::from).into();
-        let scope = Scope::new(&ScopeConfig { included_namespaces, ..ScopeConfig::default() }).unwrap();
+    fn server_is_copied_without_the_agent_in_its_namespace() {
+        let scope = default_scope();
         for (relative, expected) in [
             ("namespaces/cattle-system", true),
             ("deployments/cattle-system/rancher", true),
             ("deployments/cattle-fleet-system/fleet-controller", true),
             ("secrets/karmada-system/karmada-cert", true),
             ("secrets/cattle-system/cattle-credentials-5ec1f7e", false),
+            ("deployments/cattle-system/cattle-cluster-agent", false),
+            ("deployments/karmada-system/karmada-agent", false),
             ("secrets/cattle-system/stv-aggregation", false),
             ("secrets/cattle-fleet-system/fleet-agent", false),
         ] {

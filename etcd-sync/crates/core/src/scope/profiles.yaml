@@ -1179,17 +1179,17 @@
   source: https://github.com/operator-framework/operator-lifecycle-manager/blob/086134119d57/doc/design/architecture.md
 
 # Rancher
-# Rancher's server and Fleet's controller use the namespaces of their agents. A pair that hosts them needs `--include-namespace`.
+# Rancher's server and Fleet's controller use the namespaces of their agents, so only the agents' objects are local.
 - keys:
-    - namespaces/cattle-system
-    - "*/cattle-system/**"
-    - "*/*/cattle-system/**"
+    - deployments/cattle-system/cattle-cluster-agent
+    - daemonsets/cattle-system/cattle-node-agent*
+    - serviceaccounts/cattle-system/cattle
     - namespaces/cattle-impersonation-system
     - "*/cattle-impersonation-system/**"
     - "*/*/cattle-impersonation-system/**"
   class: local
   unhashed: true
-  why: Rancher's agent runs here, and a copy would register the standby as the primary.
+  why: A copy of Rancher's agent would register the standby as the primary.
   source: https://github.com/rancher/rancher/blob/ec9ac6a3fe68/pkg/agent/clean/cluster.go
 - keys: [secrets/cattle-system/cattle-credentials-*, secrets/cattle-system/stv-aggregation]
   class: local
@@ -1250,12 +1250,13 @@
 
 # Fleet
 - keys:
-    - namespaces/cattle-fleet-system
-    - "*/cattle-fleet-system/**"
-    - "*/*/cattle-fleet-system/**"
+    - configmaps/cattle-fleet-system/fleet-agent
+    - deployments/cattle-fleet-system/fleet-agent
+    - serviceaccounts/cattle-fleet-system/fleet-agent
+    - statefulsets/cattle-fleet-system/fleet-agent
   class: local
   unhashed: true
-  why: Fleet's agent runs here, and a copy would deploy the primary's bundles and report as the primary.
+  why: A copy of Fleet's agent would deploy the primary's bundles and report as the primary.
   source: https://github.com/rancher/fleet/blob/2a05de5c66c4/internal/cmd/agent/register/register.go
 - keys: [secrets/cattle-fleet-system/fleet-agent, secrets/cattle-fleet-system/fleet-agent-bootstrap]
   class: local
@@ -1456,14 +1457,14 @@
   source: https://github.com/open-cluster-management-io/api/blob/1d0a8b80f5eb/work/v1/types.go
 
 # Karmada
-# Its control plane uses the namespace of its agent. A pair that hosts it needs `--include-namespace`.
+# Its control plane uses the namespace of its agent, so only the agent's objects are local.
 - keys:
-    - namespaces/karmada-system
-    - "*/karmada-system/**"
-    - "*/*/karmada-system/**"
+    - deployments/karmada-system/karmada-agent
+    - secrets/karmada-system/karmada-kubeconfig
+    - serviceaccounts/karmada-system/karmada-agent-sa
   class: local
   unhashed: true
-  why: In pull mode, the agent runs here with this cluster's name and certificate.
+  why: In pull mode, the agent has this cluster's name and certificate.
   source: https://github.com/karmada-io/karmada/blob/f0b7e919efe8/pkg/karmadactl/register/register.go
 - keys:
     - namespaces/karmada-cluster

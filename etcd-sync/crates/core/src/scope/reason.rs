@@ -44,8 +44,8 @@ pub enum Reason<'a> {
     CopiedOperator,
     /// All owners are out of scope, so the standby's garbage collector would delete the object.
     OwnerOutOfScope,
-    /// Like `OwnerOutOfScope`, but an add-on's profile makes an owner local. The sweep never deletes a copy that
-    /// predates the profile.
+    /// Like `OwnerOutOfScope`, but an add-on's profile makes an owner local, or an owner is filtered by its content. The
+    /// sweep never deletes an older copy, because that of the owner stays too.
     OwnerIsLocal,
     /// The object refers to one that is out of scope. An APIService without its Service blocks namespace deletions, and
     /// an admission policy without its parameters blocks writes.

@@ -17,15 +17,13 @@ use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_pair::dependents::{Dependents, Removal};
 use etcd_sync_pair::guards::{GuardError, Guards, HeldLeases};
+use etcd_sync_pair::saved::write::SYNCHRONIZER;
 use tokio::task::JoinSet;
 use tracing::info;
 
 use self::task::{GuardTask, SessionGuards};
 use crate::Daemon;
 use crate::drive::{SessionOutcome, restart};
-
-/// The name under which the synchronizer saves dependents, in the place of a command's run.
-const SAVED_BY: &str = "synchronizer";
 
 impl Daemon {
     /// Starts the task at the beginning of a term, from the standby's record alone.
@@ -74,7 +72,9 @@ impl Daemon {
         }
         let removal = &Removal { removed: change.hiding.keys.iter().cloned().collect(), ..Removal::default() };
         let is_standby = &is_standby(&pair.keys);
-        Box::pin(Dependents { pair, scope, encryption }.save(removal, is_standby, SAVED_BY)).await.map_err(failure)?;
+        Box::pin(Dependents { pair, scope, encryption }.save(removal, is_standby, SYNCHRONIZER))
+            .await
+            .map_err(failure)?;
         let leases = HeldLeases::OfPrimary(&pair.primary);
         if change.ends_pods {
             guards.set(scope, leases, leads).await.map_err(outcome)?;
@@ -110,7 +110,7 @@ fn log_rules(rules: &PodRules) {
     }
 }
 
-fn failure(error: anyhow::Error) -> SessionOutcome {
+pub(super) fn failure(error: anyhow::Error) -> SessionOutcome {
     match error.downcast_ref::<Error>() {
         Some(cause) => SessionOutcome::Failed(cause.clone()),
         None => SessionOutcome::Paused(PauseReason::Failed, format!("{error:#}")),

@@ -1,7 +1,7 @@
 //! The plan of a first sync or a resync: the number of keys with each outcome, the first of those keys, and the
 //! conflicts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
@@ -12,6 +12,7 @@ use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::object::{self, Header};
 
 use etcd_sync_core::scope::content::{self, Kinds};
+use etcd_sync_core::scope::filtered_owners::FilteredOwners;
 use etcd_sync_core::scope::platform::PlatformObjects;
 use etcd_sync_core::scope::{Decision, Reason, Scope};
 use etcd_sync_core::walk::{Chunk, Joined, join};
@@ -55,6 +56,7 @@ pub struct CopyPlan {
     matched: Vec<u64>,
     kinds: Kinds,
     paused: Paused,
+    own_claims: HashSet<Bytes>,
     conflicts: Conflicts,
     profiled: Collector,
 }
@@ -76,6 +78,7 @@ impl CopyPlan {
             matched: Vec::new(),
             kinds: Kinds::default(),
             paused: Paused::default(),
+            own_claims: HashSet::new(),
             conflicts: Conflicts::new(limits),
             profiled: Collector::new(keys_max),
         }
@@ -94,6 +97,16 @@ impl CopyPlan {
     /// Sets the primary's platform objects, which decide what `--workload-clusters` copies.
     pub fn set_platform(&mut self, platform: PlatformObjects) {
         self.kinds.platform = platform;
+    }
+
+    /// Sets the recorded filtered owners. The plan finds them itself only after the dependents whose keys come first.
+    pub fn set_filtered_owners(&mut self, owners: FilteredOwners) {
+        self.kinds.filtered_owners = owners;
+    }
+
+    /// Sets the keys of the standby's claims that stay.
+    pub fn set_own_claims(&mut self, claims: HashSet<Bytes>) {
+        self.own_claims = claims;
     }
 
     /// Adds kinds that are paused, or that a sync would pause.
@@ -198,6 +211,12 @@ impl CopyPlan {
             }
             (decision, _) => decision,
         };
+        if let Some(Decoded { header, .. }) = decoded {
+            self.kinds.filtered_owners.learn(scope, &kv.key, decision);
+            if self.kinds.filtered_owners.contains(&kv.key) {
+                self.conflicts.add_filtered_owner(&header.uid);
+            }
+        }
         if let Decision::Out(reason) = decision {
             self.add(KeyOutcome::Filtered, &filter_reason(reason), kv);
             if reason == Reason::ReferenceOutOfScope {
@@ -210,6 +229,11 @@ impl CopyPlan {
         {
             self.conflicts.add(Kind::NewerDefinition, &kv.key);
             self.add(KeyOutcome::Paused, "", kv);
+            return KeyAction::Kept;
+        }
+        if self.own_claims.contains(&kv.key) {
+            self.conflicts.add_own_claim(&kv.key);
+            self.add(KeyOutcome::Wait, "", kv);
             return KeyAction::Kept;
         }
         let outcome = match standby {

@@ -1,21 +1,31 @@
 //! Decides which waiting objects can safely be activated after a promotion.
 
+use std::collections::HashMap;
+
 use crate::compare::conflicts::{NeededClaim, needed_claim};
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::is_primary;
+use etcd_sync_core::link::saved::{Origin, Reason};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::link::waiting::{WaitUntil, kind_of};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::{Scope, content};
 
+/// The name under which an activation saves values, in the place of a command's run.
+const SAVED_BY: &str = "activation";
+
 /// The decision for one waiting object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ActivationDecision {
     Activate,
+    /// The standby's own object, which has this `mod_revision` and holds no data, is saved and replaced.
+    Replace(Revision),
     /// The live object is sufficient: the waiting one is an unbound claim, or has the same value.
     Discard,
+    /// The standby's own object stays in place of this object, its claim or its owners. The waiting value is saved.
+    Omit,
     /// The object keeps waiting.
     KeepWaiting(Blocker),
 }
@@ -27,17 +37,67 @@ pub enum Blocker {
     VolumeNameTaken,
     /// This cluster has a different object with the name of the deferred one.
     #[error(
-        "this cluster has a different object with that name; delete one of the two, then run `etcd-sync \
-         activate`"
+        "this cluster keeps its own object with that name, which may hold the only data; to omit the primary's, \
+         run `etcd-sync activate --rule 'exclude key=KEY'`"
     )]
     ObjectNameTaken,
     #[error("its claim is missing or being deleted, so the storage driver would destroy the real volume")]
     ClaimAbsent,
-    /// The object's owners were withheld because this cluster could not decrypt them.
+    /// The object's owners keep waiting, or were withheld because this cluster could not decrypt them.
     #[error("its owner is missing, so the garbage collector would delete it")]
     OwnerWithheld,
     #[error("its value cannot be decrypted: pass --encryption-config")]
     Unreadable,
+}
+
+/// The objects that have not become live, by their UIDs. Their dependents share their fate, because they belong to the
+/// other cluster's object, and the garbage collector would delete them.
+#[derive(Debug, Default)]
+pub struct AbsentOwners(HashMap<String, ActivationDecision>);
+
+impl AbsentOwners {
+    /// The prefix of the saved values of the objects that activations have omitted.
+    pub fn saved_prefix(keys: &StateKeys) -> Bytes {
+        keys.saved_run_entry(&Origin { run: SAVED_BY.to_owned(), reason: Reason::Omitted }, b"")
+    }
+
+    /// Starts with the objects that an interrupted activation has omitted.
+    pub fn new(keyring: &Keyring, omitted: &[KeyValue]) -> Self {
+        let mut absent = AbsentOwners::default();
+        omitted.iter().for_each(|kv| absent.add(keyring, kv, ActivationDecision::Omit));
+        absent
+    }
+
+    /// Changes the decisions for the dependents of absent owners. The owners may be in `decided`, or in an earlier call.
+    pub fn pass_on(&mut self, keyring: &Keyring, decided: &mut [(KeyValue, ActivationDecision)]) {
+        decided.iter().for_each(|(kv, decision)| self.add(keyring, kv, *decision));
+        if self.0.is_empty() {
+            return;
+        }
+        for (kv, decision) in decided.iter_mut().filter(|(_, decision)| *decision != ActivationDecision::Discard) {
+            let owners = content::header(keyring, kv).map(|header| content::owners(&header)).unwrap_or_default();
+            let of_owners: Option<Vec<_>> = owners.iter().map(|owner| self.0.get(&owner.uid).copied()).collect();
+            let Some(of_owners) = of_owners.filter(|all| !all.is_empty()) else { continue };
+            *decision = if of_owners.iter().all(|decision| *decision == ActivationDecision::Omit) {
+                ActivationDecision::Omit
+            } else {
+                ActivationDecision::KeepWaiting(Blocker::OwnerWithheld)
+            };
+            self.add(keyring, kv, *decision);
+        }
+    }
+
+    fn add(&mut self, keyring: &Keyring, kv: &KeyValue, decision: ActivationDecision) {
+        if matches!(decision, ActivationDecision::Omit | ActivationDecision::KeepWaiting(_)) {
+            self.0.extend(content::header(keyring, kv).map(|header| (header.uid, decision)));
+        }
+    }
+}
+
+/// The operation that saves a value which an activation removes.
+pub fn save_op(keys: &StateKeys, kv: &KeyValue, reason: Reason) -> Op {
+    let key = keys.saved_run_entry(&Origin { run: SAVED_BY.to_owned(), reason }, &kv.key);
+    Op::Put { key, value: kv.value.clone(), lease: 0 }
 }
 
 /// Returns the claim that must be live before a waiting volume is activated. Fails if the volume cannot be decrypted.
@@ -96,12 +156,20 @@ pub fn decide(
 pub fn activation_txn(keys: &StateKeys, waiting: &[(KeyValue, ActivationDecision)]) -> Txn {
     let mut compares = vec![is_primary(keys)];
     let mut success = Vec::new();
-    for (KeyValue { key, value, mod_revision, .. }, decision) in waiting {
+    for (kv @ KeyValue { key, value, mod_revision, .. }, decision) in waiting {
         let entry = keys.waiting_entry(key);
-        if *decision == ActivationDecision::Activate {
-            compares.push(Compare::absent(key.clone()));
+        let expected = match decision {
+            ActivationDecision::Activate => Some(Compare::absent(key.clone())),
+            ActivationDecision::Replace(revision) => {
+                Some(Compare::ModRevision { key: key.clone(), revision: *revision })
+            }
+            _ => None,
+        };
+        if let Some(expected) = expected {
+            compares.push(expected);
             success.push(Op::Put { key: key.clone(), value: value.clone(), lease: 0 });
         }
+        success.extend((*decision == ActivationDecision::Omit).then(|| save_op(keys, kv, Reason::Omitted)));
         compares.push(Compare::ModRevision { key: entry.clone(), revision: *mod_revision });
         success.push(Op::Delete { key: entry });
     }

@@ -14,17 +14,19 @@ use etcd_sync_core::scope::content;
 pub struct ObjectId {
     pub key: Bytes,
     pub uid: String,
+    pub has_finalizers: bool,
 }
 
 impl ObjectId {
     pub fn new(key: &[u8], header: &Header) -> ObjectId {
         // Copy the key, because a slice would keep the whole response in memory.
-        ObjectId { key: Bytes::copy_from_slice(key), uid: header.uid.clone() }
+        let key = Bytes::copy_from_slice(key);
+        ObjectId { key, uid: header.uid.clone(), has_finalizers: !header.finalizers.is_empty() }
     }
 }
 
 /// The objects of a cluster that have owners.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Ownership {
     /// Each object, with the number of its owners.
     dependents: Vec<(ObjectId, usize)>,
@@ -42,6 +44,21 @@ impl Ownership {
         self.dependents.push((ObjectId::new(key, header), owners.len()));
         for owner in owners {
             self.by_owner.entry(owner).or_default().push(position);
+        }
+    }
+
+    /// The UIDs of all owners of these objects, at any depth.
+    pub fn ancestors(&self, objects: &[ObjectId]) -> HashSet<String> {
+        let mut found: HashSet<String> = objects.iter().map(|object| object.uid.clone()).collect();
+        loop {
+            let is_found = |position: &usize| found.contains(&self.dependents[*position].0.uid);
+            let owners =
+                self.by_owner.iter().filter(|(uid, owned)| !found.contains(*uid) && owned.iter().any(is_found));
+            let owners: Vec<String> = owners.map(|(uid, _)| uid.clone()).collect();
+            if owners.is_empty() {
+                return found;
+            }
+            found.extend(owners);
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
-use etcd_sync_core::link::approval::{ApprovalRequest, Topic};
+use etcd_sync_core::link::approval::{ApprovalRequest, Evidence, Topic};
 use etcd_sync_core::link::provenance::{Origin, OriginBounds};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::object::encryption::Keyring;
@@ -87,6 +87,8 @@ pub enum Replaced {
     All,
     /// Values of keys that the primary has recreated since this revision.
     Recreated(PrimaryRevision),
+    /// Objects whose key has another object on the primary.
+    OtherObjects,
     /// Values that the primary last changed at or before `floor`, so that older data replaces newer data.
     ByOlder {
         floor: PrimaryRevision,
@@ -103,6 +105,7 @@ impl Replaced {
             && floor > PrimaryRevision::ZERO
             && checkpoint.phase != Phase::FirstSync;
         match request.topic {
+            _ if is_same && matches!(request.evidence, Evidence::Orphans { .. }) => Replaced::OtherObjects,
             Topic::Deletions | Topic::Brake if is_same => Replaced::ByOlder { floor, unedited_only: true },
             Topic::Unproved if is_same => Replaced::ByOlder { floor, unedited_only: false },
             _ => Replaced::All,
@@ -128,6 +131,10 @@ impl LossClassifier<'_> {
         };
         let counts_as_lost = match self.replaced {
             Replaced::All => true,
+            Replaced::OtherObjects => {
+                let uid = |kv| content::header(self.keyring, kv).map(|header| header.uid);
+                uid(primary) != uid(standby)
+            }
             Replaced::Recreated(since) => PrimaryRevision(primary.create_revision) > since,
             Replaced::ByOlder { floor, unedited_only } => {
                 PrimaryRevision(primary.mod_revision) <= floor && (!unedited_only || self.is_untouched(standby))

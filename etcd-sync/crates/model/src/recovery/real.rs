@@ -9,9 +9,6 @@ use etcd_sync_core::scope::profile::Class;
 use super::object::{self, CLAIMS, SERVICES, VOLUMES};
 use crate::compare::conflicts::is_load_balancer;
 
-/// Kinds that act outside the cluster, but leave nothing there that their deletion would destroy.
-const JOBS: [&[u8]; 2] = [b"jobs", b"cronjobs"];
-
 /// Whether an object stands for a resource outside the cluster. A Service that cannot be decrypted may.
 pub fn is_real(scope: &Scope, keyring: &Keyring, key: &[u8], value: &Bytes) -> bool {
     let directory = object::directory(scope, key);
@@ -19,8 +16,7 @@ pub fn is_real(scope: &Scope, keyring: &Keyring, key: &[u8], value: &Bytes) -> b
     match profiles.class(directory) {
         _ if directory == CLAIMS || directory == VOLUMES => true,
         _ if directory == SERVICES => keyring.decrypt(key, value).map_or(true, |plain| is_load_balancer(&plain)),
-        Some(Class::ActsOutside) => !JOBS.contains(&directory),
-        Some(Class::Wait) => !profiles.is_removable(directory),
+        Some(Class::ActsOutside | Class::Wait) => !profiles.is_removable(directory),
         Some(Class::Local | Class::Inert) | None => false,
     }
 }

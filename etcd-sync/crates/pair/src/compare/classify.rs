@@ -14,7 +14,7 @@ use etcd_sync_core::link::holds;
 use etcd_sync_core::link::provenance::Origin;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::too_large::TooLarge;
-use etcd_sync_core::link::waiting::Waiting;
+use etcd_sync_core::link::waiting::{Waiting, bound_claim};
 use etcd_sync_core::scope::content::{self, CRDS, Decoded, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_model::compare::check::{
@@ -28,7 +28,7 @@ use super::revision_pair::RevisionPair;
 use crate::cluster::read::Scan;
 use crate::cluster::workload_clusters;
 use crate::pair::Pair;
-use crate::record::ledgers::{confirmed_local_keys, damaged_keys, finished_keys, too_large_keys};
+use crate::record::ledgers::{confirmed_local_keys, damaged_keys, filtered_owners, finished_keys, too_large_keys};
 use crate::record::waiting::waiting;
 
 /// Keys whose reads are prepared together.
@@ -149,7 +149,9 @@ impl<'a> KeyClassifier<'a> {
         let waits = waiting.is_some();
         let orphan = is_orphan
             .then(|| KeyComparison::Differs(Difference::Surplus(SurplusReason::Orphan), ValueDetails::default()));
-        let verdict = match self.scope.in_scope(key).then(|| self.classify(key, primary, waiting.or(live))) {
+        // An object without data must not take the place of a waiting one. Any other stays beside it.
+        let standby = if self.scope.is_removable(key) { live.or(waiting) } else { waiting.or(live) };
+        let verdict = match self.scope.in_scope(key).then(|| self.classify(key, primary, standby)) {
             None => orphan.unwrap_or(KeyComparison::Same),
             Some(KeyComparison::OutOfScope) => orphan.unwrap_or(KeyComparison::OutOfScope),
             Some(verdict) => verdict,
@@ -237,6 +239,13 @@ impl<'a> KeyClassifier<'a> {
             *drift = Drift::between(scope, keyring, key, &primary.value, &standby.value);
         }
         let Decoded { header, undecryptable } = content::decode(keyring, kv);
+        // The volume of the standby's own claim has the data that a failover needs.
+        let claim = header.as_ref().filter(|_| primary.is_none()).and_then(|header| bound_claim(scope, key, header));
+        if claim.is_some_and(|claim| self.metadata.local.contains(&claim) && self.metadata.waiting.contains(&claim))
+            && found == Difference::Surplus(SurplusReason::Local)
+        {
+            return KeyComparison::OutOfScope;
+        }
         let value = primary.as_ref().map(|kv| &kv.value);
         let refused = value.filter(|value| self.metadata.too_large.get(key).is_some_and(|one| one.refuses(value)));
         if let (Difference::Missed, Some(header)) = (found, &header) {
@@ -256,10 +265,11 @@ impl<'a> KeyClassifier<'a> {
         KeyComparison::Differs(found, ValueDetails { object, undecryptable, too_large, is_lag })
     }
 
-    /// Reads the primary's CRDs and workload clusters, so that values are filtered as in the synchronizer.
+    /// Reads the primary's CRDs, workload clusters and filtered owners, so that values are filtered as in the synchronizer.
     pub async fn kinds(&self) -> Result<Kinds, Error> {
         let mut kinds =
             Kinds::with_platform(workload_clusters::read_pair(self.pair, self.scope, self.encryption).await?);
+        kinds.filtered_owners = filtered_owners(&self.pair.standby, &self.pair.keys).await?;
         let keyring = &self.encryption.keyring;
         let mut pages = Scan::values(&self.pair.primary, self.scope.ranges_below(CRDS), CRDS_PAGE);
         while let Some(page) = pages.next().await? {

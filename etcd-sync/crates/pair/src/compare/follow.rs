@@ -72,7 +72,7 @@ pub struct Follower {
     changed_crds: BTreeMap<String, Option<KeyValue>>,
     /// The primary's last change of each platform object since the last revision pair, with `--workload-clusters`.
     changed_platform: BTreeMap<Bytes, Event>,
-    /// Whether the set of custom kinds has changed at any time since the full comparison.
+    /// Whether the custom kinds have changed, or an owner is no longer filtered, at any time since the full comparison.
     kinds_changed: bool,
 }
 
@@ -86,6 +86,8 @@ enum MetadataUpdate {
     /// The key's waiting entry was written (true) or deleted.
     Waiting(bool),
     Edited,
+    /// The leader now lists the key as a filtered owner (true), or no longer does.
+    FilteredOwner(bool),
     /// A namespace was created (true) or deleted.
     Namespace(bool),
     /// A key of a cluster-local resource was created or deleted. It is an orphan if its namespace is gone.
@@ -296,6 +298,8 @@ impl Follower {
             inconclusive_if(checkpoint.is_none_or(|checkpoint| checkpoint.phase != Phase::Streaming), COPYING)?;
         } else if let Some(key) = keys.local_key(key) {
             update(&key, MetadataUpdate::Local(now.is_some_and(|entry| entry.value != UNKNOWN_ORIGIN)));
+        } else if let Some(key) = key.strip_prefix(&keys.filtered_prefix[..]) {
+            update(key, MetadataUpdate::FilteredOwner(now.is_some()));
         } else if let Some(key) = keys.waiting_key(key) {
             update(&key, MetadataUpdate::Waiting(now.is_some()));
         } else if let Some(key) = keys.edited_key(key) {
@@ -344,6 +348,10 @@ impl Follower {
                 MetadataUpdate::Waiting(true) => metadata.waiting.put(&key, &[], StandbyRevision(revision)),
                 MetadataUpdate::Waiting(false) => metadata.waiting.remove(&key),
                 MetadataUpdate::Edited => edited_changed = true,
+                MetadataUpdate::FilteredOwner(is_listed) => {
+                    self.kinds_changed |= metadata.kinds.filtered_owners.set(&key, is_listed) && !is_listed;
+                    self.to_recheck.extend(incremental.differing(false).cloned());
+                }
                 MetadataUpdate::ClusterLocal => self
                     .to_recheck
                     .extend(metadata.namespaces.missing_namespace_of(&self.scope, &key).map(|_| key.clone())),

@@ -21,10 +21,11 @@ use futures_util::future::try_join_all;
 use tokio::sync::Mutex;
 
 use super::names;
+use super::own_claims::OwnClaims;
 use super::skew::SkewReader;
 use crate::cluster::workload_clusters;
 use crate::pair::Pair;
-use crate::record::ledgers::local_keys;
+use crate::record::ledgers::{filtered_owners, local_keys};
 
 /// Values in the first page of each range of the standby.
 const PAGE: i64 = 250;
@@ -59,6 +60,10 @@ impl<'a> Planning<'a> {
             names::of_primary(config, pair)
         )?;
         planning.plan.set_primary_names(names);
+        let claims =
+            OwnClaims { standby: &pair.standby, scope: &config.scope, encryption, record, local: &planning.local };
+        let waiting = Box::pin(claims.waiting(&pair.keys)).await?;
+        planning.plan.set_own_claims(Box::pin(claims.find(&pair.primary, &waiting)).await?);
         planning.plan.set_platform(workload_clusters::read_pair(pair, &config.scope, encryption).await?);
         let skew =
             SkewReader { pair: pair.clone(), scope: Arc::clone(&planning.scope), encryption: encryption.clone() };
@@ -84,7 +89,12 @@ impl<'a> Planning<'a> {
         let bounds = checkpoint.as_ref().map(|checkpoint| record.origin_bounds(Some(checkpoint), &config.scope));
         let mut plan = CopyPlan::new(keys_max);
         plan.pause(record.paused_kinds.clone());
+        if checkpoint.as_ref().is_some_and(|checkpoint| config.scope.matches(&checkpoint.scope)) {
+            plan.set_filtered_owners(filtered_owners(&pair.standby, &pair.keys).await?);
+        }
         let local = local_keys(&pair.standby, &pair.keys).await?;
+        let claims = OwnClaims { standby: &pair.standby, scope: &config.scope, encryption, record, local: &local };
+        plan.set_own_claims(Box::pin(claims.waiting(&pair.keys)).await?.intersection(&local).cloned().collect());
         let scope = PodRules::wanted(&config.scope, checkpoint.as_ref()).apply(&config.scope);
         Ok(Planning { plan, scope: Arc::new(scope), encryption, origin_bounds: bounds, local })
     }

@@ -24,13 +24,16 @@ use etcd_sync_session::{
 };
 use tokio::time::timeout;
 
+use super::own_claims::OwnClaims;
 use crate::SampleTarget;
 use crate::cluster::read::has_any;
 use crate::cluster::sample::read_sample;
 use crate::guards::Guards;
 use crate::guards::change::Survey;
 use crate::pair::Pair;
-use crate::record::ledgers::{commit_log, damaged_keys, edited_keys, finished_keys, local_keys, verify_witness};
+use crate::record::ledgers::{
+    commit_log, damaged_keys, edited_keys, filtered_owners, finished_keys, local_keys, verify_witness,
+};
 use crate::record::snapshot::read_snapshot;
 use crate::record::waiting::waiting;
 use crate::record::{history, identity, links};
@@ -60,7 +63,8 @@ pub async fn gather(
     let previous_links =
         if record.role_entry.is_none() { links::links_with_checkpoint(standby).await? } else { vec![] };
     let source = primary.identity().await?;
-    let (local_keys, commit_log) = tokio::try_join!(local_keys(standby, &keys), commit_log(standby, &keys))?;
+    let (local_keys, commit_log, filtered_owners) =
+        tokio::try_join!(local_keys(standby, &keys), commit_log(standby, &keys), filtered_owners(standby, &keys))?;
     let edited_keys = edited_keys(standby, &keys).await?.into_iter().collect();
     let damaged = damaged_keys(standby, &keys).await?.into_iter().collect();
     let finished = finished_keys(standby, &keys).await?.into_iter().collect();
@@ -85,12 +89,17 @@ pub async fn gather(
     )?;
     let survey =
         Survey { guards: Guards::new(standby, &keys, encryption, scope), primary, record: &record, local: &local_keys };
-    let guards = Box::pin(survey.plan(scope)).await?;
+    let claims = OwnClaims { standby, scope, encryption, record: &record, local: &local_keys };
+    let waiting_claims = Box::pin(claims.waiting(&keys)).await?;
+    let (guards, own_claims) =
+        tokio::try_join!(Box::pin(survey.plan(scope)), Box::pin(claims.find(primary, &waiting_claims)))?;
     let own_namespaces = guards.origins.own.keys().map(|key| Bytes::from(key.clone()));
     let local_keys: HashSet<Bytes> = local_keys.into_iter().chain(own_namespaces).collect();
     let behind = checkpoint.as_ref().filter(|record| record.phase == Phase::Streaming);
     let behind = behind.map_or(0, |record| PrimaryRevision(source.revision) - record.revision);
     let mut carried = carried.clone();
+    // The standby's claim may have been deleted while no session ran.
+    carried.lost.extend(waiting_claims.difference(&own_claims).cloned());
     if behind >= PROBE_BACKLOG_MIN && carried.catch_up.changes(behind) < backlog_min {
         carried.catch_up = estimate_changes(primary, scope, source.revision, carried.catch_up).await;
     }
@@ -110,6 +119,8 @@ pub async fn gather(
         role: record.role_entry.map(|kv| kv.value),
         checkpoint: record.checkpoint.clone(),
         local_keys: local_keys.into_iter().collect(),
+        filtered_owners,
+        own_claims,
         edited_keys,
         damaged,
         finished,

@@ -14,6 +14,7 @@ use etcd_sync_core::link::provenance::LOCAL_KEYS_MAX;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::link::too_large::TooLarge;
 use etcd_sync_core::revision::StandbyRevision;
+use etcd_sync_core::scope::filtered_owners::FilteredOwners;
 
 use crate::cluster::read::Scan;
 
@@ -34,6 +35,11 @@ pub async fn local_keys(standby: &Etcd, keys: &StateKeys) -> Result<HashSet<Byte
 pub async fn confirmed_local_keys(standby: &Etcd, keys: &StateKeys) -> Result<HashSet<Bytes>, Error> {
     let confirmed = decoded_entries(standby, &keys.local_prefix, |entry| (entry != UNKNOWN_ORIGIN).then_some(()));
     Ok(confirmed.await?.into_keys().collect())
+}
+
+/// Reads the primary's objects that the leader has filtered by their content.
+pub async fn filtered_owners(standby: &Etcd, keys: &StateKeys) -> Result<FilteredOwners, Error> {
+    Ok(entries(standby, &keys.filtered_prefix).await?.into_iter().collect())
 }
 
 /// Synchronized keys that are recorded as changed by other clients of the standby.

@@ -21,6 +21,9 @@ use crate::pair::Pair;
 use crate::record::ledgers::saved_values;
 use crate::undo_log::{apply_all, read_head};
 
+/// The name under which the synchronizer saves objects, in the place of a command's run.
+pub const SYNCHRONIZER: &str = "synchronizer";
+
 /// The values between two checks of the space: as many as two full transactions have.
 const ADMITTED_AT_ONCE: usize = 256;
 
@@ -67,11 +70,16 @@ pub async fn save_for_run(
         let has_reason = |origin: &Origin| origin.reason == *reason;
         last.get(key).is_none_or(|saved| saved.kv.value != kv.value || !saved.origin.as_ref().is_some_and(has_reason))
     });
-    let put = |(kv, reason): (&KeyValue, Reason)| {
+    save_all(pair, role, run, &Vec::from_iter(newest.into_values())).await
+}
+
+/// Like [`save_for_run`], for different keys, and without reading the values that are saved already.
+pub async fn save_all(pair: &Pair, role: &Compare, run: &str, values: &[(&KeyValue, Reason)]) -> Result<SaveOutcome> {
+    let put = |&(kv, reason): &(&KeyValue, Reason)| {
         let key = pair.keys.saved_run_entry(&Origin { run: run.to_owned(), reason }, &kv.key);
         Op::Put { key, value: kv.value.clone(), lease: 0 }
     };
-    let puts: Vec<Op> = newest.into_values().map(put).collect();
+    let puts: Vec<Op> = values.iter().map(put).collect();
     let space = space_for_saving(pair).await?;
     space.check(growth_of(&puts)).await?;
     for some in puts.chunks(ADMITTED_AT_ONCE) {

@@ -9,6 +9,7 @@
 //! The order is volumes (which wait), CRDs, namespaces, then the rest. Owners and dependents are buffered in
 //! [`Families`]. They are written family by family, owners first, when all pages are read or the buffer is full.
 
+mod ancestors;
 mod order;
 mod overlay;
 mod pages;
@@ -28,8 +29,10 @@ use etcd_sync_core::link::history::Recent;
 use etcd_sync_core::link::provenance::Origin;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::waiting::{WaitUntil, kind_of};
+use etcd_sync_core::scope::content;
 use etcd_sync_core::walk::{Chunk, Joined, PageBudget, ReadTicket, Walk, WalkOptions, join};
 
+use self::ancestors::Ancestors;
 use self::overlay::Overlay;
 use self::pages::Pages;
 use self::release::OwnerReads;
@@ -93,6 +96,7 @@ pub(super) struct Copying {
     /// arrival.
     has_unknown_outcome: bool,
     families: Families,
+    ancestors: Ancestors,
     owners: OwnerReads,
     /// All buffered families must be written before the walk continues.
     release_due: bool,
@@ -105,6 +109,7 @@ impl Copying {
     pub(super) fn begin(shared: &mut Shared) -> Self {
         let from = shared.feed.primary_revision + 1;
         shared.history.identity.recent = Recent::default();
+        shared.classifier().forget_all_filtered();
         shared.feed.batcher = Batcher::resume(from - 1, 0);
         shared.out.stats.received_revision = from - 1;
         shared.out.watch(&shared.ctx, Side::Primary, from.get());
@@ -140,6 +145,7 @@ impl Copying {
             outbox: Outbox::default(),
             has_unknown_outcome: false,
             families: Families::default(),
+            ancestors: Ancestors::default(),
             owners: OwnerReads::default(),
             release_due: false,
             complete: false,
@@ -227,7 +233,7 @@ impl Copying {
             // A CRD or namespace with an owner is buffered, but must be written before its contents.
             self.release_due |= !self.families.is_empty();
         }
-        self.release_settled(&shared.ctx, &shared.schema.kinds, &shared.standby.ledger);
+        self.release_settled(shared);
         Ok(())
     }
 
@@ -263,7 +269,10 @@ impl Copying {
         shared.loss_counter().on_overwrite(&kv, standby)?;
         shared.loss_counter().on_waiting_replaced(&kv)?;
         match header.and_then(|header| member(&shared.ctx.scope, &kv, &header)) {
-            Some(member) => self.families.buffer(member),
+            Some(member) => {
+                self.ancestors.add(&member.key, &member.owners);
+                self.families.buffer(member);
+            }
             None => self.outbox.enqueue_put(&kv),
         }
         Ok(())
@@ -272,6 +281,8 @@ impl Copying {
     /// Queues a waiting value, unless the standby already has it. A live synchronized copy, left by an earlier release
     /// or from the cluster's time as primary, is deleted in the same write. The sweep classifies any other live object.
     fn on_waiting(&mut self, shared: &mut Shared, kv: &KeyValue, standby: Option<&KeyValue>) -> Result<(), Ended> {
+        let header = content::header(&shared.ctx.config.keyring, kv);
+        self.ancestors.add(&kv.key, header.as_ref().map_or(&[], |header| &header.owners));
         let live = match standby {
             Some(standby) if shared.standby.is_synchronized(&shared.ctx, Some(kv), standby) => LiveAction::Delete,
             // Delete even a local object. For example, the standby's own autoscaler would scale the copied workload.

@@ -5,7 +5,6 @@ use std::collections::{HashMap, HashSet};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::Page;
-use etcd_sync_core::link::ledger::Ledger;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::object::Owner;
 use etcd_sync_core::revision::PrimaryRevision;
@@ -93,7 +92,9 @@ impl Copying {
     /// Frees buffer space while pages are in flight, by releasing families that depend on neither those pages nor
     /// pending changes. An owner is older than its dependent. So once the applied revision has reached both the
     /// dependent's revision and that of the owner's page, the owner is buffered, queued or deleted.
-    pub(super) fn release_settled(&mut self, ctx: &Context, kinds: &Kinds, ledger: &Ledger) {
+    pub(super) fn release_settled(&mut self, shared: &mut Shared) {
+        let ctx = &shared.ctx;
+        let kinds = &shared.schema.kinds;
         if self.release_due || !self.owners.is_empty() {
             return;
         }
@@ -109,7 +110,7 @@ impl Copying {
         {
             families.push(family);
         }
-        self.enqueue_families(ctx, ledger, families);
+        self.enqueue_families(shared, families);
     }
 
     /// Queues the oldest families until at most `target_bytes` are buffered. Owners in unread pages are read ahead,
@@ -129,10 +130,18 @@ impl Copying {
             }
             families.extend(self.families.take_oldest());
         }
-        self.enqueue_families(ctx, &shared.standby.ledger, families);
+        self.enqueue_families(shared, families);
     }
 
-    fn enqueue_families(&mut self, ctx: &Context, ledger: &Ledger, families: Vec<Vec<Member>>) {
+    fn enqueue_families(&mut self, shared: &mut Shared, mut families: Vec<Vec<Member>>) {
+        for family in &mut families {
+            let is_filtered =
+                |member: &mut Member| self.ancestors.is_filtered(&mut shared.classifier(), &member.key, &member.owners);
+            self.findings.leaving_scope.extend(family.extract_if(.., is_filtered).map(|member| member.key));
+        }
+        families.retain(|family| !family.is_empty());
+        let ctx = &shared.ctx;
+        let ledger = &shared.standby.ledger;
         // Add a barrier, because owners of these families may already be queued, and must be committed first.
         if families.iter().flatten().any(|member| !member.owners.is_empty()) {
             self.outbox.enqueue_barrier();

@@ -74,6 +74,7 @@ impl Copying {
     fn release(&mut self, shared: &mut Shared, finished: bool) {
         if finished {
             self.complete = true;
+            self.ancestors.decide_all(&mut shared.classifier());
             self.release_families(shared, 0);
         } else if self.release_due {
             self.release_families(shared, 0);

@@ -36,6 +36,11 @@ impl DeletionRepair {
         let mut putting = HashSet::new();
         for member in owners_first(members) {
             let Member { key, value, owners, .. } = member;
+            if repair.classifier().is_filtered_with_owners(&key, &owners) {
+                repair.standby.drop_damage(&key);
+                self.lost.remove(&key);
+                continue;
+            }
             let owner_keys =
                 owners.iter().flat_map(|owner| repair.schema.kinds.keys_of(&repair.ctx.scope, owner, &key));
             let is_new = |owner: &Bytes| putting.contains(owner) || self.was_just_recreated(owner, repair.ctx.now.ms);

@@ -95,8 +95,11 @@ impl Round {
     /// Classifies the primary's value, and adds its owners to the round.
     fn on_primary_value(&mut self, classifier: &mut Classifier<'_>, key: Bytes, kv: KeyValue) -> Result<(), Ended> {
         let scope = &classifier.ctx.scope;
-        // The stream stores all values of a waiting kind, except those that join a workload cluster after their last change.
-        let may_lack_waiting_value = kind_of(scope, &key).is_none() || scope.depends_on_membership(&key);
+        // The stream stores all values of a waiting kind, except those that have begun to wait after their last change.
+        let may_lack_waiting_value = kind_of(scope, &key).is_none()
+            || scope.depends_on_membership(&key)
+            || classifier.standby.own.claims.contains(&key)
+            || classifier.schema.kinds.filtered_owners.contains(&key);
         let header = match classifier.classify_value(&kv)? {
             ValueAction::Write(header) => header,
             ValueAction::Waits if may_lack_waiting_value => {

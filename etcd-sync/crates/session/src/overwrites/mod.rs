@@ -1,6 +1,6 @@
 //! The standby's own values that a first sync replaces. They count like deletions: each is saved, and above the limits the
 //! first sync needs an approval. Only the installer's objects on a newly installed standby are exempt, and only if
-//! they exceed the limits.
+//! they exceed the limits. The driver then saves them before the copy.
 //!
 //! They are counted before the cluster becomes a standby ([`crate::OverwriteCounter`]), and again as the copy meets them.
 
@@ -30,13 +30,13 @@ pub struct Overwrites {
     pub keys: u64,
     /// Values to save. Those that an approval covers are not included.
     pub replaced: ValueCount,
-    /// The installer's objects that are replaced without being saved.
+    /// The installer's objects that do not count towards the limits.
     pub installer_objects: ValueCount,
     /// End of the installation in Unix seconds, if the standby is newly installed.
     pub installed_until: Option<i64>,
     /// The reason why a Kubernetes standby does not count as newly installed.
     pub not_new: Option<NotNew>,
-    /// Nothing is copied yet, so it is still undecided whether the installer's objects are saved.
+    /// Nothing is copied yet, so it is still undecided whether the installer's objects count.
     pub is_first_count: bool,
     /// All values to replace are from the standby's installation, so the saved ones need no review.
     pub is_only_installation: bool,
@@ -56,7 +56,7 @@ pub struct ValueCount {
 }
 
 impl Overwrites {
-    /// Saves the installer's objects too if that needs no approval, because the evidence for a new standby can be wrong.
+    /// Counts the installer's objects too if that needs no approval, because the evidence for a new standby can be wrong.
     pub fn prefer_saving(&mut self, limits: DeletionLimits, saved: (u64, u64)) {
         let mut all = Overwrites { installer_objects: ValueCount::default(), installed_until: None, ..self.clone() };
         all.replaced += self.installer_objects;

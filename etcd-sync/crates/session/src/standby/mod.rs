@@ -1,5 +1,6 @@
 //! A session's view of the standby: the checkpoint, and the keys that are not exact copies.
 
+mod own;
 mod replaced;
 mod restored;
 mod writes;
@@ -12,11 +13,12 @@ use etcd_sync_core::link::commit_log::CommitLog;
 use etcd_sync_core::link::own_revisions::OwnRevisions;
 use etcd_sync_core::revision::StandbyRevision;
 
+use self::own::OwnObjects;
 use self::restored::Restored;
 pub(super) use self::writes::wait;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::link::finished::Finished;
-use etcd_sync_core::link::ledger::Ledger;
+use etcd_sync_core::link::ledger::{Ledger, LedgerPatch};
 use etcd_sync_core::link::provenance::{LOCAL_KEYS_MAX, Origin, OriginBounds};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::link::too_large::TooLarge;
@@ -54,6 +56,11 @@ pub(super) struct StandbyState {
     /// cluster.
     pub(super) dependents_to_recheck: BTreeSet<Bytes>,
     pub(super) origins: Origins,
+    pub(super) own: OwnObjects,
+    /// Changes of the list of filtered owners that are not stored yet.
+    pub(super) unwritten_owners: LedgerPatch,
+    /// The listed owners that the primary has deleted, with the time of the deletion.
+    pub(super) deleted_owners: BTreeMap<Bytes, u64>,
 }
 
 impl StandbyState {
@@ -61,11 +68,15 @@ impl StandbyState {
     pub(super) fn new(scope: &Scope, start: &mut Start, checkpoint: Checkpoint) -> Self {
         let dependents: BTreeSet<Bytes> =
             start.waiting.keys().filter(|key| kind_of(scope, key).is_none()).cloned().collect();
+        let mut ledger = Ledger::new(take(&mut start.local_keys));
+        for claim in &start.own_claims {
+            ledger.add(claim.clone(), StandbyRevision::ZERO, StandbyRevision::ZERO);
+        }
         StandbyState {
             origins: Origins::new(start, &checkpoint),
             checkpoint,
             checkpoint_value: start.checkpoint.entry().map(|entry| entry.value.clone()),
-            ledger: Ledger::new(take(&mut start.local_keys)),
+            ledger,
             edited: Ledger::new(take(&mut start.edited_keys)),
             repairs: RepairQueue::default(),
             restored: Restored::default(),
@@ -75,7 +86,15 @@ impl StandbyState {
             // An owner may have become live while no session ran.
             dependents_to_recheck: dependents.clone(),
             waiting_dependents: dependents,
+            unwritten_owners: LedgerPatch::new(),
+            deleted_owners: BTreeMap::new(),
+            own: OwnObjects::new(start),
         }
+    }
+
+    /// Whether all lists of keys are stored, so that the checkpoint may move.
+    pub(super) fn are_lists_written(&self) -> bool {
+        self.ledger.unwritten() + self.edited.unwritten() + self.unwritten_owners.len() == 0
     }
 
     /// Whether the standby has run and removed the Job with this UID.

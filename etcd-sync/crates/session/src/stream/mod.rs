@@ -191,6 +191,7 @@ impl Streaming {
             let mut kind = ChangeKind::Updated;
             let write = match shared.classifier().classify_change(event, decision)? {
                 Change::Put(kv, header) => {
+                    shared.standby.check_collision(&scope, &kv.key, false)?;
                     self.brake.on_put(&shared.loss_policy(), &kv, header.as_deref());
                     kind = kind_of_put(&kv, header.as_deref());
                     if kv.create_revision == kv.mod_revision {
@@ -199,6 +200,7 @@ impl Streaming {
                     Some(Write::Put { key: kv.key, value: kv.value })
                 }
                 Change::Wait(kv) => {
+                    shared.standby.check_collision(&scope, &kv.key, true)?;
                     let header = content::header(&shared.ctx.config.keyring, &kv);
                     self.brake.on_put(&shared.loss_policy(), &kv, header.as_ref());
                     kind = kind_of_put(&kv, header.as_ref());
@@ -251,6 +253,7 @@ impl Streaming {
             }
         }
         self.dependents.on_standby_events(&shared.ctx, events);
+        shared.standby.forget_deleted_claims(events);
         let committed = shared.pipeline.last_commit_revision;
         let previous = previous.into_iter().chain(std::iter::repeat(None));
         let scope = &shared.ctx.scope;
@@ -275,7 +278,11 @@ impl Streaming {
     /// Handles another client's change of a key in scope.
     fn on_foreign(&mut self, repair: &mut RepairHandler<'_>, change: ForeignChange) -> Result<(), Ended> {
         // Both a new key and a live object whose key has a waiting value are local.
-        if change.is_creation() || repair.standby.waiting.contains(&change.key) {
+        if change.is_creation() {
+            repair.standby.on_created(&repair.ctx.scope, &change.key, change.revision);
+            return Ok(());
+        }
+        if repair.standby.waiting.contains(&change.key) {
             return Ok(());
         }
         if change.now.is_some() {

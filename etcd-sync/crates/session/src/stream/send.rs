@@ -148,8 +148,7 @@ impl Streaming {
         let standby_moved = (seen > shared.pipeline.last_commit_revision && idle_ms >= SEEN_INTERVAL_MS)
             || (self.is_checkpoint_requested && seen > shared.standby.checkpoint.seen)
             || (self.is_seen_outdated(&shared.standby) && idle_ms >= shared.ctx.config.checkpoint_interval_ms);
-        let unwritten = shared.standby.ledger.unwritten() + shared.standby.edited.unwritten();
-        let is_idle = shared.is_idle() && self.is_idle() && unwritten == 0;
+        let is_idle = shared.is_idle() && self.is_idle() && shared.standby.are_lists_written();
         if is_idle && (primary_moved || standby_moved) {
             let revision = received.max(shared.standby.checkpoint.revision);
             let last_event = shared.history.identity.witness_at(revision, received);

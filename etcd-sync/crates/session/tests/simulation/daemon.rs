@@ -212,6 +212,8 @@ impl Daemon {
             last_write: StandbyRevision(marks.iter().flatten().map(|kv| kv.mod_revision).max().unwrap_or(0)),
             copied_revision: marks[1].as_ref().map_or(StandbyRevision::ZERO, |kv| StandbyRevision(kv.mod_revision)),
             local_keys: entries(&self.keys.local_prefix),
+            filtered_owners: entries(&self.keys.filtered_prefix).into_iter().collect(),
+            own_claims: Default::default(),
             waiting: self.waiting(standby),
             standby_revision: StandbyRevision(standby.revision),
             standby_cluster: standby.cluster,

@@ -27,7 +27,7 @@ impl FirstSync {
         if installer_objects.keys > 0 {
             let objects = count(installer_objects.keys, "object");
             sentences.push(format!(
-                "The standby is newly installed. The first sync replaces {objects} from its installation without saving."
+                "The standby is newly installed. The first sync saves and replaces {objects} from its installation."
             ));
         }
         if self.replaces_data() {

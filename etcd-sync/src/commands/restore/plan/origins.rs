@@ -47,6 +47,8 @@ fn reason_text(reason: Reason) -> &'static str {
         Reason::Discarded => "written during a promotion that was taken back",
         Reason::Replaced => "replaced with a saved value",
         Reason::Dependent => "left without an owner",
+        Reason::Own => "made on the standby, and replaced by a copy",
+        Reason::Omitted => "omitted in favour of the standby's own object",
         Reason::Unknown => "saved by a newer release",
     }
 }

@@ -160,6 +160,42 @@ async fn discard(fixture: &Fixture) -> Result<()> {
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failover_uses_the_replicated_volume_of_the_standby() -> Result<()> {
+    let fixture = Fixture::start().await?;
+    let outcome = fail_over_onto_replica(&fixture).await;
+    fixture.pair.explain(None, outcome)
+}
+
+async fn fail_over_onto_replica(fixture: &Fixture) -> Result<()> {
+    let sites = Sites { domain: false, ..fixture.sites() };
+    let Sites { a, b, .. } = sites;
+    let (_primary, standby) = (VolumeDriver::start(a.plane, "primary")?, VolumeDriver::start(b.plane, "standby")?);
+    let spec = stateful_set("", "at-once")["spec"]["volumeClaimTemplates"][0]["spec"].clone();
+    let claim = object("v1", "PersistentVolumeClaim", "at-once", "data", spec);
+    for site in [a, b] {
+        site.plane.api().create_all(&[storage_class("at-once", "Immediate"), namespace("at-once")]).await?;
+        site.plane.api().create(&claim).await?;
+    }
+    await_claims_bound(a.plane, 1).await?;
+    let replica = await_claims_bound(b.plane, 1).await?;
+    let plan = sites.command("plan", a, b, &[]).await?;
+    ensure!(plan.is_complete() && plan.contains_text("own bound claim"), "{plan:?}");
+
+    let _daemon = sites.sync(a, b).await?;
+    fixture.pair.caught_up().await?;
+    let check = sites.command("check", a, b, &[]).await?;
+    ensure!(check.is_complete(), "{check:?}");
+    let flags = ["--yes", "--accept-unchecked", "--despite-live-primary=lose its writes"];
+    let failover = sites.command("failover", a, b, &flags).await?;
+    ensure!(failover.is_complete() && failover.contains_text("2 objects saved and omitted"), "{failover:?}");
+    tokio::time::sleep(STABLE_PERIOD).await;
+    ensure!(bound_claims(b.plane).await? == replica, "the standby's claim has another volume");
+    let calls = standby.calls();
+    ensure!(!calls.iter().any(|call| matches!(call, DriverCall::Delete(_))), "{calls:?}");
+    Ok(())
+}
+
 /// Checks the decoding of pods and nodes as an API server stores them.
 async fn check_preflight_finds_pods_and_cordons(sites: &Sites<'_>) -> Result<()> {
     sites.b.plane.kubectl(&["cordon", NODE]).await?;

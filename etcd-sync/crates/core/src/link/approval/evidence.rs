@@ -55,6 +55,10 @@ pub enum Evidence {
         prefixes: Vec<String>,
     },
     DeletionLimit,
+    /// A copy would replace the standby's own objects, whose dependents have finalizers. `owners` has the first of them.
+    Orphans {
+        owners: Vec<String>,
+    },
     /// The primary's history is unverified, and a resync would remove more values than the standby can save.
     SaveLimit,
     /// `applied` is the number of deletions that had already reached the standby, if any.
@@ -120,6 +124,13 @@ impl fmt::Display for Evidence {
                 write!(f, "the standby has keys with a live lease below {}", prefixes.join(", "))
             }
             Self::DeletionLimit => f.write_str("the keys to delete or overwrite exceed the deletion limit"),
+            Self::Orphans { owners } => {
+                write!(
+                    f,
+                    "the standby's own {} would be replaced, and lose dependents with finalizers",
+                    owners.join(", ")
+                )
+            }
             Self::SaveLimit => f.write_str("the primary's history cannot be verified up to this standby's checkpoint"),
             Self::Brake { trigger, applied: None } => trigger.fmt(f),
             Self::Brake { trigger, applied: Some(keys) } => {

@@ -225,6 +225,8 @@ impl Comparison {
             count.standby += u64::from(standby.is_some() || waits.is_some());
             self.compared += u64::from(primary.is_some());
             let found = match waits {
+                // The standby's own object takes the place of the waiting one, until the synchronizer removes it.
+                Some(_) if standby.is_some() && scope.is_removable(key) => Some(Difference::Mismatched(Drift::Unknown)),
                 Some((kv, entry)) if !self.deep || entry.has_value(&kv.value) => {
                     self.waiting.add(|_| printable(key).into());
                     None

@@ -18,6 +18,10 @@ named_enum! {
         NodePort = "node-port",
         /// A waiting Service, Ingress or Gateway with the same name as a local one.
         EntryPointName = "entry-point-name",
+        /// A waiting object with the same name as a local one that may stand for data.
+        OwnObject = "own-object",
+        /// A claim with the same name as a bound local one.
+        OwnClaim = "own-claim",
         /// A PersistentVolume whose claim will not be on the standby.
         VolumeClaimAbsent = "volume-claim-absent",
         /// A PersistentVolume whose claim has a different UID on the standby.
@@ -80,6 +84,8 @@ impl Kind {
             Kind::ClusterIp => "the cluster IP is a local Service's",
             Kind::NodePort => "the node port is a local Service's",
             Kind::EntryPointName => "the standby has a Service, Ingress or Gateway of its own under that name",
+            Kind::OwnObject => "the standby has its own object under the name of a waiting one",
+            Kind::OwnClaim => "the standby has its own bound claim under that name",
             Kind::VolumeClaimAbsent => "the volume's claim will not be there",
             Kind::VolumeClaimOtherUid => "the volume's claim is another object",
             Kind::VolumeName => "the standby has a volume of its own under that name",
@@ -104,7 +110,7 @@ impl Kind {
     pub fn effect(self) -> &'static str {
         match self {
             Kind::OtherUid => {
-                "The standby's object is replaced in place. Dependents of the old object stay until \
+                "The standby's object is saved, and replaced in place. Dependents of the old object stay until \
                  kube-controller-manager restarts on the standby, and are then deleted."
             }
             Kind::OwnerAbsent => {
@@ -121,7 +127,12 @@ impl Kind {
             Kind::NodePort => {
                 "Two Services on the standby have the same node port. One of them is not reachable on that port."
             }
-            Kind::EntryPointName => "The promotion keeps the standby's object, and the primary's keeps waiting.",
+            Kind::EntryPointName | Kind::OwnObject => {
+                "The promotion keeps the standby's object. The primary's keeps waiting, with its dependents."
+            }
+            Kind::OwnClaim => {
+                "After a promotion, the workloads use the standby's data. The primary's claim and volume are omitted."
+            }
             Kind::VolumeClaimAbsent => {
                 "The standby's volume controller finds no claim and releases the volume. With reclaim policy Delete, \
                  the real volume is destroyed. If both clusters use the same storage, the primary loses it too."
@@ -188,8 +199,8 @@ impl Kind {
     pub fn remedy(self) -> &'static str {
         match self {
             Kind::OtherUid => {
-                "No action is needed if the listed dependents may be deleted. Otherwise, save them first, or exclude \
-                 the key with --rule."
+                "To keep the listed dependents, exclude the key with --rule. If one of them has a finalizer, the copy \
+                 waits for an approval."
             }
             Kind::OwnerAbsent => {
                 "Exclude the object with --rule, or include its owner. If the owner is missing on the primary too, \
@@ -202,6 +213,14 @@ impl Kind {
             }
             Kind::NodePort => "Change the node port of one of the two Services.",
             Kind::EntryPointName => "Delete the standby's object, or exclude the name with --rule to keep it.",
+            Kind::OwnObject => {
+                "If the standby's object holds a replica of the data, exclude the name with --rule. Delete it only if \
+                 it holds no data."
+            }
+            Kind::OwnClaim => {
+                "Check that the standby's volume has a current replica of the data. Delete the standby's claim only \
+                 if it holds no data."
+            }
             Kind::VolumeClaimAbsent => {
                 "Set persistentVolumeReclaimPolicy to Retain on the primary, or exclude the volume with --rule, before \
                  the first sync."

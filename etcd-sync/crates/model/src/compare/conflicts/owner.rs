@@ -15,6 +15,7 @@ use etcd_sync_core::object::Owner;
 #[derive(Debug, Default)]
 pub(super) struct Owners {
     uids: HashSet<Uid>,
+    filtered: HashSet<Uid>,
     uids_max: usize,
     waiting: Vec<Waiting>,
     waiting_max: usize,
@@ -45,6 +46,10 @@ impl Owners {
         } else {
             self.uids_overflowed = true;
         }
+    }
+
+    pub fn add_filtered_uid(&mut self, uid: &str) {
+        self.filtered.insert(Uid::of(uid));
     }
 
     /// Records a synchronized object.
@@ -84,6 +89,7 @@ impl Owners {
             let kind = match absent.len() {
                 0 => continue,
                 some if some < *owners => Kind::OwnerReferenceAbsent,
+                _ if unseen.iter().all(|(uid, _)| self.filtered.contains(uid)) => continue,
                 _ => Kind::OwnerAbsent,
             };
             found.add(kind, key, &[], format!("absent: {}", absent.join(", ")));

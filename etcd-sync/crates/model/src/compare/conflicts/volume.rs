@@ -32,6 +32,8 @@ pub(super) struct Volumes {
     claims: BoundedMap<Bytes, Claim>,
     /// Keys that hold a different volume on the standby.
     taken: BoundedMap<Bytes, ()>,
+    /// Keys of the claims that the standby keeps.
+    own_claims: BoundedMap<Bytes, ()>,
 }
 
 #[derive(Debug)]
@@ -53,8 +55,21 @@ struct Claim {
 
 impl Volumes {
     pub fn new(limits: &Limits) -> Self {
-        let taken = BoundedMap::new(limits.volumes);
-        Volumes { volumes: BoundedMap::new(limits.volumes), claims: BoundedMap::new(limits.volumes), taken }
+        Volumes {
+            volumes: BoundedMap::new(limits.volumes),
+            claims: BoundedMap::new(limits.volumes),
+            taken: BoundedMap::new(limits.volumes),
+            own_claims: BoundedMap::new(limits.volumes),
+        }
+    }
+
+    pub fn add_own_claim(&mut self, key: &[u8]) {
+        self.own_claims.entry(Bytes::copy_from_slice(key), || ());
+    }
+
+    /// Whether a promotion omits this volume of the primary.
+    fn is_omitted(&self, key: &Bytes) -> bool {
+        self.volumes.get(key).is_some_and(|volume| self.own_claims.get(&volume.claim).is_some())
     }
 
     /// Records that the standby has a different volume with this name.
@@ -89,7 +104,7 @@ impl Volumes {
     }
 
     pub fn finish(&self, scope: &Scope, found: &mut ConflictCollector, gaps: &mut Vec<String>) {
-        let mut volumes: Vec<_> = self.volumes.iter().collect();
+        let mut volumes: Vec<_> = self.volumes.iter().filter(|(key, _)| !self.is_omitted(key)).collect();
         volumes.sort_by_key(|(key, _)| *key);
         for (key, volume) in volumes {
             if let Some((kind, problem)) = self.find_conflict(scope, volume) {
@@ -109,6 +124,7 @@ impl Volumes {
             }
         }
         let mut volume_keys: Vec<&Bytes> = self.taken.iter().map(|(key, ())| key).collect();
+        volume_keys.retain(|key| !self.is_omitted(key));
         volume_keys.sort();
         volume_keys.into_iter().for_each(|key| {
             found.add(Kind::VolumeName, key, &[], "each cluster has a different volume with this name")
