@@ -1,5 +1,7 @@
 //! Keeps the list of [filtered owners](etcd_sync_core::scope::filtered_owners), in memory and in the standby's record.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::object::Owner;
@@ -19,12 +21,24 @@ impl Classifier<'_> {
         let Some(is_listed) = owners.learn(scope, key, decision) else { return };
         self.standby.unwritten_owners.insert(Bytes::copy_from_slice(key), is_listed);
         if !is_listed && self.standby.checkpoint.phase == Phase::Streaming {
-            let namespace = content::namespace_key(scope, key);
-            let may_be_owned = |key: &&Bytes| namespace.is_none() || content::namespace_key(scope, key) == namespace;
-            self.standby.dependents_to_recheck.extend(owners.keys().filter(may_be_owned).cloned());
-            // An older read of the object may still arrive, and list it again.
-            self.standby.dependents_to_recheck.insert(Bytes::copy_from_slice(key));
+            self.standby.unlisted_owners.insert(Bytes::copy_from_slice(key));
         }
+    }
+
+    /// Queues the possible dependents of the owners that are in scope again. It waits until the keys that it queued before
+    /// have left `queue`, or the first keys would be read again and again.
+    pub(crate) fn recheck_filtered_dependents<'k>(&mut self, mut queue: impl Iterator<Item = &'k Bytes>) {
+        let (scope, listed) = (&self.ctx.scope, &self.schema.kinds.filtered_owners);
+        if self.standby.unlisted_owners.is_empty() || queue.any(|key| listed.contains(key)) {
+            return;
+        }
+        let owners = std::mem::take(&mut self.standby.unlisted_owners);
+        let namespaces = BTreeSet::from_iter(owners.iter().map(|key| content::namespace_key(scope, key)));
+        let may_be_owned =
+            |key: &&Bytes| namespaces.contains(&None) || namespaces.contains(&content::namespace_key(scope, key));
+        self.standby.dependents_to_recheck.extend(listed.keys().filter(may_be_owned).cloned());
+        // An older read of an owner may still arrive, and list it again.
+        self.standby.dependents_to_recheck.extend(owners);
     }
 
     /// Decides again for an object that was classified before its owners.

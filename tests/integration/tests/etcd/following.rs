@@ -107,8 +107,12 @@ async fn make_random_changes(link: &Link, random: &mut Random) -> Result<()> {
             [random.range(0..5)];
         let key = format!("/registry/{kind}{}", random.range(0..6));
         let annotations = kind.ends_with("lock-").then(|| json!({"control-plane.alpha.kubernetes.io/leader": "a"}));
-        let value = json!({"kind": "ConfigMap", "metadata": {"uid": key, "annotations": annotations}, "data": random.range(0..3)});
-        let side = if random.one_in(2) { &link.primary } else { &link.standby };
+        let data = random.range(0..3);
+        let is_primary = random.one_in(2);
+        // A live volume with the primary's UID would be a copy that must wait, and would cause a resync.
+        let uid = if !is_primary && kind == "persistentvolumes/" { "own" } else { &key };
+        let value = json!({"kind": "ConfigMap", "metadata": {"uid": uid, "annotations": annotations}, "data": data});
+        let side = if is_primary { &link.primary } else { &link.standby };
         if random.one_in(3) {
             side.delete(key).await?
         } else {

@@ -68,8 +68,8 @@ impl DeletionRepair {
         for (key, KeyReads { values, header, waits, .. }) in keys {
             let is_ahead =
                 waits.as_ref().is_some_and(|kv| PrimaryRevision(kv.mod_revision) > repair.standby.checkpoint.applied());
-            if is_ahead && repair.ctx.scope.depends_on_membership(&key) {
-                // The stream may have filtered this value before it joined its cluster, so the key stays queued.
+            if is_ahead && (repair.ctx.scope.depends_on_membership(&key) || !repair.standby.waiting.contains(&key)) {
+                // The stream may have filtered this value before it came into scope, so the key stays queued.
                 missing.waiting.insert(key);
                 continue;
             }

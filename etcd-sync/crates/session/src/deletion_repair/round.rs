@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::side::{Side, Sides};
-use etcd_sync_core::link::waiting::kind_of;
 use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::content;
 
@@ -35,7 +34,7 @@ pub(super) struct KeyReads {
     read_at: Sides<Revision>,
     /// Header of the primary's value, if it can be decoded.
     pub(super) header: Option<Box<Header>>,
-    /// The primary's value, if it must wait and the standby may lack it.
+    /// The primary's value, if it must wait.
     pub(super) waits: Option<KeyValue>,
 }
 
@@ -94,15 +93,9 @@ impl Round {
 
     /// Classifies the primary's value, and adds its owners to the round.
     fn on_primary_value(&mut self, classifier: &mut Classifier<'_>, key: Bytes, kv: KeyValue) -> Result<(), Ended> {
-        let scope = &classifier.ctx.scope;
-        // The stream stores all values of a waiting kind, except those that have begun to wait after their last change.
-        let may_lack_waiting_value = kind_of(scope, &key).is_none()
-            || scope.depends_on_membership(&key)
-            || classifier.standby.own.claims.contains(&key)
-            || classifier.schema.kinds.filtered_owners.contains(&key);
         let header = match classifier.classify_value(&kv)? {
             ValueAction::Write(header) => header,
-            ValueAction::Waits if may_lack_waiting_value => {
+            ValueAction::Waits => {
                 self.keys.entry(key).and_modify(|found| found.waits = Some(kv));
                 return Ok(());
             }

@@ -59,6 +59,8 @@ pub(super) struct StandbyState {
     pub(super) own: OwnObjects,
     /// Changes of the list of filtered owners that are not stored yet.
     pub(super) unwritten_owners: LedgerPatch,
+    /// Owners that are no longer filtered, and whose dependents are not queued yet.
+    pub(super) unlisted_owners: BTreeSet<Bytes>,
     /// The listed owners that the primary has deleted, with the time of the deletion.
     pub(super) deleted_owners: BTreeMap<Bytes, u64>,
 }
@@ -87,6 +89,7 @@ impl StandbyState {
             dependents_to_recheck: dependents.clone(),
             waiting_dependents: dependents,
             unwritten_owners: LedgerPatch::new(),
+            unlisted_owners: BTreeSet::new(),
             deleted_owners: BTreeMap::new(),
             own: OwnObjects::new(start),
         }

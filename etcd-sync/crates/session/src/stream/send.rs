@@ -24,6 +24,7 @@ const DRAIN_INTERVAL_MS: u64 = 50;
 impl Streaming {
     /// Starts the reads and the commit that are due.
     pub(crate) fn advance(&mut self, shared: &mut Shared) {
+        shared.classifier().recheck_filtered_dependents(self.deletion_repair.keys());
         for key in std::mem::take(&mut shared.standby.dependents_to_recheck) {
             self.deletion_repair.recheck(&key, shared.ctx.now.ms);
         }
