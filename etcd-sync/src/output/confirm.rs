@@ -42,6 +42,7 @@ pub enum Unconfirmed {
 }
 
 /// A prompt, and the answer that confirms it.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Question {
     pub prompt: String,
     pub expected: String,

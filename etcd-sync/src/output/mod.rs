@@ -4,6 +4,7 @@
 //! [`Reporter`] prints as text or as one JSON document.
 
 mod confirm;
+mod decision;
 pub mod dependents;
 mod ending;
 pub mod findings;
@@ -18,6 +19,7 @@ pub mod task;
 pub mod text;
 
 pub use confirm::{Confirmation, PARTLY_DONE, Question, Unconfirmed, confirm};
+pub use decision::{Answer, Answers, Decision, Next, Stop};
 pub use ending::{CommandOutcome, CommandReport, Ending, SetOnFailure, to_json, with_report};
 pub use refusal::{OnRefusal, Refused, is_refusal, refuse};
 pub use reporter::{Reporter, announce_values_on_stdout, instruct, palette, print, remark, show, show_paragraph};

@@ -17,11 +17,11 @@ use etcd_sync_pair::write_back::{ROUNDS_MAX, SETTLE_TIME};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::commands::change::{self, Change};
+use crate::commands::change::{self, Operation};
 use crate::flags::confirm::ConfirmArgs;
 use crate::output::reverted::{self, RevertedEditsJson};
 use crate::output::site::Site;
-use crate::output::{CommandOutcome, CommandReport, Ending, Question, refuse, to_json};
+use crate::output::{Answers, CommandOutcome, CommandReport, Decision, Ending, Next, Question, refuse, to_json};
 use crate::switch::space;
 
 /// Printed if a compaction may hide further damage.
@@ -38,7 +38,7 @@ pub async fn run(config: Config, options: ConfirmArgs) -> Result<Ending> {
     let encryption = config.encryption()?;
     let keys = StateKeys::new(&config.link);
     let history = History { standby: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption };
-    Ok(change::run(&Repair { history, label: config.standby.label(), site: Site::standby(&config) }, options).await)
+    Ok(change::perform(&Repair { history, label: config.standby.label(), site: Site::standby(&config) }, options).await)
 }
 
 struct Repair<'a> {
@@ -48,40 +48,38 @@ struct Repair<'a> {
     site: Site,
 }
 
-struct Facts {
+struct Damage {
     scan: DamageScan,
     space: Option<SpaceEstimate>,
 }
 
-impl Change for Repair<'_> {
-    type Facts = Facts;
+impl Operation for Repair<'_> {
+    type Facts = Damage;
     type Plan = RepairReport;
 
-    async fn read(&self) -> Result<Facts> {
+    async fn read(&self) -> Result<Damage> {
         let record = read_snapshot(self.history.standby, self.history.keys).await;
         ensure_standby(record.context("the standby's record cannot be read")?.role_value()).or_else(refuse)?;
         let scan = self.scan().await?;
         let space = self.space().estimate_unless_negligible(repair_growth(&scan.damaged)).await;
-        Ok(Facts { scan, space })
+        Ok(Damage { scan, space })
     }
 
-    fn decide(&self, Facts { scan, space }: &Facts) -> Result<RepairReport> {
-        Ok(RepairReport { found: scan.damaged.clone(), is_complete: scan.is_complete, space: *space, repaired: None })
+    fn decide(&self, Damage { scan, space }: &Damage, _: &Answers) -> Result<Decision<RepairReport>> {
+        let DamageScan { damaged, is_complete } = scan;
+        let report = RepairReport { found: damaged.clone(), is_complete: *is_complete, space: *space, repaired: None };
+        let note = if *is_complete { "" } else { COMPACTION_NOTE };
+        Ok(Decision::new(report, text(damaged, KEYS_SHOWN) + note + &space::text(space.as_ref()), |_, _| {
+            space::check(space.as_ref(), &self.site)?;
+            if damaged.is_empty() {
+                return Ok(Next::Nothing);
+            }
+            let loss = "The changes that other clients made to these keys are reverted.";
+            Ok(Next::Confirm(Question::for_keys(damaged.len() as u64, "repair them").changing(&self.label, loss)))
+        }))
     }
 
-    fn plan_text(&self, report: &RepairReport) -> String {
-        let note = if report.is_complete { "" } else { COMPACTION_NOTE };
-        text(&report.found, KEYS_SHOWN) + note + &space::text(report.space.as_ref())
-    }
-
-    async fn question(&self, _: &mut Self::Facts, report: &mut RepairReport) -> Result<Option<Question>> {
-        space::check(report.space.as_ref(), &self.site)?;
-        let question = Question::for_keys(report.found.len() as u64, "repair them");
-        let loss = "The changes that other clients made to these keys are reverted.";
-        Ok((!report.found.is_empty()).then(|| question.changing(&self.label, loss)))
-    }
-
-    async fn execute(&self, Facts { scan, .. }: Facts, report: &mut RepairReport) -> Result<CommandOutcome> {
+    async fn execute(&self, Damage { scan, .. }: Damage, report: &mut RepairReport) -> Result<CommandOutcome> {
         let History { standby, keys, scope, .. } = self.history;
         move_roles(standby).await?;
         let mut left = scan.damaged;
