@@ -12,17 +12,19 @@ use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::compare::check::SourceRole;
 use etcd_sync_model::journal::Loss;
+use etcd_sync_model::read_error::ReadError;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_model::status::{GuardStatus, GuardStatusJson, Head, ReadError, StandbyStatus};
+use etcd_sync_model::status::{GuardStatus, GuardStatusJson, Head, StandbyStatus};
 use etcd_sync_model::workloads::WorkloadReport;
 use etcd_sync_pair::cluster::headroom;
 use etcd_sync_pair::lag::Lag;
 use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::read::read_within;
 use etcd_sync_pair::record::reversed::is_replicating_in_reverse;
 use etcd_sync_pair::record::role::role;
 use etcd_sync_pair::situation::Observer;
 use etcd_sync_pair::starting::StartWatch;
-use etcd_sync_pair::status::{ANSWER_TIMEOUT, answer_within, read_primary_status, read_standby_status};
+use etcd_sync_pair::status::{ANSWER_TIMEOUT, read_primary_status, read_standby_status};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::board::StatusBoard;
@@ -60,7 +62,7 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
             read_primary_status(&pair, ANSWER_TIMEOUT),
             Box::pin(read_standby_status(&pair, &config.shared.scope, &encryption, ANSWER_TIMEOUT)),
             timeout(ADVICE_TIMEOUT, observer.report()),
-            Box::pin(answer_within(ANSWER_TIMEOUT, read_start))
+            Box::pin(read_within(ANSWER_TIMEOUT, read_start))
         );
         if let Some(replaced) = pair.primary.replaced().or_else(|| pair.standby.replaced()) {
             return replaced;
@@ -76,12 +78,12 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
         seen.standby(standby);
         // After a promotion: the old primary may have become the standby of this cluster.
         if seen.is_promoted() && seen.primary.reachable {
-            seen.old_role = answer_within(ANSWER_TIMEOUT, role(&pair.primary)).await.ok();
+            seen.old_role = read_within(ANSWER_TIMEOUT, role(&pair.primary)).await.ok();
         }
         // Check every cluster that is not a standby, because a primary has no role key before the first switch.
         let is_standby = seen.standby.role.as_deref() == Some("standby");
         seen.is_reversed = if seen.primary.reachable && !is_standby {
-            answer_within(ANSWER_TIMEOUT, is_replicating_in_reverse(&pair)).await.ok()
+            read_within(ANSWER_TIMEOUT, is_replicating_in_reverse(&pair)).await.ok()
         } else {
             Some(false)
         };

@@ -14,14 +14,16 @@ use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::sighting::{SIGHTING_INTERVAL_MS, Sighting};
 use etcd_sync_core::revision::PrimaryRevision;
+use etcd_sync_model::read_error::ReadError;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_model::status::{Head, ReadError};
+use etcd_sync_model::status::Head;
 use etcd_sync_model::verdict::CheckRecord;
 use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::read::read_within;
 use etcd_sync_pair::record::addresses::add_members;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_pair::sighting;
-use etcd_sync_pair::status::{ANSWER_TIMEOUT, answer_within};
+use etcd_sync_pair::status::ANSWER_TIMEOUT;
 use tokio::time::sleep;
 use tracing::debug;
 
@@ -54,7 +56,7 @@ async fn record_contacts(pair: Pair) {
     let mut due = Instant::now();
     loop {
         sleep(POLL_INTERVAL).await;
-        let Ok(written) = answer_within(INTERVAL, last_write_of_leader(&pair)).await else { continue };
+        let Ok(written) = read_within(INTERVAL, last_write_of_leader(&pair)).await else { continue };
         if last_write.replace(written) != Some(written) {
             due = Instant::now() + LEADER_QUIET_MAX;
         } else if Instant::now() >= due {
@@ -73,17 +75,17 @@ async fn last_write_of_leader(Pair { standby, keys, .. }: &Pair) -> Result<Revis
 }
 
 async fn look(pair: &Pair) -> Result<(), ReadError> {
-    let record = answer_within(INTERVAL, read_snapshot(&pair.standby, &pair.keys)).await?;
+    let record = read_within(INTERVAL, read_snapshot(&pair.standby, &pair.keys)).await?;
     let is_in_reserve = record.condition.as_ref().is_some_and(|pause| pause.reason == PauseReason::QuotaReserve);
     if record.role() != Role::Standby || is_in_reserve {
         return Ok(());
     }
-    let identity = answer_within(ANSWER_TIMEOUT, pair.primary.identity()).await?;
+    let identity = read_within(ANSWER_TIMEOUT, pair.primary.identity()).await?;
     if record.checkpoint.known().is_none_or(|checkpoint| checkpoint.primary != identity.cluster_id) {
         return Ok(());
     }
     let head = Head { cluster: identity.cluster_id, revision: PrimaryRevision(identity.revision) };
-    answer_within(INTERVAL, store(pair, &record, head)).await
+    read_within(INTERVAL, store(pair, &record, head)).await
 }
 
 async fn store(pair: &Pair, record: &ClusterSnapshot, head: Head) -> Result<(), Error> {

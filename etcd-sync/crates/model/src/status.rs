@@ -1,13 +1,12 @@
 //! The status of a pair, as `etcd-sync status` and the monitor show it.
 
-use std::time::Duration;
-
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_undo_log::Reach;
 use serde::Serialize;
 
+use crate::read_error::ReadError;
 use crate::snapshot::ClusterSnapshot;
 
 #[derive(Clone, Debug)]
@@ -49,19 +48,6 @@ pub struct GuardStatusJson {
 pub struct Head {
     pub cluster: ClusterId,
     pub revision: PrimaryRevision,
-}
-
-/// The reason why a cluster was not read.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ReadError {
-    #[error("no answer within {0:?}")]
-    TimedOut(Duration),
-    /// The etcd user lacks a permission, which this error names.
-    #[error("{0}")]
-    Denied(String),
-    /// A request failed, with this error.
-    #[error("{0}")]
-    Failed(String),
 }
 
 impl GuardStatus {

@@ -11,7 +11,7 @@ use etcd_sync_core::link::side::{Direction, Side, Sides};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_model::direction::{ClusterRecord, OpenRun, Purpose, Roles, Stage, decide, without_follow_roles};
 use etcd_sync_model::journal::{Command, Run};
-use etcd_sync_model::status::ReadError;
+use etcd_sync_model::read_error::ReadError;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -19,9 +19,9 @@ use tracing::info;
 use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
 
+use crate::read::read_error;
 use crate::record::site_names::with_stored_names;
 use crate::record::snapshot::read_snapshot;
-use crate::status::read_error;
 
 /// How often the roles are polled.
 const INTERVAL: Duration = Duration::from_secs(2);

@@ -16,6 +16,7 @@ pub mod lag;
 pub mod migrate;
 pub mod pair;
 pub mod preflight;
+pub mod read;
 pub mod record;
 pub mod saved;
 pub mod sighting;

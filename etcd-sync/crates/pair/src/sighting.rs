@@ -15,9 +15,9 @@ use etcd_sync_model::status::Head;
 use tracing::debug;
 
 use crate::pair::Pair;
+use crate::read::read_within;
 use crate::record::addresses::add_members;
 use crate::record::snapshot::read_snapshot;
-use crate::status::answer_within;
 
 /// The time for which a command may be delayed by its contribution.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -26,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 /// up. Usually it writes nothing. A failure does not concern the command, whose user may be unable to write.
 pub async fn share_contact(config: &Config, pair: &Pair, head: Head) {
     let added = async {
-        if let Err(error) = answer_within(TIMEOUT, add_members(pair, config.primary.endpoints())).await {
+        if let Err(error) = read_within(TIMEOUT, add_members(pair, config.primary.endpoints())).await {
             debug!(%error, "cannot record the primary's members");
         }
     };
@@ -50,7 +50,7 @@ pub async fn contradict_silence(pair: &Pair, primary: ClusterId, revision: Optio
         }
         store(pair, &sighting).await
     };
-    if let Err(error) = answer_within(TIMEOUT, Box::pin(contradict)).await {
+    if let Err(error) = read_within(TIMEOUT, Box::pin(contradict)).await {
         debug!(%error, "cannot record that the primary is up");
     }
 }

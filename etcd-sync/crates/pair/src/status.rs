@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use common_etcd::Error;
 use common_kms::Encryption;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::status::{Head, PrimaryStatus, ReadError, StandbyStatus};
-use futures_util::TryFutureExt;
+use etcd_sync_model::read_error::ReadError;
+use etcd_sync_model::status::{Head, PrimaryStatus, StandbyStatus};
 
 use crate::guards::Guards;
 use crate::pair::Pair;
+use crate::read::read_within;
 use crate::record::role::former_primary;
 use crate::record::snapshot::read_snapshot;
 use crate::undo_log;
@@ -20,9 +20,9 @@ pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Reads the primary. `limit` applies once it has answered.
 pub async fn read_primary_status(pair: &Pair, limit: Duration) -> Result<PrimaryStatus, ReadError> {
-    let identity = answer_within(ANSWER_TIMEOUT, pair.primary.identity()).await?;
+    let identity = read_within(ANSWER_TIMEOUT, pair.primary.identity()).await?;
     let head = Head { cluster: identity.cluster_id, revision: PrimaryRevision(identity.revision) };
-    Ok(PrimaryStatus { head, former_role: answer_within(limit, former_primary(pair)).await })
+    Ok(PrimaryStatus { head, former_role: read_within(limit, former_primary(pair)).await })
 }
 
 /// Reads the standby. `limit` applies to its record, and again to its other keys.
@@ -33,22 +33,9 @@ pub async fn read_standby_status(
     limit: Duration,
 ) -> Result<StandbyStatus, ReadError> {
     let read_record = async { tokio::try_join!(read_snapshot(standby, keys), standby.identity()) };
-    let (record, identity) = answer_within(limit, read_record).await?;
+    let (record, identity) = read_within(limit, read_record).await?;
     let guards = Guards::new(standby, keys, encryption, scope);
-    let read_reach = undo_log::reach(standby, keys, &record).map_err(|error| ReadError::Failed(error.to_string()));
-    let (guards, rewind) = tokio::join!(answer_within(limit, guards.read()), tokio::time::timeout(limit, read_reach));
-    let rewind = rewind.unwrap_or(Err(ReadError::TimedOut(limit)));
+    let (guards, rewind) =
+        tokio::join!(read_within(limit, guards.read()), read_within(limit, undo_log::reach(standby, keys, &record)));
     Ok(StandbyStatus { cluster: identity.cluster_id, record, guards, rewind })
-}
-
-/// Gives a read a time limit.
-pub async fn answer_within<T>(limit: Duration, read: impl Future<Output = Result<T, Error>>) -> Result<T, ReadError> {
-    tokio::time::timeout(limit, read).await.map_err(|_| ReadError::TimedOut(limit))?.map_err(read_error)
-}
-
-pub(crate) fn read_error(error: Error) -> ReadError {
-    match error {
-        Error::PermissionDenied { .. } => ReadError::Denied(error.to_string()),
-        _ => ReadError::Failed(error.to_string()),
-    }
 }
