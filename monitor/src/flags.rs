@@ -12,7 +12,7 @@ use etcd_sync_config::args::GlobalArgs;
 use etcd_sync_config::environment::console;
 use etcd_sync_config::host::{ListenAddressArgs, load_settings};
 use etcd_sync_config::{Config, NeedsEtcd, SOURCES};
-use etcd_sync_pair::direction::Observation;
+use etcd_sync_pair::direction::ObservedRoles;
 use tokio::sync::watch;
 
 /// The examples and exit codes of the help.
@@ -129,7 +129,7 @@ pub struct MonitorConfig {
     /// The settings shared with the synchronizer.
     pub shared: Config,
     /// The latest roles of the clusters, with `--follow-roles`.
-    pub roles: Option<watch::Receiver<Observation>>,
+    pub roles: Option<watch::Receiver<ObservedRoles>>,
     pub args: MonitorArgs,
     /// The prefix that runs a command in this installation, if known.
     pub console: Option<String>,

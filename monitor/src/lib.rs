@@ -14,6 +14,7 @@ mod follow;
 mod history;
 mod http;
 mod members;
+mod memory;
 mod observe;
 mod persist;
 mod sighting;

@@ -13,17 +13,16 @@ use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::sighting::{SIGHTING_INTERVAL_MS, Sighting};
-use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::read_error::ReadError;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_model::status::Head;
 use etcd_sync_model::verdict::CheckRecord;
+use etcd_sync_pair::observe::{ANSWER_TIMEOUT, read_head};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::read::read_within;
 use etcd_sync_pair::record::addresses::add_members;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_pair::sighting;
-use etcd_sync_pair::status::ANSWER_TIMEOUT;
 use tokio::time::sleep;
 use tracing::debug;
 
@@ -80,11 +79,10 @@ async fn look(pair: &Pair) -> Result<(), ReadError> {
     if record.role() != Role::Standby || is_in_reserve {
         return Ok(());
     }
-    let identity = read_within(ANSWER_TIMEOUT, pair.primary.identity()).await?;
-    if record.checkpoint.known().is_none_or(|checkpoint| checkpoint.primary != identity.cluster_id) {
+    let head = read_head(&pair.primary, ANSWER_TIMEOUT).await?;
+    if record.known_checkpoint().is_none_or(|checkpoint| checkpoint.primary != head.cluster) {
         return Ok(());
     }
-    let head = Head { cluster: identity.cluster_id, revision: PrimaryRevision(identity.revision) };
     read_within(INTERVAL, store(pair, &record, head)).await
 }
 

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
+use etcd_sync_core::link::role::{DEMOTED, Role};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::compare::check::{Basis, CheckReport, ResourceCount, SourceRole};
 use etcd_sync_model::situation;
 use etcd_sync_model::status::GuardStatusJson;
 use etcd_sync_model::workloads::WorkloadReport;
 use etcd_sync_undo_log::Reach;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 /// The full state, for a newly opened dashboard.
 #[derive(Serialize)]
@@ -110,7 +111,9 @@ pub struct Standby {
     /// The etcd cluster ID.
     pub cluster: Option<ClusterId>,
     pub revision: Option<i64>,
-    pub role: Option<String>,
+    /// `None` if the cluster has never answered.
+    #[serde(serialize_with = "role_value")]
+    pub role: Option<Role>,
     pub phase: Option<&'static str>,
     pub leader: Option<String>,
     pub epoch: Option<StandbyRevision>,
@@ -122,6 +125,17 @@ pub struct Standby {
     pub primary_contact_ms: Option<UnixMs>,
     /// A switchover, failover or rejoin is unfinished.
     pub open_run: bool,
+}
+
+/// Serializes a role as the value of its key.
+fn role_value<S: Serializer>(role: &Option<Role>, serializer: S) -> Result<S::Ok, S::Error> {
+    match role {
+        None | Some(Role::None) => serializer.serialize_none(),
+        Some(Role::Standby) => serializer.serialize_str("standby"),
+        Some(Role::Primary) => serializer.serialize_str("primary"),
+        Some(Role::Demoted { token }) => serializer.serialize_str(&format!("{DEMOTED}{token}")),
+        Some(Role::Other(value)) => serializer.serialize_str(value),
+    }
 }
 
 /// Why replication is paused.

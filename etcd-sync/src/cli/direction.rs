@@ -8,10 +8,10 @@ use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Direction;
 use etcd_sync_model::direction::{Purpose, Roles, Stage};
-use etcd_sync_pair::direction::{self, FIRST_TIMEOUT, LATER_TIMEOUT, Observation};
+use etcd_sync_pair::direction::{self, FIRST_TIMEOUT, LATER_TIMEOUT, ObservedRoles};
 use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::read::read_within;
 use etcd_sync_pair::saved::count_saved;
-use tokio::time::timeout;
 
 use super::invocation::{CommandConfig, Invocation};
 use crate::commands::drill::flags::DrillConfig;
@@ -66,7 +66,7 @@ pub async fn apply_follow_roles(Invocation { config, mut command }: Invocation) 
 }
 
 /// Reads the roles. Retries with a longer timeout if a required cluster does not answer.
-async fn observe(config: &Config, command: &CommandConfig) -> Result<Observation> {
+async fn observe(config: &Config, command: &CommandConfig) -> Result<ObservedRoles> {
     // `rejoin` and `undo` need both clusters. They drop one cluster's data, and an unreachable cluster may have been
     // promoted more recently.
     let needs_both = matches!(command, CommandConfig::Rejoin(_) | CommandConfig::Undo(_));
@@ -134,10 +134,7 @@ async fn reverse_settings(config: &Config, command: &mut CommandConfig) -> Resul
 /// The domain's addresses before the first switch. The journal is in a cluster that may be down, which must not stop a
 /// failover.
 async fn recorded_addresses(config: &Config) -> Result<Option<BTreeSet<IpAddr>>> {
-    match timeout(JOURNAL_TIMEOUT, addresses_before(&Pair::new(config)?)).await {
-        Ok(Ok(addresses)) => Ok(addresses),
-        Ok(Err(_)) | Err(_) => Ok(None),
-    }
+    Ok(read_within(JOURNAL_TIMEOUT, addresses_before(&Pair::new(config)?)).await.ok().flatten())
 }
 
 fn is_on_command_line(flag: &str) -> bool {

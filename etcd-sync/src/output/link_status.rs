@@ -3,10 +3,10 @@
 use common_text::style::{Palette, Tone};
 use common_text::{moment, wrap};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::revision::PrimaryRevision;
+use etcd_sync_model::status::Head;
 use etcd_sync_session::SessionRefusal;
 
 use super::text::promotion_command;
@@ -46,12 +46,6 @@ pub fn end_of_replication(role: &Role, promotion: Option<&Promotion>) -> Option<
     }
 }
 
-/// The number of revisions by which the primary is ahead of the checkpoint. `None` unless this cluster is its standby.
-pub fn ahead(checkpoint: &Checkpoint, role: &Role, cluster: ClusterId, revision: PrimaryRevision) -> Option<Revision> {
-    let is_replica = *role == Role::Standby && checkpoint.primary == cluster;
-    is_replica.then_some(revision - checkpoint.revision)
-}
-
 /// Describes the primary's current revision relative to the checkpoint.
 pub fn primary_now(
     checkpoint: Option<&Checkpoint>,
@@ -64,7 +58,7 @@ pub fn primary_now(
         Some(checkpoint) if checkpoint.primary != cluster => {
             format!("{now} of another cluster ({cluster}), not comparable")
         }
-        Some(checkpoint) => match ahead(checkpoint, role, cluster, revision) {
+        Some(checkpoint) => match (Head { cluster, revision }).ahead_of(checkpoint, role) {
             Some(behind @ ..0) => format!("{now}, {} behind the checkpoint", -behind),
             Some(lag) => format!("{now}, {lag} ahead of the checkpoint"),
             None => now,

@@ -9,6 +9,7 @@ use common_runtime::clock::now_ms;
 use common_runtime::metrics::{Registry, info_metric};
 use common_text::UnixMs;
 use etcd_sync_config::certificates::ExpiryTimes;
+use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_model::compare::check::ResourceCount;
 
@@ -120,9 +121,8 @@ impl Metrics {
             self.0.gauge("etcd_sync_monitor_reachable", Some(("side", side)), f64::from(reachable));
         }
         let known = |value: bool| if standby.reachable { f64::from(value) } else { f64::NAN };
-        for role in ["standby", "primary", "none"] {
-            let has_role = standby.role.as_deref().unwrap_or("none") == role;
-            self.0.gauge("etcd_sync_monitor_role", Some(("role", role)), known(has_role));
+        for (name, role) in [("standby", Role::Standby), ("primary", Role::Primary), ("none", Role::None)] {
+            self.0.gauge("etcd_sync_monitor_role", Some(("role", name)), known(standby.role == Some(role)));
         }
         self.0.gauge("etcd_sync_monitor_protected", None, f64::from(observed.protected == Some(true)));
         self.0.gauge("etcd_sync_monitor_followed", None, observed.followed.map_or(f64::NAN, f64::from));

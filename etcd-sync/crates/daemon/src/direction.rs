@@ -6,7 +6,7 @@ use common_runtime::Shutdown;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_pair::direction::{self, DirectedConfig, Observation};
+use etcd_sync_pair::direction::{self, DirectedConfig, ObservedRoles};
 use etcd_sync_session::Start;
 use tokio::sync::watch;
 use tracing::{info, warn};
@@ -24,7 +24,7 @@ pub(super) async fn apply_follow_roles(config: Config, stop: Shutdown) -> Result
 }
 
 /// Reports the reason for waiting until the process must stop. It writes to neither cluster, not even an election key.
-pub(super) async fn wait(mut observed: watch::Receiver<Observation>, health: &Health, mut stop: Shutdown) {
+pub(super) async fn wait(mut observed: watch::Receiver<ObservedRoles>, health: &Health, mut stop: Shutdown) {
     let mut logged = None;
     loop {
         let now = observed.borrow_and_update().clone();

@@ -10,7 +10,7 @@ use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Phase, StateKeys};
-use etcd_sync_pair::record::reversed::is_replicating_in_reverse;
+use etcd_sync_pair::observe::is_replicating_in_reverse;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use tokio::time::sleep;
 use tracing::{error, info, warn};

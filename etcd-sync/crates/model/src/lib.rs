@@ -10,6 +10,7 @@ pub mod findings;
 pub mod hiding;
 pub mod hook_record;
 pub mod journal;
+pub mod observation;
 pub mod read_error;
 pub mod recovery;
 pub mod rewind;

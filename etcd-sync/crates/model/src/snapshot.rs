@@ -1,6 +1,7 @@
 //! The one view of a cluster: its role and its record of a link, at one revision.
 
 use bytes::Bytes;
+use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest};
@@ -16,10 +17,11 @@ use etcd_sync_core::link::reclaim::{Reclaim, StoredReclaim};
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::sighting::Sighting;
-use etcd_sync_core::link::state::{BadRecord, Checkpoint, Condition, PrimaryContact};
+use etcd_sync_core::link::state::{BadRecord, Checkpoint, Condition, Phase, PrimaryContact, STALLED_MS};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 
+use crate::status::Head;
 use crate::verdict::CheckRecord;
 
 /// The role of a cluster and its record of one link. The default is a cluster that etcd-sync has never written to.
@@ -94,12 +96,44 @@ impl ClusterSnapshot {
         self.role_entry.as_ref().map(|role| &role.value[..])
     }
 
+    /// The checkpoint, if it is readable.
+    pub fn known_checkpoint(&self) -> Option<&Checkpoint> {
+        if let Fact::Yes { value, .. } = &self.checkpoint { Some(value) } else { None }
+    }
+
+    /// The checkpoint, if no first sync or resync is in progress.
+    pub fn streaming(&self) -> Option<&Checkpoint> {
+        self.known_checkpoint().filter(|checkpoint| checkpoint.phase == Phase::Streaming)
+    }
+
+    /// See [`Head::ahead_of`].
+    pub fn lag(&self, primary: Head) -> Option<Revision> {
+        primary.ahead_of(self.known_checkpoint()?, &self.role())
+    }
+
+    /// The time since a leader last reached the primary. Until it records a contact, a streaming checkpoint counts as one.
+    pub fn contact_age_ms(&self, now_ms: UnixMs) -> Option<u64> {
+        let contact_ms = self.primary_contact.as_ref().map(|contact| contact.at_ms);
+        contact_ms.or(self.streaming().map(|checkpoint| checkpoint.at_ms)).map(|at_ms| now_ms.ms_since(at_ms))
+    }
+
+    /// Whether a leader that is not paused has a backlog and makes no progress.
+    pub fn is_stalled(&self, primary: Option<Head>, now_ms: UnixMs) -> bool {
+        let is_reported = self.primary_contact.as_ref().is_some_and(|contact| contact.stalled);
+        let is_contact_stale = self.contact_age_ms(now_ms).is_some_and(|age| age > STALLED_MS);
+        if self.streaming().is_none() {
+            // During a copy, the leader records contact only while it is stalled, so an old contact shows no stall.
+            return is_reported && !is_contact_stale;
+        }
+        primary.and_then(|head| self.lag(head)).is_some_and(|lag| lag > 0) && (is_reported || is_contact_stale)
+    }
+
     /// The monitor's last result, if it is about the current primary and no switch came after it. A copy deletes the
     /// result when it starts.
     pub fn current_verdict(&self) -> Option<CheckRecord> {
         let role = self.role_entry.as_ref()?;
-        let checkpoint = self.checkpoint.known()?;
-        self.verdict.known().filter(|verdict| verdict.is_current(role, &checkpoint))
+        let checkpoint = self.known_checkpoint()?;
+        self.verdict.known().filter(|verdict| verdict.is_current(role, checkpoint))
     }
 
     /// Another observer's contact with the current primary, if it came after the leader's last one.

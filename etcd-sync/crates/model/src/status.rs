@@ -1,29 +1,11 @@
-//! The status of a pair, as `etcd-sync status` and the monitor show it.
+//! The parts of a pair's status that its records do not hold.
 
 use etcd_sync_core::etcd::cluster_id::ClusterId;
+use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::revision::PrimaryRevision;
-use etcd_sync_undo_log::Reach;
 use serde::Serialize;
-
-use crate::read_error::ReadError;
-use crate::snapshot::ClusterSnapshot;
-
-#[derive(Clone, Debug)]
-pub struct PrimaryStatus {
-    pub head: Head,
-    /// Its role, if a switch to another standby has replaced it. That matters only to a cluster that still follows it.
-    pub former_role: Result<Option<Role>, ReadError>,
-}
-
-#[derive(Clone, Debug)]
-pub struct StandbyStatus {
-    pub cluster: ClusterId,
-    pub record: ClusterSnapshot,
-    pub guards: Result<GuardStatus, ReadError>,
-    /// How far back the undo log reaches.
-    pub rewind: Result<Reach, ReadError>,
-}
 
 /// The guards that are in place. They count also after a promotion, which must have lifted them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,6 +30,13 @@ pub struct GuardStatusJson {
 pub struct Head {
     pub cluster: ClusterId,
     pub revision: PrimaryRevision,
+}
+
+impl Head {
+    /// The number of revisions by which this is ahead of a cluster's checkpoint. `None` unless that is its standby.
+    pub fn ahead_of(self, checkpoint: &Checkpoint, role: &Role) -> Option<Revision> {
+        (*role == Role::Standby && checkpoint.primary == self.cluster).then_some(self.revision - checkpoint.revision)
+    }
 }
 
 impl GuardStatus {

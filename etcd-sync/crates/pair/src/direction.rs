@@ -5,12 +5,11 @@ use std::time::Duration;
 use common_etcd::{Error, Etcd, Options};
 use common_runtime::Shutdown;
 use etcd_sync_config::{Config, Connection, reload};
-use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Direction, Side, Sides};
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_model::direction::{ClusterRecord, OpenRun, Purpose, Roles, Stage, decide, without_follow_roles};
-use etcd_sync_model::journal::{Command, Run};
+use etcd_sync_model::direction::{Purpose, Roles, Stage, decide, without_follow_roles};
+use etcd_sync_model::observation::{Clusters, ObservedCluster};
 use etcd_sync_model::read_error::ReadError;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -19,9 +18,9 @@ use tracing::info;
 use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
 
-use crate::read::read_error;
+use crate::observe::read_cluster;
+use crate::read::{read_error, read_unless_silent};
 use crate::record::site_names::with_stored_names;
-use crate::record::snapshot::read_snapshot;
 
 /// How often the roles are polled.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -32,26 +31,24 @@ pub const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time limit of later readings, which must also succeed with a slow cluster.
 pub const LATER_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// One reading of both clusters.
+/// Both clusters, with the direction that their roles give the link.
 #[derive(Clone, Debug)]
-pub struct Observation {
+pub struct ObservedRoles {
     /// The direction and stage of the link.
     pub roles: Roles,
-    /// `None` if the cluster could not be read.
-    pub clusters: Sides<Option<ClusterRecord>>,
+    pub clusters: Clusters,
     labels: Sides<String>,
-    errors: Sides<Option<ReadError>>,
 }
 
-impl Observation {
+impl ObservedRoles {
     /// Two lines that name the clusters and their roles.
     pub fn text(&self) -> String {
         self.roles.text(&self.labels)
     }
 
     /// The role of a cluster. `None` if it could not be read.
-    pub fn role(&self, side: Side) -> Option<&Role> {
-        self.clusters.get(side).as_ref().map(|cluster| &cluster.role)
+    pub fn role(&self, side: Side) -> Option<Role> {
+        self.clusters.get(side).as_ref().ok().map(ObservedCluster::role)
     }
 
     /// The reason why a synchronizer waits, with the errors of the clusters that do not answer.
@@ -63,13 +60,13 @@ impl Observation {
     /// Whether a synchronized standby answers and its primary does not. The standby alone then settles the direction.
     fn is_primary_outage(&self) -> bool {
         let standby = self.clusters.get(self.roles.direction.target()).as_ref();
-        self.roles.stage == Stage::SourceUnreachable && standby.is_some_and(|standby| standby.has_checkpoint())
+        self.roles.stage == Stage::SourceUnreachable && standby.is_ok_and(ObservedCluster::has_checkpoint)
     }
 
     /// The errors of the clusters that do not answer. `None`: both answer.
     pub fn errors(&self) -> Option<String> {
         let errors = Side::BOTH.into_iter().filter_map(|side| {
-            Some(format!("Cannot read {}: {}", self.labels.get(side), self.errors.get(side).as_ref()?))
+            Some(format!("Cannot read {}: {}", self.labels.get(side), self.clusters.get(side).as_ref().err()?))
         });
         errors.reduce(|first, second| format!("{first}. {second}"))
     }
@@ -79,7 +76,7 @@ impl Observation {
 ///
 /// # Errors
 /// An endpoint or a file cannot be used. A cluster that does not answer is no error.
-pub async fn observe(config: &Config, limit: Duration) -> Result<Observation, Error> {
+pub async fn observe(config: &Config, limit: Duration) -> Result<ObservedRoles, Error> {
     Ok(PairReader::new(config, Logging::Unchanged)?.read(limit).await)
 }
 
@@ -124,7 +121,7 @@ pub struct DirectedConfig {
     /// The shutdown signal. It also fires when the process must restart with new rules or in another direction.
     pub stop: Shutdown,
     /// The latest roles; `None` without `--follow-roles`.
-    pub roles: Option<watch::Receiver<Observation>>,
+    pub roles: Option<watch::Receiver<ObservedRoles>>,
     /// The roles at startup require the program to wait. It restarts when they change.
     pub is_idle: bool,
 }
@@ -162,7 +159,7 @@ pub async fn follow(
 }
 
 /// Reads the roles now, and then again until the last receiver is dropped.
-async fn poll(config: &Config, is_idle: impl Fn(Roles) -> bool) -> Result<watch::Receiver<Observation>, Error> {
+async fn poll(config: &Config, is_idle: impl Fn(Roles) -> bool) -> Result<watch::Receiver<ObservedRoles>, Error> {
     let mut reader = PairReader::new(config, Logging::Off)?;
     let mut first = reader.read(FIRST_TIMEOUT).await;
     // If only the later readings waited long enough for a slow cluster, each of them would restart the process.
@@ -207,12 +204,11 @@ impl PairReader {
         Ok(PairReader { clusters: Sides { primary, standby }, labels, keys: StateKeys::new(&config.link) })
     }
 
-    async fn read(&mut self, limit: Duration) -> Observation {
+    async fn read(&mut self, limit: Duration) -> ObservedRoles {
         let Sides { primary, standby } = &mut self.clusters;
         let (primary, standby) = tokio::join!(primary.read(&self.keys, limit), standby.read(&self.keys, limit));
-        let errors = Sides { primary: primary.as_ref().err().cloned(), standby: standby.as_ref().err().cloned() };
-        let clusters = Sides { primary: primary.ok(), standby: standby.ok() };
-        Observation { roles: decide(&clusters), clusters, labels: self.labels.clone(), errors }
+        let clusters = Sides { primary, standby };
+        ObservedRoles { roles: decide(&clusters), clusters, labels: self.labels.clone() }
     }
 }
 
@@ -232,7 +228,7 @@ impl ClusterReader {
     /// Reads with the client that answered last. If that fails, tries all endpoints concurrently, so that one
     /// unresponsive member does not block the read. These new clients also accept a cluster that was rebuilt behind the
     /// same endpoints.
-    async fn read(&mut self, keys: &StateKeys, limit: Duration) -> Result<ClusterRecord, ReadError> {
+    async fn read(&mut self, keys: &StateKeys, limit: Duration) -> Result<ObservedCluster, ReadError> {
         if let Some(client) = self.client.take()
             && let Ok((client, record)) = read_in_time(client, keys.clone(), FIRST_TIMEOUT, self.logging).await
         {
@@ -263,41 +259,11 @@ async fn read_in_time(
     keys: StateKeys,
     limit: Duration,
     logging: Logging,
-) -> Result<(Etcd, ClusterRecord), ReadError> {
-    let read = async {
-        let give_up = async {
-            sleep(limit).await;
-            if !client.has_answered() {
-                return limit;
-            }
-            // A cluster that has answered is slow, not dead. Its role may decide the direction.
-            sleep(LATER_TIMEOUT.saturating_sub(limit)).await;
-            LATER_TIMEOUT
-        };
-        tokio::select! {
-            record = read_record(&client, &keys) => Ok(record),
-            waited = give_up => Err(waited),
-        }
+) -> Result<(Etcd, ObservedCluster), ReadError> {
+    let read = read_unless_silent(&client, limit, LATER_TIMEOUT, read_cluster(&client, &keys));
+    let cluster = match logging {
+        Logging::Unchanged => read.await?,
+        Logging::Off => read.with_subscriber(NoSubscriber::new()).await?,
     };
-    let read = match logging {
-        Logging::Unchanged => read.await,
-        Logging::Off => read.with_subscriber(NoSubscriber::new()).await,
-    };
-    let record = read.map_err(ReadError::TimedOut)?.map_err(read_error)?;
-    Ok((client, record))
-}
-
-async fn read_record(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterRecord, Error> {
-    let (identity, record) = tokio::try_join!(etcd.identity(), read_snapshot(etcd, keys))?;
-    let open_run = match &record.open_run {
-        Some(open) => {
-            let entry = etcd.get(&keys.journal_entry(&printable(&open.value))).await?.0;
-            Some(match entry.and_then(|entry| Run::decode(&entry.value).ok()).map(|run| run.command) {
-                Some(Command::Rejoin | Command::Discard) => OpenRun::Copy,
-                None | Some(Command::Switchover | Command::Failover | Command::Undo) => OpenRun::Other,
-            })
-        }
-        None => None,
-    };
-    Ok(ClusterRecord { open_run, ..ClusterRecord::of(identity.cluster_id, &record) })
+    Ok((client, cluster))
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use common_etcd::Error;
+use common_etcd::{Error, Etcd};
 use common_text::causes;
 use etcd_sync_model::read_error::ReadError;
 
@@ -14,6 +14,21 @@ pub async fn read_within<T, E: Into<AnyError>>(
     read: impl Future<Output = Result<T, E>>,
 ) -> Result<T, ReadError> {
     tokio::time::timeout(limit, read).await.map_err(|_| ReadError::TimedOut(limit))?.map_err(read_error)
+}
+
+/// Like [`read_within`], but gives up after `silence` if `etcd` has never answered. One that has is slow, not dead.
+pub async fn read_unless_silent<T, E: Into<AnyError>>(
+    etcd: &Etcd,
+    silence: Duration,
+    limit: Duration,
+    read: impl Future<Output = Result<T, E>>,
+) -> Result<T, ReadError> {
+    let mut read = Box::pin(read_within(limit, read));
+    match tokio::time::timeout(silence, &mut read).await {
+        Ok(result) => result,
+        Err(_) if etcd.has_answered() => read.await,
+        Err(_) => Err(ReadError::TimedOut(silence)),
+    }
 }
 
 /// Classifies the error of a read.

@@ -11,6 +11,7 @@ use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::sighting::Sighting;
 use etcd_sync_core::link::silence::PrimarySilence;
 use etcd_sync_core::revision::PrimaryRevision;
+use etcd_sync_model::observation::Observation;
 use etcd_sync_model::status::Head;
 use tracing::debug;
 
@@ -31,6 +32,13 @@ pub async fn share_contact(config: &Config, pair: &Pair, head: Head) {
         }
     };
     tokio::join!(Box::pin(added), contradict_silence(pair, head.cluster, Some(head.revision)));
+}
+
+/// Calls [`share_contact`] if the primary has answered.
+pub async fn share_observation(config: &Config, pair: &Pair, observation: &Observation) {
+    if let Ok(head) = observation.head {
+        Box::pin(share_contact(config, pair, head)).await;
+    }
 }
 
 /// Records a sighting if the leader reports that the primary is silent.

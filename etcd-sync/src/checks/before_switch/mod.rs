@@ -156,7 +156,7 @@ async fn gather_facts(context: &SwitchContext<'_>) -> Facts {
         Box::pin(filtered::gather(context)),
         Box::pin(revisions::is_plain(context)),
         Box::pin(api_servers::gather_lease(context)),
-        Observer::situation(&context.pair, &config.scope),
+        Observer::situation(&context.pair),
         Box::pin(context.share_contact())
     );
     let etcds = context.etcds().await;

@@ -5,11 +5,9 @@ use anyhow::{Context, Result, ensure};
 use common_etcd::Etcd;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyRange;
-use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_model::direction::ClusterRecord;
 use etcd_sync_model::role_change::RoleChange;
-use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::cluster::read::has_any;
+use etcd_sync_pair::observe::read_cluster;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::role_change::{Committed, commit, migrated};
 use etcd_sync_pair::record::snapshot::read_snapshot;
@@ -31,14 +29,11 @@ pub(super) async fn guard_if_superseded(config: &Config, namespace: &str) -> Res
     if config.scope.kubernetes_prefixes().next().is_none() || is_installed(config, own, namespace).await? {
         return Ok(());
     }
-    let (own_record, own_snapshot) = read(own, keys).await.context("this cluster's record cannot be read")?;
-    let (other_record, promoted) = read(other, keys).await.context("the other cluster's record cannot be read")?;
-    let promotion = promoted.promotion.get()?;
-    let Some(run) = superseding_run(&own_record, &other_record, promotion, own_snapshot.stored_reclaim()?)? else {
-        return Ok(());
-    };
+    let this = read_cluster(own, keys).await.context("this cluster's record cannot be read")?;
+    let promoted = read_cluster(other, keys).await.context("the other cluster's record cannot be read")?;
+    let Some(run) = superseding_run(&this, &promoted)? else { return Ok(()) };
     let changed = "another client changed this cluster's role. Check `etcd-sync status`, then install again";
-    let decided = migrated(own, keys, &own_snapshot).await?.context(changed)?;
+    let decided = migrated(own, keys, &this.record).await?.context(changed)?;
     let committed = commit(own, &decided, &RoleChange::demote(keys, &run)).await;
     ensure!(matches!(committed.context("this cluster cannot be marked as demoted")?, Committed::Applied(_)), changed);
 
@@ -54,11 +49,6 @@ pub(super) async fn guard_if_superseded(config: &Config, namespace: &str) -> Res
         Site::standby(config).or("The other cluster")
     )));
     Ok(())
-}
-
-async fn read(etcd: &Etcd, keys: &StateKeys) -> Result<(ClusterRecord, ClusterSnapshot)> {
-    let (identity, snapshot) = tokio::try_join!(etcd.identity(), read_snapshot(etcd, keys))?;
-    Ok((ClusterRecord::of(identity.cluster_id, &snapshot), snapshot))
 }
 
 /// Whether the chart's Deployment exists. Helm's own flag would not do, because Argo CD renders each sync as an installation.

@@ -2,10 +2,9 @@
 
 use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::link::reclaim::StoredReclaim;
-use etcd_sync_core::link::role::{Promotion, Role};
+use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, Phase, PrimaryContact};
-use etcd_sync_model::direction::{ClusterRecord, is_promoted_later};
+use etcd_sync_model::observation::ObservedCluster;
 use etcd_sync_model::situation::is_receiving;
 
 /// The instruction for overriding a refusal.
@@ -99,20 +98,16 @@ impl Link {
 }
 
 /// The run that promoted `other` over the cluster `own`, unless `own` has become the primary again or a standby since.
-/// `promotion` is the record of `other`, and `reclaim` that of `own`.
-pub fn superseding_run(
-    own: &ClusterRecord,
-    other: &ClusterRecord,
-    promotion: Option<Promotion>,
-    reclaim: Option<StoredReclaim>,
-) -> Result<Option<String>, BadRecord> {
-    let promotion = promotion.filter(|promotion| other.role == Role::Primary && promotion.primary == own.id);
+pub fn superseding_run(own: &ObservedCluster, other: &ObservedCluster) -> Result<Option<String>, BadRecord> {
+    let promotion = other.record.promotion.get()?;
+    let reclaim = own.record.stored_reclaim()?;
+    let promotion = promotion.filter(|promotion| other.role() == Role::Primary && promotion.primary == own.id);
     let Some(promotion) = promotion else { return Ok(None) };
-    let is_superseded = match &own.role {
+    let is_superseded = match own.role() {
         _ if reclaim.is_some_and(|reclaim| reclaim.overrides(&promotion)) => false,
-        Role::None | Role::Primary => own.promotion.is_none() || !is_promoted_later(own, other)?,
+        Role::None | Role::Primary => own.record.promotion.known().is_none() || !own.is_promoted_later(other)?,
         // An earlier attempt may have ended before the guards were set.
-        Role::Demoted { token } => *token == promotion.run,
+        Role::Demoted { token } => token == promotion.run,
         Role::Standby | Role::Other(_) => false,
     };
     Ok(is_superseded.then_some(promotion.run))

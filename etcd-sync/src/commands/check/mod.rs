@@ -2,28 +2,21 @@
 
 pub mod flags;
 
-use std::time::Duration;
-
 use anyhow::Result;
 use etcd_sync_config::Config;
-use etcd_sync_core::link::role::Role;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::compare::check::{CheckReport, SourceRole, WithSourceRole};
 use etcd_sync_model::situation::{AdviceReport, WithSituation};
 use etcd_sync_pair::compare::timed::compare;
+use etcd_sync_pair::observe::observe;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::record::role::{former_primary, role};
-use etcd_sync_pair::sighting::share_contact;
+use etcd_sync_pair::sighting::share_observation;
 use etcd_sync_pair::situation::Observer;
-use etcd_sync_pair::status::read_primary_status;
 use serde_json::Value;
 
 use self::flags::CheckArgs;
 use crate::output::text::with_visible_verdict;
 use crate::output::{CommandOutcome, CommandReport, Ending, palette};
-
-/// Time limit for reading the role of the source.
-const ROLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Compares both clusters. Exits with code 1 if they differ, or with `--fail` if the pair is not protected.
 pub async fn run(config: Config, check: CheckArgs) -> Result<Ending> {
@@ -32,7 +25,9 @@ pub async fn run(config: Config, check: CheckArgs) -> Result<Ending> {
     let error_context = "cannot compare the clusters";
     let report = compare(&pair, &config.scope, &encryption, check.deep, check.timeout, error_context).await?;
     let mut observer = Observer::for_command(&config)?;
-    let (source, advice, ()) = tokio::join!(source_role(&pair), Box::pin(observer.report()), share(&config, &pair));
+    let observation = observe(&pair).await;
+    let source = observation.source_role();
+    let (advice, ()) = tokio::join!(observer.report_of(&observation), share_observation(&config, &pair, &observation));
     let is_failing = check.fail && !advice.protected;
     let advice = (is_failing || advice.is_beyond_comparison()).then_some(advice);
     let outcome = CommandOutcome::success_if(report.consistent() && !is_failing);
@@ -74,27 +69,5 @@ impl CommandReport for CheckOutput {
         let written = self.comparison.write_json(&mut document, &self.scope, usize::MAX, None, |_| None, more);
         written.expect("writing to memory cannot fail");
         String::from_utf8_lossy(&document).into_owned()
-    }
-}
-
-/// Tells a later failover that the primary has answered.
-async fn share(config: &Config, pair: &Pair) {
-    if let Ok(primary) = read_primary_status(pair, ROLE_TIMEOUT).await {
-        Box::pin(share_contact(config, pair, primary.head)).await;
-    }
-}
-
-/// Reads whether the source was demoted. Returns `None` if this cluster is not a standby.
-async fn source_role(pair: &Pair) -> Option<SourceRole> {
-    let read = async {
-        if role(&pair.standby).await? != Role::Standby {
-            return Ok(None);
-        }
-        former_primary(pair).await.map(|role| Some(role.map_or(SourceRole::NotDemoted, |_| SourceRole::Demoted)))
-    };
-    match tokio::time::timeout(ROLE_TIMEOUT, read).await {
-        Ok(Ok(source)) => source,
-        Ok(Err(error)) => Some(SourceRole::Unknown(error.to_string())),
-        Err(_) => Some(SourceRole::Unknown(format!("no answer within {ROLE_TIMEOUT:?}"))),
     }
 }

@@ -5,10 +5,9 @@ use common_etcd::Etcd;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_model::direction::ClusterRecord;
-use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_model::observation::ObservedCluster;
+use etcd_sync_pair::observe::read_cluster;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::record::snapshot::read_snapshot;
 
 use super::context::Rejoin;
 use super::plan::{Divergence, PromotionOrder, WritesOfBoth};
@@ -18,12 +17,12 @@ impl Rejoin<'_> {
     /// Reads the records of both clusters. Fails if either cannot be read.
     pub async fn read_order(&self) -> Result<PromotionOrder> {
         let Pair { primary, standby, keys } = &self.pair;
-        let (new, new_record) = read(primary, keys).await.context("the new primary's record cannot be read")?;
-        let (old, old_record) = read(standby, keys).await.context("the old primary's record cannot be read")?;
+        let new = read(primary, keys).await.context("the new primary's record cannot be read")?;
+        let old = read(standby, keys).await.context("the old primary's record cannot be read")?;
         Ok(PromotionOrder {
-            new_open_run: new_record.open_run.as_ref().map(|run| printable(&run.value)),
-            new_promotion: new_record.promotion.get()?,
-            old_reclaim: old_record.stored_reclaim().context("the old primary's record cannot be read")?,
+            new_open_run: new.record.open_run.as_ref().map(|run| printable(&run.value)),
+            new_promotion: new.record.promotion.get()?,
+            old_reclaim: old.record.stored_reclaim().context("the old primary's record cannot be read")?,
             old,
             new,
         })
@@ -43,15 +42,11 @@ impl Rejoin<'_> {
     }
 }
 
-async fn read(etcd: &Etcd, keys: &StateKeys) -> Result<(ClusterRecord, ClusterSnapshot)> {
-    let (identity, record) = tokio::try_join!(etcd.identity(), read_snapshot(etcd, keys))?;
+async fn read(etcd: &Etcd, keys: &StateKeys) -> Result<ObservedCluster> {
+    let cluster = read_cluster(etcd, keys).await?;
     // Only a primary's promotion can be the last one.
-    let cluster = match record.role() {
-        Role::Primary => ClusterRecord::of(identity.cluster_id, &record),
-        role => ClusterRecord::new(identity.cluster_id, role, None, None),
-    };
-    match cluster.unreadable {
+    match cluster.problem().filter(|_| cluster.role() == Role::Primary) {
         Some(problem) => Err(problem.into()),
-        None => Ok((cluster, record)),
+        None => Ok(cluster),
     }
 }

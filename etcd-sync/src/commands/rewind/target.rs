@@ -64,7 +64,7 @@ impl Target {
             Side::Standby => (Pair::new(config)?.reversed(), &config.standby),
         };
         let endpoints = connection.endpoints().join(",");
-        let other = observed.role(side.other()).cloned().map_or(Peer::Unreadable(errors), Peer::Read);
+        let other = observed.role(side.other()).map_or(Peer::Unreadable(errors), Peer::Read);
         if other == Peer::Read(Role::Primary) && is_overridden(&pair).await.context("the records cannot be read")? {
             verdict = verdict.and(Err(NotServing::Superseded));
         }

@@ -6,7 +6,6 @@ mod report;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use common_runtime::clock::now_ms;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
@@ -14,18 +13,19 @@ use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_model::hook_record::HookRecord;
 use etcd_sync_model::journal::VolumePods;
 use etcd_sync_model::read_error::ReadError;
-use etcd_sync_model::situation::{self, AdviceReport};
-use etcd_sync_model::status::StandbyStatus;
+use etcd_sync_model::situation::AdviceReport;
 use etcd_sync_model::workloads::WorkloadReport;
+use etcd_sync_pair::guards::Guards;
+use etcd_sync_pair::observe::observe_within;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::ledgers::{damaged_keys, waiting_keys};
 use etcd_sync_pair::record::links::{Link, others};
 use etcd_sync_pair::saved::count_saved;
 use etcd_sync_pair::saved::reverted::reverted_edits;
-use etcd_sync_pair::sighting::share_contact;
+use etcd_sync_pair::sighting::share_observation;
 use etcd_sync_pair::situation::Observer;
 use etcd_sync_pair::starting::StartWatch;
-use etcd_sync_pair::status::{read_primary_status, read_standby_status};
+use etcd_sync_pair::undo_log;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -40,13 +40,14 @@ use crate::output::{CommandOutcome, CommandReport, Ending, palette, to_json};
 pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
     let pair = Pair::new(&config)?;
     let encryption = config.encryption_or_none();
-    let observer = Observer::for_command(&config)?;
+    let mut observer = Observer::for_command(&config)?;
     // Each request has its own time limit, and a slow standby must still get its report.
-    let standby = Box::pin(read_standby_status(&pair, &config.scope, &encryption, Duration::MAX)).await;
-    let StandbyStatus { record, guards, rewind, .. } = standby.context("the standby's record cannot be read")?;
-    let checkpoint = record.checkpoint.get()?;
-    let guards = guards.context("the standby's guards cannot be read")?;
-    let rewind = rewind.context("the undo log cannot be read")?;
+    let observation = Box::pin(observe_within(&pair, Duration::MAX, Duration::MAX)).await;
+    let record = observation.clusters.standby.clone().context("the standby's record cannot be read")?.record;
+    record.checkpoint.get()?;
+    let guards = Guards::new(&pair.standby, &pair.keys, &encryption, &config.scope);
+    let guards = guards.read().await.context("the standby's guards cannot be read")?;
+    let rewind = undo_log::reach(&pair.standby, &pair.keys, &record).await.context("the undo log cannot be read")?;
     let saved = count_saved(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
     let damage = damaged_keys(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let reverted = reverted_edits(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
@@ -57,30 +58,25 @@ pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
     let workloads = Box::pin(read_start).await.context("the workloads cannot be read")?;
     let has_volumes = record.role() == Role::Standby && !waiting.is_empty();
     let read_pods = async { if has_volumes { standby_pods(&config, &pair).await } else { VolumePods::default() } };
-    let mut observer = observer.with_standby_record(record.clone());
-    let read_hook = pair.standby.get(&pair.keys.uninstall_hook);
-    let read_primary = async {
-        let primary = read_primary_status(&pair, Duration::MAX).await?;
-        share_contact(&config, &pair, primary.head).await;
-        Ok(primary)
-    };
-    let (primary, advice, volume_pods, hook) =
-        tokio::join!(Box::pin(read_primary), observer.report(), read_pods, read_hook);
+    let (advice, volume_pods, hook, ()) = tokio::join!(
+        observer.report_of(&observation),
+        read_pods,
+        pair.standby.get(&pair.keys.uninstall_hook),
+        share_observation(&config, &pair, &observation)
+    );
     let (hook, _) = hook.context("the standby's record cannot be read")?;
     let hook = hook.map(|stored| HookRecord::decode(&stored.value));
-    let (primary, former_primary) = match primary.map(|primary| (primary.head, primary.former_role)) {
-        Ok((head, _)) if record.role() != Role::Standby => (Ok(head), None),
-        Ok((head, Ok(role))) => (Ok(head), role),
+    let (primary, former_primary) = match observation.former_primary() {
+        Ok(role) => (observation.head, role),
         // The primary's etcd user may be limited to the synchronized prefixes.
-        Ok((head, Err(ReadError::Denied(_)))) => (Ok(head), None),
-        Ok((_, Err(error))) | Err(error) => (Err(error), None),
+        Err(ReadError::Denied(_)) => (observation.head, None),
+        Err(error) => (Err(error), None),
     };
     let status = Status {
         standby_name: config.names().standby,
         link: config.link,
         others: others.iter().map(Link::text).collect(),
         record,
-        checkpoint,
         guards,
         rewind,
         primary,
@@ -89,7 +85,7 @@ pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
         reverted,
         damage: damage.into_iter().map(|(key, damage)| (printable(&key), damage)).collect(),
         waiting: waiting.len() as u64,
-        now_ms: now_ms(),
+        now_ms: observation.now_ms,
     };
     let outcome = CommandOutcome::success_if(if options.fail { advice.protected } else { status.is_replicating() });
     let report = StatusReport { status, advice, workloads, volume_pods, hook, is_verbose: options.verbose };
@@ -146,7 +142,7 @@ impl CommandReport for StatusReport {
 struct StatusReportJson<'a> {
     #[serde(flatten)]
     status: StatusJson<'a>,
-    situation: &'a situation::AdviceReport,
+    situation: &'a AdviceReport,
     workloads: Option<&'a WorkloadReport>,
     standby_volume_pods: &'a VolumePods,
     uninstall_hook: Option<HookJson<'a>>,

@@ -5,12 +5,12 @@ use common_etcd::Error;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_model::direction::{ClusterRecord, is_promoted_later};
 use etcd_sync_model::journal::Command;
+use etcd_sync_model::observation::ObservedCluster;
 use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::observe::read_cluster;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::role::role;
-use etcd_sync_pair::record::snapshot::read_snapshot;
 
 use super::plan::{UndoRefusal, may_serve};
 use crate::checks::liveness::PRIMARY_TIMEOUT;
@@ -38,11 +38,9 @@ pub async fn old_primary(pair: &Pair, cluster: ClusterId) -> Result<Role> {
 
 /// Whether the other cluster was promoted after this one, whose record is `own`.
 pub async fn is_superseded(Pair { primary, standby, keys }: &Pair, own: &ClusterSnapshot) -> Result<bool> {
-    let (other, other_identity, own_identity) =
-        tokio::try_join!(read_snapshot(primary, keys), primary.identity(), standby.identity())
-            .context("the order of the promotions cannot be read")?;
-    let other = ClusterRecord::of(other_identity.cluster_id, &other);
-    Ok(is_promoted_later(&other, &ClusterRecord::of(own_identity.cluster_id, own))?)
+    let (other, identity) = tokio::try_join!(read_cluster(primary, keys), standby.identity())
+        .context("the order of the promotions cannot be read")?;
+    Ok(other.is_promoted_later(&ObservedCluster { id: identity.cluster_id, record: own.clone(), open_run: None })?)
 }
 
 /// Compares both clusters as `discard` does, and refuses an old primary that was emptied, rebuilt or restored.

@@ -9,7 +9,7 @@ use etcd_sync_core::link::reclaim::Reclaim;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_pair::direction::{FIRST_TIMEOUT, Observation, observe};
+use etcd_sync_pair::direction::{FIRST_TIMEOUT, ObservedRoles, observe};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::role_change::Committed;
 use etcd_sync_pair::record::snapshot::read_snapshot;
@@ -38,7 +38,7 @@ pub async fn run(config: Config, options: &ReclaimArgs, undo: &UndoConfig) -> Re
     let side = side_to_reclaim(&observed)?;
     let config = if side == Side::Primary { config.reversed() } else { config };
     let pair = Pair::new(&config)?;
-    let other_role = observed.role(side.other()).cloned();
+    let other_role = observed.role(side.other());
     Ok(change::run(&ReclaimCommand { config: &config, pair: &pair, options, confirm, by, other_role }, confirm).await)
 }
 
@@ -146,7 +146,7 @@ impl<'a> Change for ReclaimCommand<'a> {
 }
 
 /// The demoted cluster or, if the command is repeated, the only one that answers.
-fn side_to_reclaim(observed: &Observation) -> Result<Side> {
+fn side_to_reclaim(observed: &ObservedRoles) -> Result<Side> {
     let demoted = Side::BOTH.into_iter().find(|side| matches!(observed.role(*side), Some(Role::Demoted { .. })));
     match (demoted, observed.role(Side::Primary), observed.role(Side::Standby)) {
         (Some(side), ..) => Ok(side),

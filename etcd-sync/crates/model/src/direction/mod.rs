@@ -9,93 +9,14 @@ mod serving;
 mod tests;
 mod text;
 
-use common_text::UnixMs;
-use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::same_id::SameId;
 use etcd_sync_core::link::side::{Direction, Side, Sides};
-use etcd_sync_core::link::state::{BadRecord, Checkpoint, Phase};
-use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
-use crate::snapshot::ClusterSnapshot;
+use crate::observation::{Clusters, ObservedCluster};
 
 pub use self::fixed::without_follow_roles;
 pub use self::serving::{NotServing, may_serve, serving_side};
-
-/// One cluster, and the link's record in it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ClusterRecord {
-    pub id: ClusterId,
-    pub role: Role,
-    /// The source cluster and revision in the last checkpoint, which survives a promotion.
-    pub checkpoint: Option<CheckpointSource>,
-    pub promotion: Option<PromotedAt>,
-    /// The unfinished run in the cluster's journal.
-    pub open_run: Option<OpenRun>,
-    /// The cluster is a standby, and a `rejoin` or `discard` made it one.
-    pub has_rejoined: bool,
-    /// The reason why the stored checkpoint or promotion is missing here, although it exists.
-    pub unreadable: Option<BadRecord>,
-}
-
-impl ClusterRecord {
-    /// Summarizes a snapshot. The kind of its open run is in the journal, so the caller adds it.
-    pub fn of(id: ClusterId, snapshot: &ClusterSnapshot) -> ClusterRecord {
-        let promotion = snapshot.promotion.known().zip(snapshot.promoted_at());
-        let promotion = promotion.map(|(promotion, revision)| PromotedAt { revision, at_ms: promotion.at_ms });
-        ClusterRecord {
-            has_rejoined: snapshot.role() == Role::Standby && snapshot.rejoin.exists(),
-            unreadable: snapshot.checkpoint.problem().or(snapshot.promotion.problem()),
-            ..ClusterRecord::new(id, snapshot.role(), snapshot.checkpoint.known().as_ref(), promotion)
-        }
-    }
-
-    /// Builds the record of a cluster without an open run or a rejoin.
-    pub fn new(
-        id: ClusterId,
-        role: Role,
-        checkpoint: Option<&Checkpoint>,
-        promotion: Option<PromotedAt>,
-    ) -> ClusterRecord {
-        let checkpoint = checkpoint.map(|last| CheckpointSource {
-            id: last.primary,
-            revision: last.revision,
-            is_complete: last.phase == Phase::Streaming,
-        });
-        ClusterRecord { id, role, checkpoint, promotion, open_run: None, has_rejoined: false, unreadable: None }
-    }
-
-    /// Whether the link has ever copied into this cluster. An unreadable record counts as a checkpoint.
-    pub fn has_checkpoint(&self) -> bool {
-        self.checkpoint.is_some() || self.unreadable.is_some()
-    }
-}
-
-/// The cluster that a checkpoint names.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CheckpointSource {
-    pub id: ClusterId,
-    /// The last revision of that cluster that was applied.
-    pub revision: PrimaryRevision,
-    /// No first sync or resync is in progress.
-    pub is_complete: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PromotedAt {
-    /// The revision of the promoted cluster.
-    pub revision: StandbyRevision,
-    /// By the clock of the host that ran the command.
-    pub at_ms: UnixMs,
-}
-
-/// The kind of an unfinished run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OpenRun {
-    /// `rejoin` or `discard`, which run an embedded synchronizer.
-    Copy,
-    Other,
-}
 
 /// The stage of a link in its direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -150,23 +71,24 @@ pub struct Roles {
     only_source_has_run: bool,
 }
 
-/// Decides the direction and stage of a link. An unreachable cluster is `None`.
-pub fn decide(clusters: &Sides<Option<ClusterRecord>>) -> Roles {
-    let direction = direction(clusters.primary.as_ref(), clusters.standby.as_ref());
-    let source = clusters.get(direction.source()).as_ref();
-    let target = clusters.get(direction.target()).as_ref();
-    let has_run = |cluster: Option<&ClusterRecord>| cluster.is_some_and(|cluster| cluster.open_run.is_some());
+/// Decides the direction and stage of a link.
+pub fn decide(clusters: &Clusters) -> Roles {
+    let read = |side: Side| clusters.get(side).as_ref().ok();
+    let direction = direction(read(Side::Primary), read(Side::Standby));
+    let source = read(direction.source());
+    let target = read(direction.target());
+    let has_run = |cluster: Option<&ObservedCluster>| cluster.is_some_and(|cluster| cluster.open_run.is_some());
     let is_stranded = |side: &Side| {
-        let is_demoted = clusters.get(*side).as_ref().is_some_and(|found| matches!(found.role, Role::Demoted { .. }));
-        is_demoted && clusters.get(side.other()).is_none()
+        let is_demoted = read(*side).is_some_and(|found| matches!(found.role(), Role::Demoted { .. }));
+        is_demoted && read(side.other()).is_none()
     };
     Roles {
         direction,
         stranded: Side::BOTH.into_iter().find(is_stranded),
-        target_is_complete: target.and_then(|target| target.checkpoint.as_ref()).is_some_and(|last| last.is_complete),
+        target_is_complete: target.is_some_and(|target| target.record.streaming().is_some()),
         stage: stage(direction, source, target),
-        reachable: Sides { primary: clusters.primary.is_some(), standby: clusters.standby.is_some() },
-        source_was_promoted: source.is_some_and(|source| source.role == Role::Primary),
+        reachable: Sides { primary: clusters.primary.is_ok(), standby: clusters.standby.is_ok() },
+        source_was_promoted: source.is_some_and(|source| source.role() == Role::Primary),
         only_source_has_run: has_run(source) && !has_run(target),
     }
 }
@@ -216,38 +138,38 @@ impl Roles {
     }
 }
 
-fn direction(primary: Option<&ClusterRecord>, standby: Option<&ClusterRecord>) -> Direction {
+fn direction(primary: Option<&ObservedCluster>, standby: Option<&ObservedCluster>) -> Direction {
     let reversed = match (primary, standby) {
         (Some(primary), Some(standby)) if primary.id == standby.id => false,
-        (Some(primary), Some(standby)) => match (&primary.role, &standby.role) {
+        (Some(primary), Some(standby)) => match (primary.role(), standby.role()) {
             (_, Role::Standby) => awaits_rejoin(standby, primary),
             (Role::Standby, _) => !awaits_rejoin(primary, standby),
             // Commands that depend on an unknown order fail when they read it.
-            (Role::Primary, Role::Primary) => is_promoted_later(primary, standby) == Ok(true),
+            (Role::Primary, Role::Primary) => primary.is_promoted_later(standby) == Ok(true),
             (_, Role::Primary) => false,
             (_, Role::Demoted { .. }) => true,
             _ => is_promoted_on_link(primary),
         },
-        (Some(primary), None) => primary.role == Role::Standby || is_promoted_on_link(primary),
-        (None, Some(standby)) => matches!(standby.role, Role::Demoted { .. }),
+        (Some(primary), None) => primary.role() == Role::Standby || is_promoted_on_link(primary),
+        (None, Some(standby)) => matches!(standby.role(), Role::Demoted { .. }),
         (None, None) => false,
     };
     if reversed { Direction::Reversed } else { Direction::Configured }
 }
 
-fn stage(direction: Direction, source: Option<&ClusterRecord>, target: Option<&ClusterRecord>) -> Stage {
+fn stage(direction: Direction, source: Option<&ObservedCluster>, target: Option<&ObservedCluster>) -> Stage {
     let Some(target) = target else { return Stage::Unknown };
     let is_configured = direction == Direction::Configured;
-    match (&target.role, source) {
+    match (target.role(), source) {
         (_, Some(source)) if source.id == target.id => Stage::SameId(SameId(source.id)),
-        (Role::Standby, Some(source)) if source.role == Role::Standby => Stage::Invalid,
-        (Role::Standby, _) if target.open_run == Some(OpenRun::Copy) => Stage::Rejoining,
+        (Role::Standby, Some(source)) if source.role() == Role::Standby => Stage::Invalid,
+        (Role::Standby, _) if target.is_rejoining() => Stage::Rejoining,
         (Role::Standby, None) => Stage::SourceUnreachable,
         // In the configured direction, a source that differs from the checkpoint still counts as replicating, because
         // the synchronizer asks for an approval in that case.
-        (Role::Standby, Some(source)) if is_configured || follows(target, source) => Stage::Replicating,
+        (Role::Standby, Some(source)) if is_configured || target.follows(source) => Stage::Replicating,
         (Role::Standby, Some(_)) => Stage::OtherSource,
-        (Role::Primary, Some(source)) if matches!(source.role, Role::None | Role::Primary) => Stage::TwoPrimaries,
+        (Role::Primary, Some(source)) if matches!(source.role(), Role::None | Role::Primary) => Stage::TwoPrimaries,
         (Role::Primary, _) => Stage::Promoted,
         (Role::None, None) => Stage::Unknown,
         (Role::None, Some(_)) if is_configured => Stage::Replicating,
@@ -255,34 +177,11 @@ fn stage(direction: Direction, source: Option<&ClusterRecord>, target: Option<&C
     }
 }
 
-fn follows(cluster: &ClusterRecord, other: &ClusterRecord) -> bool {
-    cluster.checkpoint.as_ref().is_some_and(|followed| followed.id == other.id)
-}
-
-fn is_promoted_on_link(cluster: &ClusterRecord) -> bool {
-    cluster.role == Role::Primary && cluster.has_checkpoint()
+fn is_promoted_on_link(cluster: &ObservedCluster) -> bool {
+    cluster.role() == Role::Primary && cluster.has_checkpoint()
 }
 
 /// Whether another link has made `old` a standby of `promoted`, and this link has not rejoined yet.
-fn awaits_rejoin(old: &ClusterRecord, promoted: &ClusterRecord) -> bool {
-    !old.has_checkpoint() && promoted.role == Role::Primary && follows(promoted, old)
-}
-
-/// Whether `cluster` was promoted later than `other`. That is the case if its checkpoint has reached the revision of
-/// the other's promotion. Timestamps are compared only if the revisions are inconclusive, as after a restore.
-///
-/// # Errors
-/// A checkpoint or a promotion is unreadable.
-pub fn is_promoted_later(cluster: &ClusterRecord, other: &ClusterRecord) -> Result<bool, BadRecord> {
-    if let Some(problem) = cluster.unreadable.as_ref().or(other.unreadable.as_ref()) {
-        return Err(problem.clone());
-    }
-    let rank = |cluster: &ClusterRecord, other: &ClusterRecord| {
-        let revisions = cluster.checkpoint.as_ref().zip(other.promotion);
-        let has_copied =
-            revisions.is_some_and(|(followed, promoted)| followed.revision >= promoted.revision.reversed());
-        let follows = follows(cluster, other);
-        (cluster.checkpoint.is_some(), follows && has_copied, cluster.promotion.map(|promoted| promoted.at_ms), follows)
-    };
-    Ok(rank(cluster, other) > rank(other, cluster))
+fn awaits_rejoin(old: &ObservedCluster, promoted: &ObservedCluster) -> bool {
+    !old.has_checkpoint() && promoted.role() == Role::Primary && promoted.follows(old)
 }

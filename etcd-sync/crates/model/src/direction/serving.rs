@@ -1,10 +1,11 @@
 //! The cluster to which `rewind restore` writes.
 
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_core::link::side::Side;
 
+use super::Purpose;
 use super::fixed::without_follow_roles;
-use super::{ClusterRecord, Purpose, follows, is_promoted_later};
+use crate::observation::{Clusters, ObservedCluster};
 
 /// The reason why a cluster must not get restored objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,15 +26,15 @@ pub enum NotServing {
     OtherCluster,
 }
 
-/// Returns the side of the cluster that serves users, and whether the records allow a write to it. An unreadable cluster
-/// is `None`. Like `rejoin`, this accepts the configuration from before a switch.
-pub fn serving_side(clusters: &Sides<Option<ClusterRecord>>) -> (Side, Result<(), NotServing>) {
+/// Returns the side of the cluster that serves users, and whether the records allow a write to it.
+/// Like `rejoin`, this accepts the configuration from before a switch.
+pub fn serving_side(clusters: &Clusters) -> (Side, Result<(), NotServing>) {
     let side = match without_follow_roles(clusters, Purpose::NextStandby) {
         Some(direction) => direction.source(),
-        None if clusters.standby.as_ref().is_some_and(|found| found.role == Role::Primary) => Side::Standby,
+        None if clusters.standby.as_ref().is_ok_and(|found| found.role() == Role::Primary) => Side::Standby,
         None => Side::Primary,
     };
-    (side, check(clusters.get(side).as_ref(), clusters.get(side.other()).as_ref()))
+    (side, check(clusters.get(side).as_ref().ok(), clusters.get(side.other()).as_ref().ok()))
 }
 
 /// Whether a cluster's own role allows writes for users.
@@ -46,21 +47,21 @@ pub fn may_serve(role: &Role) -> Result<(), NotServing> {
     }
 }
 
-fn check(target: Option<&ClusterRecord>, other: Option<&ClusterRecord>) -> Result<(), NotServing> {
+fn check(target: Option<&ObservedCluster>, other: Option<&ObservedCluster>) -> Result<(), NotServing> {
     let target = target.ok_or(NotServing::Unreadable)?;
-    may_serve(&target.role)?;
+    may_serve(&target.role())?;
     let Some(other) = other else { return Ok(()) };
-    match other.role {
-        Role::Standby if other.unreadable.is_some() => Err(NotServing::UnreadableRecord),
-        Role::Standby if other.checkpoint.is_some() && !follows(other, target) => Err(NotServing::OtherCluster),
-        Role::Primary if target.role == Role::None => Err(NotServing::Superseded),
-        Role::Primary => match is_promoted_later(target, other) {
+    match other.role() {
+        Role::Standby if other.problem().is_some() => Err(NotServing::UnreadableRecord),
+        Role::Standby if other.has_checkpoint() && !other.follows(target) => Err(NotServing::OtherCluster),
+        Role::Primary if target.role() == Role::None => Err(NotServing::Superseded),
+        Role::Primary => match target.is_promoted_later(other) {
             Ok(true) => Ok(()),
             Ok(false) => Err(NotServing::Superseded),
             Err(_) => Err(NotServing::UnreadableRecord),
         },
         // The other cluster was demoted in favour of a promoted one.
-        Role::Demoted { .. } if target.role == Role::None => Err(NotServing::OtherCluster),
+        Role::Demoted { .. } if target.role() == Role::None => Err(NotServing::OtherCluster),
         _ => Ok(()),
     }
 }

@@ -1,73 +1,37 @@
-use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::Revision;
-use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
+use etcd_sync_core::link::fact::Fact;
+use etcd_sync_core::link::state::Phase;
 
 use super::Direction::{Configured, Reversed};
 use super::*;
+use crate::observation::tests::cluster;
+use crate::read_error::ReadError;
+use crate::situation::{OpenRun, RunCommand};
 
-type Clusters = Sides<Option<ClusterRecord>>;
+const DOWN: Result<ObservedCluster, ReadError> = Err(ReadError::Skipped("down"));
+const REJOIN: Option<OpenRun> = Some(OpenRun { command: RunCommand::Rejoin, is_executing: false });
+const FAILOVER: Option<OpenRun> = Some(OpenRun { command: RunCommand::Failover, is_executing: false });
 
-fn cluster(id: &str, role: Role) -> ClusterRecord {
-    ClusterRecord {
-        id: id.parse().unwrap(),
-        role,
-        checkpoint: None,
-        promotion: None,
-        open_run: None,
-        has_rejoined: false,
-        unreadable: None,
-    }
-}
-
-fn standby(id: &str, of: &str) -> ClusterRecord {
-    ClusterRecord {
-        checkpoint: Some(CheckpointSource {
-            id: of.parse().unwrap(),
-            revision: PrimaryRevision(10),
-            is_complete: true,
-        }),
-        ..cluster(id, Role::Standby)
-    }
+fn standby(id: &str, of: &str) -> ObservedCluster {
+    cluster(id, "standby").copied(of, 10)
 }
 
 /// A cluster that had copied revision `copied` of `over` when it was promoted at its own revision `revision`.
-fn promoted(id: &str, over: &str, copied: Revision, revision: Revision, at_ms: u64) -> ClusterRecord {
-    ClusterRecord {
-        checkpoint: Some(CheckpointSource {
-            id: over.parse().unwrap(),
-            revision: PrimaryRevision(copied),
-            is_complete: true,
-        }),
-        promotion: Some(PromotedAt { revision: StandbyRevision(revision), at_ms: UnixMs(at_ms) }),
-        ..cluster(id, Role::Primary)
-    }
+fn promoted(id: &str, over: &str, copied: Revision, revision: Revision, at_ms: u64) -> ObservedCluster {
+    cluster(id, "primary").copied(over, copied).promoted(revision, at_ms)
 }
 
-fn demoted() -> Role {
-    Role::Demoted { token: "run".into() }
+fn roles(primary: Option<&ObservedCluster>, standby: Option<&ObservedCluster>) -> Roles {
+    decide(&Sides { primary, standby }.map(|cluster| cluster.cloned().map_or(DOWN, Ok)))
 }
 
-fn roles(primary: Option<&ClusterRecord>, standby: Option<&ClusterRecord>) -> Roles {
-    decide(&Sides { primary: primary.cloned(), standby: standby.cloned() })
-}
-
-fn every_record(id: &str, peer: &str) -> Vec<Option<ClusterRecord>> {
-    let followed = |id: &str, revision| Some(CheckpointSource { id: id.parse().unwrap(), revision, is_complete: true });
-    let promoted = |at_ms| Some(PromotedAt { revision: StandbyRevision(20), at_ms });
-    let mut all = vec![None];
-    for role in [Role::None, Role::Standby, Role::Primary, demoted(), Role::Other("x".into())] {
-        for checkpoint in [
-            None,
-            followed(peer, PrimaryRevision(10)),
-            followed(peer, PrimaryRevision(30)),
-            followed("c", PrimaryRevision(30)),
-        ] {
-            for promotion in [None, promoted(UnixMs(1)), promoted(UnixMs(2))] {
-                for open_run in [None, Some(OpenRun::Copy), Some(OpenRun::Other)] {
-                    let role = role.clone();
-                    let checkpoint = checkpoint.clone();
-                    all.push(Some(ClusterRecord { checkpoint, promotion, open_run, ..cluster(id, role) }));
-                }
+fn every_record(id: &str, peer: &str) -> Vec<Result<ObservedCluster, ReadError>> {
+    let mut all = vec![DOWN];
+    for role in ["", "standby", "primary", "demoted:run", "x"] {
+        let new = || cluster(id, role);
+        for copy in [new(), new().copied(peer, 10), new().copied(peer, 30), new().copied("c", 30)] {
+            for found in [copy.clone(), copy.clone().promoted(20, 1), copy.promoted(20, 2)] {
+                all.extend([None, REJOIN, FAILOVER].map(|open_run| Ok(ObservedCluster { open_run, ..found.clone() })));
             }
         }
     }
@@ -87,13 +51,13 @@ fn synchronizer_starts_only_if_its_target_is_a_standby_or_a_new_cluster() {
         let Some(direction) = decide(&clusters).for_synchronizer(None) else { continue };
         let source = clusters.get(direction.source());
         let target = clusters.get(direction.target()).as_ref().unwrap();
-        assert!(source.as_ref().is_none_or(|source| source.role != Role::Standby), "{clusters:?}");
-        match (direction, &target.role) {
+        assert!(source.as_ref().ok().is_none_or(|source| source.role() != Role::Standby), "{clusters:?}");
+        match (direction, target.role()) {
             (Configured, Role::None) => assert!(!is_promoted_on_link(source.as_ref().unwrap()), "{clusters:?}"),
-            (_, Role::Standby) => assert_ne!(target.open_run, Some(OpenRun::Copy), "{clusters:?}"),
+            (_, Role::Standby) => assert!(!target.is_rejoining(), "{clusters:?}"),
             _ => panic!("{clusters:?}"),
         }
-        assert!(direction == Configured || follows(target, source.as_ref().unwrap()), "{clusters:?}");
+        assert!(direction == Configured || target.follows(source.as_ref().unwrap()), "{clusters:?}");
     }
 }
 
@@ -112,10 +76,10 @@ fn direction_is_stable_while_the_records_are_unchanged() {
 fn running_synchronizer_stops_when_its_target_is_not_a_standby() {
     for clusters in every_pair() {
         for current in [Configured, Reversed] {
-            let Some(target) = clusters.get(current.target()) else { continue };
-            let is_new = current == Configured && target.role == Role::None;
+            let Ok(target) = clusters.get(current.target()) else { continue };
+            let is_new = current == Configured && target.role() == Role::None;
             let keeps_direction = decide(&clusters).for_synchronizer(Some(current)) == Some(current);
-            assert!(!keeps_direction || is_new || target.role == Role::Standby, "{clusters:?}");
+            assert!(!keeps_direction || is_new || target.role() == Role::Standby, "{clusters:?}");
         }
     }
 }
@@ -124,12 +88,12 @@ fn running_synchronizer_stops_when_its_target_is_not_a_standby() {
 fn outage_does_not_stop_or_reverse_a_running_link() {
     for clusters in every_pair().filter(|clusters| decide(clusters).stage == Stage::Replicating) {
         let direction = decide(&clusters).direction;
-        if clusters.get(direction.target()).as_ref().unwrap().role != Role::Standby {
+        if clusters.get(direction.target()).as_ref().unwrap().role() != Role::Standby {
             continue;
         }
         for down in [&[Side::Primary][..], &[Side::Standby], &Side::BOTH] {
             let mut seen = clusters.clone();
-            down.iter().for_each(|side| *seen.get_mut(*side) = None);
+            down.iter().for_each(|side| *seen.get_mut(*side) = DOWN);
             let roles = decide(&seen);
             assert_eq!(roles.for_synchronizer(Some(direction)), Some(direction), "{seen:?}");
             assert_eq!(roles.for_monitor(direction), direction, "{seen:?}");
@@ -141,19 +105,19 @@ fn outage_does_not_stop_or_reverse_a_running_link() {
 
 #[test]
 fn each_rejoin_reverses_the_direction() {
-    let new = cluster("a", Role::None);
+    let new = cluster("a", "");
     let b = promoted("b", "a", 10, 50, 1);
-    let rejoining = ClusterRecord { open_run: Some(OpenRun::Copy), ..standby("a", "b") };
+    let rejoining = ObservedCluster { open_run: REJOIN, ..standby("a", "b") };
     let a = promoted("a", "b", 60, 90, 2);
-    let b_demoted = ClusterRecord { role: demoted(), ..b.clone() };
+    let b_demoted = cluster("b", "demoted:run").copied("a", 10).promoted(50, 1);
     let rejoin = Purpose::Rejoin { switched_back: false };
     // The last column is the direction in which `rejoin` runs.
     for (primary, other, direction, stage, rejoin_direction) in [
-        (Some(&new), Some(&cluster("b", Role::None)), Configured, Stage::Replicating, Reversed),
+        (Some(&new), Some(&cluster("b", "")), Configured, Stage::Replicating, Reversed),
         (None, Some(&standby("b", "a")), Configured, Stage::SourceUnreachable, Configured),
         (None, Some(&b), Configured, Stage::Promoted, Reversed),
         (Some(&new), Some(&b), Configured, Stage::TwoPrimaries, Reversed),
-        (Some(&cluster("a", Role::Standby)), Some(&b), Configured, Stage::Promoted, Reversed),
+        (Some(&cluster("a", "standby")), Some(&b), Configured, Stage::Promoted, Reversed),
         (Some(&rejoining), Some(&b), Reversed, Stage::Rejoining, Reversed),
         (Some(&standby("a", "b")), Some(&b), Reversed, Stage::Replicating, Reversed),
         (Some(&standby("a", "b")), None, Reversed, Stage::SourceUnreachable, Reversed),
@@ -161,7 +125,7 @@ fn each_rejoin_reverses_the_direction() {
         (Some(&standby("a", "b")), Some(&b_demoted), Reversed, Stage::Replicating, Configured),
         (Some(&a), Some(&b_demoted), Reversed, Stage::Promoted, Configured),
         (Some(&a), Some(&b), Reversed, Stage::TwoPrimaries, Configured),
-        (Some(&a), Some(&cluster("d", Role::None)), Reversed, Stage::TwoPrimaries, Configured),
+        (Some(&a), Some(&cluster("d", "")), Reversed, Stage::TwoPrimaries, Configured),
         (Some(&a), Some(&standby("b", "a")), Configured, Stage::Replicating, Configured),
     ] {
         let roles = roles(primary, other);
@@ -172,7 +136,7 @@ fn each_rejoin_reverses_the_direction() {
 
 #[test]
 fn rejoin_has_no_direction_while_a_cluster_is_unreadable() {
-    for clusters in every_pair().filter(|clusters| clusters.primary.is_none() || clusters.standby.is_none()) {
+    for clusters in every_pair().filter(|clusters| clusters.primary.is_err() || clusters.standby.is_err()) {
         for purpose in [Purpose::Rejoin { switched_back: false }, Purpose::NextStandby] {
             assert_eq!(without_follow_roles(&clusters, purpose), None, "{clusters:?}");
         }
@@ -183,14 +147,15 @@ fn rejoin_has_no_direction_while_a_cluster_is_unreadable() {
 fn rejoin_never_targets_the_cluster_that_was_promoted_last() {
     let purpose = Purpose::Rejoin { switched_back: false };
     for clusters in every_pair() {
-        let (Some(primary), Some(standby)) = (&clusters.primary, &clusters.standby) else { continue };
-        let is_promoted = |cluster: &ClusterRecord| cluster.role == Role::Primary && cluster.promotion.is_some();
+        let (Ok(primary), Ok(standby)) = (&clusters.primary, &clusters.standby) else { continue };
+        let is_promoted =
+            |cluster: &ObservedCluster| cluster.role() == Role::Primary && cluster.record.promotion.exists();
         if primary.id == standby.id || !is_promoted(primary) || !is_promoted(standby) {
             continue;
         }
         for direction in [without_follow_roles(&clusters, purpose).unwrap(), decide(&clusters).for_command(purpose)] {
             let [source, target] = [direction.source(), direction.target()].map(|side| clusters.get(side).as_ref());
-            assert_eq!(is_promoted_later(target.unwrap(), source.unwrap()), Ok(false), "{clusters:?}");
+            assert_eq!(target.unwrap().is_promoted_later(source.unwrap()), Ok(false), "{clusters:?}");
         }
     }
 }
@@ -198,7 +163,8 @@ fn rejoin_never_targets_the_cluster_that_was_promoted_last() {
 #[test]
 fn incomplete_standby_is_not_taken_for_one_that_serves_users() {
     let mut copying = standby("a", "b");
-    copying.checkpoint.as_mut().unwrap().is_complete = false;
+    let Fact::Yes { value: checkpoint, .. } = &mut copying.record.checkpoint else { panic!("no checkpoint") };
+    checkpoint.phase = Phase::Resync;
     let roles = roles(Some(&copying), Some(&promoted("b", "a", 10, 50, 1)));
     assert_eq!(roles.for_command(Purpose::Rejoin { switched_back: true }), Reversed);
 }
@@ -219,7 +185,7 @@ fn command_direction_targets_the_promoted_cluster_or_the_unfinished_run() {
     assert_eq!(rejoined.for_command(Purpose::NextStandby), Reversed);
     assert_eq!(rejoined.for_command(Purpose::Rejoin { switched_back: true }), Configured);
 
-    let saving = ClusterRecord { open_run: Some(OpenRun::Copy), ..cluster("a", Role::None) };
+    let saving = ObservedCluster { open_run: REJOIN, ..cluster("a", "") };
     let interrupted = roles(Some(&saving), Some(&b));
     assert_eq!(interrupted.for_command(Purpose::OpenRun), Reversed);
     assert_eq!(interrupted.for_command(Purpose::Promotion), Configured);

@@ -23,7 +23,7 @@ pub use self::installation::{Installation, LOSE_ITS_WRITES};
 pub use self::report::{AdviceReport, WithSituation, not_protected};
 pub use self::state::{
     ClusterRole, ClusterState, DirectWrites, LastCheck, Obstacle, OpenRun, PairState, Pause, Promoted, RunCommand,
-    Source, is_receiving, is_stalled,
+    Source, is_receiving,
 };
 
 /// A situation and the options for resolving it.

@@ -3,7 +3,7 @@
 use common_text::UnixMs;
 use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::side::{Side, Sides};
-use etcd_sync_core::link::state::{Phase, PrimaryContact, STALLED_MS};
+use etcd_sync_core::link::state::{Phase, PrimaryContact};
 use etcd_sync_core::revision::PrimaryRevision;
 
 use super::defect::Defect;
@@ -39,8 +39,6 @@ pub struct ClusterState {
     pub is_stalled: bool,
     /// The most urgent defect. It counts only while the cluster follows its primary.
     pub defect: Option<Defect>,
-    /// The cluster's primary has had an API server.
-    pub needs_api_server: bool,
     /// The cluster has rejoined, and no synchronizer has written to it since.
     pub has_just_rejoined: bool,
     /// `undo --reclaim` on the other cluster has overridden this cluster's promotion, or its unfinished switchover.
@@ -193,18 +191,6 @@ impl PairState {
             }
         }
         self
-    }
-}
-
-/// Whether a leader that is not paused makes no progress. `reported` means that the leader recorded a stall, and
-/// `contact_age_ms` is the time since its last recorded contact with the primary.
-pub fn is_stalled(phase: Option<Phase>, is_behind: bool, reported: bool, contact_age_ms: Option<u64>) -> bool {
-    let is_contact_stale = contact_age_ms.is_some_and(|age| age > STALLED_MS);
-    match phase {
-        Some(Phase::Streaming) => is_behind && (reported || is_contact_stale),
-        // During a copy, the leader records contact with the primary only while it is stalled. An old contact therefore
-        // does not indicate a stall.
-        _ => reported && !is_contact_stale,
     }
 }
 

@@ -16,9 +16,9 @@ use etcd_sync_model::snapshot::ClusterSnapshot;
 
 use super::check_error::CheckError;
 use crate::cluster::headroom;
+use crate::observe::is_replicating_in_reverse;
 use crate::pair::Pair;
 use crate::record::ledgers::verify_witness;
-use crate::record::reversed::is_replicating_in_reverse;
 use crate::record::snapshot::read_snapshot;
 
 /// How often a comparison checks whether a copy has begun.

@@ -9,7 +9,7 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::overlap::{self, OtherLink, Overlap, ScopeRecord};
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
+use etcd_sync_core::link::state::{Checkpoint, StateKeys};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::situation::is_receiving;
 use etcd_sync_model::snapshot::ClusterSnapshot;
@@ -103,8 +103,7 @@ pub async fn from_same_primary(standby: &Etcd, keys: &StateKeys) -> Result<Vec<(
 
 /// Whether a link has a leader, is not paused, and has finished its copy.
 pub fn is_streaming(record: &ClusterSnapshot) -> bool {
-    let phase = record.checkpoint.known().map(|checkpoint| checkpoint.phase);
-    !record.candidates.is_empty() && record.condition.is_none() && phase == Some(Phase::Streaming)
+    !record.candidates.is_empty() && record.condition.is_none() && record.streaming().is_some()
 }
 
 /// The links that replicate into this cluster, if it is a standby. A standby must not be used as a primary.

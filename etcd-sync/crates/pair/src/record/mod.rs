@@ -5,7 +5,6 @@ pub mod history;
 pub mod identity;
 pub mod ledgers;
 pub mod links;
-pub mod reversed;
 pub mod role;
 pub mod role_change;
 pub mod site_names;

@@ -3,6 +3,8 @@
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_model::journal::{Run, State};
+use etcd_sync_model::observation::Demotion;
 
 use crate::cluster::read::link_names;
 use crate::migrate::stored_roles;
@@ -13,15 +15,20 @@ pub async fn role(etcd: &Etcd) -> Result<Role, Error> {
     Ok(Role::of_key(stored_roles(etcd, 0).await?.role()))
 }
 
-/// The role of the configured primary, if it was demoted in favour of another standby or is a standby itself. A
-/// demotion by a switchover to this standby, whose run is in this standby's journal, gives `None`.
-pub async fn former_primary(Pair { primary, standby, .. }: &Pair) -> Result<Option<Role>, Error> {
+/// The role of the configured primary, if it was demoted in favour of another standby or is a standby itself.
+pub async fn former_primary(Pair { primary, standby, keys }: &Pair) -> Result<Option<Role>, Error> {
     let role = role(primary).await?;
     let Role::Demoted { token } = &role else { return Ok((role == Role::Standby).then_some(role)) };
+    Ok((demotion(standby, keys, token).await? == Demotion::ForOther).then_some(role))
+}
+
+/// Looks in the journals of a standby for the run that has demoted its source.
+pub(crate) async fn demotion(standby: &Etcd, keys: &StateKeys, run: &str) -> Result<Demotion, Error> {
     for name in link_names(standby, 0).await? {
-        if standby.get(&StateKeys::new(&name).journal_entry(token)).await?.0.is_some() {
-            return Ok(None);
-        }
+        let link = StateKeys::new(&name);
+        let (Some(entry), _) = standby.get(&link.journal_entry(run)).await? else { continue };
+        let is_abandoned = link == *keys && Run::decode(&entry.value).is_ok_and(|run| run.state == State::Abandoned);
+        return Ok(if is_abandoned { Demotion::Abandoned } else { Demotion::ForStandby });
     }
-    Ok(Some(role))
+    Ok(Demotion::ForOther)
 }

@@ -28,8 +28,8 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::snapshot::{Candidate, ClusterSnapshot};
 use etcd_sync_model::verdict::CheckRecord;
-use futures_util::future::try_join_all;
 
+use crate::cluster::read::get_existing;
 use crate::migrate::stored_roles;
 
 /// Time limit and delay for retrying a read after a compaction.
@@ -81,8 +81,8 @@ async fn read_once(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterSnapshot, Err
     let revision = reply.revision;
     let reclaim_key = Bytes::from_static(RECLAIM);
     let link_role_key = link_role_key(keys);
-    // Read these separately, because the cluster's `--max-txn-ops` may be low.
-    let singles = [
+    // Read these in batches, because the cluster's `--max-txn-ops` may be low.
+    let others = [
         &keys.history,
         &keys.approval_request,
         &keys.approval,
@@ -99,10 +99,10 @@ async fn read_once(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterSnapshot, Err
         &reclaim_key,
         &link_role_key,
     ];
-    let singles = singles.map(|key| etcd.read(ReadRange::single(key.clone(), false, revision)));
     let election = ReadRange { range: KeyRange::prefix(&keys.leader_prefix), limit: 0, keys_only: false, revision };
-    let (singles, election) = tokio::try_join!(try_join_all(singles), etcd.read(election))?;
-    let entries = reply.gets.into_iter().flatten().chain(singles.into_iter().flat_map(|page| page.kvs));
+    let others = get_existing(etcd, others.map(Bytes::clone).into(), revision);
+    let (others, election) = tokio::try_join!(others, etcd.read(election))?;
+    let entries = reply.gets.into_iter().flatten().chain(others);
     let mut found: HashMap<Bytes, KeyValue> = entries.map(|kv| (kv.key.clone(), kv)).collect();
     let mut take = |key: &Bytes| found.remove(key);
 

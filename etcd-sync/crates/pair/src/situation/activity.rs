@@ -5,12 +5,11 @@ use std::time::{Duration, Instant};
 
 use common_etcd::{Etcd, WatchError};
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
-use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::situation::DirectWrites;
 use tokio::time::timeout;
 
-use super::cluster::DivergenceRevisions;
 use crate::cluster::changes::{changes_in_ranges, is_compacted};
 use crate::cluster::headroom::find_compact_revision;
 use crate::cluster::history_size::{self, FEW_REVISIONS};
@@ -25,22 +24,15 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 const CACHE_TTL: Duration = Duration::from_secs(10);
 const CACHE_TTL_FACTOR: u32 = 20;
 
+type Counts = Sides<Option<DirectWrites>>;
+
 /// The last count, with its expiry and the revisions that it started from.
 #[derive(Default)]
-pub(super) struct WriteCountCache(Option<(Instant, DivergenceRevisions, Sides<Option<DirectWrites>>)>);
+pub(super) struct WriteCountCache(Option<(Instant, Sides<Option<Revision>>, Counts)>);
 
 impl WriteCountCache {
-    /// Counts the changes after `diverged` on the given sides.
-    pub(super) async fn read(
-        &mut self,
-        pair: &Pair,
-        scope: &Scope,
-        mut diverged: DivergenceRevisions,
-        sides: &[Side],
-    ) -> Sides<Option<DirectWrites>> {
-        for side in Side::BOTH.into_iter().filter(|side| !sides.contains(side)) {
-            *diverged.get_mut(side) = None;
-        }
+    /// Counts the changes of each cluster for which `diverged` has a revision.
+    pub(super) async fn read(&mut self, pair: &Pair, scope: &Scope, diverged: Sides<Option<Revision>>) -> Counts {
         if let Some((_, _, activity)) = self.0.filter(|(expiry, from, _)| Instant::now() < *expiry && *from == diverged)
         {
             return activity;

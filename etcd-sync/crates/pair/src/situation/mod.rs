@@ -1,8 +1,7 @@
-//! Observes a pair for [`etcd_sync_model::situation`].
+//! Completes the observation of a pair for [`etcd_sync_model::situation`], and renders the advice.
 
 mod activity;
 mod brake;
-mod cluster;
 mod pods;
 
 use std::path::PathBuf;
@@ -11,21 +10,26 @@ use std::sync::Arc;
 use common_etcd::Error;
 use common_kms::Encryption;
 use etcd_sync_config::{Config, environment, link_arguments};
+use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::approval::Topic;
+use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::scope::Scope;
+use etcd_sync_model::observation::Observation;
 use etcd_sync_model::situation::{
-    Advice, AdviceReport, ClusterRole, ClusterState, Defect, Installation, PairState, Pause, Situation, advise,
+    Advice, AdviceReport, ClusterRole, ClusterState, Defect, Installation, PairState, Situation, advise,
 };
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use futures_util::future::try_join;
+use tracing::warn;
 
 use self::activity::WriteCountCache;
 use self::brake::BrakeMomentCache;
-use self::cluster::{RECORD_TIMEOUT, read_both, within};
 use self::pods::UnwantedPodsCache;
 use crate::cluster::api_servers::{self, GRACE_SECONDS};
+use crate::observe::{RECORD_TIMEOUT, observe};
 use crate::pair::Pair;
+use crate::read::read_within;
+use crate::record::links::others;
 
 /// Reads the state of a pair, and renders the advice for this installation. It never writes.
 pub struct Observer {
@@ -40,8 +44,6 @@ pub struct Observer {
     unwanted_pods: UnwantedPodsCache,
     /// The primary as it was last read, if it was demoted in favour of another cluster.
     demoted_primary: Option<ClusterState>,
-    /// The standby's record for the next state, if it is already read.
-    standby_record: Option<ClusterSnapshot>,
 }
 
 impl Observer {
@@ -88,18 +90,18 @@ impl Observer {
             brake_moment: BrakeMomentCache::default(),
             unwanted_pods: UnwantedPodsCache::default(),
             demoted_primary: None,
-            standby_record: None,
         }
-    }
-
-    /// Bases the next state on this record of the standby, so that the advice agrees with other output about that record.
-    pub fn with_standby_record(self, record: ClusterSnapshot) -> Observer {
-        Observer { standby_record: Some(record), ..self }
     }
 
     /// Reads both clusters. A cluster that fails or is slow counts as not answering.
     pub async fn state(&mut self) -> PairState {
-        let (mut state, diverged) = Box::pin(read_both(&self.pair, &self.scope, self.standby_record.take())).await;
+        let observation = observe(&self.pair).await;
+        Box::pin(self.state_of(&observation)).await
+    }
+
+    /// Completes the observed state with the costly facts that its advice needs.
+    async fn state_of(&mut self, observation: &Observation) -> PairState {
+        let mut state = observation.state();
         if let Some(standby) = &mut state.clusters.standby {
             standby.is_swapped = self.is_swapped;
         }
@@ -108,65 +110,77 @@ impl Observer {
         state.clusters.primary = state.clusters.primary.or(self.demoted_primary.filter(|_| is_standby));
         let is_replaced = |primary: &ClusterState| primary.role == ClusterRole::Demoted { is_abandoned: false };
         self.demoted_primary = state.clusters.primary.filter(is_replaced);
+
         let advice = advise(&state);
-        let counted = match advice.situation {
-            _ if let Some(side) = advice.follower() => return Box::pin(self.with_defect(state, side)).await,
-            Situation::TwoPrimaries(_) => Side::BOTH.to_vec(),
-            Situation::SynchronizerStopped(side) => vec![side],
-            Situation::ApprovalPending(Topic::Brake) => return Box::pin(self.with_brake_moment(state)).await,
-            _ => return state,
+        let counted = |side: Side| match advice.situation {
+            Situation::TwoPrimaries(_) => observation.divergence(side),
+            Situation::SynchronizerStopped(stopped) if stopped == side => observation.divergence(side),
+            _ => None,
         };
-        let activity = Box::pin(self.write_counts.read(&self.pair, &self.scope, diverged, &counted)).await;
+        let since = Sides { primary: counted(Side::Primary), standby: counted(Side::Standby) };
+        let writes = Box::pin(self.write_counts.read(&self.pair, &self.scope, since)).await;
         for side in Side::BOTH {
-            if let Some(cluster) = state.clusters.get_mut(side) {
-                cluster.direct_writes = *activity.get(side);
-            }
-        }
-        state
-    }
-
-    /// Adds the defects of the standby on `side` that its record does not show. If they cannot be read, it counts as not
-    /// answering.
-    async fn with_defect(&mut self, mut state: PairState, side: Side) -> PairState {
-        let cluster = state.clusters.get_mut(side);
-        let Some(known) = *cluster else { return state };
-        let standby = self.pair.etcd(side);
-        let encryption_config = self.encryption_config.as_deref();
-        let lacks_api_server = async {
-            if !known.needs_api_server {
-                return Ok(false);
-            }
-            let encryption = Encryption::load(encryption_config).unwrap_or_else(|_| Encryption::none());
-            Ok(!api_servers::is_running(standby, &self.scope, &encryption, GRACE_SECONDS).await?)
-        };
-        let of_pods = self.unwanted_pods.read(standby, &self.pair.keys, &self.scope, encryption_config);
-        let found = within(RECORD_TIMEOUT, try_join(lacks_api_server, of_pods)).await;
-        *cluster = found.map(|(lacks_api_server, of_pods)| {
-            let defects = [known.defect, lacks_api_server.then_some(Defect::NoApiServer), of_pods];
-            ClusterState { defect: defects.into_iter().flatten().min(), ..known }
-        });
-        state
-    }
-
-    /// Adds the moment before the deletions. A standby whose undo log cannot be read gets the advice for one without.
-    async fn with_brake_moment(&mut self, mut state: PairState) -> PairState {
-        for (side, pair) in [(Side::Standby, self.pair.clone()), (Side::Primary, self.pair.reversed())] {
-            let Some(cluster) = state.clusters.get_mut(side) else { continue };
-            if cluster.role == ClusterRole::Standby && cluster.pause == Some(Pause::Approval(Topic::Brake)) {
-                match self.brake_moment.read(&pair, &self.scope, self.encryption_config.as_deref()).await {
+            let Some((known, record)) = state.clusters.get(side).zip(observation.record(side)) else { continue };
+            let mut cluster = ClusterState { direct_writes: *writes.get(side), ..known };
+            let mut outcome = Ok(());
+            if advice.follower() == Some(side) {
+                let found = read_within(RECORD_TIMEOUT, Box::pin(self.defect(side, record))).await;
+                outcome = found.map(|found| cluster.defect = cluster.defect.into_iter().chain(found).min());
+            } else if advice.situation == Situation::ApprovalPending(Topic::Brake) && advice.standby == Some(side) {
+                let read = self.brake_moment.read(
+                    self.pair.etcd(side),
+                    &self.pair.keys,
+                    record,
+                    &self.scope,
+                    self.encryption_config.as_deref(),
+                );
+                match Box::pin(read).await {
                     Ok(revision) => cluster.before_deletions = revision,
-                    Err(error) => {
-                        tracing::warn!(%error, "the undo log cannot be read, so the advice lacks `failover --to`")
-                    }
+                    Err(error) => warn!(%error, "the undo log cannot be read, so the advice lacks `failover --to`"),
                 }
+            } else if let ClusterRole::Primary(Some(promoted)) = &mut cluster.role
+                && observation.cluster(side.other()).is_some_and(|peer| peer.role() != Role::Standby)
+            {
+                let found = read_within(RECORD_TIMEOUT, self.can_undo(side, record)).await;
+                outcome = found.map(|can_undo| promoted.can_undo = can_undo);
             }
+            *state.clusters.get_mut(side) = outcome.is_ok().then_some(cluster);
         }
         state
+    }
+
+    /// The most urgent of a standby's defects that its record does not show.
+    async fn defect(&mut self, side: Side, record: &ClusterSnapshot) -> Result<Option<Defect>, Error> {
+        let standby = self.pair.etcd(side);
+        let encryption = || Encryption::load(self.encryption_config.as_deref()).unwrap_or_else(|_| Encryption::none());
+        if record.needs_api_server()
+            && !api_servers::is_running(standby, &self.scope, &encryption(), GRACE_SECONDS).await?
+        {
+            return Ok(Some(Defect::NoApiServer));
+        }
+        self.unwanted_pods.read(standby, &self.pair.keys, record, &self.scope, encryption).await
+    }
+
+    /// Whether a promoted cluster has the history since its promotion and no other link, as `undo` requires.
+    async fn can_undo(&self, side: Side, record: &ClusterSnapshot) -> Result<bool, Error> {
+        let etcd = self.pair.etcd(side);
+        let Some(promoted_at) = record.promoted_at() else { return Ok(false) };
+        match etcd.read(ReadRange::single(self.scope.covering_range().start, true, promoted_at.get())).await {
+            Ok(_) => Ok(others(etcd, &self.pair.keys).await?.is_empty()),
+            Err(Error::Compacted { .. } | Error::FutureRevision { .. }) => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
     /// Reads the situation alone, which is quicker than [`Observer::report`].
-    pub async fn situation(pair: &Pair, scope: &Scope) -> Situation {
-        advise(&Box::pin(read_both(pair, scope, None)).await.0).situation
+    pub async fn situation(pair: &Pair) -> Situation {
+        advise(&observe(pair).await.state()).situation
+    }
+
+    /// Renders the advice for an observation, so that it agrees with other output about that observation.
+    pub async fn report_of(&mut self, observation: &Observation) -> AdviceReport {
+        let state = Box::pin(self.state_of(observation)).await;
+        self.render(&advise(&state))
     }
 
     /// Reads both clusters, and renders the advice.

@@ -1,6 +1,5 @@
 //! Looks for pods that run on a standby in spite of its pod block.
 
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use common_etcd::{Error, Etcd};
@@ -8,9 +7,9 @@ use common_kms::Encryption;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::situation::Defect;
+use etcd_sync_model::snapshot::ClusterSnapshot;
 
 use crate::guards::Guards;
-use crate::record::snapshot::read_checkpoint;
 
 /// A server reuses a result for this time.
 const CACHE_TTL: Duration = Duration::from_secs(10);
@@ -26,8 +25,9 @@ impl UnwantedPodsCache {
         &mut self,
         standby: &Etcd,
         keys: &StateKeys,
+        record: &ClusterSnapshot,
         scope: &Scope,
-        encryption_config: Option<&Path>,
+        encryption: impl Fn() -> Encryption,
     ) -> Result<Option<Defect>, Error> {
         if scope.kubernetes_prefixes().next().is_none() {
             return Ok(None);
@@ -35,7 +35,7 @@ impl UnwantedPodsCache {
         if let Some((_, found)) = self.last.filter(|(read_at, _)| read_at.elapsed() < CACHE_TTL) {
             return Ok(found);
         }
-        let Some(checkpoint) = read_checkpoint(standby, keys).await?.known() else { return Ok(None) };
+        let Some(checkpoint) = record.known_checkpoint() else { return Ok(None) };
         if !checkpoint.pods.is_decided {
             return Ok(Some(Defect::IncompleteGuards));
         }
@@ -44,7 +44,7 @@ impl UnwantedPodsCache {
             return Ok(None);
         }
         // A Pod that cannot be decrypted counts as unwanted.
-        let encryption = &Encryption::load(encryption_config).unwrap_or_else(|_| Encryption::none());
+        let encryption = &encryption();
         let guards = Guards::new(standby, keys, encryption, scope);
         let scope = &guards.scope_for(scope, &checkpoint.pods).await?;
         let found = (!guards.pods(scope).unwanted().await?.is_empty()).then_some(Defect::BlockedPods);

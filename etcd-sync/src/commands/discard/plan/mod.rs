@@ -18,7 +18,7 @@ use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_model::direction::{ClusterRecord, PromotedAt, is_promoted_later};
+use etcd_sync_model::observation::PromotionEvidence;
 
 use crate::commands::rejoin::plan::{self, Divergence, StartingPoint};
 
@@ -84,17 +84,12 @@ impl Cluster {
 
     /// Whether this cluster has the role primary from a promotion that `other` has not superseded.
     fn is_last_promoted(&self, other: &Cluster) -> bool {
-        self.role == Role::Primary
-            && !(other.promotion.is_some() && is_promoted_later(&other.record(), &self.record()) != Ok(false))
+        self.role == Role::Primary && !(other.promotion.is_some() && other.evidence().is_later_than(self.evidence()))
     }
 
-    fn record(&self) -> ClusterRecord {
-        let promotion = self.promotion.as_ref();
-        ClusterRecord {
-            promotion: promotion
-                .map(|(promotion, revision)| PromotedAt { revision: *revision, at_ms: promotion.at_ms }),
-            ..ClusterRecord::new(self.id, self.role.clone(), self.checkpoint.as_ref(), None)
-        }
+    fn evidence(&self) -> PromotionEvidence<'_> {
+        let promotion = self.promotion.as_ref().map(|(promotion, revision)| (promotion.at_ms, *revision));
+        PromotionEvidence { id: self.id, checkpoint: self.checkpoint.as_ref(), promotion }
     }
 }
 

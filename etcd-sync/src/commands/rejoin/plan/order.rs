@@ -2,15 +2,15 @@
 
 use etcd_sync_core::link::reclaim::StoredReclaim;
 use etcd_sync_core::link::role::{Promotion, Role};
-use etcd_sync_model::direction::{ClusterRecord, is_promoted_later};
+use etcd_sync_model::observation::ObservedCluster;
 
 use super::{RejoinRefusal, role_text};
 
 /// The records that show which cluster became the primary last. `old` is the cluster that would become the standby.
 #[derive(Clone, Debug)]
 pub struct PromotionOrder {
-    pub old: ClusterRecord,
-    pub new: ClusterRecord,
+    pub old: ObservedCluster,
+    pub new: ObservedCluster,
     pub old_reclaim: Option<StoredReclaim>,
     pub new_promotion: Option<Promotion>,
     /// The ID of the unfinished run of `new`.
@@ -26,8 +26,8 @@ impl PromotionOrder {
 
     /// Refuses unless `new` is the primary, and became it last. After a reclaim, the operator decides instead.
     pub fn check(&self, is_loser_named: bool) -> Result<(), RejoinRefusal> {
-        if self.new.role != Role::Primary {
-            return Err(RejoinRefusal::NotPromoted { found: role_text(&self.new.role) });
+        if self.new.role() != Role::Primary {
+            return Err(RejoinRefusal::NotPromoted { found: role_text(&self.new.role()) });
         }
         if let Some(run) = &self.new_open_run {
             return Err(RejoinRefusal::UnfinishedRun { run: run.clone() });
@@ -35,7 +35,8 @@ impl PromotionOrder {
         let is_old_later = if self.is_reclaimed() {
             !is_loser_named
         } else {
-            self.old.promotion.is_some() && is_promoted_later(&self.old, &self.new) != Ok(false)
+            let is_promoted = self.old.role() == Role::Primary && self.old.record.promotion.exists();
+            is_promoted && self.old.is_promoted_later(&self.new) != Ok(false)
         };
         if is_old_later { Err(RejoinRefusal::PromotedLast) } else { Ok(()) }
     }
@@ -45,27 +46,39 @@ impl PromotionOrder {
 mod tests {
     use common_text::UnixMs;
     use etcd_sync_core::etcd::cluster_id::ClusterId;
+    use etcd_sync_core::etcd::kv::KeyValue;
+    use etcd_sync_core::link::fact::Fact;
+    use etcd_sync_core::link::fixture::checkpoint;
     use etcd_sync_core::link::reclaim::Reclaim;
     use etcd_sync_core::link::role::PromotionKind;
-    use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-    use etcd_sync_model::direction::{CheckpointSource, PromotedAt};
+    use etcd_sync_core::link::state::Checkpoint;
+    use etcd_sync_core::revision::PrimaryRevision;
+    use etcd_sync_model::snapshot::ClusterSnapshot;
 
     use super::*;
     use crate::fixture::failover;
 
-    fn promoted(id: u64, copied: i64, revision: i64) -> ClusterRecord {
-        ClusterRecord {
-            checkpoint: Some(CheckpointSource {
-                id: ClusterId(3 - id),
-                revision: PrimaryRevision(copied),
-                is_complete: true,
-            }),
-            promotion: Some(PromotedAt { revision: StandbyRevision(revision), at_ms: UnixMs(1) }),
-            ..ClusterRecord::new(ClusterId(id), Role::Primary, None, None)
-        }
+    fn promoted(id: u64, copied: i64, revision: i64) -> ObservedCluster {
+        let entry = || {
+            Some(KeyValue {
+                key: "key".into(),
+                value: "primary".into(),
+                create_revision: 1,
+                mod_revision: revision,
+                lease: 0,
+            })
+        };
+        let last = Checkpoint { primary: ClusterId(3 - id), revision: PrimaryRevision(copied), ..checkpoint() };
+        let record = ClusterSnapshot {
+            role_entry: entry(),
+            promotion: Fact::decode(entry(), |_| Ok(failover("run", last.primary, last.revision, UnixMs(1)))),
+            checkpoint: Fact::decode(entry(), |_| Ok(last)),
+            ..ClusterSnapshot::default()
+        };
+        ObservedCluster { id: ClusterId(id), record, open_run: None }
     }
 
-    fn order(old: ClusterRecord, new: ClusterRecord) -> PromotionOrder {
+    fn order(old: ObservedCluster, new: ObservedCluster) -> PromotionOrder {
         let failover = failover("second", old.id, PrimaryRevision(60), UnixMs(1));
         let new_promotion = Some(Promotion { how: PromotionKind::Switchover, ..failover });
         PromotionOrder { old, new, old_reclaim: None, new_promotion, new_open_run: None }

@@ -16,7 +16,6 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Condition, Phase};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::read_error::ReadError;
-use etcd_sync_model::situation::is_stalled;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_model::status::{GuardStatus, GuardStatusJson, Head, former_primary_text};
 use etcd_sync_model::verdict::CheckRecord;
@@ -24,7 +23,6 @@ use etcd_sync_undo_log::Reach;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::output::link_status::ahead;
 use crate::output::reverted::{self, RevertedEditsJson};
 
 /// The status of a pair whose standby has answered, and the facts that are too costly for the monitor to poll.
@@ -34,9 +32,8 @@ pub struct Status {
     pub standby_name: Option<String>,
     /// The other links of the standby, with their prefixes.
     pub others: Vec<String>,
+    /// The standby's record, whose checkpoint is readable.
     pub record: ClusterSnapshot,
-    /// The record's checkpoint, which is readable.
-    pub checkpoint: Option<Checkpoint>,
     pub guards: GuardStatus,
     /// How far back the undo log reaches.
     pub rewind: Reach,
@@ -72,29 +69,14 @@ impl Status {
         self.record.condition.is_none() && !self.record.candidates.is_empty() && self.record.role() == Role::Standby
     }
 
-    /// The time at which the synchronizer last reached the primary. If the link is streaming and no contact is recorded
-    /// yet, the checkpoint's time is used.
-    fn last_contact_ms(&self) -> Option<UnixMs> {
-        let streaming = self.checkpoint.as_ref().filter(|checkpoint| checkpoint.phase == Phase::Streaming);
-        self.record
-            .primary_contact
-            .as_ref()
-            .map(|contact| contact.at_ms)
-            .or(streaming.map(|checkpoint| checkpoint.at_ms))
-    }
-
     /// Whether there is a backlog and the leader makes no progress with it.
     fn is_stalled(&self) -> bool {
-        let phase = self.checkpoint.as_ref().map(|checkpoint| checkpoint.phase);
-        let contact_age_ms = self.last_contact_ms().map(|at_ms| self.now_ms.ms_since(at_ms));
-        let is_reported = self.record.primary_contact.as_ref().is_some_and(|contact| contact.stalled);
-        self.has_working_leader()
-            && is_stalled(phase, self.lag().is_some_and(|lag| lag > 0), is_reported, contact_age_ms)
+        self.has_working_leader() && self.record.is_stalled(self.primary.clone().ok(), self.now_ms)
     }
 
     /// The time since the last contact, if neither this command nor the synchronizer can reach the primary.
     fn silent_ms(&self) -> Option<u64> {
-        let since = self.now_ms.ms_since(self.last_contact_ms()?);
+        let since = self.record.contact_age_ms(self.now_ms)?;
         (self.primary.is_err() && self.record.role() == Role::Standby && since > UNREACHABLE_AFTER_MS).then_some(since)
     }
 
@@ -108,7 +90,7 @@ impl Status {
             link: &self.link,
             other_links: &self.others,
             role: self.record.role_value().map(printable),
-            phase: self.checkpoint.as_ref().map(|checkpoint| checkpoint.phase),
+            phase: self.record.known_checkpoint().map(|checkpoint| checkpoint.phase),
             leader: leader.map(|leader| &leader.holder),
             epoch: leader.map(|leader| leader.epoch),
             candidates: self.record.candidates.iter().skip(1).map(|other| &other.holder).collect::<Vec<_>>(),
@@ -124,7 +106,7 @@ impl Status {
             waiting: self.waiting,
             guards: self.guards.json(),
             rewind: &self.rewind,
-            checkpoint: self.checkpoint.as_ref(),
+            checkpoint: self.record.known_checkpoint(),
             copied: self.record.copy_progress(),
             demoted_source: self.former_primary.as_ref().map(former_primary_text),
             stalled: self.is_stalled(),
@@ -135,8 +117,7 @@ impl Status {
     }
 
     fn lag(&self) -> Option<Revision> {
-        let (checkpoint, head) = self.checkpoint.as_ref().zip(self.primary.as_ref().ok())?;
-        ahead(checkpoint, &self.record.role(), head.cluster, head.revision)
+        self.record.lag(*self.primary.as_ref().ok()?)
     }
 }
 

@@ -44,6 +44,7 @@ fn record() -> ClusterSnapshot {
     ClusterSnapshot {
         revision: StandbyRevision(40),
         role_entry: entry("standby"),
+        checkpoint: fact(Checkpoint { revision: PrimaryRevision(153), at_ms: UnixMs(1_000), ..checkpoint() }),
         candidates: vec![candidate("pod-a", 7), candidate("pod-b", 9)],
         copied: entry(r#"{"done": 3, "total": 8}"#),
         primary_contact: contact(153, false),
@@ -57,7 +58,6 @@ fn streaming() -> Status {
         standby_name: None,
         others: vec![],
         record: record(),
-        checkpoint: Some(Checkpoint { revision: PrimaryRevision(153), at_ms: UnixMs(1_000), ..checkpoint() }),
         guards: GuardStatus::default(),
         rewind: Reach::default(),
         primary: Ok(Head { cluster: ClusterId(0xc1), revision: PrimaryRevision(160) }),
@@ -125,8 +125,7 @@ fn last_primary_contact_time_falls_back_to_the_checkpoint_time() {
 fn status_shows_full_copy_as_stalled_while_the_leader_reports_a_stall() {
     let resync = Checkpoint { phase: Phase::Resync, revision: PrimaryRevision(160), ..checkpoint() };
     let stalled = Status {
-        checkpoint: Some(resync),
-        record: ClusterSnapshot { primary_contact: contact(160, true), ..record() },
+        record: ClusterSnapshot { checkpoint: fact(resync), primary_contact: contact(160, true), ..record() },
         ..streaming()
     };
     assert!(!stalled.is_replicating());
@@ -145,8 +144,7 @@ fn paused_copy_shows_its_cause_and_progress() {
         holder: "pod-a".into(),
     };
     let status = Status {
-        checkpoint: Some(copying),
-        record: ClusterSnapshot { condition: Some(paused), ..record() },
+        record: ClusterSnapshot { checkpoint: fact(copying), condition: Some(paused), ..record() },
         primary: Err(ReadError::Failed("no answer".into())),
         ..streaming()
     };
@@ -241,7 +239,7 @@ fn status_lists_keys_that_other_clients_changed_or_keep_changing() {
 
 #[test]
 fn new_link_shows_that_nothing_has_run() {
-    let nothing = Status { record: ClusterSnapshot::default(), checkpoint: None, ..streaming() };
+    let nothing = Status { record: ClusterSnapshot::default(), ..streaming() };
     assert!(!nothing.is_replicating());
     let expected = "\
 Direction none

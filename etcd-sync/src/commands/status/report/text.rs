@@ -78,7 +78,7 @@ impl Status {
 
     /// The age of the oldest change that the standby lacks. The record shows only a bound of it.
     fn lag_text(&self) -> String {
-        let Some(checkpoint) = self.checkpoint.as_ref().filter(|at| at.phase == Phase::Streaming) else {
+        let Some(checkpoint) = self.record.streaming() else {
             return "not known until the copy is complete".into();
         };
         if self.lag() == Some(0) && checkpoint.offset == 0 {
@@ -132,14 +132,14 @@ impl Status {
         if self.guards.has_gate && self.record.role() == Role::Primary {
             rows.push(bad("GATE LEFT", on_site(gate::left_after_promotion())));
         }
-        if self.record.role() == Role::Standby && self.checkpoint.is_some() {
+        if self.record.role() == Role::Standby && self.record.checkpoint.exists() {
             rows.extend(self.rewind.warning().map(|warning| row("UNDO LOG FULL", warning)));
         }
         rows
     }
 
     pub(super) fn details(&self) -> Vec<Row> {
-        let phase = self.checkpoint.as_ref().map(|checkpoint| self.phase(checkpoint));
+        let phase = self.record.known_checkpoint().map(|checkpoint| self.phase(checkpoint));
         let mut rows = vec![
             row("Pair", &self.link),
             row("Role", self.record.role_value().map(printable).unwrap_or_else(|| "none yet: nothing has run".into())),
@@ -165,7 +165,7 @@ impl Status {
             rows.push(row("Holds", format!("{controllers}, released at the promotion")));
         }
         if let Some(checkpoint) =
-            self.checkpoint.as_ref().filter(|_| self.guards.has_pod_block && self.record.role() == Role::Standby)
+            self.record.known_checkpoint().filter(|_| self.guards.has_pod_block && self.record.role() == Role::Standby)
         {
             rows.push(row("Pods", pods::status_text(&checkpoint.pods)));
         }
@@ -180,7 +180,7 @@ impl Status {
         ] {
             rows.extend(self.damaged_keys_text(contested).map(|keys| row(label, format!("{description}: {keys}"))));
         }
-        if self.record.role() == Role::Standby && self.checkpoint.is_some() {
+        if self.record.role() == Role::Standby && self.record.checkpoint.exists() {
             rows.push(row("Rewind", self.rewind.to_string()));
         }
         rows
@@ -190,7 +190,7 @@ impl Status {
     pub(super) fn positions(&self) -> Vec<Row> {
         let mut rows =
             Vec::from_iter(self.record.candidates.first().map(|leader| row("Epoch", leader.epoch.to_string())));
-        if let Some(checkpoint) = &self.checkpoint {
+        if let Some(checkpoint) = self.record.known_checkpoint() {
             let offset = match checkpoint.offset {
                 0 => String::new(),
                 offset => format!(", {} into it", count(offset, "change")),
@@ -202,7 +202,7 @@ impl Status {
         if let Ok(Head { cluster, revision }) = self.primary {
             rows.push(row(
                 "Primary now",
-                primary_now(self.checkpoint.as_ref(), &self.record.role(), cluster, revision),
+                primary_now(self.record.known_checkpoint(), &self.record.role(), cluster, revision),
             ));
             if self.record.role() == Role::Standby {
                 rows.push(row("Revisions", Revisions { primary: revision, standby: self.record.revision }.line()));
