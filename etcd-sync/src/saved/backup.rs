@@ -12,9 +12,9 @@ use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::Compare;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_model::saved::{FORMAT, FileHeader, Location, SavedBy, file_name, run_name};
-use etcd_sync_pair::cluster::space::{NEGLIGIBLE_GROWTH_BYTES, NoSpace, growth_by};
+use etcd_sync_pair::cluster::space::{NEGLIGIBLE_GROWTH_BYTES, growth_by};
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::saved::write::{exceeds_limits, save_for_run, space_for_saving};
+use etcd_sync_pair::saved::write::{SaveError, exceeds_limits, save_for_run, space_for_saving};
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 
 use super::file::{SavedFile, SavedFileWriter};
@@ -256,8 +256,8 @@ impl Backup {
 
     async fn save_in_etcd(&self, pair: &Pair, role: &Compare, values: &[(&KeyValue, Reason)]) -> Result<()> {
         match save_for_run(pair, role, &run_name(&self.path.to_string_lossy()), values).await {
-            Err(error) if error.is::<NoSpace>() => refuse(BackupRefusal::NoRoom(self.flag())),
-            saved => saved?.ensure_done(),
+            Err(SaveError::NoSpace(_)) => refuse(BackupRefusal::NoRoom(self.flag())),
+            saved => Ok(saved?.ensure_done()?),
         }
     }
 

@@ -182,7 +182,8 @@ impl Journal {
 
 /// Whether etcd has refused a write because of its alarm NOSPACE.
 pub fn is_out_of_space(error: &anyhow::Error) -> bool {
-    let cause = error.downcast_ref::<WriteError>().map(WriteError::error).or(error.downcast_ref());
+    let write = error.chain().find_map(|cause| cause.downcast_ref::<WriteError>());
+    let cause = write.map(WriteError::error).or(error.downcast_ref());
     matches!(cause, Some(Error::NoSpace { .. }))
 }
 

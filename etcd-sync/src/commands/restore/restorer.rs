@@ -169,6 +169,8 @@ impl Restorer<'_> {
 }
 
 impl Fence for Restorer<'_> {
+    type Error = anyhow::Error;
+
     async fn prepare(&self, batch: &[usize]) -> Result<Vec<Write>> {
         if self.has_conflict.take() {
             Box::pin(self.check()).await?;

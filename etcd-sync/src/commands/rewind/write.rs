@@ -9,7 +9,9 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::families::Item;
 use etcd_sync_pair::cluster::space::SpaceBudget;
-use etcd_sync_pair::write_back::{Collected, Fence, Sent, Write, WriteOutcome, Writer, put_if_unchanged};
+use etcd_sync_pair::write_back::{
+    Collected, Fence, Sent, Write, WriteBackError, WriteOutcome, Writer, put_if_unchanged,
+};
 
 use super::target::Target;
 use crate::write_back::plan::{State, WriteBackPlan};
@@ -31,7 +33,7 @@ pub(super) async fn write(
         writer.settle().await
     };
     written.await.map_err(|error| match error.downcast_ref() {
-        Some(WriteError::NotApplied(Error::PermissionDenied { .. })) => error
+        Some(WriteBackError::Write(WriteError::NotApplied(Error::PermissionDenied { .. }))) => error
             .context("the primary's etcd user may not write. Pass --primary-user or --primary-cert of one that may"),
         _ => error.context("the restore did not finish; run the command again to restore the remaining objects"),
     })
@@ -47,6 +49,8 @@ struct Restore<'a> {
 }
 
 impl Fence for Restore<'_> {
+    type Error = anyhow::Error;
+
     async fn prepare(&self, batch: &[usize]) -> Result<Vec<Write>> {
         let mut plan = self.plan.borrow_mut();
         plan.skip_changed(&self.changed.take(), self.scope, self.keyring);

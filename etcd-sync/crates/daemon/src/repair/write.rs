@@ -81,6 +81,8 @@ impl Repair<'_> {
 }
 
 impl Fence for Repair<'_> {
+    type Error = anyhow::Error;
+
     async fn prepare(&self, batch: &[usize]) -> Result<Vec<Write>> {
         let write = |&index: &usize| {
             let Damaged { before, current_revision, .. } = &self.damaged[index];

@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use common_etcd::Etcd;
+use common_etcd::{Error, Etcd, WriteError};
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op};
 use etcd_sync_core::link::saved::{Origin, Reason};
@@ -16,10 +15,10 @@ use futures_util::TryStreamExt;
 
 use super::reverted::{saved_data_keys, saved_entries};
 use super::saved_by_runs;
-use crate::cluster::space::{RESERVE_PERCENT, SpaceBudget, growth};
+use crate::cluster::space::{NoSpace, RESERVE_PERCENT, SpaceBudget, growth};
 use crate::pair::Pair;
 use crate::record::ledgers::saved_values;
-use crate::undo_log::{apply_all, read_head};
+use crate::undo_log::{LogError, apply_all, read_head};
 
 /// The name under which the synchronizer saves objects, in the place of a command's run.
 pub const SYNCHRONIZER: &str = "synchronizer";
@@ -36,31 +35,38 @@ pub enum SaveOutcome {
     RoleChanged,
 }
 
+#[derive(Debug, thiserror::Error)]
+pub enum SaveError {
+    #[error("the saved values cannot be read")]
+    Read(#[from] Error),
+    #[error("the quota reserve cannot be read")]
+    Reserve(#[from] LogError),
+    #[error(transparent)]
+    NoSpace(#[from] NoSpace),
+    #[error("the values that would be lost cannot be saved")]
+    Write(#[from] WriteError),
+    #[error("another client changed this cluster's role, so this command changed nothing")]
+    RoleChanged,
+}
+
 impl SaveOutcome {
     /// Fails unless the values of a run are saved.
-    pub fn ensure_done(self) -> Result<()> {
-        ensure!(
-            self == SaveOutcome::Done,
-            "another client changed this cluster's role, so this command changed nothing"
-        );
-        Ok(())
+    pub fn ensure_done(self) -> Result<(), SaveError> {
+        if self == SaveOutcome::Done { Ok(()) } else { Err(SaveError::RoleChanged) }
     }
 }
 
 /// Saves the values of one run of a command, which limits their size. The writes are conditional on `role`.
-///
-/// # Errors
-/// [`NoSpace`](crate::cluster::space::NoSpace) if the values do not fit.
 pub async fn save_for_run(
     pair: &Pair,
     role: &Compare,
     run: &str,
     values: &[(&KeyValue, Reason)],
-) -> Result<SaveOutcome> {
+) -> Result<SaveOutcome, SaveError> {
     // A client can write a key several times during a run. Take the newest value.
     let mut newest: BTreeMap<&[u8], _> = values.iter().map(|value| (&value.0.key[..], *value)).collect();
     // An interrupted attempt may have saved the same values.
-    let earlier = saved_by_runs(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
+    let earlier = saved_by_runs(&pair.standby, &pair.keys).await?;
     let mut last = HashMap::new();
     for saved in &earlier {
         let known = last.entry(&saved.kv.key[..]).or_insert(saved);
@@ -74,7 +80,12 @@ pub async fn save_for_run(
 }
 
 /// Like [`save_for_run`], for different keys, and without reading the values that are saved already.
-pub async fn save_all(pair: &Pair, role: &Compare, run: &str, values: &[(&KeyValue, Reason)]) -> Result<SaveOutcome> {
+pub async fn save_all(
+    pair: &Pair,
+    role: &Compare,
+    run: &str,
+    values: &[(&KeyValue, Reason)],
+) -> Result<SaveOutcome, SaveError> {
     let put = |&(kv, reason): &(&KeyValue, Reason)| {
         let key = pair.keys.saved_run_entry(&Origin { run: run.to_owned(), reason }, &kv.key);
         Op::Put { key, value: kv.value.clone(), lease: 0 }
@@ -92,9 +103,8 @@ pub async fn save_all(pair: &Pair, role: &Compare, run: &str, values: &[(&KeyVal
 }
 
 /// The budget of saved values. It keeps the synchronizer's reserve, if that is recorded.
-pub async fn space_for_saving(pair: &Pair) -> Result<SpaceBudget<'_>> {
-    let head = read_head(&pair.standby, &LogKeys::new(&pair.keys), 0).await;
-    let head = head.context("the quota reserve cannot be read")?;
+pub async fn space_for_saving(pair: &Pair) -> Result<SpaceBudget<'_>, SaveError> {
+    let head = read_head(&pair.standby, &LogKeys::new(&pair.keys), 0).await?;
     let reserve = head.and_then(|stored| stored.head.reserve_percent).unwrap_or(RESERVE_PERCENT);
     Ok(SpaceBudget::with_reserve(&pair.standby, reserve))
 }
@@ -104,13 +114,12 @@ fn growth_of(puts: &[Op]) -> u64 {
 }
 
 /// Saves values for the synchronizer, which keeps one for each key. The writes are conditional on `role`.
-pub async fn save_in_etcd(pair: &Pair, role: &Compare, values: &[&KeyValue]) -> Result<SaveOutcome> {
+pub async fn save_in_etcd(pair: &Pair, role: &Compare, values: &[&KeyValue]) -> Result<SaveOutcome, SaveError> {
     // Only one value per key can be saved. Take the newest, and never overwrite a different saved value.
     let newest: BTreeMap<&[u8], &KeyValue> = values.iter().map(|kv| (&kv.key[..], *kv)).collect();
     let values: Vec<&KeyValue> = newest.into_values().collect();
     let (mut before, data) =
-        tokio::try_join!(saved_values(&pair.standby, &pair.keys), saved_data_keys(&pair.standby, &pair.keys))
-            .context("the previously saved values cannot be read")?;
+        tokio::try_join!(saved_values(&pair.standby, &pair.keys), saved_data_keys(&pair.standby, &pair.keys))?;
     before.retain(|old| data.contains(&old.key));
     if before.iter().any(|old| values.iter().any(|kv| kv.key == old.key && kv.value != old.value)) {
         return Ok(SaveOutcome::TooMany);
@@ -127,10 +136,8 @@ pub fn exceeds_limits<'a>(values: impl ExactSizeIterator<Item = &'a KeyValue>) -
     values.len() as u64 > SAVED_KEYS_MAX || values.map(|kv| kv.value.len() as u64).sum::<u64>() > SAVED_BYTES_MAX
 }
 
-async fn write(etcd: &Etcd, role: &Compare, puts: &[Op]) -> Result<SaveOutcome> {
-    let applied = apply_all(etcd, std::slice::from_ref(role), puts)
-        .await
-        .context("the values that would be lost cannot be saved")?;
+async fn write(etcd: &Etcd, role: &Compare, puts: &[Op]) -> Result<SaveOutcome, SaveError> {
+    let applied = apply_all(etcd, std::slice::from_ref(role), puts).await?;
     Ok(if applied.is_some() { SaveOutcome::Done } else { SaveOutcome::RoleChanged })
 }
 
@@ -142,8 +149,8 @@ pub struct SavedStore {
 
 impl SavedStore {
     /// Reads the store again, and returns whether a value was removed from it.
-    pub async fn refresh(&mut self, standby: &Etcd, keys: &StateKeys) -> Result<bool> {
-        let mut listed = saved_entries(standby, keys).await.context("the saved values cannot be read")?;
+    pub async fn refresh(&mut self, standby: &Etcd, keys: &StateKeys) -> Result<bool, SaveError> {
+        let mut listed = saved_entries(standby, keys).await?;
         let has_shrunk = self.entries.keys().any(|key| !listed.contains_key(key));
         self.entries.retain(|key, (revision, _)| listed.get(key).is_some_and(|entry| entry.revision == *revision));
         listed.retain(|key, _| !self.entries.contains_key(key));
@@ -151,7 +158,7 @@ impl SavedStore {
         let entries: Vec<Bytes> = listed.iter().map(|(key, _)| keys.saved_entry(key)).collect();
         let mut values = standby.get_many(entries, 0);
         for (key, entry) in listed {
-            let value = values.try_next().await.context("the saved values cannot be read")?.flatten();
+            let value = values.try_next().await?.flatten();
             let is_replaceable = entry.marker.is_some() || entry.is_from_installation;
             let value = SavedValue { bytes: value.map_or(0, |kv| kv.value.len() as u64), is_replaceable };
             self.entries.insert(key, (entry.revision, value));

@@ -1,10 +1,24 @@
 //! The part of a write-back that differs between commands.
 
-use anyhow::Result;
 use bytes::Bytes;
-use common_etcd::WriteError;
+use common_etcd::{Error, WriteError};
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn, TxnReply};
+
+use crate::cluster::space::NoSpace;
+
+/// The reason why the writer has stopped, if it is not the fence.
+#[derive(Debug, thiserror::Error)]
+pub enum WriteBackError {
+    #[error("a transaction has failed")]
+    Write(#[from] WriteError),
+    #[error(transparent)]
+    Read(#[from] Error),
+    #[error(transparent)]
+    NoSpace(#[from] NoSpace),
+    #[error("another client keeps changing the keys")]
+    Contended,
+}
 
 /// One key to write.
 pub struct Write {
@@ -28,17 +42,19 @@ pub enum WriteOutcome {
 /// A command's conditions and records around its writes.
 #[expect(async_fn_in_trait, reason = "the writer is generic, so its future is `Send` if the fence's are")]
 pub trait Fence {
+    type Error: From<WriteBackError>;
+
     /// The number of transactions that may be in flight within an unordered stage.
     const TRANSACTIONS_AT_ONCE: usize = 1;
 
     /// Returns the writes for those items of a batch that are still wanted.
-    async fn prepare(&self, batch: &[usize]) -> Result<Vec<Write>>;
+    async fn prepare(&self, batch: &[usize]) -> Result<Vec<Write>, Self::Error>;
 
     /// Sends the first writes with [`common_etcd::Etcd::txn_batch`], inside the command's fence.
     async fn send<'a>(&self, writes: &mut &'a [Write]) -> Sent<'a>;
 
     /// Fails if the fence no longer allows writes. It is called after a transaction has failed.
-    async fn ensure_intact(&self) -> Result<()>;
+    async fn ensure_intact(&self) -> Result<(), Self::Error>;
 
     fn record(&self, index: usize, outcome: WriteOutcome);
 

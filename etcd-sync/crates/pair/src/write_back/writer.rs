@@ -2,7 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, WriteError};
 use common_runtime::retry;
@@ -13,7 +12,7 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::fence::{Collected, Fence, Write, WriteOutcome};
+use super::fence::{Collected, Fence, Write, WriteBackError, WriteOutcome};
 use crate::cluster::space::{SpaceBudget, growth};
 
 /// The time that controllers get to finish deletions that they have begun. The garbage collector acts within two seconds.
@@ -37,7 +36,7 @@ pub struct Writer<'a, F> {
 
 impl<F: Fence> Writer<'_, F> {
     /// Writes the items with these indexes: CRDs first, and owners before their dependents.
-    pub async fn write(&self, wanted: &[usize]) -> Result<()> {
+    pub async fn write(&self, wanted: &[usize]) -> Result<(), F::Error> {
         for stage in stages(self.scope, self.items, wanted) {
             if stage.needs_delay {
                 sleep(GENERATION_DELAY).await;
@@ -48,26 +47,27 @@ impl<F: Fence> Writer<'_, F> {
     }
 
     /// Sends deletions, in the opposite order.
-    pub async fn delete(&self, wanted: &[usize]) -> Result<()> {
+    pub async fn delete(&self, wanted: &[usize]) -> Result<(), F::Error> {
         for stage in stages(self.scope, self.items, wanted).into_iter().rev() {
             self.write_stage(&stage).await?;
         }
         Ok(())
     }
 
-    async fn write_stage(&self, stage: &Stage) -> Result<()> {
+    async fn write_stage(&self, stage: &Stage) -> Result<(), F::Error> {
         let at_once = if stage.is_unordered { F::TRANSACTIONS_AT_ONCE } else { 1 };
         let batches = stream::iter(stage.batches.clone()).map(|batch| self.write_batch(batch));
         batches.buffer_unordered(at_once).try_collect().await
     }
 
-    async fn write_batch(&self, mut pending: Vec<usize>) -> Result<()> {
+    async fn write_batch(&self, mut pending: Vec<usize>) -> Result<(), F::Error> {
         let mut tries = 0;
         let mut may_be_written = false;
         loop {
             let writes = self.fence.prepare(&pending).await?;
             if let Some(space) = self.space {
-                space.admit(growth(writes.iter().map(|write| write.key.len() + write.value.len()))).await?;
+                let growth = growth(writes.iter().map(|write| write.key.len() + write.value.len()));
+                space.admit(growth).await.map_err(WriteBackError::NoSpace)?;
             }
             tries = if writes.len() < pending.len() { 1 } else { tries + 1 };
             let mut rest = &writes[..];
@@ -77,12 +77,12 @@ impl<F: Fence> Writer<'_, F> {
             match error {
                 Some(WriteError::Unknown(_)) if is_repeatable => may_be_written = true,
                 Some(error) if is_repeatable && error.error().is_transient() => sleep(retry::jitter(PAUSE)).await,
-                Some(error) => return Err(error.into()),
+                Some(error) => return Err(WriteBackError::Write(error).into()),
                 None => {}
             }
             self.fence.ensure_intact().await?;
             if !is_repeatable {
-                return Err(anyhow!("another client keeps changing the keys"));
+                return Err(WriteBackError::Contended.into());
             }
             pending = self.resolve(failed, may_be_written).await?;
             pending.extend(rest.iter().map(|write| write.index));
@@ -105,7 +105,7 @@ impl<F: Fence> Writer<'_, F> {
     }
 
     /// Reads the keys of a failed transaction, and records those that have changed. Returns the items that are not written.
-    async fn resolve(&self, failed: &[Write], may_be_written: bool) -> Result<Vec<usize>> {
+    async fn resolve(&self, failed: &[Write], may_be_written: bool) -> Result<Vec<usize>, WriteBackError> {
         let keys: Vec<Bytes> = failed.iter().map(|write| write.key.clone()).collect();
         let mut values = self.etcd.get_many(keys, 0);
         let mut unwritten = Vec::new();
@@ -127,7 +127,7 @@ impl<F: Fence> Writer<'_, F> {
 impl<F: Collected> Writer<'_, F> {
     /// Watches the written dependents for a while, and writes those again that disappear. The garbage collector may
     /// still treat their owner as deleted.
-    pub async fn settle(&self) -> Result<()> {
+    pub async fn settle(&self) -> Result<(), F::Error> {
         let mut stable_since = Instant::now();
         let mut rounds = 0;
         loop {
@@ -139,7 +139,7 @@ impl<F: Collected> Writer<'_, F> {
             let mut values = self.etcd.get_many(dependents.iter().map(|&index| self.items[index].key.clone()), 0);
             let mut collected = Vec::new();
             for &index in &dependents {
-                match values.try_next().await?.flatten() {
+                match values.try_next().await.map_err(WriteBackError::Read)?.flatten() {
                     Some(found) => self.fence.on_found(index, &found),
                     None => collected.push(index),
                 }

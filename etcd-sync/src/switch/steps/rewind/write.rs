@@ -95,6 +95,8 @@ struct Rewind<'a> {
 }
 
 impl Fence for Rewind<'_> {
+    type Error = anyhow::Error;
+
     /// As in a copy.
     const TRANSACTIONS_AT_ONCE: usize = 8;
 
