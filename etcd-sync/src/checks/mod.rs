@@ -12,7 +12,6 @@ pub mod outage;
 pub mod revisions;
 mod sources;
 pub mod text;
-pub mod unchecked;
 pub mod verdict;
 
 pub use self::before_switch::{Readiness, ReadinessJson, before_switch, without_primary};

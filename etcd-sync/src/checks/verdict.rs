@@ -1,12 +1,14 @@
 //! The overall result of the checks before a switch. READY means that none of them makes the switch refuse.
 
+use std::collections::HashSet;
+
 use common_text::style::{Palette, Tone};
 use common_text::{UnixMs, count};
-use etcd_sync_model::damage::Damaged;
+use etcd_sync_core::link::state::Phase;
 use etcd_sync_model::findings::comparison::Compared;
 use etcd_sync_model::findings::{Check, Finding, Level, WarningId};
-
-use super::unchecked::{UncheckedReason, unchecked_reason};
+use etcd_sync_model::promotion::{Risks, UncheckedReason};
+use etcd_sync_pair::damage::DamageScan;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
@@ -23,8 +25,8 @@ pub enum Verdict {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HistoryCheck {
     Read {
-        /// The number of keys that other clients deleted, replaced or marked for deletion.
-        lost: u64,
+        /// The keys that other clients deleted, replaced or marked for deletion. A failover repairs them.
+        lost: HashSet<String>,
         is_complete: bool,
     },
     /// The history was not read, for this reason.
@@ -72,8 +74,8 @@ impl Verdict {
 }
 
 impl HistoryCheck {
-    pub fn of(damaged: &[Damaged], is_complete: bool) -> HistoryCheck {
-        HistoryCheck::Read { lost: damaged.iter().filter(|one| one.is_lost()).count() as u64, is_complete }
+    pub fn of(scan: &DamageScan) -> HistoryCheck {
+        HistoryCheck::Read { lost: scan.lost_keys(), is_complete: scan.is_complete }
     }
 }
 
@@ -89,23 +91,28 @@ pub fn add_failover_findings(
     let unchecked = |id: WarningId, reason: UncheckedReason| {
         Finding::warn(check, id.about(&[]), reason.to_string(), "to accept the risk, pass --accept-unchecked")
     };
-    let has_failed = findings.iter().any(|finding| finding.check == check && finding.level == Level::Fail);
-    if let Some(reason) = unchecked_reason(compared, contact_ms)
+    let mut comparison = compared.newest().cloned();
+    if let HistoryCheck::Read { lost, .. } = history
+        && !lost.is_empty()
+    {
+        comparison = comparison.map(|comparison| comparison.after_recovery(lost, &HashSet::new()));
+        if comparison.as_ref().is_some_and(|comparison| comparison.missed == 0) {
+            findings.retain(|finding| finding.check != check || finding.level != Level::Fail);
+        }
+        let keys = count(lost.len() as u64, "key");
+        findings.push(Finding::pass(check, format!("the failover repairs {keys} from the standby's history")));
+    }
+    if let Some(reason) = Risks::of_standby(Phase::Streaming, comparison.as_ref(), contact_ms, true).unchecked
         && !findings.iter().any(leaves_keys_unchecked)
     {
         findings.push(unchecked(WarningId::NoUsableComparison, reason));
     }
-    match *history {
-        HistoryCheck::Read { lost, is_complete } => {
-            if !is_complete {
-                findings.push(unchecked(WarningId::HistoryCompacted, UncheckedReason::HistoryIncomplete));
-            }
-            if lost > 0 && !has_failed {
-                let evidence = format!("other clients deleted or replaced {} on the standby", count(lost, "key"));
-                findings.push(Finding::fail(check, evidence, "run `etcd-sync repair`"));
-            }
+    match history {
+        HistoryCheck::Read { is_complete: true, .. } => {}
+        HistoryCheck::Read { .. } => {
+            findings.push(unchecked(WarningId::HistoryCompacted, UncheckedReason::HistoryIncomplete));
         }
-        HistoryCheck::Unread(ref why) => findings.push(Finding::warn(
+        HistoryCheck::Unread(why) => findings.push(Finding::warn(
             check,
             WarningId::HistoryUnknown.about(&[why]),
             format!("the standby's history was not searched for deleted keys: {why}"),
@@ -139,7 +146,9 @@ mod tests {
 
     use super::*;
 
-    const CLEAN: HistoryCheck = HistoryCheck::Read { lost: 0, is_complete: true };
+    fn history(lost: &[&str], is_complete: bool) -> HistoryCheck {
+        HistoryCheck::Read { lost: lost.iter().map(|key| (*key).to_owned()).collect(), is_complete }
+    }
 
     /// The verdict for a monitor's result from time 0.
     fn verdict(findings: Vec<Finding>, contact_ms: u64, history: &HistoryCheck) -> Verdict {
@@ -150,17 +159,27 @@ mod tests {
 
     #[test]
     fn failover_is_ready_only_if_it_needs_no_flag() {
-        assert_eq!(verdict(vec![], 0, &CLEAN), Verdict::Ready);
-        assert_eq!(verdict(vec![], 3_600_000, &CLEAN), Verdict::Unchecked);
-        assert_eq!(verdict(vec![], 0, &HistoryCheck::Read { lost: 0, is_complete: false }), Verdict::Unchecked);
+        assert_eq!(verdict(vec![], 0, &history(&[], true)), Verdict::Ready);
+        assert_eq!(verdict(vec![], 3_600_000, &history(&[], true)), Verdict::Unchecked);
+        assert_eq!(verdict(vec![], 0, &history(&[], false)), Verdict::Unchecked);
         assert_eq!(verdict(vec![], 0, &HistoryCheck::Unread("too long".into())), Verdict::Unchecked);
-        let deleted = HistoryCheck::Read { lost: 1, is_complete: true };
-        assert_eq!(verdict(vec![], 0, &deleted), Verdict::NotReady(vec!["check"]));
+    }
+
+    #[test]
+    fn failover_is_ready_if_it_repairs_every_missed_key() {
+        let missed_keys = vec!["/a".to_owned(), "/b".to_owned()];
+        let compared = Compared::Now(Comparison { missed: 2, missed_keys, ..Comparison::default() });
+        let verdict = |lost| {
+            let findings = vec![Finding::fail(Check::Comparison, "2 keys are missed", "do not switch")];
+            Verdict::of(&add_failover_findings(findings, &compared, None, &history(lost, true)), &[])
+        };
+        assert_eq!(verdict(&["/a", "/b"]), Verdict::Ready);
+        assert_eq!(verdict(&["/a", "/c"]), Verdict::NotReady(vec!["check"]));
     }
 
     #[test]
     fn surplus_keys_leave_nothing_unchecked() {
         let surplus = Finding::warn(Check::Comparison, WarningId::SurplusKeys.about(&[]), "1 key", "prune it");
-        assert_eq!(verdict(vec![surplus], 0, &CLEAN), Verdict::Ready);
+        assert_eq!(verdict(vec![surplus], 0, &history(&[], true)), Verdict::Ready);
     }
 }

@@ -8,7 +8,8 @@ use crate::switch::{CheckedSwitch, Context, SwitchReport, refusal_effect};
 
 /// Runs the command's checks with `check`, then shows, confirms and executes the switch.
 pub async fn run<'a>(context: &'a Context<'a>, check: impl AsyncFn() -> Result<CheckedSwitch<'a>>) -> Ending {
-    change::run(&Switching { context, check }, context.procedure.confirm).await
+    let ending = change::run(&Switching { context, check }, context.procedure.confirm).await;
+    context.record_refusal(&ending).await.map_or_else(Ending::from, |()| ending)
 }
 
 struct Switching<'a, C> {

@@ -24,7 +24,6 @@ use tracing::warn;
 use crate::checks::Readiness;
 use crate::checks::liveness::PRIMARY_TIMEOUT;
 use crate::checks::liveness::position::record;
-use crate::checks::unchecked::last_comparison;
 
 /// The ledger entries that one request reads.
 const PAGE: i64 = 5_000;
@@ -85,7 +84,7 @@ pub fn add_preflight(account: &mut Account, state: &LinkState, preflight: &Readi
             account.add_report(report, &state.ledgers);
             account.add_primary_revision(report.at.primary_head, facts.now_ms);
         }
-        (_, compared) => account.add_last_comparison(last_comparison(compared), state),
+        (_, compared) => account.add_last_comparison(compared.newest(), state),
     }
     if let (Ok(primary), Some(checkpoint)) = (&facts.primary, facts.checkpoint())
         && primary.cluster == checkpoint.primary

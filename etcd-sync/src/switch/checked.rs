@@ -2,14 +2,17 @@
 
 use anyhow::{Result, bail};
 use etcd_sync_model::journal::{Command, PlannedStep, Run, State, Step, loss_report};
+use etcd_sync_pair::cluster::space::SpaceEstimate;
+use etcd_sync_pair::migrate::move_roles;
 
 use super::execute::{AttemptResult, PreparedRun};
-use super::plan::{has_urgent_tasks, leased_keys_warning, run_report};
+use super::plan::{SwitchRefusal, has_urgent_tasks, leased_keys_warning, run_report};
 use super::report::{Stage, SwitchReport};
 use super::steps::{SwitchSteps, guard_demoted};
 use super::{Context, space};
+use crate::checks::liveness::share_sighting;
 use crate::output::text::labelled;
-use crate::output::{CommandOutcome, Question, show};
+use crate::output::{CommandOutcome, Ending, Next, Question, Refused, show};
 use crate::write_back::undo_log::expire_if_promoted;
 
 /// A switch that has passed its checks.
@@ -18,7 +21,7 @@ pub struct CheckedSwitch<'a> {
     pub steps: SwitchSteps<'a>,
 }
 
-/// Prepares to start or resume a switch, and prints the history of a resumed one.
+/// Prepares to start or resume a switch.
 pub async fn prepare_switch(context: &Context<'_>, command: Command, plan: Vec<PlannedStep>) -> Result<PreparedRun> {
     let executor = context.executor(command);
     let open = executor.open().await?;
@@ -26,13 +29,47 @@ pub async fn prepare_switch(context: &Context<'_>, command: Command, plan: Vec<P
         bail!("the standby cannot be read, so nothing was changed. Run the command again: {error}");
     }
     let mut prepared = executor.prepare(open, plan)?;
-    show(&prepared.history_text());
     prepared.run.without_platform = !context.has_platform;
     prepared.run.distribution = context.distribution;
     Ok(prepared)
 }
 
 impl Context<'_> {
+    /// The space that the promotion needs, if the plan shows it. The preflight has reported a failed read.
+    pub async fn promotion_space(&self, run: &Run) -> Option<SpaceEstimate> {
+        if self.shows_plan(run) { space::estimate_promotion(&self.pair, 0).await.ok().flatten() } else { None }
+    }
+
+    /// Ends the decision on a switch that has passed its checks: adds its plan to `text`, and asks for its confirmation.
+    pub fn present(&self, report: &mut SwitchReport, space: Option<&SpaceEstimate>, text: &mut Vec<String>) -> Next {
+        report.stage = if self.procedure.confirm.dry_run { Stage::DryRun } else { Stage::NotStarted };
+        text.push(self.plan_text(&report.run));
+        // A rewind shows its estimate with its changes.
+        text.push(space::text(space.filter(|_| report.run.rewind_target().is_none())));
+        Next::Confirm(self.question(&report.run))
+    }
+
+    fn question(&self, run: &Run) -> Question {
+        let labels = self.config.labels();
+        let stop =
+            if stops_primary(run) { format!(", and stops the writes to {}", labels.primary) } else { String::new() };
+        let change = format!("This promotes {}{stop}.", labels.standby);
+        Question::for_word(run.command.name()).after(&format!("{change} {}", loss_report::reminder(&run.account())))
+    }
+
+    /// Stores what a refused switch has found out, because its reading writes nothing.
+    pub async fn record_refusal(&self, ending: &Ending) -> Result<()> {
+        match ending.refusal().and_then(Refused::as_ref) {
+            // An earlier release promoted one link at a time. The migration stops its replicas on the other links.
+            Some(SwitchRefusal::IsPrimary { .. }) if !self.procedure.confirm.dry_run => {
+                move_roles(&self.pair.standby).await?;
+            }
+            Some(SwitchRefusal::Risk { risk, .. }) => share_sighting(&self.pair, risk.objection.alive()).await,
+            _ => {}
+        }
+        Ok(())
+    }
+
     pub fn plan_text(&self, run: &Run) -> String {
         if !self.shows_plan(run) {
             return String::new();
@@ -58,18 +95,8 @@ impl CheckedSwitch<'_> {
     pub async fn question(&self) -> Question {
         let context = self.steps.context;
         let run = &self.prepared.run;
-        // A rewind has shown its own estimate. The preflight has reported a failed read.
-        if context.shows_plan(run)
-            && run.rewind_target().is_none()
-            && let Ok(estimate) = space::estimate_promotion(&context.pair, 0).await
-        {
-            show(&space::text(estimate.as_ref()));
-        }
-        let labels = context.config.labels();
-        let stop =
-            if stops_primary(run) { format!(", and stops the writes to {}", labels.primary) } else { String::new() };
-        let change = format!("This promotes {}{stop}.", labels.standby);
-        Question::for_word(run.command.name()).after(&format!("{change} {}", loss_report::reminder(&run.account())))
+        show(&space::text(context.promotion_space(run).await.as_ref()));
+        context.question(run)
     }
 
     pub async fn execute(mut self, report: &mut SwitchReport) -> Result<CommandOutcome> {

@@ -7,12 +7,10 @@ use anyhow::{Context as _, Result};
 use axum::http::Request;
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
-use etcd_sync_core::etcd::kv::{KeyRange, printable};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
 use etcd_sync_core::etcd::request::ReadRange;
-use etcd_sync_core::link::role::Role;
-use etcd_sync_core::object::object_key::namespace_of;
-use etcd_sync_core::scope::content::{self, Decoded, NAMESPACES, decode};
-use etcd_sync_pair::migrate::move_roles;
+use etcd_sync_core::scope::content::{self, Decoded, decode};
+use etcd_sync_model::damage::Damaged;
 use etcd_sync_pair::record::links::others;
 use serde_json::Value;
 use tokio::time::timeout;
@@ -33,13 +31,7 @@ const PAGE: i64 = 500;
 pub async fn check_role(context: &Context<'_>) -> Result<()> {
     let record = context.record().await?;
     let promoted_by = record.promotion.known().map(|promotion| promotion.run);
-    let role = record.role();
-    if role == Role::Primary && !context.procedure.confirm.dry_run {
-        // Migrate before refusing. An earlier release promoted one link at a time, so its replicas may still write on
-        // the other links, and the migration stops them.
-        move_roles(&context.pair.standby).await?;
-    }
-    decide::check_role(&role, promoted_by.as_deref()).or_else(refuse)?;
+    decide::check_role(&record.role(), promoted_by.as_deref()).or_else(refuse)?;
     // The command's own checkpoint is reported where it is first needed.
     let others = others(&context.pair.standby, &context.pair.keys).await;
     ensure_links_are_readable(&others.context("the pairs of this cluster cannot be read")?)
@@ -71,18 +63,18 @@ pub async fn check_api_server(context: &Context<'_>) -> Result<()> {
     }
 }
 
-/// Finds the keys that the standby's controllers will delete because their owners are missing, or their owners or
-/// namespace are in `deleted`. Also returns the number of values that cannot be decrypted.
-pub async fn find_orphans(context: &Context<'_>, deleted: &HashSet<Bytes>) -> Result<(Vec<Box<str>>, u64)> {
+/// Finds the keys that the standby's controllers will delete because their owners are missing, once the `repaired` keys
+/// are back. Also returns the number of values that cannot be decrypted.
+pub async fn find_orphans(context: &Context<'_>, repaired: &[Damaged]) -> Result<(Vec<Box<str>>, u64)> {
     let Context { pair, scope, encryption, .. } = context;
     let mut orphans = Orphans::default();
     let mut unreadable = 0;
-    let mut contained = Vec::new();
-    let is_contained = |key: &Bytes| {
-        let Some((prefix, relative)) = scope.split(key) else { return false };
-        let container = namespace_of(relative).map(|name| [prefix.as_bytes(), NAMESPACES.as_bytes(), name].concat());
-        container.is_some_and(|container| deleted.contains(&container[..]))
+    let mut add = |kv: &KeyValue| match decode(&encryption.keyring, kv) {
+        Decoded { header: Some(header), .. } => orphans.add(&printable(&kv.key), &header),
+        Decoded { undecryptable, .. } => unreadable += u64::from(undecryptable),
     };
+    repaired.iter().for_each(|one| add(&one.before));
+    let repaired: HashSet<&Bytes> = repaired.iter().map(|one| &one.before.key).collect();
     // Read at one revision, so that owners and dependents are consistent.
     let revision = pair.standby.identity().await.context("the standby cannot be read")?.revision;
     for prefix in scope.kubernetes_prefixes() {
@@ -98,24 +90,10 @@ pub async fn find_orphans(context: &Context<'_>, deleted: &HashSet<Bytes>) -> Re
                 page => page.context("the standby's objects cannot be read")?,
             };
             encryption.unwrap_keys(&page.kvs).await;
-            for kv in &page.kvs {
-                if deleted.contains(&kv.key) {
-                    continue;
-                }
-                if is_contained(&kv.key) {
-                    contained.extend(scope.in_scope(&kv.key).then(|| printable(&kv.key).into_boxed_str()));
-                    continue;
-                }
-                match decode(&encryption.keyring, kv) {
-                    Decoded { header: Some(header), .. } => orphans.add(&printable(&kv.key), &header),
-                    Decoded { undecryptable, .. } => unreadable += u64::from(undecryptable),
-                }
-            }
+            page.kvs.iter().filter(|kv| !repaired.contains(&kv.key)).for_each(&mut add);
             let Some(rest) = page.rest(range) else { break };
             range = rest;
         }
     }
-    contained.extend(orphans.into_keys());
-    contained.sort();
-    Ok((contained, unreadable))
+    Ok((orphans.into_keys(), unreadable))
 }

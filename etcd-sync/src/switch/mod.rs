@@ -12,6 +12,8 @@ pub mod lock;
 pub mod partition;
 pub mod plan;
 pub mod preflight;
+pub mod promotion;
+pub mod repair;
 mod report;
 mod retry;
 pub mod role;
@@ -31,19 +33,23 @@ use etcd_sync_config::Config;
 use etcd_sync_core::distribution::Distribution;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_dns::Dns;
-use etcd_sync_model::journal::{Command, SkipReason};
+use etcd_sync_model::journal::{AcceptedRisks, Command, SkipReason};
+use etcd_sync_model::promotion::{Consent, Despite, Risks};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::cluster::{distribution, platform};
+use etcd_sync_pair::damage::{History, Scanner};
 use etcd_sync_pair::pair::Pair;
 use tokio::sync::Notify;
 use tracing::warn;
 
 use self::flags::ProcedureConfig;
+use self::plan::SwitchRefusal;
 use self::role::{BecomePrimary, DemotedPrimary};
 use crate::checks::liveness::PrimaryProbe;
-use crate::checks::liveness::evidence::Alive;
 use crate::checks::liveness::position::{self, Contacts};
 use crate::kubernetes::lookup::plan::PodRef;
+use crate::output::refuse;
+use crate::output::site::Site;
 
 pub use self::checked::{CheckedSwitch, prepare_switch};
 pub use self::execute::{AttemptResult, Executor, PreparedRun, Steps, refusal_effect};
@@ -156,12 +162,22 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// The evidence that the primary has come back since a failover's checks. `record` is the one to be promoted.
-    async fn recheck_primary(&self, record: &ClusterSnapshot) -> Result<Option<Alive>> {
+    /// Refuses if the primary has come back since a failover's checks. `record` is the one to be promoted.
+    async fn ensure_still_down(&self, record: &ClusterSnapshot, accepted: &AcceptedRisks) -> Result<()> {
         let probe = PrimaryProbe::new(self.config, &self.pair).await?;
         let was_just_silent = self.primary_silent_at.get().is_some_and(|at| at.elapsed() < PROBE_AGE_MAX);
         let known = self.known_contacts.borrow().clone();
-        Ok(probe.recheck(&known, record, was_just_silent).await)
+        let risks = Risks::of_primary(probe.recheck(&known, record, was_just_silent).await);
+        let despite = if accepted.serves_nothing { Despite::Responding } else { Despite::Silence };
+        let decision = risks.decide(Consent { despite, ..Consent::default() });
+        decision
+            .or_else(|objection| refuse(SwitchRefusal::AliveAgain { objection, primary: Site::primary(self.config) }))
+    }
+
+    /// Finds other clients' changes in the standby's history.
+    pub fn scanner(&self) -> Scanner<'_> {
+        let Context { pair: Pair { standby, keys, .. }, scope, encryption, .. } = self;
+        Scanner::new(History { standby, keys, scope, encryption })
     }
 
     pub async fn record(&self) -> Result<ClusterSnapshot> {

@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 
-use etcd_sync_model::journal::{PlannedStep, Run};
+use etcd_sync_model::journal::loss_report::{self, AccountJson};
+use etcd_sync_model::journal::{Loss, PlannedStep, Run};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::plan::{manual_tasks_text, run_report};
+use super::plan::{MissingKeys, manual_tasks_text, run_report};
 use super::start::Started;
 use crate::output::text::labelled;
 use crate::output::{CommandReport, palette, to_json};
@@ -22,7 +23,7 @@ impl JournalCopy {
     }
 }
 
-/// The run of a switch that has passed its checks.
+/// The run of a switch.
 pub struct SwitchReport {
     pub run: Run,
     pub(super) stage: Stage,
@@ -30,9 +31,22 @@ pub struct SwitchReport {
 }
 
 pub(super) enum Stage {
+    /// A check has stopped the switch, perhaps because of these keys.
+    Stopped(Option<MissingKeys>),
     DryRun,
     NotStarted,
     Attempted(JournalCopy),
+}
+
+impl SwitchReport {
+    /// The report of a switch that has not passed its checks yet.
+    pub fn stopped(run: Run) -> SwitchReport {
+        SwitchReport { run, stage: Stage::Stopped(None), started: None }
+    }
+
+    pub fn stop_for(&mut self, missing: MissingKeys) {
+        self.stage = Stage::Stopped(Some(missing));
+    }
 }
 
 impl CommandReport for SwitchReport {
@@ -43,7 +57,12 @@ impl CommandReport for SwitchReport {
     }
 
     fn json(&self) -> Value {
-        match self.stage {
+        match &self.stage {
+            Stage::Stopped(missing) => {
+                let account = self.run.account();
+                let loss = account.position.as_ref();
+                to_json(StoppedJson { missing, loss, account: loss.is_some().then(|| loss_report::json(&account)) })
+            }
             Stage::NotStarted => to_json(UnconfirmedJson { plan: &self.run.plan }),
             Stage::DryRun | Stage::Attempted(_) => {
                 to_json(SwitchJson { run: run_report::json(&self.run), start: self.started.as_ref() })
@@ -69,4 +88,12 @@ struct SwitchJson<'a> {
 #[derive(Serialize)]
 struct UnconfirmedJson<'a> {
     plan: &'a [PlannedStep],
+}
+
+/// The JSON document of a switch that a check has stopped.
+#[derive(Serialize)]
+struct StoppedJson<'a> {
+    missing: &'a Option<MissingKeys>,
+    loss: Option<&'a Loss>,
+    account: Option<AccountJson>,
 }

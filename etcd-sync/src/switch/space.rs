@@ -1,6 +1,7 @@
 //! The part of a plan that says how much space a command needs.
 
 use anyhow::{Context, Result};
+use etcd_sync_model::findings::Check;
 use etcd_sync_pair::cluster::space::{SpaceBudget, SpaceEstimate};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::waiting::activation_growth;
@@ -18,6 +19,11 @@ pub fn text(estimate: Option<&SpaceEstimate>) -> String {
 pub fn check(estimate: Option<&SpaceEstimate>, site: &Site) -> Result<()> {
     let fits = estimate.map_or(Ok(()), SpaceEstimate::check);
     fits.or_else(|no_space| refuse(site.locate(no_space)))
+}
+
+/// Like [`check`], unless the value of `--accept` names the check of the quota.
+pub fn check_unless_accepted(estimate: Option<&SpaceEstimate>, site: &Site, accepted: &[String]) -> Result<()> {
+    if accepted.iter().any(|name| name == Check::Quota.name()) { Ok(()) } else { check(estimate, site) }
 }
 
 /// Estimates a promotion of the standby, after writes that need `earlier_growth`. Returns `None` if that is negligible.

@@ -258,8 +258,13 @@ impl Damaged {
         relative.is_some_and(|name| name.starts_with(NAMESPACES.as_bytes()) || name.starts_with(CRDS.as_bytes()))
     }
 
+    /// The key in printable form.
+    pub fn name(&self) -> String {
+        printable(&self.before.key)
+    }
+
     pub fn text(&self) -> String {
-        format!("{}: {}", printable(&self.before.key), self.damage_kind)
+        format!("{}: {}", self.name(), self.damage_kind)
     }
 }
 

@@ -11,6 +11,7 @@ pub mod hiding;
 pub mod hook_record;
 pub mod journal;
 pub mod observation;
+pub mod promotion;
 pub mod read_error;
 pub mod recovery;
 pub mod rewind;

@@ -14,13 +14,12 @@ use etcd_sync_core::versioned_record;
 use serde::{Deserialize, Serialize};
 
 use crate::compare::check::{Basis, CappedList, CheckReport, ComparedAt, Difference, Finding, SurplusReason};
+use crate::findings::comparison::Comparison;
+pub use crate::promotion::is_old;
 use crate::situation;
 
 /// Fallback advice, shown until the monitor has determined why checks fail.
 const FALLBACK_ADVICE: &str = "For the next steps, run: etcd-sync status";
-
-/// A result is stale if it precedes the last contact with the primary by more than this.
-const AGE_MAX_MS: u64 = 15 * 60 * 1_000;
 
 /// The interval at which an unchanged result is rewritten. Each write uses a revision of the standby.
 const REWRITE_INTERVAL_MS: u64 = 5 * 60 * 1_000;
@@ -137,6 +136,11 @@ impl CheckRecord {
         }
     }
 
+    /// The result as a promotion uses it.
+    pub fn comparison(&self) -> Comparison {
+        Comparison { ended_ms: Some(self.ended_ms), ..Comparison::of(&self.report()) }
+    }
+
     /// Whether the result is about the primary in `checkpoint`, and the cluster has been its standby ever since.
     pub(crate) fn is_current(&self, role: &KeyValue, checkpoint: &Checkpoint) -> bool {
         role.value == ROLE_STANDBY
@@ -206,12 +210,6 @@ impl Keys {
         };
         CappedList { first: self.first.iter().map(finding).collect(), count: self.count }
     }
-}
-
-/// Whether a comparison ended too long before the last contact with the primary. The duration of the outage does not
-/// count.
-pub fn is_old(ended_ms: UnixMs, contact_ms: Option<UnixMs>) -> bool {
-    contact_ms.is_some_and(|contact| contact.ms_since(ended_ms) > AGE_MAX_MS)
 }
 
 /// Describes the time of a comparison, as in `20.0 s before the last contact with the primary`.
@@ -387,8 +385,8 @@ mod tests {
     fn check_result_age_is_measured_at_the_last_contact_with_the_primary() {
         assert!(
             !is_old(UnixMs(5), None)
-                && !is_old(UnixMs(5), Some(UnixMs(AGE_MAX_MS + 5)))
-                && is_old(UnixMs(5), Some(UnixMs(AGE_MAX_MS + 6)))
+                && !is_old(UnixMs(5), Some(UnixMs(900_005)))
+                && is_old(UnixMs(5), Some(UnixMs(900_006)))
         );
         assert_eq!(when(UnixMs(5_000), Some(UnixMs(25_000))), "20.0 s before the last contact with the primary");
         assert_eq!(when(UnixMs(5_000), Some(UnixMs(4_000))), "at the last contact with the primary");

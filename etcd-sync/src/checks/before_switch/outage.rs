@@ -46,7 +46,7 @@ pub async fn gather(context: &SwitchContext<'_>) -> Result<Option<OutageFact>> {
         Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope: &config.scope, encryption });
     let (checks, scan) = tokio::join!(checks, read_fact(options.check_timeout(), Box::pin(scanner.scan_if_short())));
     let history = match scan {
-        Ok(Some(scan)) => HistoryCheck::of(&scan.damaged, scan.is_complete),
+        Ok(Some(scan)) => HistoryCheck::of(&scan),
         Ok(None) => HistoryCheck::Unread("no synchronizer has examined it, and it is too long for a preflight".into()),
         Err(why) => HistoryCheck::Unread(why.to_string()),
     };

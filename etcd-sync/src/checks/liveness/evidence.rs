@@ -1,9 +1,6 @@
 //! Classifies the primary's liveness from the results of probes.
 
-pub use etcd_sync_model::situation::LOSE_ITS_WRITES;
-
-/// The phrase that confirms a failover although the primary responds.
-pub const SERVES_NOTHING: &str = "it serves nothing";
+pub use etcd_sync_model::promotion::Alive;
 
 /// The result of probing the primary, ordered from the weakest evidence that it is up to the strongest.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,28 +26,6 @@ pub enum Server {
     /// The etcd at this endpoint, which is recorded but not configured.
     RecordedEtcd(String),
     Etcd,
-}
-
-/// Evidence that the primary is up, or may be.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Alive {
-    #[error("the primary is up: its etcd accepts reads and writes")]
-    Etcd,
-    #[error(
-        "the primary is up at its recorded address {0}, but not at the configured address (--primary-endpoints, or \
-         active_cluster_vip in the chart)"
-    )]
-    RecordedEtcd(String),
-    #[error("the primary is up: its API server {0} is ready, although its etcd is not reachable from here")]
-    Api(String),
-    #[error("the primary is up: the synchronizer still receives from it, although this command cannot reach it")]
-    Receiving,
-    #[error("the primary is up: the monitor still reaches it, although this command cannot")]
-    Observed,
-    #[error("the primary may still be up ({0})")]
-    Unknown(String),
-    #[error("the primary responds ({0}), but no etcd member has a quorum and no API server is ready")]
-    Responding(String),
 }
 
 impl Liveness {
@@ -82,13 +57,6 @@ impl Liveness {
             Liveness::Responding(server) => Some(Alive::Responding(server)),
             Liveness::Unreachable => None,
         }
-    }
-}
-
-impl Alive {
-    /// Whether the primary probably accepts writes.
-    pub fn serves(&self) -> bool {
-        matches!(self, Alive::Etcd | Alive::RecordedEtcd(_) | Alive::Api(_) | Alive::Receiving | Alive::Observed)
     }
 }
 

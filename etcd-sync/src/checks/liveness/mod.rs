@@ -15,18 +15,20 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::role::Role;
+use etcd_sync_model::promotion::{Alive, Consent, Despite, Risks};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::role::role;
 use etcd_sync_pair::sighting::contradict_silence;
 use futures_util::FutureExt;
+use tokio::sync::Notify;
 use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
 
 use self::credit::{Credit, SilenceRead};
-use self::evidence::{Alive, Liveness, Server};
+use self::evidence::Liveness;
 use self::position::{Contacts, FinalPosition, await_final_position};
-use self::silence::await_silence;
+use self::silence::{NEXT_SIGHTING_WITHIN, await_silence};
 use super::responding_server;
 use crate::output::show;
 
@@ -46,14 +48,24 @@ pub struct PrimaryProbe<'a> {
     config: &'a Config,
     pair: &'a Pair,
     recorded: Option<PrimaryAddresses>,
+    /// Another cluster answers at the configured addresses.
+    is_replaced: bool,
 }
 
 /// Probes the primary once. Fails if its recorded addresses cannot be read.
 pub async fn probe_primary(config: &Config, pair: &Pair) -> Result<Liveness> {
-    let probe = PrimaryProbe::new(config, pair).await?;
-    let liveness = probe.once().await;
-    probe.share(&liveness).await;
+    let liveness = PrimaryProbe::new(config, pair).await?.once().await;
+    share_sighting(pair, liveness.clone().evidence(false).as_ref()).await;
     Ok(liveness)
+}
+
+/// Keeps a later command from crediting a silence that this one has disproved.
+pub async fn share_sighting(pair: &Pair, alive: Option<&Alive>) {
+    if matches!(alive, Some(Alive::Etcd | Alive::RecordedEtcd(_) | Alive::Api(_)))
+        && let Ok(Some(recorded)) = read_addresses(pair).await
+    {
+        contradict_silence(pair, recorded.primary, None).await;
+    }
 }
 
 /// Probes the primary once for the leader. Returns its ID if the pair's standby has that role, and has reached the
@@ -67,42 +79,64 @@ pub async fn silent_primary(config: &Config, pair: &Pair) -> Option<ClusterId> {
 
 impl<'a> PrimaryProbe<'a> {
     pub async fn new(config: &'a Config, pair: &'a Pair) -> Result<Self> {
-        Ok(PrimaryProbe { config, pair, recorded: read_addresses(pair).await? })
+        Ok(PrimaryProbe { config, pair, recorded: read_addresses(pair).await?, is_replaced: false })
+    }
+
+    /// Probes only the recorded addresses if another cluster answers at the configured ones.
+    pub fn replaced(self, is_replaced: bool) -> Self {
+        PrimaryProbe { is_replaced, ..self }
     }
 
     /// Watches the primary and the synchronizer for `time`. The silence that the leader has observed counts towards that
-    /// time. `check_first` gets the evidence of the first probe, and may refuse without the wait. Returns the evidence
-    /// that the primary is up, if any, and the standby's final position.
-    pub async fn watch(
-        &self,
-        time: Duration,
-        check_first: impl FnOnce(Option<Alive>) -> Result<()>,
-    ) -> Result<(Option<Alive>, FinalPosition)> {
+    /// time. It does not wait if the first probe finds more than is `tolerated`. Returns the evidence that the primary is
+    /// up, if any, and the standby's final position.
+    pub async fn watch(&self, time: Duration, tolerated: Despite) -> Result<(Option<Alive>, FinalPosition)> {
         let credit = Credit::default();
-        let collect_credit = async {
-            match &self.recorded {
-                Some(recorded) => credit.collect(self.config, self.pair, recorded.primary).await,
-                None => std::future::pending().await,
-            }
-        };
+        let refused = Notify::new();
         let probes = async {
             let first = self.once().await;
-            if let Err(refusal) = check_first(first.clone().evidence(false)) {
-                self.share(&first).await;
-                return Err(refusal);
+            let consent = Consent { despite: tolerated, ..Consent::default() };
+            if Risks::of_primary(first.clone().evidence(false)).decide(consent).is_err() {
+                refused.notify_one();
+                return Ok((first, None));
             }
             let liveness = self.repeat(first, "primary", time, &credit).await;
-            let observed = credit.last_observation();
-            self.share(&liveness).await;
-            Ok((liveness, observed))
+            Ok((liveness, credit.last_observation()))
         };
-        let watched = async { tokio::try_join!(probes, await_final_position(self.pair, || credit.total())) };
-        let ((liveness, observed), mut position) = tokio::select! {
-            watched = watched => watched?,
-            never = collect_credit => match never {},
+        let position = async {
+            tokio::select! {
+                position = await_final_position(self.pair, || credit.total()) => position,
+                () = refused.notified() => FinalPosition::now(self.pair).await,
+            }
         };
+        let watched = Box::pin(async { tokio::try_join!(probes, position) });
+        let ((liveness, observed), mut position) = self.with_observers(&credit, watched).await?;
         position.contacts.observed = observed.unwrap_or(position.contacts.observed);
         Ok((liveness.evidence(position.receiving), position))
+    }
+
+    /// Like [`Self::watch`], for a cluster that no synchronizer writes to. If a monitor has reported the primary since the
+    /// last role change, it waits at least until the next report is due. `name` is the primary's name for the operator.
+    pub async fn watch_site(&self, name: &str, time: Duration) -> Result<(Option<Alive>, Contacts)> {
+        let record = position::record(self.pair).await?;
+        let role_revision = record.role_entry.as_ref().map_or(0, |role| role.mod_revision);
+        let is_monitored = record.sighting.known().is_some_and(|sighting| sighting.is_repeated)
+            && record.sighting.mod_revision() > role_revision;
+        let time = if is_monitored { time.max(NEXT_SIGHTING_WITHIN) } else { time };
+        let credit = Credit::default();
+        let probes = async { self.repeat(self.once().await, name, time, &credit).await };
+        let liveness = self.with_observers(&credit, Box::pin(probes)).await;
+        let observed = credit.last_observation().unwrap_or(record.last_observation());
+        Ok((liveness.evidence(false), Contacts { observed, ..Contacts::of(&record) }))
+    }
+
+    /// Collects the evidence of the other observers in `credit` during `work`.
+    async fn with_observers<T>(&self, credit: &Credit, work: impl Future<Output = T>) -> T {
+        let Some(recorded) = &self.recorded else { return work.await };
+        tokio::select! {
+            done = work => done,
+            never = credit.collect(self.config, self.pair, recorded.primary) => never,
+        }
     }
 
     /// The last check before a promotion, with the `record` that it depends on. Returns the evidence that the primary has
@@ -114,17 +148,9 @@ impl<'a> PrimaryProbe<'a> {
         if record.last_observation() > known.observed {
             return Some(Alive::Observed);
         }
-        let liveness = if is_brief { self.briefly().await } else { self.once().await };
-        self.share(&liveness).await;
-        liveness.evidence(false)
-    }
-
-    /// Keeps a later command from crediting a silence that this probe has disproved.
-    async fn share(&self, liveness: &Liveness) {
-        let is_reached = matches!(liveness, Liveness::Serving(server) if *server != Server::Observed);
-        if let Some(recorded) = self.recorded.as_ref().filter(|_| is_reached) {
-            contradict_silence(self.pair, recorded.primary, None).await;
-        }
+        let alive = if is_brief { self.briefly().await } else { self.once().await }.evidence(false);
+        share_sighting(self.pair, alive.as_ref()).await;
+        alive
     }
 
     /// Whether the leader's record suggests that [`Self::watch`] will not have to wait for `time`.
@@ -135,13 +161,9 @@ impl<'a> PrimaryProbe<'a> {
     }
 
     /// Continues the probe `first` for `time`, so that an election or a load balancer's failover is not mistaken for an
-    /// outage. Returns as soon as the primary serves. `name` is the probed cluster's name for the operator.
-    pub async fn repeat_for(&self, first: Liveness, name: &str, time: Duration) -> Liveness {
-        self.repeat(first, name, time, &Credit::default()).await
-    }
-
+    /// outage. Returns as soon as the primary serves.
     async fn repeat(&self, first: Liveness, name: &str, time: Duration, credit: &Credit) -> Liveness {
-        if !matches!(first, Liveness::Serving(_)) {
+        if !time.is_zero() && !matches!(first, Liveness::Serving(_)) {
             show(&format!("Checking for {} that the {name} is down.\n", humantime::format_duration(time)));
         }
         let liveness = await_silence(first, time, credit, || self.once()).await;
@@ -151,14 +173,17 @@ impl<'a> PrimaryProbe<'a> {
         liveness
     }
 
-    pub async fn once(&self) -> Liveness {
-        self.run(Box::pin(self.probe_servers())).await
+    async fn once(&self) -> Liveness {
+        if !self.is_replaced {
+            return self.run(Box::pin(self.probe_servers())).await;
+        }
+        let elsewhere = self.run(Box::pin(self.probe_recorded(PRIMARY_TIMEOUT))).await;
+        Liveness::Unknown("another cluster answers at its endpoints".to_owned()).max(elsewhere)
     }
 
-    /// Probes only the recorded addresses, because the configured ones lead to another cluster.
-    pub async fn elsewhere(&self) -> Liveness {
+    async fn probe_recorded(&self, limit: Duration) -> Liveness {
         let Some(recorded) = &self.recorded else { return Liveness::Unreachable };
-        self.run(Box::pin(probe_addresses(self.config, recorded, PRIMARY_TIMEOUT))).await
+        probe_addresses(self.config, recorded, limit).await
     }
 
     /// Looks for a server that has returned since a probe a moment ago. It does not wait for those that drop packets.
@@ -198,12 +223,7 @@ impl<'a> PrimaryProbe<'a> {
 
     async fn probe_etcd_and_api_server(&self, limit: Duration) -> Liveness {
         let config = self.config;
-        let elsewhere = async {
-            match &self.recorded {
-                Some(recorded) => probe_addresses(config, recorded, limit).await,
-                None => Liveness::Unreachable,
-            }
-        };
+        let elsewhere = self.probe_recorded(limit);
         let api_server =
             async { probe_api_server(config.api_servers.primary_cluster().await.ok().flatten(), limit).await };
         let (etcd, api_server, elsewhere) = tokio::join!(probe_etcd(&config.primary, limit), api_server, elsewhere);

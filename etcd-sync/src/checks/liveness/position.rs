@@ -45,6 +45,20 @@ impl Contacts {
     }
 }
 
+impl FinalPosition {
+    /// The present position, for a primary that is not expected to be down.
+    pub async fn now(pair: &Pair) -> Result<FinalPosition> {
+        let (record, checkpoint) = record_with_checkpoint(pair).await?;
+        Ok(FinalPosition::at(record, checkpoint))
+    }
+
+    fn at(record: ClusterSnapshot, checkpoint: Checkpoint) -> FinalPosition {
+        let contacts = Contacts::of(&record);
+        let loss = Loss::new(&checkpoint, record.primary_contact, now_ms());
+        FinalPosition { checkpoint, loss, receiving: false, is_observed: false, contacts }
+    }
+}
+
 /// Waits until the checkpoint stops moving, or until the synchronizer is found to have contact with the primary.
 /// `silence` is the time for which the leader is known to have had none.
 pub async fn await_final_position(pair: &Pair, silence: impl Fn() -> Duration) -> Result<FinalPosition> {
@@ -68,10 +82,8 @@ pub async fn await_final_position(pair: &Pair, silence: impl Fn() -> Duration) -
         }
         receiving = record.primary_contact != contact || began.elapsed() > STABLE_WAIT_MAX;
     }
-    let contacts = Contacts::of(&record);
-    let is_observed = contacts.observed > first.last_observation();
-    let loss = Loss::new(&checkpoint, record.primary_contact, now_ms());
-    Ok(FinalPosition { checkpoint, loss, receiving, is_observed, contacts })
+    let is_observed = record.last_observation() > first.last_observation();
+    Ok(FinalPosition { receiving, is_observed, ..FinalPosition::at(record, checkpoint) })
 }
 
 pub async fn record_with_checkpoint(pair: &Pair) -> Result<(ClusterSnapshot, Checkpoint)> {

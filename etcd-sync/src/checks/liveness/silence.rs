@@ -12,7 +12,7 @@ use super::evidence::{Liveness, Server};
 const WAITING: &str = "waiting for an answer for another";
 
 /// The time within which a monitor that still reaches the primary records that again.
-const NEXT_SIGHTING_WITHIN: Duration = Duration::from_millis(2 * SIGHTING_INTERVAL_MS);
+pub(super) const NEXT_SIGHTING_WITHIN: Duration = Duration::from_millis(2 * SIGHTING_INTERVAL_MS);
 
 /// The pause between two probes.
 const PAUSE: Duration = Duration::from_secs(1);

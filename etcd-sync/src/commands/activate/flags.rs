@@ -1,8 +1,8 @@
 //! The flags of `activate`.
 
 use clap::Args;
+use etcd_sync_model::promotion::SERVES_NOTHING;
 
-use crate::checks::liveness::evidence::SERVES_NOTHING;
 use crate::flags::outage::OutageArgs;
 use crate::flags::output::OutputArgs;
 use crate::switch::start::flags::StartArgs;

@@ -8,8 +8,8 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::link::waiting::is_webhook_configuration;
+use etcd_sync_model::promotion::{Alive, Consent, Despite, Objection, Risks, SERVES_NOTHING};
 use etcd_sync_pair::guards::Guards;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::ledgers::waiting_keys;
@@ -18,7 +18,6 @@ use serde::Serialize;
 use tracing::warn;
 
 use self::flags::ActivateArgs;
-use crate::checks::liveness::evidence::{Alive, Liveness, SERVES_NOTHING, Server};
 use crate::checks::liveness::{PrimaryProbe, position};
 use crate::output::site::Site;
 use crate::output::task::ManualTask;
@@ -27,40 +26,29 @@ use crate::output::{CommandOutcome, CommandReport, Ending, palette, refuse, to_j
 use crate::switch::role::BecomePrimary;
 use crate::switch::start::{self, Activated, ActivatedJson, StartRequest, Started};
 
-/// The proof that a primary whose role cannot be read is down.
-#[derive(Clone, Copy, Debug)]
-pub enum Proof {
-    /// One probe must not find it serving. The promotion had the full proof, or nothing will be activated.
-    OneProbe,
-    /// As in a failover, it must not respond for this time, unless the operator confirms that it serves nothing.
-    Needed { silent_for: Duration, serves_nothing: bool },
-}
-
 /// Activates the waiting objects. Exits with code 1 if any remain, and with 3 if workloads are not ready.
 pub async fn run(config: Config, options: ActivateArgs) -> Result<Ending> {
-    let etcd = config.standby.etcd()?;
-    let keys = StateKeys::new(&config.link);
+    let pair = Pair::new(&config)?;
+    let Pair { standby: etcd, keys, .. } = &pair;
     let encryption = config.encryption()?;
-    let guards = Guards::new(&etcd, &keys, &encryption, &config.scope).read().await;
+    let guards = Guards::new(etcd, keys, &encryption, &config.scope).read().await;
     let guards = guards.context("the guards cannot be read")?;
     let is_held = guards.stops_programs();
     // A webhook configuration that waits for its backend shares nothing with the old primary.
     let is_webhook = |key: &Bytes| is_webhook_configuration(&config.scope, key);
-    let has_waiting = !waiting_keys(&etcd, &keys).await?.iter().all(is_webhook);
-    if promoting_link(&Pair::new(&config)?).await? == Some(PromotingLink::This) {
-        // A rejoin needs the old primary's etcd, and refuses until the guards are lifted. So that etcd may run then.
-        if !is_held && has_waiting {
-            refuse_if_primary_serves(&config, Proof::OneProbe).await?;
-        }
-    } else {
-        let will_activate = (is_held || has_waiting) && role(&etcd).await? == Role::Primary;
-        let serves_nothing = options.despite_live_primary.is_some();
-        let needed = Proof::Needed { silent_for: options.outage.silent_for, serves_nothing };
-        refuse_if_primary_serves(&config, if will_activate { needed } else { Proof::OneProbe }).await?;
+    let has_waiting = !waiting_keys(etcd, keys).await?.iter().all(is_webhook);
+    let is_proved = is_promoted_through(&pair).await?;
+    if !is_proved && (is_held || has_waiting) && role(etcd).await? == Role::Primary {
+        let despite = Despite::of_phrase(options.despite_live_primary.as_deref());
+        ensure_primary_is_gone(&config, &pair, options.outage.silent_for, despite).await?;
+    } else if !is_proved || (!is_held && has_waiting) {
+        // The promotion had the full proof, or nothing will be activated. While the guards are set, the old primary's
+        // etcd may run, because a rejoin needs it and refuses until they are lifted.
+        ensure_primary_is_gone(&config, &pair, Duration::ZERO, Despite::Responding).await?;
     }
     let api_server = start::usable(config.api_servers.standby_cluster().await);
     let request = StartRequest { args: options.start, api_server: api_server.as_ref(), awaits_readiness: true };
-    let operation = BecomePrimary { config: &config, etcd: &etcd, keys: &keys, encryption: &encryption };
+    let operation = BecomePrimary::new(&config, &pair, &encryption);
     let (done, started) = Box::pin(operation.activate_and_start(request)).await?;
     let tasks = started.as_ref().map(|started| start::tasks(&started.summary())).unwrap_or_default();
     let outcome = match CommandOutcome::success_if(done.is_complete()) {
@@ -70,70 +58,57 @@ pub async fn run(config: Config, options: ActivateArgs) -> Result<Ending> {
     Ok(Ending::new(ActivateReport { done, started, tasks }, Ok(outcome)))
 }
 
-/// The link through which a cluster was promoted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PromotingLink {
-    This,
-    Other,
-}
-
-/// Reads which link has promoted the standby. `None` if no promotion is recorded.
-pub async fn promoting_link(pair: &Pair) -> Result<Option<PromotingLink>> {
+/// Whether the cluster was promoted through this link, and so with the evidence that this link's primary is down.
+pub async fn is_promoted_through(pair: &Pair) -> Result<bool> {
     let record = position::record(pair).await?;
-    let Some((promotion, checkpoint)) = record.promotion.get()?.zip(record.checkpoint.get()?) else { return Ok(None) };
-    Ok(Some(if promotion.primary == checkpoint.primary { PromotingLink::This } else { PromotingLink::Other }))
+    let recorded = record.promotion.get()?.zip(record.checkpoint.get()?);
+    Ok(recorded.is_some_and(|(promotion, checkpoint)| promotion.primary == checkpoint.primary))
 }
 
-/// After a failover of another link, this link's primary may still run and manage the same volumes.
-pub async fn refuse_if_primary_serves(config: &Config, proof: Proof) -> Result<()> {
-    if matches!(role_of_primary(config, proof).await?, Some(Role::None | Role::Primary)) {
-        return refuse(format!(
+/// Refuses unless the link's primary is down for `silent_for`, or has given up its role. After a failover of another
+/// link, it may still run and manage the same volumes.
+pub async fn ensure_primary_is_gone(
+    config: &Config,
+    pair: &Pair,
+    silent_for: Duration,
+    despite: Despite,
+) -> Result<()> {
+    let (alive, found) = match role(&pair.primary).await {
+        Ok(found) => (Some(Alive::Etcd), Some(found)),
+        Err(_) => {
+            let (alive, _) = PrimaryProbe::new(config, pair).await?.watch_site("primary", silent_for).await?;
+            let found = match &alive {
+                Some(Alive::Etcd) => Some(role(&pair.primary).await),
+                Some(Alive::RecordedEtcd(endpoint)) => Some(role(&config.primary.at(endpoint).etcd()?).await),
+                _ => None,
+            };
+            (alive, found.transpose().context("the primary serves, but its role cannot be read")?)
+        }
+    };
+    let alive = alive.filter(|_| matches!(found, None | Some(Role::None | Role::Primary)));
+    let primary = Site::primary(config);
+    match Risks::of_primary(alive.clone()).decide(Consent { despite, ..Consent::default() }) {
+        Ok(()) => {
+            if let Some(alive) = alive {
+                warn!("{alive}. It is not known whether it still uses the waiting volumes");
+            }
+            Ok(())
+        }
+        Err(_) if found.is_some() => refuse(format!(
             "the primary of pair {0} is still running and uses the volumes that are waiting here. Stop {1} first. To \
              keep it running instead, remove this pair and its waiting objects with `etcd-sync unlink {0}`",
             config.link,
-            Site::primary(config).or("that primary")
-        ));
-    }
-    Ok(())
-}
-
-/// Reads the role of the link's primary. `None` if its etcd does not serve.
-async fn role_of_primary(config: &Config, proof: Proof) -> Result<Option<Role>> {
-    let pair = Pair::new(config)?;
-    let error = match role(&pair.primary).await {
-        Ok(role) => return Ok(Some(role)),
-        Err(error) => error,
-    };
-    let probe = PrimaryProbe::new(config, &pair).await?;
-    let mut liveness = probe.once().await;
-    if let Proof::Needed { silent_for, .. } = proof {
-        liveness = probe.repeat_for(liveness, "primary", silent_for).await;
-    }
-    match liveness {
-        Liveness::Serving(Server::RecordedEtcd(endpoint)) => {
-            let found = role(&config.primary.at(&endpoint).etcd()?).await;
-            found.map(Some).with_context(|| format!("the primary serves at {endpoint}, but its role cannot be read"))
-        }
-        Liveness::Serving(Server::Etcd | Server::Observed) => {
-            role(&pair.primary).await.map(Some).context("the primary serves, but its role cannot be read")
-        }
-        Liveness::Unreachable => Ok(None),
-        Liveness::Serving(Server::Api(url)) => refuse(format!(
-            "{}. It may still use the volumes that are waiting here. Stop {} first. If it is no longer the primary, \
-             make its etcd reachable, so that its role can be read",
-            Alive::Api(url),
-            Site::primary(config).or("it")
+            primary.or("that primary")
         )),
-        Liveness::Responding(_) | Liveness::Unknown(_) => match (proof, liveness.evidence(false)) {
-            (Proof::Needed { serves_nothing: false, .. }, Some(alive)) => refuse(format!(
-                "{alive}. It may still use the volumes that are waiting here. If it does not, run `etcd-sync activate \
-                 --despite-live-primary=\"{SERVES_NOTHING}\"`"
-            )),
-            _ => {
-                warn!(%error, "the primary responds, but it is not known whether it still uses the waiting volumes");
-                Ok(None)
-            }
-        },
+        Err(Objection::MayServe(alive)) => refuse(format!(
+            "{alive}. It may still use the volumes that are waiting here. If it does not, run `etcd-sync activate \
+             --despite-live-primary=\"{SERVES_NOTHING}\"`"
+        )),
+        Err(objection) => refuse(format!(
+            "{objection}. It may still use the volumes that are waiting here. Stop {} first. If it is no longer the \
+             primary, make its etcd reachable, so that its role can be read",
+            primary.or("it")
+        )),
     }
 }
 

@@ -1,6 +1,6 @@
 //! `etcd-sync before-uninstall`: the chart's pre-delete hook. It activates the waiting objects and lifts the guards
-//! if the primary is down. Otherwise it blocks the uninstallation while objects or programs wait, so that they are not
-//! left behind. It never blocks the removal of an installation that has never worked.
+//! if a failover would need no flag. Otherwise it blocks the uninstallation while objects or programs wait, so that they
+//! are not left behind. It never blocks the removal of an installation that has never worked.
 
 pub mod flags;
 mod plan;
@@ -18,14 +18,11 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::{Checkpoint, StateKeys};
 use etcd_sync_core::scope::pods::PodRules;
-use etcd_sync_model::findings::comparison::Comparison;
 use etcd_sync_model::hook_record::HookResult;
-use etcd_sync_model::journal::account::Account;
-use etcd_sync_model::journal::{Loss, StartSummary, loss_report};
+use etcd_sync_model::journal::{StartSummary, loss_report};
+use etcd_sync_model::promotion::{Despite, Risks};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_model::verdict::LastCheckSummary;
-use etcd_sync_pair::compare::verdict::remove_arrived;
-use etcd_sync_pair::damage::{History, Scanner};
 use etcd_sync_pair::guards::Guards;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::links;
@@ -34,16 +31,15 @@ use tracing::warn;
 
 use self::flags::BeforeUninstallArgs;
 use self::plan::{Task, UninstallRefusal, WaitingState};
-use super::activate::{PromotingLink, Proof, promoting_link, refuse_if_primary_serves};
-use crate::checks::liveness::PrimaryProbe;
-use crate::checks::liveness::position::FinalPosition;
+use super::activate::{ensure_primary_is_gone, is_promoted_through};
+use crate::checks::liveness::{PrimaryProbe, share_sighting};
 use crate::output::guards::staying_text;
 use crate::output::site::Site;
 use crate::output::task::ManualTask;
 use crate::output::text::paragraph;
 use crate::output::{CommandOutcome, Refused, print, refuse};
-use crate::switch::account::{add_repairs, link_state};
 use crate::switch::plan::SwitchRefusal;
+use crate::switch::promotion::read_risks;
 use crate::switch::role::{BecomePrimary, PromotionRequest};
 use crate::switch::space;
 use crate::switch::start::{self, StartRequest};
@@ -51,9 +47,6 @@ use crate::switch::start::{self, StartRequest};
 /// The time limit for reading the standby's etcd, which may be electing a leader.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-
-/// The time limit for scanning the standby's history. Helm does not wait long for its hook.
-const SCAN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Activates the waiting objects if this cluster takes over. Exit code 1 blocks the uninstallation.
 pub async fn run(config: Config, options: BeforeUninstallArgs) -> Result<CommandOutcome> {
@@ -93,8 +86,8 @@ async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_f
             }
             promoted => print(&format!("{}.\n", promoted?)),
         }
-    } else if promoting_link(&pair).await? != Some(PromotingLink::This) {
-        refuse_if_primary_serves(config, Proof::Needed { silent_for, serves_nothing: false }).await?;
+    } else if !is_promoted_through(&pair).await? {
+        ensure_primary_is_gone(config, &pair, silent_for, Despite::Silence).await?;
     }
     let api_server = start::usable(config.api_servers.standby_cluster().await);
     let (done, started) = Box::pin(operation.activate_and_start(StartRequest::brief(api_server.as_ref()))).await?;
@@ -175,7 +168,7 @@ async fn read_state(config: &Config) -> Result<WaitingState> {
     })
 }
 
-/// Promotes this cluster if the primary is down. After that, no synchronizer can write to it.
+/// Promotes this cluster if a failover would need no flag. After that, no synchronizer can write to it.
 async fn promote(
     operation: BecomePrimary<'_>,
     pair: &Pair,
@@ -184,62 +177,26 @@ async fn promote(
 ) -> Result<String> {
     let config = operation.config;
     let probe = PrimaryProbe::new(config, pair).await?;
-    let ensure_down = |alive| waiting.ensure_primary_down(alive).or_else(refuse);
-    let (alive, FinalPosition { loss, contacts, .. }) = probe.watch(silent_for, ensure_down).await?;
-    ensure_down(alive)?;
+    let (alive, position) = probe.watch(silent_for, Despite::Silence).await?;
+    share_sighting(pair, alive.as_ref()).await;
+    waiting.decide(&Risks::of_primary(alive)).or_else(refuse)?;
     space::check(space::estimate_promotion(pair, 0).await?.as_ref(), &Site::standby(config))?;
-    let account = estimate_data_loss(config, pair, loss).await?;
+    let (risks, account) = read_risks(config, pair, operation.encryption).await?;
     let mut compared = String::new();
     let precondition = async |record: &ClusterSnapshot, checkpoint: &Checkpoint| {
-        let verdict = record.current_verdict();
-        let contact_ms = record.primary_contact.as_ref().map(|contact| contact.at_ms);
-        compared = match &verdict {
-            Some(verdict) => {
-                LastCheckSummary { report: &verdict.report(), ended_ms: verdict.ended_ms, contact_ms, advice: None }
-                    .headline()
-            }
-            None => "No comparison is recorded, so it is unknown whether keys are missed.".into(),
-        };
-        ensure_down(probe.recheck(&contacts, record, false).await)?;
+        if let Some(verdict) = record.current_verdict() {
+            let contact_ms = record.primary_contact.as_ref().map(|contact| contact.at_ms);
+            let report = &verdict.report();
+            compared = LastCheckSummary { report, ended_ms: verdict.ended_ms, contact_ms, advice: None }.headline();
+        }
         let open_run = record.open_run.as_ref().map(|run| printable(&run.value));
         let other =
             links::other_receiving_links(&pair.standby, &pair.keys).await?.into_iter().next().map(|(name, _)| name);
-        waiting.may_promote(checkpoint.phase, open_run, other).or_else(refuse)
+        waiting.ensure_alone(open_run, other).or_else(refuse)?;
+        let alive = probe.recheck(&position.contacts, record, false).await;
+        waiting.decide(&Risks { alive, phase: checkpoint.phase, ..risks.clone() }).or_else(refuse)
     };
     let request = PromotionRequest::new(PromotionKind::Failover, Promotion::BY_UNINSTALLATION);
     let message = operation.promote_or_fail(PromotionRequest { needs_silence: true, ..request }, precondition).await?;
     Ok(format!("{}\n{compared}\n{message}", loss_report::text(&account)))
-}
-
-/// Estimates the data loss from the standby's records alone.
-async fn estimate_data_loss(config: &Config, pair: &Pair, position: Loss) -> Result<Account> {
-    let mut account = Account::at(position);
-    let encryption = config.encryption()?;
-    let mut state = link_state(pair, &config.link, &mut account).await;
-    let mut scanner = Scanner::new(History {
-        standby: &pair.standby,
-        keys: &pair.keys,
-        scope: &config.scope,
-        encryption: &encryption,
-    });
-    match tokio::time::timeout(SCAN_TIMEOUT, scanner.scan()).await {
-        Ok(Ok(found)) => account.add_history(&found.damaged, found.is_complete),
-        Ok(Err(_)) | Err(_) => account.add_history(&[], false),
-    }
-    add_repairs(&mut state.ledgers, &scanner);
-    account.add_link_state(&state);
-    let mut last = state
-        .last_check
-        .as_ref()
-        .map(|verdict| Comparison { ended_ms: Some(verdict.ended_ms), ..Comparison::of(&verdict.report()) });
-    if let Some(last) = &mut last
-        && let Err(error) = remove_arrived(&pair.standby, &pair.keys, last).await
-    {
-        warn!(
-            error = format!("{error:#}"),
-            "cannot check whether the missed keys have arrived since the last comparison"
-        );
-    }
-    account.add_last_comparison(last.as_ref(), &state);
-    Ok(account)
 }

@@ -3,11 +3,10 @@
 use common_text::count;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_model::promotion::{Alive, Consent, Objection, Risks, SERVES_NOTHING};
 use etcd_sync_model::status::GuardStatus;
 
-use crate::checks::liveness::evidence::{Alive, SERVES_NOTHING};
 use crate::output::guards::holds::listed;
-use crate::switch::plan::{SwitchRefusal, decide};
 
 /// The link's state, as recorded in the standby.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,11 +72,12 @@ pub enum UninstallRefusal {
     )]
     OpenRun { pending: Pending, run: String },
     #[error(
-        "{} for the promotion of this standby, and nothing was changed: {unfit} to `etcd-sync failover`, then \
-         uninstall again. Alternatively, {SKIP_HOOK_HINT}",
+        "{} for the promotion of this standby, which could lose data: {objection}. Nothing \
+         was changed. Run `etcd-sync failover`, which repairs what it can and shows the loss, then uninstall again. \
+         Alternatively, {SKIP_HOOK_HINT}",
         pending.text()
     )]
-    Unfit { pending: Pending, unfit: SwitchRefusal },
+    Unfit { pending: Pending, objection: Objection },
     #[error(
         "this cluster is promoted, but no application starts until its webhooks have their backends. Fix the cause and \
          uninstall again, or first run `etcd-sync activate --start-without-webhooks`"
@@ -186,26 +186,22 @@ impl WaitingState {
         Pending { objects: self.objects, holds: self.guards.holds.clone(), blocks_pods: self.blocks_pods }
     }
 
-    /// Refuses if the primary is alive, or may be.
-    pub fn ensure_primary_down(&self, alive: Option<Alive>) -> Result<(), UninstallRefusal> {
-        let refusal = |alive| UninstallRefusal::Alive { link: self.link.clone(), pending: self.pending(), alive };
-        alive.map_or(Ok(()), |alive| Err(refusal(alive)))
+    /// Takes the failover's decision. Nobody can accept a risk during an uninstallation.
+    pub fn decide(&self, risks: &Risks) -> Result<(), UninstallRefusal> {
+        let pending = self.pending();
+        risks.decide(Consent::default()).map_err(|objection| match objection.alive().cloned() {
+            Some(alive) => UninstallRefusal::Alive { link: self.link.clone(), pending, alive },
+            None => UninstallRefusal::Unfit { pending, objection },
+        })
     }
 
-    /// Refuses the promotion during a copy or an unfinished run, or while another link still receives from its primary.
-    pub fn may_promote(
-        &self,
-        phase: Phase,
-        open_run: Option<String>,
-        other: Option<String>,
-    ) -> Result<(), UninstallRefusal> {
+    /// Refuses the promotion during an unfinished run, or while another link still receives from its primary.
+    pub fn ensure_alone(&self, open_run: Option<String>, other: Option<String>) -> Result<(), UninstallRefusal> {
         let pending = self.pending();
         match (open_run, other) {
             (Some(run), _) => Err(UninstallRefusal::OpenRun { pending, run }),
             (None, Some(other)) => Err(UninstallRefusal::OtherLink { link: self.link.clone(), pending, other }),
-            (None, None) => {
-                decide::check_phase(phase, false).map_err(|unfit| UninstallRefusal::Unfit { pending, unfit })
-            }
+            (None, None) => Ok(()),
         }
     }
 }
@@ -249,7 +245,7 @@ mod tests {
         let guards = GuardStatus { holds: vec!["shop/operator".into()], ..GuardStatus::default() };
         let held = |phase| WaitingState { guards: guards.clone(), ..waiting(0, Role::Standby, phase) };
         assert_eq!(held(Some(Phase::Streaming)).task(), Task::Promote);
-        let text = held(Some(Phase::Streaming)).ensure_primary_down(Some(Alive::Etcd)).unwrap_err().to_string();
+        let text = held(Some(Phase::Streaming)).decide(&Risks::of_primary(Some(Alive::Etcd))).unwrap_err().to_string();
         assert!(text.starts_with("1 controller (shop/operator) waits"), "{text}");
         assert_eq!(held(None).task(), Task::Nothing(SkipReason::FirstSync));
     }
@@ -257,10 +253,10 @@ mod tests {
     #[test]
     fn refusal_for_a_live_primary_lists_three_options() {
         let waiting = waiting(2, Role::Standby, Some(Phase::Streaming));
-        assert_eq!(waiting.ensure_primary_down(None), Ok(()));
+        assert_eq!(waiting.decide(&Risks::of_primary(None)), Ok(()));
         for alive in [Alive::Etcd, Alive::Receiving, Alive::Unknown("x".into()), Alive::Responding("x".into())] {
             let serves = alive.serves();
-            let text = waiting.ensure_primary_down(Some(alive)).unwrap_err().to_string();
+            let text = waiting.decide(&Risks::of_primary(Some(alive))).unwrap_err().to_string();
             for option in ["`etcd-sync switchover`", "`etcd-sync unlink prod`", "uninstall.activate=false"] {
                 assert!(text.contains(option), "{option}: {text}");
             }
@@ -270,13 +266,15 @@ mod tests {
     }
 
     #[test]
-    fn promotion_is_refused_during_unfinished_run_resync_or_other_active_link() {
+    fn promotion_is_refused_with_a_possible_loss_an_unfinished_run_or_another_active_link() {
         let one = waiting(1, Role::Standby, Some(Phase::Streaming));
-        assert_eq!(one.may_promote(Phase::Streaming, None, None), Ok(()));
+        assert_eq!(one.ensure_alone(None, None), Ok(()));
         for (refused, expected) in [
-            (one.may_promote(Phase::Streaming, Some("r1".into()), Some("other".into())), "run r1 is not finished"),
-            (one.may_promote(Phase::Streaming, None, Some("other".into())), "end the pair other"),
-            (one.may_promote(Phase::Resync, None, None), "--accept-unchecked to `etcd-sync failover`"),
+            (one.ensure_alone(Some("r1".into()), Some("other".into())), "run r1 is not finished"),
+            (one.ensure_alone(None, Some("other".into())), "end the pair other"),
+            (one.decide(&Risks { phase: Phase::Resync, ..Risks::of_primary(None) }), "Run `etcd-sync failover`"),
+            (one.decide(&Risks { missed: 3, ..Risks::of_primary(None) }), "keys missed: 3"),
+            (one.decide(&Risks::of_standby(Phase::Streaming, None, None, true)), "not known whether keys are missed"),
         ] {
             let text = refused.unwrap_err().to_string();
             assert!(text.starts_with("1 object (such as volumes and Jobs) waits") && text.contains(expected), "{text}");

@@ -4,6 +4,7 @@ use clap::Args;
 use common_runtime::config::{ConfigError, Environment};
 use common_runtime::flags::{Switch, non_empty_text, number};
 use etcd_sync_config::environment::service_host;
+use etcd_sync_model::promotion::{Consent, Despite};
 
 use crate::flags::other_scope::OtherScopeArgs;
 use crate::flags::outage::OutageArgs;
@@ -86,6 +87,13 @@ pub struct FailoverFlags {
 
     #[command(flatten)]
     pub outage: OutageArgs,
+}
+
+impl FailoverFlags {
+    pub fn consent(&self) -> Consent {
+        let despite = Despite::of_phrase(self.despite_live_primary.as_deref());
+        Consent { despite, unchecked: self.accept_unchecked, missed: self.accept_missing }
+    }
 }
 
 #[derive(Clone, Debug)]

@@ -1,56 +1,103 @@
 //! `etcd-sync failover`: promotes the standby when the primary is down.
 
-mod checks;
 pub mod flags;
-mod report;
+mod plan;
+mod read;
 mod rewind;
 
 use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_model::journal::Command;
-use etcd_sync_pair::damage::{History, Scanner};
+use etcd_sync_model::journal::{Command, RewindTarget};
 
-use self::checks::Checks;
-use self::flags::{FailoverConfig, RewindFlags};
-use crate::commands::switching;
+use self::flags::{FailoverConfig, FailoverFlags, RewindFlags};
+use self::plan::{FailoverFacts, FailoverRules};
+use self::read::Reader;
+use super::change::{self, Operation};
 use crate::output::text::paragraph;
-use crate::output::{Ending, show};
+use crate::output::{Answers, CommandOutcome, Decision, Ending, OnRefusal};
 use crate::switch::steps::{self, SwitchKind, SwitchSteps};
-use crate::switch::{CheckedSwitch, Context, prepare_switch};
+use crate::switch::{CheckedSwitch, Context, SwitchReport, prepare_switch, refusal_effect};
 
 /// Runs the checks, shows the loss and the plan, and executes the steps. Exits with 1 if refused or if a step fails.
 pub async fn run(config: Config, FailoverConfig { procedure, flags, rewind }: FailoverConfig) -> Result<Ending> {
     let context = Context::for_failover(&config, &procedure).await?;
-    let checks = Checks { context: &context, flags: &flags };
-    Ok(switching::run(&context, async || check(&checks, &rewind).await).await)
-}
-
-async fn check<'a>(checks: &Checks<'a>, rewind: &'a RewindFlags) -> Result<CheckedSwitch<'a>> {
-    let context = checks.context;
     let open = context.executor(Command::Failover).own_open_run().await?;
-    let resumed = open.as_ref().and_then(|journal| journal.run().rewind_target()).cloned();
-    if rewind.to.is_some() || resumed.is_some() {
-        return Box::pin(rewind::read(checks, rewind, resumed)).await;
-    }
-    show(&title(context.config));
-    let planned = steps::plan(context, Command::Failover, None);
-    let mut prepared = prepare_switch(context, Command::Failover, planned).await?;
-    let Context { pair, scope, encryption, .. } = context;
-    let mut scanner = Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope, encryption });
-    let mut findings = None;
-    if !steps::is_promoted(context, &prepared.run).await? {
-        let checked = checks.run(&mut prepared.run, &mut scanner, None).await;
-        findings = Some(checked.map_err(|error| report::stopped(&prepared.run, error))?.findings);
-    }
-    let kind = SwitchKind::Failover { scanner: Box::new(scanner) };
-    Ok(CheckedSwitch { prepared, steps: SwitchSteps::new(context, findings, kind) })
+    let resumed = open.and_then(|journal| journal.run().rewind_target().cloned());
+    let failover = Failover { context: &context, flags: &flags, rewind: &rewind, resumed };
+    let ending = change::perform(&failover, procedure.confirm).await;
+    context.record_refusal(&ending).await?;
+    Ok(ending)
 }
 
-/// Two addresses would not fit the line. The plan and the confirmation show the standby's.
-fn title(config: &Config) -> String {
-    let Sides { primary, standby } = config.names();
-    let primary = primary.as_deref().unwrap_or("the primary");
-    let standby = standby.as_deref().unwrap_or("the standby");
-    paragraph(&format!("FAILOVER of pair {}: {standby} replaces {primary}.", config.link))
+struct Failover<'a> {
+    context: &'a Context<'a>,
+    flags: &'a FailoverFlags,
+    rewind: &'a RewindFlags,
+    /// The target of the unfinished run, if that is a rewind.
+    resumed: Option<RewindTarget>,
+}
+
+impl Failover<'_> {
+    fn is_rewind(&self) -> bool {
+        self.rewind.to.is_some() || self.resumed.is_some()
+    }
+}
+
+impl<'a> Operation for Failover<'a> {
+    type Facts = (CheckedSwitch<'a>, FailoverFacts);
+    type Plan = SwitchReport;
+
+    fn title(&self) -> String {
+        let config = self.context.config;
+        let link = &config.link;
+        if self.is_rewind() {
+            return paragraph(&format!("FAILOVER of pair {link} to an earlier moment of {}.", config.standby.label()));
+        }
+        // Two addresses would not fit the line. The plan and the confirmation show the standby's.
+        let Sides { primary, standby } = config.names();
+        let primary = primary.as_deref().unwrap_or("the primary");
+        let standby = standby.as_deref().unwrap_or("the standby");
+        paragraph(&format!("FAILOVER of pair {link}: {standby} replaces {primary}."))
+    }
+
+    async fn read(&self) -> Result<Self::Facts> {
+        let Failover { context, flags, .. } = *self;
+        let reader = Reader { context, flags };
+        if self.is_rewind() {
+            return Box::pin(rewind::read(&reader, self.rewind, self.resumed.clone())).await;
+        }
+        let planned = steps::plan(context, Command::Failover, None);
+        let mut prepared = prepare_switch(context, Command::Failover, planned).await?;
+        let mut scanner = context.scanner();
+        let mut facts = FailoverFacts::default();
+        if !steps::is_promoted(context, &prepared.run).await? {
+            let effect = refusal_effect(&prepared.run);
+            facts = Box::pin(reader.read(&mut prepared.run, &mut scanner, None)).await.on_refusal(effect)?;
+        }
+        if facts.standby.is_some() {
+            facts.space = context.promotion_space(&prepared.run).await;
+        }
+        let kind = SwitchKind::Failover { scanner: Box::new(scanner) };
+        Ok((CheckedSwitch { prepared, steps: SwitchSteps::new(context, facts.findings(), kind) }, facts))
+    }
+
+    fn decide(&self, (switch, facts): &Self::Facts, answers: &Answers) -> Result<Decision<SwitchReport>> {
+        let rules = FailoverRules::new(self.context.config, self.flags, &self.context.procedure.accept);
+        let report = SwitchReport::stopped(switch.prepared.run.clone());
+        Ok(Decision::new(report, switch.prepared.history_text(), |report, text| {
+            rules.decide(facts, answers, report, text)?;
+            Ok(self.context.present(report, facts.space.as_ref(), text))
+        }))
+    }
+
+    /// The steps read the role, the primary and the history again, with the run lock taken.
+    async fn execute(&self, (mut switch, _): Self::Facts, report: &mut SwitchReport) -> Result<CommandOutcome> {
+        switch.prepared.run = report.run.clone();
+        switch.execute(report).await
+    }
+
+    fn refusal_effect(report: &SwitchReport) -> Option<&'static str> {
+        Some(refusal_effect(&report.run))
+    }
 }

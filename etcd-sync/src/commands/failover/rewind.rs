@@ -1,47 +1,42 @@
 //! `etcd-sync failover --to`: promotes the standby as it was at an earlier moment.
 
 use anyhow::Result;
-use etcd_sync_config::Config;
-use etcd_sync_model::findings::Finding;
 use etcd_sync_model::journal::{Command, RewindTarget, Run, Step};
+use etcd_sync_model::promotion::Risks;
 use etcd_sync_model::rewind::RewindPlan;
-use etcd_sync_pair::damage::{History, Scanner};
 use etcd_sync_pair::undo_log::LoadedLog;
 use tokio::time::timeout;
 
-use super::checks::{Checks, Rewound};
 use super::flags::RewindFlags;
-use super::report;
+use super::plan::{FailoverFacts, RewindFacts};
+use super::read::{Reader, Rewound};
 use crate::checks::liveness::{PRIMARY_TIMEOUT, position};
-use crate::output::{refuse, show, show_paragraph};
+use crate::output::{OnRefusal, is_refusal, refuse};
 use crate::switch::plan::{SwitchRefusal, rewind_text};
 use crate::switch::steps::{self, Planned, RewindSteps, SwitchKind, SwitchSteps};
-use crate::switch::{CheckedSwitch, Context, PreparedRun, facts, prepare_switch};
+use crate::switch::{CheckedSwitch, Context, PreparedRun, facts, prepare_switch, refusal_effect};
 use crate::write_back::undo_log;
 
-/// Checks a new rewind, or the one with the target `resumed`.
+/// Reads the facts of a new rewind, or of the one with the target `resumed`.
 pub(super) async fn read<'a>(
-    checks: &Checks<'a>,
+    reader: &Reader<'a>,
     flags: &'a RewindFlags,
     resumed: Option<RewindTarget>,
-) -> Result<CheckedSwitch<'a>> {
-    let context = checks.context;
-    let Config { link, standby, .. } = context.config;
-    show_paragraph(&format!("FAILOVER of pair {link} to an earlier moment of {}.", standby.label()));
-    let (mut prepared, steps, log) = prepare(checks, flags, resumed).await?;
-    let checked = check(checks, &steps, log, &mut prepared.run).await;
-    let findings = checked.map_err(|error| report::stopped(&prepared.run, error))?;
-    let kind = SwitchKind::Rewind(Box::new(steps));
-    Ok(CheckedSwitch { prepared, steps: SwitchSteps::new(context, findings, kind) })
+) -> Result<(CheckedSwitch<'a>, FailoverFacts)> {
+    let (mut prepared, mut steps, log) = prepare(reader, flags, resumed).await?;
+    let effect = refusal_effect(&prepared.run);
+    let facts = read_facts(reader, &mut steps, log, &mut prepared.run).await.on_refusal(effect)?;
+    let steps = SwitchSteps::new(reader.context, facts.findings(), SwitchKind::Rewind(Box::new(steps)));
+    Ok((CheckedSwitch { prepared, steps }, facts))
 }
 
 /// Finds the target, and plans the run. Also returns the undo log if it had to be read.
 async fn prepare<'a>(
-    checks: &Checks<'_>,
+    reader: &Reader<'_>,
     flags: &'a RewindFlags,
     resumed: Option<RewindTarget>,
 ) -> Result<(PreparedRun, RewindSteps<'a>, Option<LoadedLog>)> {
-    let context = checks.context;
+    let context = reader.context;
     let destroyed_max = flags.accept_destroyed;
     let (target, log) = match (&flags.to, resumed) {
         (to, Some(target)) if to.as_ref().is_none_or(|to| to.to_string() == target.given) => {
@@ -55,7 +50,7 @@ async fn prepare<'a>(
             (RewindTarget { given: to.to_string(), moment, destroyed_max: destroyed_max.unwrap_or(0) }, Some(log))
         }
     };
-    let stops_primary = checks.flags.despite_live_primary.is_none() && is_primary_up(context).await?;
+    let stops_primary = reader.flags.despite_live_primary.is_none() && is_primary_up(context).await?;
     let steps = RewindSteps::new(target, stops_primary.then_some(&flags.writers), flags.backup.clone(), flags.in_pod);
     let mut plan = steps::plan(context, Command::Failover, None);
     steps.add_to(context, &mut plan);
@@ -69,27 +64,24 @@ async fn is_primary_up(context: &Context<'_>) -> Result<bool> {
     Ok(matches!(identity, Ok(Ok(identity)) if identity.cluster_id == checkpoint.primary))
 }
 
-/// Runs the checks and shows the rewind. Returns the preflight's findings, or `None` if an earlier attempt has already
-/// stopped replication.
-async fn check(
-    checks: &Checks<'_>,
-    steps: &RewindSteps<'_>,
+/// Reads only the primary if an earlier attempt has already stopped replication.
+async fn read_facts(
+    reader: &Reader<'_>,
+    steps: &mut RewindSteps<'_>,
     log: Option<LoadedLog>,
     run: &mut Run,
-) -> Result<Option<Vec<Finding>>> {
-    let Checks { context, .. } = *checks;
+) -> Result<FailoverFacts> {
+    let context = reader.context;
     if steps::is_promoted(context, run).await? {
-        return Ok(None);
+        return Ok(FailoverFacts::default());
     }
     let stops_primary = steps.stops_primary();
     if stops_primary {
         facts::check_api_server(context).await?;
     }
     if position::record_with_checkpoint(&context.pair).await?.1.is_rewinding() {
-        if !stops_primary {
-            checks.confirm_primary_down(run).await?;
-        }
-        return Ok(None);
+        let alive = if stops_primary { None } else { reader.watch_primary().await?.alive };
+        return Ok(FailoverFacts { risks: Some(Risks::of_primary(alive)), ..FailoverFacts::default() });
     }
     if run.is_finished(Step::StopReplication) {
         return refuse(SwitchRefusal::RewindReleased);
@@ -104,15 +96,21 @@ async fn check(
     if accepted > 0 && accepted != plan.real.len() as u64 {
         return refuse(SwitchRefusal::OtherDestroyed { accepted, real: plan.real.len() as u64 });
     }
-    let Context { pair, scope, encryption, .. } = context;
-    let mut scanner = Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope, encryption });
-    let rewound = Rewound { target, stops_primary, settled_keys: &RewindPlan::settled_keys(&earlier, &plan) };
-    let findings = checks.run(run, &mut scanner, Some(rewound)).await?.findings;
-    show(&format!("\n{}", rewind_text::text(&plan, target)));
-    let removed = Vec::from_iter(plan.removed(scope, &encryption.keyring));
-    steps.check_room(context, &plan, &removed).await?;
+    let settled_keys = steps.settled_keys.insert(RewindPlan::settled_keys(&earlier, &plan));
+    let rewound = Rewound { target, stops_primary, settled_keys };
+    let facts = Box::pin(reader.read(run, &mut context.scanner(), Some(rewound))).await?;
+    if facts.standby.is_none() {
+        return Ok(facts);
+    }
+    let removed = Vec::from_iter(plan.removed(context.scope, &context.encryption.keyring));
+    let (space, backup_refusal) = match steps.room(context, &plan, &removed).await {
+        Err(refusal) if is_refusal(&refusal) => (None, Some(refusal.to_string())),
+        space => (space?, None),
+    };
     let mut account = run.account();
+    let loss_before = account.clone();
     rewind_text::add_to_account(&plan, &mut account, &removed);
     run.set_account(account);
-    Ok(Some(findings))
+    let text = format!("\n{}", rewind_text::text(&plan, target));
+    Ok(FailoverFacts { rewind: Some(RewindFacts { loss_before, text, backup_refusal }), space, ..facts })
 }

@@ -5,15 +5,11 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::fence::ensure_standby;
 use etcd_sync_core::link::reverted::RevertedEdits;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_daemon::repair_keys;
 use etcd_sync_model::damage::{Damaged, DamagedJson, json, text};
-use etcd_sync_pair::cluster::space::{SpaceBudget, SpaceEstimate, growth, growth_by};
-use etcd_sync_pair::damage::{DamageScan, History, damaged};
-use etcd_sync_pair::migrate::move_roles;
+use etcd_sync_pair::cluster::space::{SpaceEstimate, growth, growth_by};
+use etcd_sync_pair::damage::{DamageScan, History, Scanner};
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_pair::saved::reverted::reverted_edits;
-use etcd_sync_pair::saved::write::SavedStore;
-use etcd_sync_pair::write_back::{ROUNDS_MAX, SETTLE_TIME};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -22,7 +18,7 @@ use crate::flags::confirm::ConfirmArgs;
 use crate::output::reverted::{self, RevertedEditsJson};
 use crate::output::site::Site;
 use crate::output::{Answers, CommandOutcome, CommandReport, Decision, Ending, Next, Question, refuse, to_json};
-use crate::switch::space;
+use crate::switch::{repair, space};
 
 /// Printed if a compaction may hide further damage.
 const COMPACTION_NOTE: &str = "Earlier deletions by other clients are NOT KNOWN: etcd compacted part of this\n\
@@ -60,14 +56,14 @@ impl Operation for Repair<'_> {
     async fn read(&self) -> Result<Damage> {
         let record = read_snapshot(self.history.standby, self.history.keys).await;
         ensure_standby(record.context("the standby's record cannot be read")?.role_value()).or_else(refuse)?;
-        let scan = self.scan().await?;
-        let space = self.space().estimate_unless_negligible(repair_growth(&scan.damaged)).await;
+        let scan = Scanner::new(self.history).scan().await?;
+        let space = repair::space(&self.history).estimate_unless_negligible(repair_growth(&scan.damaged)).await;
         Ok(Damage { scan, space })
     }
 
     fn decide(&self, Damage { scan, space }: &Damage, _: &Answers) -> Result<Decision<RepairReport>> {
         let DamageScan { damaged, is_complete } = scan;
-        let report = RepairReport { found: damaged.clone(), is_complete: *is_complete, space: *space, repaired: None };
+        let report = RepairReport { found: damaged.clone(), is_complete: *is_complete, repaired: None };
         let note = if *is_complete { "" } else { COMPACTION_NOTE };
         Ok(Decision::new(report, text(damaged, KEYS_SHOWN) + note + &space::text(space.as_ref()), |_, _| {
             space::check(space.as_ref(), &self.site)?;
@@ -80,26 +76,8 @@ impl Operation for Repair<'_> {
     }
 
     async fn execute(&self, Damage { scan, .. }: Damage, report: &mut RepairReport) -> Result<CommandOutcome> {
-        let History { standby, keys, scope, .. } = self.history;
-        move_roles(standby).await?;
-        let mut left = scan.damaged;
-        let space = self.space();
-        let mut store = SavedStore::default();
-        for _ in 0..ROUNDS_MAX {
-            let (containers, rest): (Vec<Damaged>, Vec<Damaged>) =
-                left.into_iter().partition(|one| one.is_container(scope));
-            let mut unsaved = Vec::new();
-            for some in [containers, rest] {
-                let outcome = repair_keys(&self.history, &mut store, Some(&space), some).await;
-                unsaved.extend(outcome.context(UNFINISHED)?);
-            }
-            // The garbage collector and the namespace controller finish work that they have begun.
-            tokio::time::sleep(SETTLE_TIME).await;
-            left = self.scan().await?.damaged;
-            if left.iter().all(|one| unsaved.contains(one)) {
-                break;
-            }
-        }
+        let History { standby, keys, .. } = self.history;
+        let left = repair::repair(&mut Scanner::new(self.history), scan.damaged, |_| true).await.context(UNFINISHED)?;
         let edits = reverted_edits(standby, keys).await.context("the saved values cannot be read")?;
         let outcome = CommandOutcome::success_if(report.is_complete && left.is_empty());
         report.repaired = Some(Repaired { left, edits });
@@ -108,18 +86,6 @@ impl Operation for Repair<'_> {
 
     fn outcome_of_plan(&self, report: &RepairReport) -> Result<CommandOutcome> {
         Ok(CommandOutcome::success_if(report.is_complete && report.found.is_empty()))
-    }
-}
-
-impl Repair<'_> {
-    /// A repair precedes a failover, and so has the same reserve.
-    fn space(&self) -> SpaceBudget<'_> {
-        SpaceBudget::for_promotion(self.history.standby).keeping_history()
-    }
-
-    async fn scan(&self) -> Result<DamageScan> {
-        let History { standby, keys, scope, encryption } = self.history;
-        damaged(standby, keys, scope, encryption).await
     }
 }
 
@@ -132,7 +98,6 @@ struct RepairReport {
     found: Vec<Damaged>,
     /// Whether the standby's whole history was checked.
     is_complete: bool,
-    space: Option<SpaceEstimate>,
     repaired: Option<Repaired>,
 }
 

@@ -50,6 +50,7 @@ async fn check<'a>(context: &'a Context<'a>, flags: &'a SwitchoverFlags) -> Resu
     let Context { config, procedure, .. } = context;
     let planned = steps::plan(context, Command::Switchover, Some(flags));
     let mut prepared = prepare_switch(context, Command::Switchover, planned).await?;
+    show(&prepared.history_text());
     if !prepared.run.steps.is_empty() {
         direction::check_not_reclaimed(&context.pair, &prepared.run.id).await?;
     }

@@ -2,12 +2,15 @@
 //!
 //! As in a failover, `config.primary` is the cluster that is down, and `config.standby` the one that takes over.
 
-use anyhow::{Context, Result, anyhow, bail};
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
 use common_runtime::clock::now_ms;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::reclaim::Reclaim;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;
+use etcd_sync_model::promotion::{Alive, Consent, Despite, Risks};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::direction::{FIRST_TIMEOUT, ObservedRoles, observe};
 use etcd_sync_pair::pair::Pair;
@@ -18,16 +21,16 @@ use super::flags::{ReclaimArgs, UndoConfig};
 use super::plan::reclaim::{ReclaimPlan, ReclaimRefusal};
 use super::report::ReclaimReport;
 use crate::checks::liveness::PrimaryProbe;
-use crate::checks::liveness::evidence::{Alive, Liveness, SERVES_NOTHING};
-use crate::commands::change::{self, Change};
+use crate::checks::liveness::position::{self, Contacts};
+use crate::commands::change::{self, Operation};
 use crate::flags::confirm::ConfirmArgs;
 use crate::kubernetes::volumes;
 use crate::kubernetes::volumes::plan::Cordons;
-use crate::output::site::Site;
 use crate::output::text::paragraph;
-use crate::output::{self, CommandOutcome, Confirmation, Ending, Question, palette, refuse, show, show_paragraph};
+use crate::output::{Answers, CommandOutcome, Decision, Ending, Next, Question, Stop, palette, refuse};
 use crate::switch::partition::probe_workloads;
-use crate::switch::plan::{Confirmation as Needed, decide};
+use crate::switch::plan::WorkloadReachability;
+use crate::switch::plan::promotion::obtain_consent;
 use crate::switch::role::{BecomePrimary, DemotedPrimary};
 
 /// Checks that the promoted cluster is down, states the loss, and changes the role after a confirmation. Exits with 3,
@@ -39,7 +42,8 @@ pub async fn run(config: Config, options: &ReclaimArgs, undo: &UndoConfig) -> Re
     let config = if side == Side::Primary { config.reversed() } else { config };
     let pair = Pair::new(&config)?;
     let other_role = observed.role(side.other());
-    Ok(change::run(&ReclaimCommand { config: &config, pair: &pair, options, confirm, by, other_role }, confirm).await)
+    Ok(change::perform(&ReclaimCommand { config: &config, pair: &pair, options, confirm, by, other_role }, confirm)
+        .await)
 }
 
 struct ReclaimCommand<'a> {
@@ -52,30 +56,55 @@ struct ReclaimCommand<'a> {
     other_role: Option<Role>,
 }
 
-struct Facts<'a> {
+struct ReclaimFacts {
     demoted: ClusterSnapshot,
     cordons: Cordons,
-    /// An error counts only if the cluster is still to be reclaimed.
-    down_check: Result<DownCheck<'a>>,
-    /// The evidence that the promoted cluster may be up, if the operator has accepted any.
-    accepted: Option<Alive>,
+    /// `None` if the roles rule a reclaim out.
+    successor: Option<Successor>,
 }
 
-impl<'a> Change for ReclaimCommand<'a> {
-    type Facts = Facts<'a>;
-    type Plan = ReclaimReport;
+/// The result of watching the promoted cluster.
+struct Successor {
+    alive: Option<Alive>,
+    contacts: Contacts,
+    workloads: WorkloadReachability,
+}
 
-    async fn read(&self) -> Result<Facts<'a>> {
-        let ReclaimCommand { config, pair, options, confirm, .. } = *self;
-        let demoted = read_snapshot(&pair.standby, &pair.keys).await.context("the demoted cluster cannot be read")?;
-        let cordons = volumes::cordons(config, &pair.standby).await;
-        let is_replaced = self.other_role == Some(Role::None);
-        let down_check =
-            PrimaryProbe::new(config, pair).await.map(|probe| DownCheck { probe, options, confirm, is_replaced });
-        Ok(Facts { demoted, cordons, down_check, accepted: None })
+impl ReclaimCommand<'_> {
+    /// Whether a cluster without a role answers at the promoted cluster's endpoints.
+    fn is_replaced(&self) -> bool {
+        self.other_role == Some(Role::None)
     }
 
-    fn decide(&self, Facts { demoted, cordons, .. }: &Facts<'a>) -> Result<ReclaimReport> {
+    async fn probe(&self) -> Result<PrimaryProbe<'_>> {
+        Ok(PrimaryProbe::new(self.config, self.pair).await?.replaced(self.is_replaced()))
+    }
+
+    async fn watch_successor(&self) -> Result<Successor> {
+        let time = if self.is_replaced() { Duration::ZERO } else { self.options.silent_for };
+        let probe = self.probe().await?;
+        let (watched, workloads) =
+            tokio::join!(probe.watch_site("new primary", time), probe_workloads(&self.options.workload_kubeconfig));
+        let (alive, contacts) = watched?;
+        Ok(Successor { alive, contacts, workloads })
+    }
+}
+
+impl Operation for ReclaimCommand<'_> {
+    type Facts = ReclaimFacts;
+    type Plan = ReclaimReport;
+
+    async fn read(&self) -> Result<ReclaimFacts> {
+        let ReclaimCommand { config, pair, .. } = *self;
+        let demoted = read_snapshot(&pair.standby, &pair.keys).await.context("the demoted cluster cannot be read")?;
+        let cordons = volumes::cordons(config, &pair.standby).await;
+        let may_be_lost = matches!((demoted.role(), &self.other_role), (Role::Demoted { .. }, None | Some(Role::None)));
+        let successor = if may_be_lost { Some(self.watch_successor().await?) } else { None };
+        Ok(ReclaimFacts { demoted, cordons, successor })
+    }
+
+    fn decide(&self, facts: &ReclaimFacts, answers: &Answers) -> Result<Decision<ReclaimReport>> {
+        let ReclaimFacts { demoted, cordons, successor } = facts;
         let plan = |run: String| ReclaimPlan {
             cordons: cordons.clone(),
             reclaimed: self.config.standby.endpoints().join(", "),
@@ -90,42 +119,43 @@ impl<'a> Change for ReclaimCommand<'a> {
                 return refuse(ReclaimRefusal::NotDemoted);
             };
             let plan = ReclaimPlan { reclaimed_at_ms: Some(reclaim.at_ms), ..plan(reclaim.run) };
-            return Ok(ReclaimReport { plan, is_done: true });
+            return Ok(Decision::new(ReclaimReport { plan, is_done: true }, String::new(), |_, _| Ok(Next::Nothing)));
         };
         let plan = plan(token);
-        match self.other_role {
-            None | Some(Role::None) => Ok(ReclaimReport { plan, is_done: false }),
-            Some(_) => refuse(ReclaimRefusal::OtherAnswers { endpoints: plan.lost }),
-        }
+        let Some(Successor { alive, workloads, .. }) = successor else {
+            return refuse(ReclaimRefusal::OtherAnswers { endpoints: plan.lost });
+        };
+        let text = plan.text();
+        Ok(Decision::new(ReclaimReport { plan, is_done: false }, text, |report, text| {
+            if !self.is_replaced() && !alive.as_ref().is_some_and(Alive::serves) {
+                text.push(paragraph(&workloads.text(palette())));
+            }
+            let despite = Despite::of_phrase(self.options.despite_live_primary.as_deref());
+            let flags = Consent { despite, ..Consent::default() };
+            let consent = obtain_consent(&Risks::of_primary(alive.clone()), flags, answers, text, |_| String::new())?;
+            consent.or_else(|risk| Stop::refuse(ReclaimRefusal::MayBeUp(risk.objection)))?;
+            let [reclaimed, lost] = report.plan.labels();
+            let loss = format!("Everything that was written to {lost} since the switchover is lost.");
+            // Only the lost cluster may have stored the names, so nothing has confirmed them.
+            let at = &report.plan.reclaimed;
+            let reclaimed = if reclaimed == at { at.clone() } else { format!("{reclaimed} at {at}") };
+            Ok(Next::Confirm(Question::for_word("reclaim").changing(&reclaimed, &loss)))
+        }))
     }
 
-    fn plan_text(&self, report: &ReclaimReport) -> String {
-        if report.is_done { String::new() } else { report.plan.text() }
+    /// The promoted cluster may have returned during the prompt.
+    async fn read_again(&self, facts: &mut ReclaimFacts) -> Result<()> {
+        let Some(Successor { alive, contacts, .. }) = &mut facts.successor else { return Ok(()) };
+        let record = position::record(self.pair).await?;
+        *alive = self.probe().await?.recheck(contacts, &record, false).await.or(alive.take());
+        Ok(())
     }
 
-    async fn question(&self, facts: &mut Facts<'a>, report: &mut ReclaimReport) -> Result<Option<Question>> {
-        if report.is_done {
-            return Ok(None);
-        }
-        let down_check = facts.down_check.as_ref().map_err(|error| anyhow!("{error:#}"))?;
-        facts.accepted = down_check.confirm_down().await?;
-        let [reclaimed, lost] = report.plan.labels();
-        let loss = format!("Everything that was written to {lost} since the switchover is lost.");
-        // Only the lost cluster may have stored the names, so nothing has confirmed them.
-        let endpoints = &report.plan.reclaimed;
-        let reclaimed = if reclaimed == endpoints { endpoints.clone() } else { format!("{reclaimed} at {endpoints}") };
-        Ok(Some(Question::for_word("reclaim").changing(&reclaimed, &loss)))
-    }
-
-    async fn execute(&self, facts: Facts<'a>, report: &mut ReclaimReport) -> Result<CommandOutcome> {
-        let Facts { demoted, down_check, accepted, .. } = facts;
-        let down_check = down_check?;
-        // The cluster may have returned during the prompt.
-        if let Some(alive) =
-            down_check.probe_once().await.evidence(false).filter(|alive| Some(alive) != accepted.as_ref())
-        {
-            down_check.check(Some(&alive), true)?;
-        }
+    async fn execute(
+        &self,
+        ReclaimFacts { demoted, .. }: ReclaimFacts,
+        report: &mut ReclaimReport,
+    ) -> Result<CommandOutcome> {
         let encryption = self.config.encryption_or_none();
         let reclaim = Reclaim::new(&report.plan.run, self.by, now_ms());
         let guarded = DemotedPrimary { config: self.config, pair: &self.pair.reversed(), encryption: &encryption };
@@ -154,57 +184,5 @@ fn side_to_reclaim(observed: &ObservedRoles) -> Result<Side> {
         (None, None, Some(_)) => Ok(Side::Standby),
         (None, Some(_), Some(_)) => refuse(ReclaimRefusal::NotDemoted),
         (None, None, None) => bail!("neither cluster can be read. {}", observed.errors().unwrap_or_default()),
-    }
-}
-
-/// The checks that the promoted cluster is down.
-struct DownCheck<'a> {
-    probe: PrimaryProbe<'a>,
-    options: &'a ReclaimArgs,
-    confirm: ConfirmArgs,
-    /// A cluster without a role answers at the promoted cluster's endpoints.
-    is_replaced: bool,
-}
-
-impl DownCheck<'_> {
-    /// Refuses or prompts if the promoted cluster may be up. Returns the evidence that the operator has accepted.
-    async fn confirm_down(&self) -> Result<Option<Alive>> {
-        let DownCheck { probe, options, confirm, .. } = self;
-        let mut liveness = self.probe_once().await;
-        if !self.is_replaced && !matches!(liveness, Liveness::Serving(_)) {
-            let repeated = probe.repeat_for(liveness, "new primary", options.silent_for);
-            let (later, workloads) = tokio::join!(repeated, probe_workloads(&options.workload_kubeconfig));
-            liveness = later;
-            show_paragraph(&workloads.text(palette()));
-        }
-        let alive = liveness.evidence(false);
-        if let (Needed::Needed, Some(alive)) = (self.check(alive.as_ref(), confirm.yes)?, &alive) {
-            let warning = paragraph(&format!("WARNING: {alive}."));
-            let prompt = format!("{warning}If it serves no users, type \"{SERVES_NOTHING}\". Press Enter to stop: ");
-            if confirm.dry_run {
-                show(&warning);
-            } else if let Confirmation::No(_) = output::confirm(&prompt, SERVES_NOTHING, false)? {
-                return refuse(ReclaimRefusal::MayBeUp(alive.clone()));
-            }
-        }
-        Ok(alive)
-    }
-
-    async fn probe_once(&self) -> Liveness {
-        if self.is_replaced {
-            Liveness::Unknown("another cluster answers at its endpoints".to_owned()).max(self.probe.elsewhere().await)
-        } else {
-            self.probe.once().await
-        }
-    }
-
-    /// Applies the failover's rule. `is_unattended` rules out a prompt.
-    fn check(&self, alive: Option<&Alive>, is_unattended: bool) -> Result<Needed> {
-        let phrase = self.options.despite_live_primary.as_deref();
-        match (decide::check_primary_down(Site::default(), alive, phrase, is_unattended), alive) {
-            (Ok(needed), _) => Ok(needed),
-            (Err(_), Some(alive)) => refuse(ReclaimRefusal::MayBeUp(alive.clone())),
-            (Err(refusal), None) => refuse(refusal),
-        }
     }
 }

@@ -1,11 +1,7 @@
 //! The keys that the standby lacks before a failover, and the objects that would be deleted as a result.
 
-use std::collections::HashSet;
-
 use common_text::style::{Palette, Tone};
 use common_text::{UnixMs, count, moment, wrap};
-use etcd_sync_core::etcd::kv::printable;
-use etcd_sync_model::damage::Damaged;
 use etcd_sync_model::findings::comparison::{Comparison, MACHINES};
 use serde::Serialize;
 
@@ -30,22 +26,9 @@ pub struct MissingKeys {
 }
 
 impl MissingKeys {
-    /// Combines a comparison's missed keys with those that other clients deleted on the standby. A rewind gives the
-    /// `settled` keys their values. The result has no `doomed` keys yet, because finding them reads the whole standby.
-    pub fn of(comparison: Option<&Comparison>, damaged: &[Damaged], settled: &HashSet<String>) -> MissingKeys {
-        let mut missed = comparison.map_or(0, |comparison| comparison.missed);
-        let mut missed_keys = comparison.map(|comparison| comparison.missed_keys.clone()).unwrap_or_default();
-        missed -= missed_keys.extract_if(.., |key| settled.contains(key)).count() as u64;
-
-        let deleted = damaged.iter().filter(|one| one.is_lost()).map(|one| printable(&one.before.key));
-        let lost: Vec<String> = deleted.filter(|key| !missed_keys.contains(key)).collect();
-        // The comparison lists only some of its missed keys. The lost keys may be among the others, so avoid counting
-        // them twice.
-        let unnamed = missed.saturating_sub(missed_keys.len() as u64);
-        missed += (lost.len() as u64).saturating_sub(unnamed);
-        missed_keys.extend(lost);
-
-        let seen_ms = comparison.and_then(|comparison| comparison.ended_ms);
+    /// The result has no `doomed` keys yet, because finding them reads the whole standby.
+    pub fn of(comparison: Option<&Comparison>) -> MissingKeys {
+        let Comparison { missed, missed_keys, ended_ms: seen_ms, .. } = comparison.cloned().unwrap_or_default();
         MissingKeys { missed, missed_keys, seen_ms, doomed: Vec::new(), unreadable: 0 }
     }
 
@@ -69,8 +52,7 @@ impl MissingKeys {
             doomed => {
                 let keys: Vec<&str> = self.doomed.iter().map(|key| &**key).collect();
                 let message = format!(
-                    "{destroyed} by the standby's controllers, because the owner or namespace is missing or being \
-                     deleted: {}",
+                    "{destroyed} by the standby's controllers, because the owner is missing: {}",
                     count(doomed as u64, "key")
                 );
                 wrap(&message, "", "  ") + &list(&keys, doomed as u64)
@@ -88,8 +70,8 @@ impl MissingKeys {
             let message = "These include Machine objects. A failover DESTROYS VIRTUAL MACHINES.";
             text += &wrap(message, &(palette.paint(Tone::Warning, "WARNING") + ": "), "         ");
         }
-        let advice = "Run `etcd-sync repair` first: it recovers missed keys from the standby's own history. Keys that \
-                     it does not list exist only on the primary. If you cannot recover them and accept the loss, run:";
+        let advice = "The standby's history does not have the missed keys. If you cannot recover the primary and \
+                      accept the loss, run:";
         text += &paragraph(advice);
         text + &format!("  etcd-sync failover … --accept-missing {}\n", self.missed)
     }

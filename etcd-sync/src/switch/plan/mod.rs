@@ -5,6 +5,7 @@ mod manual_tasks;
 mod missing;
 mod orphans;
 mod partition;
+pub mod promotion;
 mod refusal;
 mod restarting;
 pub mod rewind_record;
@@ -13,12 +14,11 @@ pub mod run_report;
 #[cfg(test)]
 mod tests;
 
-pub use decide::Confirmation;
 pub use manual_tasks::{
     enable_api_servers_task, has_urgent_tasks, leased_keys_warning, manual_tasks, manual_tasks_text, urgent_tasks_text,
 };
 pub use missing::MissingKeys;
 pub use orphans::Orphans;
 pub use partition::WorkloadReachability;
-pub use refusal::{MissingKeysRefusal, SwitchRefusal};
+pub use refusal::SwitchRefusal;
 pub use restarting::RestartNote;

@@ -3,10 +3,9 @@
 use common_text::{count, first};
 use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_model::journal::{Command, Step};
+use etcd_sync_model::promotion::Objection;
 
-use super::MissingKeys;
-use crate::checks::liveness::evidence::{Alive, LOSE_ITS_WRITES, SERVES_NOTHING};
-use crate::checks::unchecked::UncheckedReason;
+use super::promotion::Unaccepted;
 use crate::output::site::Site;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -50,47 +49,26 @@ pub enum SwitchRefusal {
     IsDemoted { run: String },
     #[error("this cluster has the unknown role \"{found}\". Find out who wrote it")]
     UnknownRole { found: String },
+    #[error("{}", risk.text(primary))]
+    Risk { risk: Unaccepted, primary: Site },
+    #[error("keys missed: {0}. --accept does not cover missed keys; pass --accept-missing {0}")]
+    MissedNotCovered(u64),
     #[error(
-        "the first sync never finished, so the standby has only part of the primary's data. No flag overrides this. \
-         Recover the primary, or restore a backup of its etcd"
-    )]
-    FirstSync,
-    #[error(
-        "a resync was in progress, so the standby is not consistent with any single revision of the primary, and \
-         keys may be missed. If you have no other option, pass --accept-unchecked"
-    )]
-    Resync,
-    #[error(
-        "{alive}. A failover would lose its new writes. Use `etcd-sync switchover`, or stop {}. To continue anyway, pass \
-         --despite-live-primary \"{LOSE_ITS_WRITES}\"",
+        "the primary responds again; {objection}. Stop {}, or abandon this run with `etcd-sync journal --abandon`",
         primary.or("the primary")
     )]
-    Alive { alive: Alive, primary: Site },
-    /// The primary responds, and `--yes` rules out a prompt.
-    #[error("{alive}. If it serves no users, pass --despite-live-primary \"{SERVES_NOTHING}\"")]
-    PerhapsAlive { alive: Alive },
-    /// The operator did not confirm that the responding primary serves no users.
-    #[error("{alive}; {why}")]
-    PerhapsAliveDeclined { alive: Alive, why: String },
+    AliveAgain { objection: Objection, primary: Site },
     #[error(
-        "the primary responds again; {alive}. Stop {}, or abandon this run with `etcd-sync journal --abandon`",
-        primary.or("the primary")
-    )]
-    AliveAgain { alive: Alive, primary: Site },
-    #[error(
-        "another client deleted {} on this standby after the plan was shown ({}). Run `etcd-sync repair`, then run \
-         this command again",
+        "another client deleted {} on this standby after the plan was shown, or the repair failed ({}). Run this \
+         command again to repair the standby. To continue even if that fails, pass --accept-missing {missed}",
         count(keys.len() as u64, "key"),
         first(keys, keys.len() as u64, 5)
     )]
-    DeletedAfterPlan { keys: Vec<String> },
-    #[error("{unknown}. To continue anyway, pass --accept-unchecked")]
-    Unchecked { unknown: UncheckedReason },
-    /// The operator did not confirm a failover without a comparison.
-    #[error("{unknown}; {why}")]
-    UncheckedDeclined { unknown: UncheckedReason, why: String },
-    #[error("keys missed: {}{why}", missing.missed)]
-    Missed { missing: Box<MissingKeys>, why: MissingKeysRefusal },
+    DeletedAfterPlan {
+        keys: Vec<String>,
+        /// The number of these keys and of those that were accepted as missed.
+        missed: u64,
+    },
     #[error("--accept names an unknown check, {name}. The checks are {known}")]
     UnknownCheck { name: String, known: String },
     #[error(
@@ -158,23 +136,6 @@ pub enum SwitchRefusal {
          run this command again"
     )]
     DeletedAfterComparison { key: String },
-}
-
-/// The reason why the missing keys do not count as accepted.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum MissingKeysRefusal {
-    /// `--accept-missing` is not set.
-    #[error("")]
-    NotAccepted,
-    /// The value of `--accept-missing`, which differs from the number of missing keys.
-    #[error(", but --accept-missing is {0}")]
-    OtherNumber(u64),
-    /// `--accept check` does not cover missing keys.
-    #[error(". --accept does not cover missed keys; pass --accept-missing {0}")]
-    NotCovered(u64),
-    /// The operator declined at the prompt.
-    #[error("; {0}")]
-    Declined(String),
 }
 
 fn by_run(run: &Option<String>) -> String {

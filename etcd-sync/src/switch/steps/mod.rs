@@ -8,6 +8,7 @@ mod drain;
 mod leases;
 mod port;
 mod promote;
+mod repair;
 mod restart;
 mod rewind;
 mod serving;
@@ -18,6 +19,7 @@ mod volume_pods;
 mod writers;
 
 use std::collections::BTreeSet;
+use std::collections::HashSet;
 use std::mem;
 
 use anyhow::{Result, bail};
@@ -80,7 +82,7 @@ pub fn plan(context: &Context<'_>, command: Command, flags: Option<&SwitchoverFl
             Step::DnsInside => dns::plan_inside(context),
             Step::Start if context.scope.has_kubernetes() => Ok(Action::Start),
             Step::Start => Err(SkipReason::NoKubernetes),
-            Step::StopReplication | Step::SaveNewer | Step::Rewind | standby_steps!() => return None,
+            Step::Repair | Step::StopReplication | Step::SaveNewer | Step::Rewind | standby_steps!() => return None,
         };
         Some(PlannedStep { step, action: action.unwrap_or_else(Action::from) })
     });
@@ -136,6 +138,8 @@ impl SwitchKind<'_> {
         use SwitchKind::{Failover, Rewind, Switchover};
         let outcome = match (step, &mut *self) {
             (Step::Preflight, _) => decide::preflight_outcome(findings),
+            (Step::Repair, Failover { scanner }) => repair::repair_lost_keys(scanner, &HashSet::new()).await,
+            (Step::Repair, Rewind(rewind)) => rewind.repair(context).await,
             (Step::RestartFirst | Step::RestartServices, _) => {
                 restart::restart_services(context, step, journal).await?
             }
@@ -170,6 +174,7 @@ impl SwitchKind<'_> {
                 None => dns::dns_inside(context).await?,
             },
             (Step::MarkPrimaryDemoted | Step::StopWriters | Step::Drain | Step::Compare, Failover { .. })
+            | (Step::Repair, Switchover { .. })
             | (Step::Drain | Step::Compare, Rewind(_))
             | (Step::StopReplication | Step::SaveNewer | Step::Rewind, Switchover { .. } | Failover { .. })
             | (Step::Start | standby_steps!(), _) => bail!("{} is not a step of this command", step.name()),

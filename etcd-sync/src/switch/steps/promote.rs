@@ -5,7 +5,8 @@ use common_runtime::clock::now_ms;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::revision::PrimaryRevision;
-use etcd_sync_model::journal::{AcceptedRisks, Details, LateWrites, Loss, Run, Step, StepOutcome};
+use etcd_sync_model::journal::{Details, LateWrites, Loss, Run, Step, StepOutcome};
+use etcd_sync_model::promotion::{Consent, Risks};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::damage::Scanner;
 
@@ -90,14 +91,21 @@ pub async fn promote_for_failover(
 ) -> Result<StepOutcome> {
     check_no_new_deletions(context, scanner, journal).await?;
     let id = journal.run().id.clone();
-    let AcceptedRisks { unchecked, live_primary, serves_nothing, .. } = journal.run().accepted;
+    let accepted = journal.run().accepted.clone();
+    let live_primary = accepted.live_primary;
     let mut takeover = Takeover::new(&context.pair);
     let outcome = context
         .become_primary()
         .promote(
             PromotionRequest { needs_silence: !live_primary, ..PromotionRequest::new(PromotionKind::Failover, &id) },
             async |record: &ClusterSnapshot, checkpoint: &Checkpoint| {
-                decide::check_phase(checkpoint.phase, unchecked).or_else(refuse)?;
+                let risks = Risks { phase: checkpoint.phase, ..Risks::of_primary(None) };
+                if let Err(objection) = risks.decide(Consent { unchecked: accepted.unchecked, ..Consent::default() }) {
+                    return refuse(SwitchRefusal::Risk {
+                        risk: objection.into(),
+                        primary: Site::primary(context.config),
+                    });
+                }
                 if live_primary {
                     takeover.on_attempt(record).await;
                     if takeover.has_stopped_synchronizer() {
@@ -105,8 +113,7 @@ pub async fn promote_for_failover(
                     }
                     return Ok(());
                 }
-                let alive = context.recheck_primary(record).await?;
-                decide::check_primary_still_down(Site::primary(context.config), alive, serves_nothing).or_else(refuse)
+                context.ensure_still_down(record, &accepted).await
             },
         )
         .await;

@@ -67,16 +67,17 @@ pub async fn check_no_new_deletions(
             error = format!("{error:#}"),
             "cannot check whether other clients changed this standby after the plan was shown"
         );
-        DamageScan { damaged: vec![], is_complete: false }
+        DamageScan::UNKNOWN
     });
     let run = journal.run();
     if !found.is_complete && !run.accepted.unchecked {
         warn!("the standby's history was compacted after the plan was shown, so deletions since then may go unnoticed");
     }
-    let lost = found.damaged.iter().filter(|one| one.is_lost()).map(|one| printable(&one.before.key));
-    let lost: Vec<String> = lost.filter(|key| !run.accepted.missed_keys.contains(key)).collect();
+    let mut lost = Vec::from_iter(found.lost_keys());
+    lost.retain(|key| !run.accepted.missed_keys.contains(key));
+    lost.sort();
     if !lost.is_empty() {
-        return refuse(SwitchRefusal::DeletedAfterPlan { keys: lost });
+        return refuse(SwitchRefusal::DeletedAfterPlan { missed: run.accepted.missed + lost.len() as u64, keys: lost });
     }
     let mut account = run.account();
     let mut ledgers = ledgers(&context.pair, &mut account).await;

@@ -5,6 +5,7 @@ pub mod filtered;
 mod ids;
 pub mod members;
 pub mod read_back;
+mod risks;
 
 use std::fmt::Display;
 

@@ -40,6 +40,7 @@ pub struct Replanned {
 pub enum Action {
     Skip { reason: SkipReason },
     Preflight,
+    Repair { keys: u64 },
     RestartIfInstalled { selectors: Vec<String>, command: Option<String> },
     Demote { endpoints: Vec<String> },
     StopWriters { command: Option<String> },
@@ -135,6 +136,7 @@ impl fmt::Display for Action {
         match self {
             Self::Skip { reason } => write!(f, "skipped: {reason}"),
             Self::Preflight => write!(f, "run the preflight checks"),
+            Self::Repair { keys } => write!(f, "repair {} from the standby's history", count(*keys, "key")),
             Self::RestartIfInstalled { selectors, command } => {
                 write!(f, "restart {}, if installed{}", selectors.join("; "), hook(command))
             }

@@ -288,6 +288,15 @@ impl Run {
         Ok(())
     }
 
+    /// Plans the repair of this many keys after the preflight. The step of an earlier attempt stays if there are none.
+    pub fn plan_repair(&mut self, keys: u64) {
+        if keys > 0 {
+            self.plan.retain(|planned| planned.step != Step::Repair);
+            let after_preflight = self.plan.iter().take_while(|planned| planned.step == Step::Preflight).count();
+            self.plan.insert(after_preflight, PlannedStep { step: Step::Repair, action: Action::Repair { keys } });
+        }
+    }
+
     /// Marks a finished step as reversed, so that the next attempt repeats it and the steps that prepare it.
     pub fn repeat(&mut self, step: Step) {
         let planned = self.plan.iter().find(|planned| planned.step == step);

@@ -25,6 +25,8 @@ named_enum! {
 #[serde(rename_all = "kebab-case")]
 pub enum Step {
     Preflight,
+    /// Restores the keys that other clients deleted on the standby. A failover has it only if there are any.
+    Repair,
     /// Restarts Elasticsearch while the primary still serves.
     RestartFirst,
     MarkPrimaryDemoted,
@@ -168,6 +170,7 @@ impl Step {
     fn definition(self) -> (&'static str, Repeat) {
         match self {
             Step::Preflight => ("preflight", Repeat::UntilRoleChange),
+            Step::Repair => ("repair", Repeat::UntilRoleChange),
             Step::RestartFirst => ("restart-first", Repeat::Never),
             Step::MarkPrimaryDemoted => ("mark-primary-demoted", Repeat::Never),
             Step::StopWriters => ("stop-writers", Repeat::UntilRoleChange),

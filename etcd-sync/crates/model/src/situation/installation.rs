@@ -5,9 +5,7 @@ use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::site_names::SiteNames;
 
 use super::action::{Action, Step, Switched};
-
-/// The value of `--despite-live-primary` that allows a failover while the primary serves.
-pub const LOSE_ITS_WRITES: &str = "lose its writes";
+use crate::promotion::LOSE_ITS_WRITES;
 
 /// How a link is installed, and how its commands are run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -19,7 +19,7 @@ use etcd_sync_core::link::side::{Side, Sides};
 pub use self::action::{Action, Choice, Premise, Step, Switched, Task};
 pub use self::decide::advise;
 pub use self::defect::Defect;
-pub use self::installation::{Installation, LOSE_ITS_WRITES};
+pub use self::installation::Installation;
 pub use self::report::{AdviceReport, WithSituation, not_protected};
 pub use self::state::{
     ClusterRole, ClusterState, DirectWrites, LastCheck, Obstacle, OpenRun, PairState, Pause, Promoted, RunCommand,

@@ -50,6 +50,16 @@ pub struct DamageScan {
     pub is_complete: bool,
 }
 
+impl DamageScan {
+    /// The result of a scan that failed.
+    pub const UNKNOWN: DamageScan = DamageScan { damaged: Vec::new(), is_complete: false };
+
+    /// The keys that were deleted, replaced or marked for deletion, in printable form.
+    pub fn lost_keys(&self) -> HashSet<String> {
+        self.damaged.iter().filter(|one| one.is_lost()).map(Damaged::name).collect()
+    }
+}
+
 /// Scans once for unrepaired changes by other clients.
 pub async fn damaged(standby: &Etcd, keys: &StateKeys, scope: &Scope, encryption: &Encryption) -> Result<DamageScan> {
     Scanner::new(History { standby, keys, scope, encryption }).scan().await
@@ -66,6 +76,10 @@ pub struct Scanner<'a> {
 impl<'a> Scanner<'a> {
     pub fn new(history: History<'a>) -> Self {
         Scanner { history, previous: None, has_leader: true }
+    }
+
+    pub fn history(&self) -> History<'a> {
+        self.history
     }
 
     /// Whether the last scan saw the repair of a key that the record still lists as damaged.
@@ -103,8 +117,7 @@ impl<'a> Scanner<'a> {
             return self.scan().await.map(Some);
         }
         let is_compacted = is_compacted(self.history.standby, self.history.keys, baseline.classified_until + 1).await;
-        let incomplete = DamageScan { damaged: Vec::new(), is_complete: false };
-        Ok(is_compacted.context("the standby cannot be read")?.then_some(incomplete))
+        Ok(is_compacted.context("the standby cannot be read")?.then_some(DamageScan::UNKNOWN))
     }
 
     async fn await_leader(&mut self) -> Result<()> {
@@ -144,6 +157,7 @@ impl<'a> Scanner<'a> {
 }
 
 /// Reads the standby's history, and identifies the synchronized objects in it.
+#[derive(Clone, Copy)]
 pub struct History<'a> {
     pub standby: &'a Etcd,
     pub keys: &'a StateKeys,

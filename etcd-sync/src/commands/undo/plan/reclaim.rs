@@ -2,9 +2,9 @@
 
 use common_text::style::Palette;
 use common_text::{UnixMs, moment, wrap};
+use etcd_sync_model::promotion::{LOSE_ITS_WRITES, Objection, SERVES_NOTHING};
 use serde::Serialize;
 
-use crate::checks::liveness::evidence::{Alive, LOSE_ITS_WRITES, SERVES_NOTHING};
 use crate::kubernetes::volumes::plan::Cordons;
 use crate::output::task::ManualTask;
 use crate::output::text::paragraph;
@@ -35,9 +35,9 @@ pub enum ReclaimRefusal {
     OtherAnswers { endpoints: String },
     #[error(
         "{0}. A reclaim is only for a cluster that is lost. To continue anyway, pass --despite-live-primary \"{words}\"",
-        words = if .0.serves() { LOSE_ITS_WRITES } else { SERVES_NOTHING }
+        words = if matches!(.0, Objection::Serving(_)) { LOSE_ITS_WRITES } else { SERVES_NOTHING }
     )]
-    MayBeUp(Alive),
+    MayBeUp(Objection),
     #[error("another client changed the role of the demoted cluster. Check `etcd-sync status`")]
     Changed,
 }

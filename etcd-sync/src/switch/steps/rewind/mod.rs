@@ -3,7 +3,7 @@
 mod record;
 mod write;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
@@ -14,16 +14,15 @@ use etcd_sync_core::link::role::PromotionKind;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_model::findings::Check;
 use etcd_sync_model::journal::account::Cause;
 use etcd_sync_model::journal::{
-    AcceptedRisks, Action, Details, Place, PlannedStep, REWIND_STEPS, RewindTarget, SkipReason, Step, StepOutcome,
+    Action, Details, Place, PlannedStep, REWIND_STEPS, RewindTarget, SkipReason, Step, StepOutcome,
 };
 use etcd_sync_model::recovery::object::key_value;
 use etcd_sync_model::rewind::{Change, Facts, RewindPlan, Stored};
 use etcd_sync_model::saved::{Location, SavedBy};
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_pair::cluster::space::{growth, growth_by};
+use etcd_sync_pair::cluster::space::{SpaceEstimate, growth, growth_by};
 use etcd_sync_pair::dependents::Dependents;
 use etcd_sync_pair::record::ledgers::waiting_keys;
 use etcd_sync_pair::undo_log::{ForeignWatch, LoadedLog};
@@ -33,14 +32,14 @@ use futures_util::TryStreamExt;
 use serde_json::json;
 
 use self::write::StoppedStandby;
-use super::{demote, promote, writers};
+use super::{demote, promote, repair, writers};
 use crate::flags::output::FileOrStdout;
 use crate::output::site::Site;
 use crate::output::{refuse, show};
 use crate::saved::backup::Backup;
 use crate::switch::flags::WriterFlags;
 use crate::switch::journal::Journal;
-use crate::switch::plan::{SwitchRefusal, decide, rewind_text};
+use crate::switch::plan::{SwitchRefusal, rewind_text};
 use crate::switch::role::PromotionRequest;
 use crate::switch::{Context, space};
 use crate::write_back::undo_log;
@@ -50,6 +49,8 @@ pub use self::record::{Released, release_rewind};
 /// The state of one attempt of a rewind.
 pub struct RewindSteps<'a> {
     pub target: RewindTarget,
+    /// The keys that the rewind gives their values. `None` if an earlier attempt has stopped replication.
+    pub settled_keys: Option<HashSet<String>>,
     /// `None` if the primary is not stopped, because it is down.
     writers: Option<&'a WriterFlags>,
     backup: Option<FileOrStdout>,
@@ -76,7 +77,7 @@ impl<'a> RewindSteps<'a> {
         backup: Option<FileOrStdout>,
         in_pod: bool,
     ) -> Self {
-        RewindSteps { target, writers, backup, in_pod, saved: None }
+        RewindSteps { target, settled_keys: None, writers, backup, in_pod, saved: None }
     }
 
     pub fn stops_primary(&self) -> bool {
@@ -157,23 +158,32 @@ impl<'a> RewindSteps<'a> {
         Ok(RewindPlan::new(Facts { scope, keyring, keys, destroyed_max }))
     }
 
-    /// Shows the space that the rewind needs. Refuses while nothing is changed if it does not fit, or if the newer
-    /// values could not be saved.
-    pub async fn check_room(&self, context: &Context<'_>, plan: &RewindPlan, removed: &[&KeyValue]) -> Result<()> {
+    /// Estimates the space that the rewind needs. Refuses if the newer values could not be saved.
+    pub async fn room(
+        &self,
+        context: &Context<'_>,
+        plan: &RewindPlan,
+        removed: &[&KeyValue],
+    ) -> Result<Option<SpaceEstimate>> {
         let size = |change: &Change| change.key.len() + change.wanted.as_ref().map_or(0, |wanted| wanted.value.len());
         let written = growth(plan.changes.iter().map(size));
         let backup = self.backup(context);
         let removed = &Vec::from_iter(removed.iter().copied().chain(&plan.dependents));
         backup.check_room(&context.pair, removed, written).await?;
         let saved = if backup.location() == Location::Etcd { growth_by(removed.iter().copied()) } else { 0 };
-        let estimate = space::estimate_promotion(&context.pair, written + saved).await?;
-        show(&space::text(estimate.as_ref()));
-        let is_accepted = context.procedure.accept.iter().any(|name| name == Check::Quota.name());
-        if is_accepted { Ok(()) } else { space::check(estimate.as_ref(), &Site::standby(context.config)) }
+        space::estimate_promotion(&context.pair, written + saved).await
     }
 
     fn backup(&self, context: &Context<'_>) -> Backup {
         Backup::new(SavedBy::Rewind, &context.config.link, self.backup.clone(), self.in_pod)
+    }
+
+    /// Repairs the lost keys that the rewind does not write, unless the standby may be partly rewound.
+    pub(super) async fn repair(&self, context: &Context<'_>) -> StepOutcome {
+        match &self.settled_keys {
+            Some(settled) => repair::repair_lost_keys(&mut context.scanner(), settled).await,
+            None => StepOutcome::skipped(Details::EarlierAttempt, "replication is already stopped"),
+        }
     }
 
     /// Demotes the primary or stops its writers, if it is up.
@@ -222,7 +232,9 @@ impl<'a> RewindSteps<'a> {
             SkipReason::NothingToSave.into()
         } else {
             // A live primary may have written more since the first check.
-            self.check_room(context, &planned.plan, &removed).await?;
+            let estimate = self.room(context, &planned.plan, &removed).await?;
+            show(&space::text(estimate.as_ref()));
+            space::check_unless_accepted(estimate.as_ref(), &Site::standby(context.config), &context.procedure.accept)?;
             let location = backup.save_all(pair, &pair.standby, &to_save, &is_standby(&pair.keys)).await?;
             let values = to_save.len() as u64;
             let message = format!("{} saved in {}", count(values, "value"), location.describe());
@@ -289,16 +301,15 @@ impl<'a> RewindSteps<'a> {
     }
 
     pub(super) async fn promote(&self, context: &Context<'_>, journal: &mut Journal) -> Result<StepOutcome> {
-        let AcceptedRisks { live_primary, serves_nothing, .. } = journal.run().accepted;
+        let accepted = journal.run().accepted.clone();
         let validate = async |record: &ClusterSnapshot, checkpoint: &Checkpoint| {
             if !checkpoint.is_rewinding() {
                 return refuse(SwitchRefusal::RewindReleased);
             }
-            if self.stops_primary() || live_primary {
+            if self.stops_primary() || accepted.live_primary {
                 return Ok(());
             }
-            let alive = context.recheck_primary(record).await?;
-            decide::check_primary_still_down(Site::primary(context.config), alive, serves_nothing).or_else(refuse)
+            context.ensure_still_down(record, &accepted).await
         };
         let run = journal.run().id.clone();
         let request = PromotionRequest {

@@ -14,7 +14,8 @@ use crate::compare::check::{CappedList, CheckReport, Difference, SurplusReason};
 use crate::damage::Damaged;
 use crate::findings::comparison::Comparison;
 use crate::findings::filtered::FilteredFact;
-use crate::verdict::{CheckRecord, is_old};
+use crate::promotion::is_old;
+use crate::verdict::CheckRecord;
 
 impl Account {
     /// Adds a revision that the primary had at `at_ms`.

@@ -47,6 +47,8 @@ pub enum Details {
     RetriesExhausted,
     /// The preflight ran. The lists name the checks that warned, and those that failed and were accepted.
     Checked { passed: u64, warnings: Vec<String>, accepted: Vec<String>, not_needed: u64 },
+    /// Of the `keys` that other clients had deleted, `left` are not repaired.
+    Repaired { keys: u64, left: u64 },
     /// The primary has this run's demotion mark.
     Demoted,
     /// The primary's etcd has no space for the demotion mark.

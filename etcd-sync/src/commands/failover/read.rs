@@ -1,0 +1,204 @@
+//! Reads the facts of a failover: whether the primary is down, and what the standby lacks.
+
+use std::collections::HashSet;
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use etcd_sync_core::link::leased::LeasedKeys;
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_model::damage::Damaged;
+use etcd_sync_model::findings::Purpose;
+use etcd_sync_model::findings::comparison::{Compared, LastComparison};
+use etcd_sync_model::journal::Run;
+use etcd_sync_model::journal::account::{Account, Cause};
+use etcd_sync_model::promotion::{Alive, Consent, Despite, Risks, UncheckedReason};
+use etcd_sync_pair::damage::{DamageScan, Scanner};
+use etcd_sync_pair::record::links::links;
+use etcd_sync_undo_log::Moment;
+use futures_util::TryStreamExt;
+
+use super::flags::FailoverFlags;
+use super::plan::{FailoverFacts, StandbyFacts};
+use crate::checks::Readiness;
+use crate::checks::liveness::PrimaryProbe;
+use crate::checks::liveness::position::{self, FinalPosition};
+use crate::checks::verdict::HistoryCheck;
+use crate::switch::account::{add_preflight, add_repairs, link_state};
+use crate::switch::partition::probe_workloads;
+use crate::switch::plan::{MissingKeys, WorkloadReachability};
+use crate::switch::preflight::{run_preflight, run_preflight_without_primary};
+use crate::switch::{Context, facts};
+
+/// A preflight that began longer ago is repeated.
+const EARLY_PREFLIGHT_AGE_MAX: Duration = Duration::from_secs(15);
+
+pub(super) struct Reader<'a> {
+    pub context: &'a Context<'a>,
+    pub flags: &'a FailoverFlags,
+}
+
+/// The ways in which a rewind changes the facts.
+#[derive(Clone, Copy)]
+pub(super) struct Rewound<'a> {
+    pub target: Moment,
+    /// The run will stop the primary, so it need not be down.
+    pub stops_primary: bool,
+    /// The keys that the rewind gives their values, so that their present state does not matter.
+    pub settled_keys: &'a HashSet<String>,
+}
+
+/// The result of watching the primary.
+pub(super) struct Watched {
+    pub alive: Option<Alive>,
+    position: FinalPosition,
+    workloads: Option<WorkloadReachability>,
+}
+
+impl Reader<'_> {
+    /// Reads the facts, and notes the loss in the run. It does not read the standby if a refusal is already certain.
+    pub(super) async fn read(
+        &self,
+        run: &mut Run,
+        scanner: &mut Scanner<'_>,
+        rewound: Option<Rewound<'_>>,
+    ) -> Result<FailoverFacts> {
+        let began = Instant::now();
+        let watched = async {
+            facts::check_role(self.context).await?;
+            if !rewound.is_some_and(|rewound| rewound.stops_primary) {
+                return self.watch_primary().await;
+            }
+            Ok(Watched { alive: None, position: FinalPosition::now(&self.context.pair).await?, workloads: None })
+        };
+        let (Watched { alive, position, workloads }, early) =
+            tokio::try_join!(watched, Box::pin(self.early_preflight()))?;
+        let FinalPosition { checkpoint, mut loss, .. } = position;
+        if let Some(rewound) = rewound {
+            loss.rewind_to(rewound.target);
+        }
+        let mut account = Account::at(loss);
+        if alive.as_ref().is_some_and(Alive::serves) {
+            account.add(Cause::LivePrimary);
+        }
+        run.set_account(account);
+        let known = Risks { phase: checkpoint.phase, ..Risks::of_primary(alive) };
+        if known.decide(self.widest_consent()).is_err() {
+            let risks = Risks { unchecked: Some(UncheckedReason::NoComparison), ..known };
+            return Ok(FailoverFacts { risks: Some(risks), ..FailoverFacts::default() });
+        }
+
+        let is_primary_silent = self.context.primary_silent_at.get().is_some();
+        let preflight = match early.filter(|_| is_primary_silent && began.elapsed() < EARLY_PREFLIGHT_AGE_MAX) {
+            Some(preflight) if self.has_final_checkpoint(&preflight).await? => preflight,
+            _ => run_preflight(self.context, Purpose::Failover).await?,
+        };
+        run.leased_keys = self.last_leased_keys().await?;
+        let (risks, standby) = self.read_standby(known, preflight, run, scanner, rewound).await?;
+        let standby = StandbyFacts { workloads, ..standby };
+        Ok(FailoverFacts { risks: Some(risks), standby: Some(standby), ..FailoverFacts::default() })
+    }
+
+    /// Watches the primary until it is known to be down, and probes the workload clusters meanwhile.
+    pub(super) async fn watch_primary(&self) -> Result<Watched> {
+        let Context { config, pair, procedure, .. } = self.context;
+        let probe = PrimaryProbe::new(config, pair).await?;
+        // A primary that only responds may still turn out to serve.
+        let tolerated = self.flags.consent().despite.max(Despite::Responding);
+        let workloads = async { Ok(probe_workloads(&procedure.restart.workload_kubeconfigs).await) };
+        let ((alive, position), workloads) =
+            tokio::try_join!(probe.watch(self.flags.outage.silent_for, tolerated), workloads)?;
+        self.context.known_contacts.replace(position.contacts.clone());
+        self.context.primary_silent_at.set(alive.is_none().then(Instant::now));
+        let workloads = (!alive.as_ref().is_some_and(Alive::serves)).then_some(workloads);
+        Ok(Watched { alive, position, workloads })
+    }
+
+    /// The consent of the flags, and of an answer about the primary if there can be one.
+    fn widest_consent(&self) -> Consent {
+        let consent = self.flags.consent();
+        let answered = if self.context.procedure.confirm.yes { Despite::Silence } else { Despite::Responding };
+        Consent { despite: consent.despite.max(answered), ..consent }
+    }
+
+    /// Adds the standby's history and ledgers to the `known` risks, and completes the run's account.
+    async fn read_standby(
+        &self,
+        known: Risks,
+        mut preflight: Readiness,
+        run: &mut Run,
+        scanner: &mut Scanner<'_>,
+        rewound: Option<Rewound<'_>>,
+    ) -> Result<(Risks, StandbyFacts)> {
+        let mut settled = rewound.map(|rewound| rewound.settled_keys.clone()).unwrap_or_default();
+        let mut account = run.account();
+        let mut state = link_state(&self.context.pair, &self.context.config.link, &mut account).await;
+        // Scan the history last, because etcd blocks the standby's writes while it loads the history.
+        let (mut history, history_error) = match scanner.scan().await {
+            Ok(history) => (history, None),
+            Err(error) => (DamageScan::UNKNOWN, Some(format!("{error:#}"))),
+        };
+        history.damaged.retain(|one| !settled.contains(&one.name()));
+        add_repairs(&mut state.ledgers, scanner);
+        // A rewind drops the primary's later changes on purpose, so the keys that they would delete are no loss.
+        if let Some(request) = state.approval_request.as_mut().filter(|_| rewound.is_some()) {
+            request.losses = None;
+        }
+
+        let repaired = history.lost_keys();
+        preflight.record_in(run);
+        preflight.findings = preflight.failover_findings(&HistoryCheck::of(&history));
+        if let Compared::Now(last) | Compared::Failed { last: LastComparison::Available(last), .. } =
+            &mut preflight.facts.compared
+        {
+            *last = last.after_recovery(&repaired, &settled);
+        }
+        let comparison = preflight.facts.compared.newest();
+        let risks = Risks {
+            alive: known.alive,
+            repairable: repaired.len() as u64,
+            ..Risks::of_standby(known.phase, comparison, preflight.facts.contact_ms(), history.is_complete)
+        };
+        account.add_history(&history.damaged, history.is_complete);
+        add_preflight(&mut account, &state, &preflight);
+        settled.extend(repaired);
+        account.remove_differences(&settled);
+        run.set_account(account);
+
+        let (lost, edited): (Vec<Damaged>, Vec<Damaged>) = history.damaged.into_iter().partition(Damaged::is_lost);
+        let mut missing = MissingKeys::of(comparison);
+        // The search reads the whole standby, so it runs only if the keys are not accepted yet.
+        if risks.decide(Consent { despite: Despite::Serving, unchecked: true, ..self.flags.consent() }).is_err() {
+            (missing.doomed, missing.unreadable) = facts::find_orphans(self.context, &lost).await?;
+        }
+        let mismatched = comparison.map(|comparison| comparison.mismatched);
+        let findings = preflight.findings;
+        Ok((risks, StandbyFacts { findings, mismatched, workloads: None, missing, lost, edited, history_error }))
+    }
+
+    /// Runs the preflight while the primary is probed, if the leader has already seen it down for long enough. The probe
+    /// waits for its time limit if packets to the primary are dropped, and the standby is read meanwhile.
+    async fn early_preflight(&self) -> Result<Option<Readiness>> {
+        let probe = PrimaryProbe::new(self.context.config, &self.context.pair).await;
+        // The search for the final position reports a record that cannot be read.
+        let Ok(probe) = probe else { return Ok(None) };
+        if !probe.expects_full_credit(self.flags.outage.silent_for).await {
+            return Ok(None);
+        }
+        run_preflight_without_primary(self.context).await.map(Some)
+    }
+
+    /// Reads the records of all links, because the promotion applies to all.
+    async fn last_leased_keys(&self) -> Result<LeasedKeys> {
+        let standby = &self.context.pair.standby;
+        let keys = links(standby).await?.into_iter().map(|link| StateKeys::new(&link.name).leased_keys);
+        let stored: Vec<_> = standby.get_many(Vec::from_iter(keys), 0).try_collect().await?;
+        let mut leased = LeasedKeys::default();
+        stored.iter().flatten().filter_map(|kv| LeasedKeys::decode(&kv.value)).for_each(|one| leased.extend(one));
+        Ok(leased)
+    }
+
+    async fn has_final_checkpoint(&self, preflight: &Readiness) -> Result<bool> {
+        let (_, checkpoint) = position::record_with_checkpoint(&self.context.pair).await?;
+        Ok(preflight.facts.checkpoint() == Some(&checkpoint))
+    }
+}
