@@ -82,10 +82,10 @@ pub enum CommandArgs {
     ///
     /// Shows the plan, asks for confirmation, saves the keys and then deletes them. `restore` brings them back.
     Prune(prune::flags::PruneArgs),
-    /// Restore saved keys to the standby.
+    /// Restore saved values.
     ///
-    /// The keys come from a file, or with --saved from etcd. The command writes to the cluster at --standby-endpoints,
-    /// also after its promotion. To bring lost writes back on the primary, use `rewind restore --from`.
+    /// They come from a file, or with --saved from etcd. Lost writes go to the primary, and keys that were removed from
+    /// the standby return there. The plan names the cluster.
     Restore(restore::flags::RestoreArgs),
     /// Approve the change that paused replication.
     ///

@@ -7,11 +7,10 @@ use std::time::Duration;
 use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Direction;
-use etcd_sync_model::direction::{Purpose, Roles, Stage};
+use etcd_sync_model::direction::Stage;
 use etcd_sync_pair::direction::{self, FIRST_TIMEOUT, LATER_TIMEOUT, ObservedRoles};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::read::read_within;
-use etcd_sync_pair::saved::count_saved;
 
 use super::invocation::{CommandConfig, Invocation};
 use crate::commands::drill::flags::DrillConfig;
@@ -56,7 +55,7 @@ pub async fn apply_follow_roles(Invocation { config, mut command }: Invocation) 
     if !matches!(command, CommandConfig::Status(status) if status.output.output == TableOutput::Table) {
         eprint!("{}", observed.text());
     }
-    let direction = direction(&config, &command, &observed.roles, purpose).await?;
+    let direction = observed.roles.for_command(purpose);
     if direction == Direction::Reversed {
         for notice in reverse_settings(&config, &mut command).await? {
             eprintln!("{}", paragraph(notice));
@@ -81,19 +80,6 @@ async fn observe(config: &Config, command: &CommandConfig) -> Result<ObservedRol
         Some(errors) if needs_both => refuse(FollowRolesRefusal::NeedsBoth(errors)),
         _ => Ok(observed),
     }
-}
-
-async fn direction(config: &Config, command: &CommandConfig, roles: &Roles, purpose: Purpose) -> Result<Direction> {
-    let direction = roles.for_command(purpose);
-    let promoted = roles.for_command(Purpose::Promotion);
-    let restores_saved = matches!(command, CommandConfig::Restore(restore) if restore.saved);
-    if !restores_saved || promoted == direction {
-        return Ok(direction);
-    }
-    // Values that were saved before a promotion stay in the promoted cluster after the rejoin.
-    let pair = Pair::new(config)?;
-    let primary = if promoted == Direction::Configured { &pair.standby } else { &pair.primary };
-    Ok(if count_saved(primary, &pair.keys).await? == 0 { direction } else { promoted })
 }
 
 /// Adapts the command's own settings to the reversed direction. Returns a notice for each setting that is ignored

@@ -25,7 +25,8 @@ impl CommandConfig {
             CommandConfig::Failover(failover) => &failover.rewind.backup,
             CommandConfig::Prune(prune) => &prune.backup,
             CommandConfig::Rejoin(rejoin) => &rejoin.backup,
-            CommandConfig::Rewind(RewindArgs::Restore(restore)) => &restore.backup,
+            CommandConfig::Restore(restore) => &restore.shared.backup,
+            CommandConfig::Rewind(RewindArgs::Restore(restore)) => &restore.shared.backup,
             CommandConfig::Revisions(revisions) if revisions.prepare => &revisions.script,
             _ => &None,
         };

@@ -112,7 +112,7 @@ const PAGES: &[Page] = &[
         own_headings: &[],
         examples: [
             ("Restore a deleted namespace", "etcd-sync rewind restore --to 14:02:10 --namespace shop"),
-            ("Recover the writes that a failover lost", "etcd-sync rewind restore --from saved --revert-edits"),
+            ("Restore it from a snapshot", "etcd-sync rewind restore --from snapshot.db --namespace shop"),
         ],
         exit_codes: &[(0, "Success."), (1, "Refused, not confirmed, or some objects were not restored."), ERROR],
     },
@@ -270,7 +270,7 @@ const PAGES: &[Page] = &[
         command: "etcd-sync restore",
         own_headings: &[],
         examples: [
-            ("Restore the keys of a file", "etcd-sync restore pruned.jsonl"),
+            ("Restore the keys of a file", "etcd-sync restore saved.jsonl"),
             ("List the values that are saved in etcd", "etcd-sync restore --saved --dry-run"),
         ],
         exit_codes: &[(0, "Success."), (1, "Refused, not confirmed, or some keys were not restored."), ERROR],

@@ -131,7 +131,7 @@ impl Invocation {
             CommandArgs::Config(args) => CommandConfig::Config(args.with_environment(environment)),
             CommandArgs::BeforeUninstall(args) => CommandConfig::BeforeUninstall(args.with_environment(environment)),
             CommandArgs::Prune(args) => CommandConfig::Prune(prune::flags::PruneArgs { in_pod, ..args }),
-            CommandArgs::Restore(args) => CommandConfig::Restore(args.validated()?),
+            CommandArgs::Restore(args) => CommandConfig::Restore(args.validated(in_pod)?),
             CommandArgs::Accept(args) => CommandConfig::Accept(accept::flags::AcceptArgs { in_pod, by, ..args }),
             CommandArgs::Switchover(args) => {
                 CommandConfig::Switchover(switchover::flags::SwitchoverConfig::new(args, environment)?)

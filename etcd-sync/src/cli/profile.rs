@@ -67,7 +67,7 @@ impl CommandConfig {
             }
             C::Repair(args) => link(args.output).needing(STANDBY).advised_as("repair"),
             C::RestartServices(args) => promotion(args.confirm.output).needing(NO_ETCD),
-            C::Restore(args) => link(args.confirm.output).advised_as("restore"),
+            C::Restore(args) => link(args.shared.confirm.output).advised_as("restore"),
             C::Revisions(args) => Profile::new(args.output, Some(Purpose::NextStandby)).advised_as("revisions"),
             C::Rewind(args) if args.is_offline() => undirected(args.output()).needing(NO_ETCD),
             C::Rewind(args) => link(args.output()).needing(args.needs()),

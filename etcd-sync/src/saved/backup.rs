@@ -17,7 +17,7 @@ use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::saved::write::{SaveError, exceeds_limits, save_for_run, space_for_saving};
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 
-use super::file::{SavedFile, SavedFileWriter};
+use super::file::{SavedFileWriter, read_saved_file};
 use crate::flags::output::FileOrStdout;
 use crate::output::{announce_values_on_stdout, refuse, show_paragraph};
 
@@ -241,12 +241,11 @@ impl Backup {
         let mut values = Vec::new();
         let mut bytes = 0;
         let mut fits = true;
-        SavedFile::open(&self.path, async |kv, reason, _| {
+        read_saved_file(&self.path, |kv, reason| {
             bytes += kv.value.len() as u64;
             fits &= (values.len() as u64) < SAVED_KEYS_MAX && bytes <= SAVED_BYTES_MAX;
             values.extend(fits.then(|| (kv, reason.unwrap_or(Reason::Unknown))));
-        })
-        .await?;
+        })?;
         if !fits {
             return refuse(BackupRefusal::TooMany(self.flag()));
         }

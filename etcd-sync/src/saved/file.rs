@@ -1,7 +1,7 @@
 //! Reads and writes files of saved keys. A file is private, and is synced to disk before any key is deleted.
 
 use std::fs::{File, OpenOptions};
-use std::io::{BufRead, BufReader, BufWriter, ErrorKind, Read, Seek, SeekFrom, Write};
+use std::io::{BufRead, BufReader, BufWriter, ErrorKind, Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail};
 use common_runtime::progress::Progress;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::saved::Reason;
-use etcd_sync_model::saved::{self, DecodedLine, Decoder, Encoder, FileHeader};
+use etcd_sync_model::saved::{DecodedLine, Decoder, Encoder, FileHeader};
 
 /// Only the owner may read values.
 const MODE: u32 = 0o600;
@@ -139,82 +139,48 @@ impl Drop for SavedFileWriter {
     }
 }
 
-/// The byte range of one key's line.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LineSpan {
-    start: u64,
-    length: u64,
-}
-
-/// A file whose checksum was verified.
-#[derive(Debug)]
-pub struct SavedFile {
-    path: PathBuf,
-    file: File,
-}
-
-impl SavedFile {
-    /// Reads and verifies a file, and passes every key, its reason and its position to `each`. The caller must not act
-    /// on them before this returns, because the checksum is at the end.
-    pub async fn open(
-        path: &Path,
-        mut each: impl AsyncFnMut(KeyValue, Option<Reason>, LineSpan),
-    ) -> Result<(SavedFile, FileHeader)> {
-        let file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
-        if file.metadata().is_ok_and(|data| data.len() > FILE_MAX) {
-            bail!("{} is larger than {} GiB: check that this is the right file", path.display(), FILE_MAX >> 30);
-        }
-        let mode = file.metadata().map(|data| data.permissions().mode()).unwrap_or(MODE);
-        if mode & 0o077 != 0 {
-            let mode = format!("{:04o}", mode & 0o7777);
-            tracing::warn!(file = %path.display(), mode, "other users can read this file: run chmod 0600");
-        }
-        let unusable = || format!("{} cannot be used", path.display());
-        let mut decoder = Decoder::default();
-        let mut head = None;
-        let mut start = 0;
-        let mut reader = BufReader::new(&file);
-        let mut line = Vec::new();
-        let mut progress = Progress::new("reading the saved keys");
-        let mut shown = Instant::now();
-        let mut keys = 0;
-        loop {
-            line.clear();
-            let read = reader.by_ref().take(LINE_MAX).read_until(b'\n', &mut line);
-            let length = read.with_context(|| format!("cannot read {}", path.display()))? as u64;
-            if length == 0 {
-                break;
-            }
-            match decoder.line(&line).with_context(unusable)? {
-                DecodedLine::Head(found) => head = Some(found),
-                DecodedLine::Key(kv, reason) => {
-                    each(kv, reason, LineSpan { start, length }).await;
-                    keys += 1;
-                }
-                DecodedLine::Blank | DecodedLine::End => {}
-            }
-            if shown.elapsed() >= progress.interval() {
-                progress.update(keys, head.as_ref().map_or(0, |head: &FileHeader| head.keys));
-                shown = Instant::now();
-            }
-            start += length;
-        }
-        progress.finish();
-        decoder.finish().with_context(unusable)?;
-        let head = head.with_context(unusable)?;
-        Ok((SavedFile { path: path.to_owned(), file }, head))
+/// Reads and verifies a file, and passes every key and its reason to `each`. The caller must not act on them before this
+/// returns, because the checksum is at the end.
+pub fn read_saved_file(path: &Path, mut each: impl FnMut(KeyValue, Option<Reason>)) -> Result<FileHeader> {
+    let file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
+    if file.metadata().is_ok_and(|data| data.len() > FILE_MAX) {
+        bail!("{} is larger than {} GiB: check that this is the right file", path.display(), FILE_MAX >> 30);
     }
-
-    /// Reads one key again.
-    pub fn read(&self, place: LineSpan) -> Result<KeyValue> {
-        let mut line = vec![0; usize::try_from(place.length)?];
-        let mut file = &self.file;
-        file.seek(SeekFrom::Start(place.start)).and_then(|_| file.read_exact(&mut line))?;
-        match saved::key(&line) {
-            Some((kv, _)) => Ok(kv),
-            None => bail!("{} was changed while it was read", self.path.display()),
+    let mode = file.metadata().map(|data| data.permissions().mode()).unwrap_or(MODE);
+    if mode & 0o077 != 0 {
+        let mode = format!("{:04o}", mode & 0o7777);
+        tracing::warn!(file = %path.display(), mode, "other users can read this file: run chmod 0600");
+    }
+    let unusable = || format!("{} cannot be used", path.display());
+    let mut decoder = Decoder::default();
+    let mut head = None;
+    let mut reader = BufReader::new(file);
+    let mut line = Vec::new();
+    let mut progress = Progress::new("reading the saved keys");
+    let mut shown = Instant::now();
+    let mut keys = 0;
+    loop {
+        line.clear();
+        let read = reader.by_ref().take(LINE_MAX).read_until(b'\n', &mut line);
+        if read.with_context(|| format!("cannot read {}", path.display()))? == 0 {
+            break;
+        }
+        match decoder.line(&line).with_context(unusable)? {
+            DecodedLine::Head(found) => head = Some(found),
+            DecodedLine::Key(kv, reason) => {
+                each(kv, reason);
+                keys += 1;
+            }
+            DecodedLine::Blank | DecodedLine::End => {}
+        }
+        if shown.elapsed() >= progress.interval() {
+            progress.update(keys, head.as_ref().map_or(0, |head: &FileHeader| head.keys));
+            shown = Instant::now();
         }
     }
+    progress.finish();
+    decoder.finish().with_context(unusable)?;
+    head.with_context(unusable)
 }
 
 #[cfg(test)]
@@ -242,8 +208,8 @@ mod tests {
         KeyValue { key: Bytes::from_static(key.as_bytes()), value, create_revision: 1, mod_revision: 2, lease: 0 }
     }
 
-    #[tokio::test]
-    async fn saved_keys_can_be_read_by_position() -> Result<()> {
+    #[test]
+    fn saved_keys_are_private_and_can_be_read_again() -> Result<()> {
         let folder = tempfile::tempdir()?;
         let path = folder.path().join("saved");
         let mut saving = SavedFileWriter::create(&path, &head())?;
@@ -252,12 +218,9 @@ mod tests {
         saving.finish()?;
         assert_eq!(std::fs::metadata(&path)?.permissions().mode() & 0o7777, 0o600);
         assert!(SavedFileWriter::create(&path, &head()).is_err(), "a file was overwritten");
-        let mut places = Vec::new();
-        let (saved, found) = SavedFile::open(&path, async |kv, _, place| places.push((kv, place))).await?;
-        assert_eq!((found, places.len()), (head(), 2));
-        for (kv, place) in places {
-            assert_eq!(saved.read(place)?, kv);
-        }
+        let mut keys = Vec::new();
+        assert_eq!(read_saved_file(&path, |kv, _| keys.push(kv))?, head());
+        assert_eq!(keys, [kv("/a"), kv("/b")]);
         Ok(())
     }
 
@@ -270,13 +233,13 @@ mod tests {
         Ok(())
     }
 
-    #[tokio::test]
-    async fn dropping_writer_with_keep_on_drop_leaves_a_complete_readable_file() -> Result<()> {
+    #[test]
+    fn dropping_writer_with_keep_on_drop_leaves_a_complete_readable_file() -> Result<()> {
         let folder = tempfile::tempdir()?;
         let path = folder.path().join("saved");
         SavedFileWriter::create(&path, &head())?.keep_on_drop().add(&kv("/a"), Reason::Pruned)?;
         let mut keys = Vec::new();
-        SavedFile::open(&path, async |kv, _, _| keys.push(kv)).await?;
+        read_saved_file(&path, |kv, _| keys.push(kv))?;
         assert_eq!(keys, [kv("/a")]);
         Ok(())
     }

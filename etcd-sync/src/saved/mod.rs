@@ -3,4 +3,5 @@
 pub mod backup;
 pub mod entries;
 pub mod file;
+pub mod origins;
 pub mod precedence;

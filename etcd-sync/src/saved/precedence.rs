@@ -1,8 +1,5 @@
 //! The one choice among the saved values of a key: a reverted edit, else the newest lost write, else the newest value.
 
-use std::collections::HashMap;
-
-use bytes::Bytes;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::saved::{Origin, Reason};
 
@@ -91,19 +88,6 @@ impl<T> Choice<T> {
     }
 }
 
-/// Returns for each value whether another one of its key is chosen instead.
-pub fn superseded(values: &[(Bytes, Precedence)]) -> Vec<bool> {
-    let mut choices: HashMap<&Bytes, Choice<usize>> = HashMap::new();
-    for (index, (key, precedence)) in values.iter().enumerate() {
-        choices.entry(key).or_default().offer(index, precedence.clone());
-    }
-    let mut is_superseded = vec![true; values.len()];
-    for index in choices.into_values().filter_map(Choice::into_chosen) {
-        is_superseded[index] = false;
-    }
-    is_superseded
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -124,9 +108,7 @@ mod tests {
             (of_synchronizer(9), of_run(0, 1, "2027", Reason::Pruned)),
             (Precedence::in_file(2, None), Precedence::in_file(1, None)),
         ] {
-            let [chosen, other] = [chosen, other].map(|precedence| (Bytes::from("key"), precedence));
-            assert_eq!(superseded(&[chosen.clone(), other.clone()]), [false, true], "{chosen:?}");
-            assert_eq!(superseded(&[other, chosen.clone()]), [true, false], "{chosen:?}");
+            assert!(chosen.precedes(&other) && !other.precedes(&chosen), "{chosen:?}");
         }
     }
 

@@ -2,7 +2,7 @@ use super::{ENDPOINTS, parse_command};
 use crate::cli::invocation::CommandConfig;
 use crate::commands::prune::flags::PruneArgs;
 use crate::commands::prune::plan::{Origin, Selection};
-use crate::commands::restore::flags::{RestoreArgs, RestoreSource};
+use crate::commands::restore::flags::RestoreArgs;
 use crate::flags::output::FileOrStdout;
 
 fn config(args: &[&str], variables: &[(&str, &str)]) -> Result<CommandConfig, String> {
@@ -74,11 +74,11 @@ fn prune_selection_flags_are_parsed_and_validated() {
 fn restore_takes_exactly_one_file_together_with_flags_and_variables() {
     let parsed = restore(&["saved.jsonl", "--yes"], &[("ETCD_SYNC_DRY_RUN", "true"), ("ETCD_SYNC_LINK", "other")]);
     assert_eq!(
-        (parsed.source(), parsed.confirm.yes, parsed.confirm.dry_run),
-        (RestoreSource::File("saved.jsonl".into()), true, true)
+        (parsed.file, parsed.shared.confirm.yes, parsed.shared.confirm.dry_run),
+        (Some("saved.jsonl".into()), true, true)
     );
     let parsed = restore(&["--", "saved.jsonl"], &[]);
-    assert!(!parsed.accept_other_cluster && !parsed.without_primary);
+    assert!(!parsed.shared.accept_other_cluster && !parsed.without_primary);
     assert!(restore(&["saved.jsonl", "--without-primary"], &[]).without_primary);
     let error = config(&["restore"], &[]).unwrap_err();
     assert!(error.contains("<FILE>"), "{error}");
@@ -89,11 +89,12 @@ fn restore_takes_exactly_one_file_together_with_flags_and_variables() {
 
 #[test]
 fn restore_requires_either_a_file_or_the_saved_flag() {
-    assert_eq!(restore(&["--saved"], &[]).source(), RestoreSource::Saved { discard: false });
-    assert_eq!(restore(&["--saved", "--discard"], &[]).source(), RestoreSource::Saved { discard: true });
+    assert!(!restore(&["--saved"], &[]).discard);
+    assert!(restore(&["--saved", "--discard"], &[]).discard);
     for (bad, expected) in [
         (&["restore", "f", "--saved"][..], "both set"),
         (&["restore", "f", "--discard"], "does nothing without --saved"),
+        (&["restore", "--saved", "--discard", "--name=a"], "omit the selection"),
         (&["restore", "--discard"], "does nothing without --saved"),
     ] {
         let error = config(bad, &[]).unwrap_err();

@@ -47,7 +47,7 @@ pub struct RewindFlags {
     /// File in which to save the values that the rewind removes.
     ///
     /// The file must not exist; `-` is stdout. Default: `etcd-sync-rewind-<link>-<time>.jsonl` in the current directory. In
-    /// a pod, whose files do not last, the default is etcd (see `rewind restore --from saved`).
+    /// a pod, whose files do not last, the default is etcd (see `restore --saved`).
     #[arg(long, value_name = "FILE|-", value_parser = file_or_stdout, help_heading = "Rewind")]
     pub backup: Option<FileOrStdout>,
 

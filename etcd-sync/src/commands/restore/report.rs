@@ -1,110 +1,174 @@
-//! The reports of `restore`.
+//! The report of a restore.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use common_text::count;
+use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::saved::FileHeader;
+use etcd_sync_model::saved::{FileHeader, Location};
 use etcd_sync_pair::cluster::space::SpaceEstimate;
+use etcd_sync_undo_log::Moment;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::plan::origins::{OriginJson, Origins};
-use super::plan::{RestoreTally, StateJson};
-use crate::output::text::remainder;
+use super::flags::SectionAction;
+use crate::output::text::section_heading;
 use crate::output::{CommandReport, SetOnFailure, to_json};
+use crate::saved::origins::OriginJson;
+use crate::write_back::plan::{State, WriteBackPlan};
+use crate::write_back::source::{Offer, SnapshotFacts};
+
+/// The command that the operator has run, with the flags that only it has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Command {
+    /// `restore` is about a whole set of saved values.
+    Restore { without_primary: bool },
+    /// `rewind restore` is about lost writes and selected objects.
+    Rewind { unproved_versions: Option<SectionAction> },
+}
+
+/// The cluster that is written to.
+pub(super) struct TargetName {
+    /// `primary` or `standby`.
+    pub role: &'static str,
+    pub label: String,
+    pub endpoints: String,
+}
 
 pub(super) struct RestoreReport {
-    /// The header, if the values come from a file.
-    pub file: Option<FileHeader>,
-    /// The runs that saved the values in etcd.
-    pub origins: Origins,
-    pub plan: RestoreTally,
-    pub space: Option<SpaceEstimate>,
-    pub result: Option<RestoreTally>,
-    /// The number of restored values that are no longer saved.
-    pub cleared: u64,
+    pub command: Command,
+    pub target: Arc<TargetName>,
+    pub offer: Arc<Offer>,
+    pub scope: Arc<Scope>,
     /// The number of keys per outcome in the text.
     pub limit: Option<usize>,
-    pub scope: Arc<Scope>,
+    /// The notes that follow those of the offer.
+    pub notes: Vec<String>,
+    /// The plan before the operator declined any section.
+    pub plan: Option<WriteBackPlan>,
+    /// The plan after all answers. The execution records the result of each object in it.
+    pub chosen: WriteBackPlan,
+    pub is_begun: bool,
+    pub space: Option<SpaceEstimate>,
+    pub saved_in: Option<Location>,
+    /// The number of restored values that are no longer saved in etcd.
+    pub cleared: u64,
+}
+
+impl Command {
+    pub(super) fn is_restore(self) -> bool {
+        matches!(self, Command::Restore { .. })
+    }
+}
+
+impl RestoreReport {
+    /// Whether the source has no gap, and no wanted object is left out.
+    pub(super) fn is_complete(&self) -> bool {
+        let leaves_edits =
+            self.command.is_restore() && self.chosen.items.iter().any(|item| item.state == State::Edited);
+        self.chosen.is_complete() && !self.offer.is_incomplete && !leaves_edits
+    }
+
+    /// `rewind restore` lists the objects, and `restore` groups their keys by outcome.
+    fn plan_json(&self, plan: &WriteBackPlan) -> Value {
+        if !self.command.is_restore() {
+            return to_json(plan.json());
+        }
+        let mut groups: BTreeMap<GroupState, Vec<String>> = BTreeMap::new();
+        for item in &plan.items {
+            groups.entry(GroupState::of(item.state)).or_default().push(printable(&item.earlier.key));
+        }
+        to_json(Vec::from_iter(groups.into_iter().map(|(state, keys)| GroupJson { state, count: keys.len(), keys })))
+    }
 }
 
 impl CommandReport for RestoreReport {
     fn text(&self) -> String {
-        let Some(result) = &self.result else { return String::new() };
-        let mut text = format!("Done:\n{}", result.text(&self.scope, self.limit));
+        if !self.is_begun {
+            return String::new();
+        }
+        let mut text = format!("\nResult:\n{}", self.chosen.text(&self.scope, self.limit));
         if self.cleared > 0 {
-            text += &format!("{:>9}  removed from the saved values\n", self.cleared);
+            text += &section_heading("removed from the saved values", self.cleared as usize);
         }
         text
     }
 
     fn json(&self) -> Value {
+        let RestoreReport { target, offer, plan, chosen, .. } = self;
+        let written = chosen.items.iter().filter(|item| item.state <= State::Reverted);
         to_json(RestoreJson {
-            file: self.file.as_ref(),
-            plan: self.plan.json(),
+            target: &target.endpoints,
+            target_role: target.role,
+            moment: offer.moment,
+            snapshot: offer.snapshot.as_ref(),
+            file: offer.file.as_ref(),
+            saved_by: offer.origins.json(),
+            notes: offer.notes.iter().chain(&self.notes).collect(),
+            paused_kinds: &chosen.paused_kinds,
+            protect_disks: chosen.protecting_commands(),
+            closed: written.filter(|item| item.is_undecryptable).count(),
+            plan: plan.as_ref().map(|plan| self.plan_json(plan)),
             space: self.space,
-            closed: self.plan.undecryptable(),
             refused: SetOnFailure,
             error: SetOnFailure,
-            result: self.result.as_ref().map(RestoreTally::json),
+            saved_in: self.saved_in.as_ref(),
+            result: self.is_begun.then(|| self.plan_json(chosen)),
             cleared: self.cleared,
-            saved_by: self.origins.json(),
         })
     }
 }
 
-/// The report of `restore --saved --discard`.
-pub(super) struct DiscardReport {
-    /// The keys of the saved values.
-    pub saved: Vec<String>,
-    /// The deletion has begun. If it fails, the number of deleted values is unknown.
-    pub is_begun: bool,
-    pub discarded: Option<u64>,
-}
-
-impl DiscardReport {
-    /// Lists up to `limit` keys.
-    pub fn plan_text(&self, limit: usize) -> String {
-        let mut text = format!("{}:\n", count(self.saved.len() as u64, "saved value"));
-        text.extend(self.saved.iter().take(limit).map(|key| format!("  {key}\n")));
-        text + &remainder(self.saved.len() as u64, limit)
-    }
-}
-
-impl CommandReport for DiscardReport {
-    fn text(&self) -> String {
-        self.discarded.map(|discarded| format!("Deleted: {}\n", count(discarded, "saved value"))).unwrap_or_default()
-    }
-
-    fn json(&self) -> Value {
-        to_json(DiscardJson {
-            saved: &self.saved,
-            refused: SetOnFailure,
-            discarded: self.discarded.or((!self.is_begun).then_some(0)),
-        })
-    }
-}
-
-/// The JSON document of `restore`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct RestoreJson<'a> {
+    target: &'a str,
+    target_role: &'a str,
+    moment: Option<Moment>,
+    snapshot: Option<&'a SnapshotFacts>,
     file: Option<&'a FileHeader>,
-    plan: Vec<StateJson<'a>>,
+    saved_by: Vec<OriginJson<'a>>,
+    notes: Vec<&'a String>,
+    paused_kinds: &'a [String],
+    /// The commands that keep the disks of terminating claims.
+    protect_disks: Vec<String>,
+    /// The number of objects whose owners are unknown, because they cannot be decrypted.
+    closed: usize,
+    plan: Option<Value>,
     space: Option<SpaceEstimate>,
-    closed: u64,
     refused: SetOnFailure,
     error: SetOnFailure,
-    result: Option<Vec<StateJson<'a>>>,
+    saved_in: Option<&'a Location>,
+    result: Option<Value>,
     cleared: u64,
-    saved_by: Vec<OriginJson<'a>>,
 }
 
-/// The JSON document of `restore`, if it discards the saved values.
 #[derive(Serialize)]
-struct DiscardJson<'a> {
-    saved: &'a [String],
-    refused: SetOnFailure,
-    discarded: Option<u64>,
+struct GroupJson {
+    state: GroupState,
+    count: usize,
+    keys: Vec<String>,
+}
+
+/// An outcome in the JSON document of `restore`.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+enum GroupState {
+    Absent,
+    Reverted,
+    PutBack,
+    #[serde(untagged)]
+    Other(State),
+}
+
+impl GroupState {
+    fn of(state: State) -> GroupState {
+        match state {
+            State::ToRestore => GroupState::Absent,
+            State::ToRevert => GroupState::Reverted,
+            State::Restored | State::Reverted => GroupState::PutBack,
+            State::Edited | State::Recreated => GroupState::Other(State::Differs),
+            state => GroupState::Other(state),
+        }
+    }
 }

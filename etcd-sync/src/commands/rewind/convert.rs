@@ -17,7 +17,7 @@ use super::flags::RestoreArgs;
 use super::snapshot::OpenSnapshot;
 use crate::output::refuse;
 use crate::write_back::plan::{Candidate, Origin, SnapshotValue};
-use crate::write_back::target::read_values;
+use crate::write_back::read::read_values;
 
 /// The resources that are searched for a data key, after the value's own.
 const USUALLY_ENCRYPTED: [&[u8]; 3] = [b"secrets", b"configmaps", b"namespaces"];

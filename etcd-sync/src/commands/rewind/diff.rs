@@ -20,9 +20,9 @@ use similar::TextDiff;
 use super::earlier::EarlierValues;
 use super::flags::{ViewArgs, ViewOutput};
 use super::plan::view::{Difference, Document};
-use super::source::SnapshotFacts;
-use super::target::Target;
 use crate::output::{CommandOutcome, CommandReport, Ending, show, to_json};
+use crate::write_back::destination::Target;
+use crate::write_back::source::SnapshotFacts;
 
 /// The time limit for finding a minimal diff of one object. After it, a longer diff is accepted.
 const DIFF_TIMEOUT: Duration = Duration::from_secs(2);

@@ -14,14 +14,14 @@ use etcd_sync_model::recovery::object::key_value;
 use etcd_sync_snapshot::file::Index;
 
 use super::flags::{SourceArgs, ViewArgs, ViewOutput};
+use super::from_log;
 use super::plan::view::{Credentials, Viewer};
 use super::snapshot::OpenSnapshot;
-use super::source::{Offer, SnapshotFacts, resolve_kinds};
-use super::target::Target;
-use super::{from_log, from_saved};
 use crate::output::text::labelled;
 use crate::output::{refuse, remark};
 use crate::write_back::Selection;
+use crate::write_back::destination::Target;
+use crate::write_back::source::{Offer, SnapshotFacts, resolve_kinds};
 
 /// The limit on the stored size of the values in a JSON document, which is built in memory.
 const JSON_BYTES_MAX: usize = 128 << 20;
@@ -120,8 +120,7 @@ impl EarlierValues {
             });
         }
         let scope = Arc::clone(&config.scope);
-        let Offer { mut candidates, mut notes, is_incomplete, paused, .. } =
-            read_offer(config, target, source, false).await?;
+        let Offer { mut candidates, mut notes, is_incomplete, paused, .. } = read_offer(config, target, source).await?;
         if let Some(target) = target {
             let earlier = candidates.iter().filter_map(|one| Some(key_value(&one.key, one.earlier.as_ref()?)));
             let resolved = resolve_kinds(&mut selection, &target.pair.primary, &scope, &encryption, earlier).await;
@@ -142,13 +141,8 @@ impl EarlierValues {
     }
 }
 
-/// Reads the undo log or saved values. `is_unattended` means that they will be written without a prompt.
-pub(super) async fn read_offer(
-    config: &Config,
-    target: Option<&Target>,
-    source: &SourceArgs,
-    is_unattended: bool,
-) -> Result<Offer> {
+/// Reads the undo log or saved values.
+pub(super) async fn read_offer(config: &Config, target: Option<&Target>, source: &SourceArgs) -> Result<Offer> {
     ensure!(
         source.from.is_none() || source.to.is_none(),
         "--to works with the undo log or with a snapshot, but not with saved values. Omit --to or --from"
@@ -156,12 +150,14 @@ pub(super) async fn read_offer(
     let selection = Selection::from(&source.selection);
     let live = || target.context("this source needs the clusters");
     let mut offer = match (source.file(), &source.from) {
-        (Some(path), _) => from_saved::read_file(path, target, &selection).await?,
-        (None, Some(_)) => from_saved::read_etcd(live()?).await?,
-        (None, None) => from_log::read(config, live()?, source, is_unattended).await?,
+        (Some(path), _) => Offer::from_file(path, &selection)
+            .context("--from needs saved values, or a regular file with an etcd snapshot")?,
+        (None, Some(_)) => Offer::from_etcd(live()?).await?,
+        (None, None) => from_log::read(config, live()?, source).await?,
     };
     // Without the clusters, the flags need not describe the link.
-    if target.is_some() {
+    if let Some(target) = target {
+        offer.identify_file(target.readable_clusters()).await?;
         offer.notes.extend(selection.outside_scope(&config.scope));
     }
     Ok(offer)

@@ -2,21 +2,16 @@
 
 use std::path::{Path, PathBuf};
 
-use bytes::Bytes;
 use clap::{Args, Subcommand, ValueEnum};
 use common_runtime::config::Environment;
-use common_runtime::flags::{Switch, non_empty_text};
+use common_runtime::flags::Switch;
 use etcd_sync_config::NeedsEtcd;
 use etcd_sync_config::environment::service_host;
 
-use crate::flags::confirm::ConfirmArgs;
-use crate::flags::key::key;
+use crate::commands::restore::flags::{SELECTION, SectionAction, SelectionArgs, WriteBackArgs};
 use crate::flags::other_scope::OtherScopeArgs;
-use crate::flags::output::{FileOrStdout, TableOutput, file_or_stdout, limit};
-use crate::write_back::Selection;
+use crate::flags::output::{TableOutput, limit};
 use crate::write_back::moment::When;
-
-const SELECTION: &str = "Selection (a key must match every flag, and one entry of each list)";
 
 /// `etcd-sync rewind`.
 #[derive(Clone, Debug, Subcommand)]
@@ -104,7 +99,7 @@ pub struct SourceArgs {
     ///
     /// An etcd snapshot, also compressed, in an archive, or as `-` on stdin; the data directory of a stopped etcd; a file
     /// that a command has saved; or `saved` for the values in the etcd of either cluster. Without a selection, only lost
-    /// writes and the values that a rewind removed are restored.
+    /// writes, reverted edits and the values that a rewind removed are restored.
     #[arg(long, value_name = "FILE|saved", conflicts_with = "until", help_heading = SELECTION)]
     pub from: Option<PathBuf>,
 
@@ -193,30 +188,8 @@ pub struct RestoreArgs {
     #[command(flatten)]
     pub source: SourceArgs,
 
-    /// Also revert objects that were edited since.
-    ///
-    /// Their present values are saved first.
-    #[arg(long, switch = false, help_heading = "Safety checks")]
-    pub revert_edits: bool,
-
-    /// Restore or skip credentials and bindings.
-    ///
-    /// They may have been revoked on purpose, so --yes does not cover them. Default: ask.
-    #[arg(long, value_name = "ACTION", help_heading = "Safety checks")]
-    pub credentials: Option<SectionAction>,
-
-    /// Restore or skip Jobs that would run again.
-    ///
-    /// --yes does not cover them. Default: ask.
-    #[arg(long, value_name = "ACTION", help_heading = "Safety checks")]
-    pub jobs: Option<SectionAction>,
-
-    /// Restore or skip saved values that are no lost writes.
-    ///
-    /// They may be outdated, deleted on purpose, or from a test. They need a selection, and --yes does not cover them.
-    /// Default: ask.
-    #[arg(long, value_name = "ACTION", help_heading = "Safety checks")]
-    pub other_values: Option<SectionAction>,
+    #[command(flatten)]
+    pub shared: WriteBackArgs,
 
     /// Restore or skip objects of unchecked versions.
     ///
@@ -224,86 +197,12 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "ACTION", help_heading = "Safety checks", hide_short_help = true)]
     pub unproved_versions: Option<SectionAction>,
 
-    /// Accept a snapshot of another cluster.
-    ///
-    /// Its volumes and Machines are still skipped. --yes does not cover this.
-    #[arg(long, switch = false, help_heading = "Safety checks", hide_short_help = true)]
-    pub accept_other_cluster: bool,
-
     /// Also restore another cluster's volumes and Machines.
     ///
     /// Use it only if the snapshot's cluster is gone for good. Otherwise two clusters would control them. The volumes get
     /// the policy Retain.
     #[arg(long, switch = false, help_heading = "Safety checks", hide_short_help = true)]
     pub other_cluster_gone: bool,
-
-    /// Continue although the other cluster cannot be read.
-    ///
-    /// Use it when you know that users work on the cluster that the plan names. --yes does not cover this.
-    #[arg(long, switch = false, help_heading = "Safety checks")]
-    pub accept_unchecked: bool,
-
-    /// Allow an encryption key that is not in use.
-    ///
-    /// Use it when you have checked that the primary's API server still has the key of the earlier values.
-    #[arg(long, switch = false, help_heading = "Safety checks")]
-    pub allow_unproved_encryption: bool,
-
-    /// File in which to save the replaced values.
-    ///
-    /// The file must not exist; `-` is stdout. Default: `etcd-sync-rewind-<link>-<time>.jsonl` in the current directory. In
-    /// a pod, whose files do not last, the default is etcd (see `rewind restore --from saved`).
-    #[arg(long, value_name = "FILE|-", value_parser = file_or_stdout, help_heading = "Safety checks")]
-    pub backup: Option<FileOrStdout>,
-
-    #[command(flatten)]
-    pub confirm: ConfirmArgs,
-
-    /// Number of keys to show per outcome (0: all).
-    ///
-    /// Default: a large plan counts its keys by kind.
-    #[arg(long, value_name = "KEYS", value_parser = limit, help_heading = "Output")]
-    pub limit: Option<usize>,
-
-    /// The command runs in a pod, where files outside volumes are lost.
-    #[arg(skip)]
-    pub in_pod: bool,
-}
-
-/// The decision for a section of the plan.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum SectionAction {
-    /// Restore these objects too.
-    Restore,
-    /// Restore only the other objects.
-    Skip,
-}
-
-#[derive(Clone, Debug, Args)]
-pub struct SelectionArgs {
-    /// Only objects in these namespaces.
-    ///
-    /// This includes the Namespace objects themselves. Comma-separated or repeated.
-    #[arg(long, value_name = "NAMESPACE,...", value_delimiter = ',', value_parser = non_empty_text, help_heading = SELECTION)]
-    namespace: Vec<String>,
-
-    /// Only objects of these kinds or resources.
-    ///
-    /// As in Deployment, cm, secrets or widgets.example.com. Comma-separated or repeated.
-    #[arg(long, value_name = "KIND,...", value_delimiter = ',', value_parser = non_empty_text, help_heading = SELECTION)]
-    kind: Vec<String>,
-
-    /// Only objects with these names.
-    ///
-    /// Comma-separated or repeated.
-    #[arg(long, value_name = "NAME,...", value_delimiter = ',', value_parser = non_empty_text, help_heading = SELECTION)]
-    name: Vec<String>,
-
-    /// Only keys with this prefix.
-    ///
-    /// May be repeated.
-    #[arg(long, value_name = "PREFIX", value_parser = key, help_heading = SELECTION)]
-    below: Vec<Bytes>,
 }
 
 impl SourceArgs {
@@ -337,21 +236,14 @@ impl RewindArgs {
                 TableOutput::Json
             }
             RewindArgs::Show(_) | RewindArgs::Diff(_) => TableOutput::Table,
-            RewindArgs::Restore(restore) => restore.confirm.output,
+            RewindArgs::Restore(restore) => restore.shared.confirm.output,
         }
     }
 
     pub fn with_environment(mut self, environment: &Environment) -> Self {
         if let RewindArgs::Restore(restore) = &mut self {
-            restore.in_pod = service_host(environment).is_some();
+            restore.shared.in_pod = service_host(environment).is_some();
         }
         self
-    }
-}
-
-impl From<&SelectionArgs> for Selection {
-    fn from(args: &SelectionArgs) -> Selection {
-        let SelectionArgs { namespace, kind, name, below } = args.clone();
-        Selection { namespaces: namespace, kinds: kind, names: name, below }
     }
 }

@@ -17,11 +17,11 @@ use etcd_sync_undo_log::{EarlierValue, Ending, Moment, Replayed, Target as Asked
 use super::changes::{Changes, Values};
 use super::flags::SourceArgs;
 use super::logs::{Logs, StoredHistory, brake, is_standby};
-use super::source::Offer;
-use super::target::{Peer, Target};
 use crate::output::{is_refusal, refuse};
+use crate::write_back::destination::{Peer, Target};
 use crate::write_back::moment::When;
 use crate::write_back::plan::{AtUntil, Candidate};
+use crate::write_back::source::Offer;
 use crate::write_back::{Selection, undo_log};
 
 const LACKS_LATER_CHANGES: &str =
@@ -35,8 +35,7 @@ enum UndoLogRefusal {
     EmptyRange,
 }
 
-/// `is_unattended` means that the values will be written without a prompt.
-pub(super) async fn read(config: &Config, target: &Target, options: &SourceArgs, is_unattended: bool) -> Result<Offer> {
+pub(super) async fn read(config: &Config, target: &Target, options: &SourceArgs) -> Result<Offer> {
     let pair = &target.pair;
     let logs = if target.has_standby() {
         Logs::read(config, &pair.standby, Some(&pair.primary), options.history).await?
@@ -52,7 +51,7 @@ pub(super) async fn read(config: &Config, target: &Target, options: &SourceArgs,
     let reader = Reader { logs: &logs, changes, unapplied, has_same_history };
     let mut offer = match &options.to {
         Some(to) => reader.at_moment(to, options.until.as_ref()).await?,
-        None => reader.after_brake(options, is_unattended, &config.encryption()?.keyring)?,
+        None => reader.after_brake(options, &config.encryption()?.keyring)?,
     };
     offer.notes.extend(logs.notes.iter().cloned());
     offer.paused = logs.record.paused_kinds;
@@ -125,7 +124,7 @@ impl Reader<'_> {
     }
 
     /// Offers the objects that the brake has counted, each with its last value.
-    fn after_brake(&self, options: &SourceArgs, is_unattended: bool, keyring: &Keyring) -> Result<Offer> {
+    fn after_brake(&self, options: &SourceArgs, keyring: &Keyring) -> Result<Offer> {
         let Some(request) = brake(&self.logs.record) else { return refuse(UndoLogRefusal::NoMoment) };
         let checkpoint = self.logs.record.checkpoint.get()?.context("the standby has no checkpoint")?;
         let mut moment = Moment { revision: checkpoint.applied(), at_ms: checkpoint.at_ms };
@@ -154,11 +153,8 @@ impl Reader<'_> {
         if Selection::from(&options.selection).is_empty()
             && let Some(unrelated) = UnrelatedDeletions::find(self.changes.scope, &request.evidence, &values)
         {
-            // `--yes` does not answer for the operator.
-            if is_unattended {
-                return refuse(unrelated);
-            }
             offer.notes.push(format!("{unrelated}."));
+            offer.unrelated = Some(unrelated);
         }
         if values.values().all(|value| value.is_displaced) {
             offer.notes.push(LACKS_LATER_CHANGES.to_owned());

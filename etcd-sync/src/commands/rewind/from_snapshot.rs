@@ -17,10 +17,10 @@ use etcd_sync_undo_log::REPLAY_BYTES_MAX;
 use super::convert::Converter;
 use super::flags::RestoreArgs;
 use super::snapshot::OpenSnapshot;
-use super::source::Offer;
-use super::target::Target;
 use crate::output::refuse;
 use crate::write_back::Selection;
+use crate::write_back::destination::Target;
+use crate::write_back::source::Offer;
 
 #[derive(Debug, thiserror::Error)]
 enum SnapshotRefusal {

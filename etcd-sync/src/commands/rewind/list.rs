@@ -21,9 +21,9 @@ use super::flags::ListArgs;
 use super::logs::Logs;
 use super::plan::bursts::Source;
 use super::plan::list::Listing;
-use super::source::resolve_kinds;
 use crate::output::text::{labelled, paragraph};
 use crate::output::{CommandReport, refuse, to_json};
+use crate::write_back::source::resolve_kinds;
 use crate::write_back::{Selection, undo_log};
 
 pub(super) struct ListReport {

@@ -12,9 +12,9 @@ use serde_json::Value;
 use super::flags::ListArgs;
 use super::plan::inventory::{Inventory, InventoryJson};
 use super::snapshot::{OpenSnapshot, Request};
-use super::source::SnapshotFacts;
 use crate::output::text::{labelled, paragraph, section};
 use crate::output::{CommandOutcome, CommandReport, Ending, to_json};
+use crate::write_back::source::SnapshotFacts;
 
 struct SnapshotReport {
     facts: SnapshotFacts,

@@ -12,9 +12,9 @@ use serde_json::Value;
 use super::earlier::EarlierValues;
 use super::flags::{ShowArgs, ViewArgs, ViewOutput};
 use super::plan::view::Omission;
-use super::target::Target;
 use crate::output::text::labelled;
 use crate::output::{CommandOutcome, CommandReport, Ending, remark, show, to_json};
+use crate::write_back::destination::Target;
 
 /// The JSON document. YAML is printed object by object instead.
 struct ShowReport {

@@ -18,11 +18,11 @@ use etcd_sync_model::recovery::object::{self, is_crd};
 use etcd_sync_snapshot::file::{Checksum, Index, Location, Snapshot};
 
 use super::flags::{SnapshotArgs, SourceArgs};
-use super::source::SnapshotFacts;
-use super::target::Target;
 use crate::output::refuse;
 use crate::write_back::Selection;
+use crate::write_back::destination::Target;
 use crate::write_back::moment::When;
+use crate::write_back::source::SnapshotFacts;
 
 /// The end of the year 9999, after which a time cannot be printed.
 const LAST_SECOND: u64 = 253_402_300_799;

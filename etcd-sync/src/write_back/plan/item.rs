@@ -5,6 +5,8 @@ use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::drift::Drift;
 use etcd_sync_core::link::paused::Paused;
+use etcd_sync_core::link::reverted::Marker;
+use etcd_sync_core::link::waiting::waits;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::object::{Header, job};
 use etcd_sync_core::revision::PrimaryRevision;
@@ -13,8 +15,8 @@ use etcd_sync_core::scope::{Decision, Reason, Scope};
 use etcd_sync_model::recovery::adjust::Adjustment;
 use etcd_sync_model::recovery::relations::{self, Group};
 use etcd_sync_model::recovery::{object, real};
-use serde::Serialize;
 
+use super::{Section, State};
 use crate::write_back::Selection;
 use crate::write_back::decodable::is_undecodable;
 use crate::write_back::hazard::{self, Hazard};
@@ -31,7 +33,7 @@ pub struct Candidate {
     pub key: Bytes,
     /// `None` if the value is not known.
     pub earlier: Option<Bytes>,
-    /// The primary's value now.
+    /// The destination's value now.
     pub current: Option<KeyValue>,
     /// The value just before the key's deletion, if the source knows it.
     pub last: Option<Bytes>,
@@ -39,6 +41,8 @@ pub struct Candidate {
     /// See [`etcd_sync_undo_log::EarlierValue::is_uncertain`].
     pub is_uncertain: bool,
     pub origin: Origin,
+    /// Set if the value is an edit on the destination that a repair has reverted.
+    pub marker: Option<Marker>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -86,77 +90,13 @@ pub struct Options<'a> {
     pub keyring: &'a Keyring,
     pub selection: &'a Selection,
     pub revert_edits: bool,
+    /// Saved values that are no lost writes return to absent keys even without a selection.
+    pub takes_other_values: bool,
+    /// The destination is a standby.
+    pub is_standby: bool,
     /// The standby's values of these kinds may be older than the earlier moment.
     pub paused: &'a Paused,
     pub now_ms: UnixMs,
-}
-
-/// The planned action or the result for a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum State {
-    ToRestore,
-    ToRevert,
-    Restored,
-    Reverted,
-    /// The object was edited, and `--revert-edits` is not set.
-    Edited,
-    /// The saved value is no lost write, and nothing is selected.
-    NotLost,
-    /// The Job has ended, and its TTL has passed.
-    Expired,
-    /// A snapshot's object is transient, or is maintained by the cluster itself.
-    #[serde(rename = "cluster-local")]
-    Transient,
-    /// A snapshot's key has a lease, so it would never expire.
-    Leased,
-    /// A snapshot's object is an old revision or run of a workload that still exists.
-    Pruned,
-    /// The operator has declined this object's section.
-    Declined,
-    /// The object was already being deleted at the earlier moment.
-    WasTerminating,
-    EarlierValueUnknown,
-    /// Reverting the edit would destroy a load balancer, or release a volume.
-    Destructive,
-    /// The primary has another object of this name.
-    Recreated,
-    Terminating,
-    OwnerGone,
-    ContainerGone,
-    ClaimGone,
-    AddressInUse,
-    PausedKind,
-    ChangedAfterPlan,
-    /// The key was restored, and then deleted again.
-    Vanished,
-    /// The key has changed again after `--until`.
-    ChangedLater,
-    OutOfScope,
-    /// A snapshot's object must stay in the cluster that had it.
-    ClusterLocal,
-    /// A snapshot's object is in an excluded namespace that the selection does not name.
-    ExcludedNamespace,
-    /// A snapshot's value is no valid object.
-    Undecodable,
-    /// The object stands for a disk, a machine or a load balancer of another cluster.
-    OtherCluster,
-    #[serde(untagged)]
-    Unsafe(Hazard),
-}
-
-/// A group of objects that needs its own confirmation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Section {
-    /// Credentials and bindings, which may have been revoked on purpose.
-    Credentials,
-    /// Jobs that had not finished, and CronJobs that have run since.
-    Jobs,
-    /// Saved values that are not known to be lost writes.
-    OtherValues,
-    /// A snapshot's objects in a version that the API servers may be unable to decode.
-    UnprovedVersions,
 }
 
 #[derive(Clone, Debug)]
@@ -179,16 +119,28 @@ pub struct Item {
     /// The earlier value brings back a deleted object or an uninstalled release.
     pub(super) revives: bool,
     pub(super) snapshot: Option<SnapshotValue>,
+    /// Set if the value is a reverted edit, and the key has not changed since the repair.
+    marker: Option<Marker>,
+    /// The object's owners are not known. Only a standby gets such an object.
+    pub is_undecryptable: bool,
 }
 
 impl Item {
     /// Returns `None` if there is nothing to restore.
-    pub(super) fn new(options: Options<'_>, candidate: Candidate) -> Option<Item> {
-        let Options { scope, keyring, .. } = options;
+    pub(super) fn new(mut options: Options<'_>, mut candidate: Candidate) -> Option<Item> {
+        let Options { scope, keyring, is_standby, .. } = options;
+        let is_unchanged =
+            |marker: &Marker| candidate.current.as_ref().is_some_and(|kv| marker.matches(scope.profiles(), &kv.value));
+        let marker = candidate.marker.clone().filter(is_unchanged);
+        // Such an edit is the last thing that users did to the key, so it needs neither a flag nor a section.
+        if marker.is_some() {
+            candidate.origin = Origin::LostWrite;
+            options.revert_edits = true;
+        }
         let key = &candidate.key;
         let earlier = object::key_value(key, &candidate.earlier.clone().unwrap_or_default());
         let snapshot = if let Origin::Snapshot(value) = candidate.origin { Some(value) } else { None };
-        if snapshot.is_none() && content::is_filtered(scope, &Kinds::for_copies(), keyring, &earlier) {
+        if candidate.origin == Origin::Primary && content::is_filtered(scope, &Kinds::for_copies(), keyring, &earlier) {
             return None;
         }
         let header = object::header(scope, keyring, key, &earlier.value);
@@ -205,8 +157,10 @@ impl Item {
             memberships.push(Group::Volume(key.clone()));
         }
         Some(Item {
-            state: values.state_by_origin()?,
-            sections: values.sections(last.as_ref()),
+            state: if is_standby { values.state_on_standby() } else { values.state_by_origin()? },
+            sections: if is_standby || marker.is_some() { Vec::new() } else { values.sections(last.as_ref()) },
+            is_undecryptable: is_standby && scope.split(key).is_some() && keyring.decrypt(key, &earlier.value).is_err(),
+            marker,
             revives: current.is_none() || values.is_uninstalled_now(),
             is_irreplaceable: current.is_some_and(|kv| {
                 object::is_container(scope, key)
@@ -233,6 +187,19 @@ impl Item {
     }
 
     /// Whether the garbage collector could delete the object again.
+    pub fn may_have_owners(&self) -> bool {
+        self.has_owners() || self.is_undecryptable
+    }
+
+    /// Whether the item is a reverted edit, and `found` is the value of the repair apart from its status.
+    pub fn is_reverted_to(&self, scope: &Scope, found: &KeyValue) -> bool {
+        self.marker.as_ref().is_some_and(|marker| marker.matches(scope.profiles(), &found.value))
+    }
+
+    pub fn is_reverted_edit(&self) -> bool {
+        self.marker.is_some()
+    }
+
     pub fn has_owners(&self) -> bool {
         object::owner_uids(self.header.as_ref()).next().is_some()
     }
@@ -264,6 +231,19 @@ struct Values<'a> {
 }
 
 impl Values<'_> {
+    /// A standby serves no users, but nothing on it is overwritten, and nothing may act.
+    fn state_on_standby(self) -> State {
+        let Values { options: Options { scope, .. }, candidate, earlier, header, .. } = self;
+        match &candidate.current {
+            _ if !scope.in_scope(&earlier.key) => State::OutOfScope,
+            Some(current) if current.value == earlier.value => State::Same,
+            Some(_) if candidate.marker.is_some() => State::AwaitsPromotion,
+            Some(_) => State::Differs,
+            None if waits(scope, &earlier.key, header.as_ref()) => State::Waits,
+            None => State::ToRestore,
+        }
+    }
+
     /// Adds the rules for a snapshot, whose values no link has filtered.
     fn state_by_origin(self) -> Option<State> {
         let Values { options: Options { scope, keyring, revert_edits, .. }, candidate, earlier, .. } = self;
@@ -292,7 +272,11 @@ impl Values<'_> {
     }
 
     fn state(self) -> Option<State> {
-        let Values { options: Options { scope, selection, revert_edits, paused, .. }, candidate, earlier, .. } = self;
+        let Values { options, candidate, earlier, .. } = self;
+        let Options { scope, keyring, revert_edits, paused, .. } = options;
+        // A plan accounts for every saved value.
+        let is_saved = matches!(candidate.origin, Origin::LostWrite | Origin::OtherValue);
+        let unchanged = is_saved.then_some(State::Same);
         let key = &earlier.key;
         let is_known = candidate.earlier.is_some();
         let was_terminating = self.header.as_ref().is_some_and(|header| {
@@ -302,17 +286,24 @@ impl Values<'_> {
         let state = match &candidate.current {
             current if !is_known && (current.is_none() || revert_edits) => State::EarlierValueUnknown,
             _ if !is_known => State::Edited,
-            Some(current) if current.value == earlier.value => return None,
+            Some(current) if current.value == earlier.value => return unchanged,
             _ if !scope.in_scope(key) => State::OutOfScope,
+            _ if is_saved && content::is_filtered(scope, &Kinds::for_copies(), keyring, earlier) => State::OutOfScope,
             _ if was_terminating => State::WasTerminating,
             _ if self.is_derived_by_hub() => return None,
             _ if self.header.as_ref().is_some_and(|header| paused.covers(scope, key, header)) => State::PausedKind,
-            Some(current) => self.state_of_existing(current)?,
+            Some(current) if let Some(state) = self.state_of_existing(current) => state,
+            Some(_) => return unchanged,
             None if self.has_changed_later() => State::ChangedLater,
             None if self.is_expired_job() => State::Expired,
             None => State::ToRestore,
         };
-        Some(if candidate.origin == Origin::OtherValue && selection.is_empty() { State::NotLost } else { state })
+        let is_unselected = candidate.origin == Origin::OtherValue && options.selection.is_empty();
+        Some(match candidate.current {
+            _ if is_unselected && !options.takes_other_values => State::NotLost,
+            Some(_) if is_unselected => State::Differs,
+            _ => state,
+        })
     }
 
     fn is_derived_by_hub(self) -> bool {

@@ -1,10 +1,12 @@
-//! Decides which earlier values are written to a serving primary.
+//! Decides which earlier values are written back.
 //!
-//! [`WriteBackPlan::new`] selects the objects. [`WriteBackPlan::check`] then tests them against the primary's other objects.
+//! [`WriteBackPlan::new`] selects the objects. For a serving primary, [`WriteBackPlan::check`] then tests them against
+//! its other objects.
 
 mod check;
 mod item;
 mod proof;
+mod state;
 mod text;
 
 use std::collections::{BTreeSet, HashSet};
@@ -13,8 +15,9 @@ use bytes::Bytes;
 use etcd_sync_model::recovery::{object, relations};
 
 pub use self::check::{PrimaryFacts, WriteBackRefusal};
-pub use self::item::{AtUntil, Candidate, Item, Options, Origin, Section, SnapshotValue, State};
-pub use self::text::{ItemJson, NO_ADMISSION};
+pub use self::item::{AtUntil, Candidate, Item, Options, Origin, SnapshotValue};
+pub use self::state::{Section, State};
+pub use self::text::NO_ADMISSION;
 
 #[derive(Clone, Debug, Default)]
 pub struct WriteBackPlan {
@@ -63,6 +66,12 @@ impl WriteBackPlan {
     /// The items that will be written.
     pub fn planned(&self) -> impl Iterator<Item = &Item> {
         self.items.iter().filter(|item| item.is_planned())
+    }
+
+    /// Skips the keys that a standby gets from its primary.
+    pub fn skip_on_primary(&mut self, keys: &HashSet<Bytes>) {
+        let copied = self.items.iter_mut().filter(|item| item.is_planned() && keys.contains(&item.earlier.key));
+        copied.for_each(|item| item.state = State::OnPrimary);
     }
 
     /// The number of planned items in a section.

@@ -1,4 +1,4 @@
-//! Renders the plan and the result of `rewind restore`.
+//! Renders the plan and the result of a restore.
 
 use std::collections::BTreeMap;
 
@@ -27,6 +27,17 @@ impl State {
             State::ToRevert => "to revert",
             State::Restored => "restored",
             State::Reverted => "reverted",
+            State::Same => "already present with the same value",
+            State::Differs => {
+                "skipped: present with a different value. To revert some on the primary, select them in `rewind restore \
+                 --from`, with --revert-edits"
+            }
+            State::AwaitsPromotion => "skipped: a reverted edit; restore it after this cluster is promoted",
+            State::OnPrimary => "skipped: the primary has the key, so the synchronizer copies it",
+            State::Waits => {
+                "NOT restored: the standby's controllers would act on them, and could destroy a real volume. To restore \
+                 them on the primary, select them in `rewind restore --from`"
+            }
             State::Edited => "edited since, and left as they are. To revert them, pass --revert-edits",
             State::NotLost => {
                 "omitted: not known to be lost writes. They may be outdated, deleted on purpose, or from a test. To \
@@ -84,7 +95,7 @@ impl State {
             }
             State::ChangedAfterPlan => "NOT restored: changed after the plan was made. Run the command again",
             State::Vanished => {
-                "restored, but deleted again. Restart the primary's kube-controller-manager, whose garbage collector may \
+                "restored, but deleted again. Restart the cluster's kube-controller-manager, whose garbage collector may \
                  remember the owner as deleted, then run the command again"
             }
         }
@@ -186,11 +197,14 @@ impl WriteBackPlan {
         let uncertain = "of these were changed or paused on the standby before they were recorded, and may differ from the primary's";
         let paused = "NOT restored: the changes of these kinds are not recorded, because their replication is paused";
         let shared = "of these have several owners. The garbage collector may remember a restored owner as deleted, and \
-                      delete them with their next owner. Restart the primary's kube-controller-manager afterwards";
+                      delete them with their next owner. Restart the cluster's kube-controller-manager afterwards";
         let retained = "of these are volumes that get the policy Retain, so that a mistake cannot destroy their disks. Set \
                         Delete again when the applications work";
         let tokens = "of these are token Secrets that return without the lost cluster's token. This cluster issues new \
                       ones, which their users outside the cluster need";
+        let undecryptable = "of these cannot be decrypted, so their owners are unknown. If an object is restored before \
+                             its owner, the garbage collector may delete it again. Pass --encryption-config, and check \
+                             that its KMS is reachable";
         let unselected = match self.unselected {
             0 => String::new(),
             keys => format!("The selection omits {}.\n", count(keys, "other deleted key")),
@@ -201,13 +215,14 @@ impl WriteBackPlan {
             + &section(tokens, &written(|item| item.adjustment() == Some(Adjustment::TokenRemoved)), usize::MAX)
             + &section(no_volume, &written(|item| item.lacks_volume), usize::MAX)
             + &section(uncertain, &written(|item| item.is_uncertain), limit)
+            + &section(undecryptable, &written(|item| item.is_undecryptable), limit)
             + &section(paused, &self.paused_kinds, usize::MAX)
             + &unselected
             + hint
     }
 
     /// The warning about endangered disks. Empty if there are none.
-    pub fn protecting_text(&self) -> String {
+    fn protecting_text(&self) -> String {
         let endangered = "PROTECT THESE DISKS FIRST, and keep their pods running until then. Their claims are being \
                           deleted, and each disk is destroyed when its claim is gone. Run:";
         section(endangered, &self.protecting_commands(), usize::MAX)

@@ -489,7 +489,9 @@ async fn values_saved_on_the_standby_can_be_restored() -> Result<()> {
 
     let planned = link.run("restore", &["--saved", "--dry-run"]).await?;
     ensure!(
-        planned.stdout.contains("3 values, saved before a deletion or replacement") && !planned.stdout.contains(SECRET)
+        planned.stdout.contains("RESTORE on the standby")
+            && planned.contains_text("3 values, saved in etcd")
+            && !planned.stdout.contains(SECRET)
     );
     saved(&[&there, &other, &lost]).await?;
     let restored = link.run("restore", &["--saved", "--yes"]).await?;

@@ -1,4 +1,4 @@
-//! The cluster to which `rewind restore` writes.
+//! The cluster on which a restore may write for users.
 
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;

@@ -116,10 +116,9 @@ pub fn summary(entry: &Entry) -> String {
     let filtered = |fact: FilteredFact| fact.exceptions().concat();
     let saved = "(`etcd-sync restore --saved`)";
     match &entry.cause {
-        Cause::Rewound => format!(
-            "{} removed by the rewind, and saved (`etcd-sync rewind restore --from`)",
-            count(entry.count, "newer value")
-        ),
+        Cause::Rewound => {
+            format!("{} removed by the rewind, and saved (`etcd-sync restore`)", count(entry.count, "newer value"))
+        }
         Cause::NotRewound => format!("{} kept to protect real resources", count(entry.count, "newer object")),
         Cause::EarlierValueUnknown => format!("{keys} changed on the standby before the undo log began"),
         Cause::Missing => count(entry.count, "missed key"),

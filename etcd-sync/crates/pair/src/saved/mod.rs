@@ -6,6 +6,7 @@ pub mod write;
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::link::reverted::Marker;
 use etcd_sync_core::link::saved::Origin;
 use etcd_sync_core::link::state::StateKeys;
 
@@ -21,8 +22,8 @@ pub struct SavedValue {
     pub entry: Bytes,
     /// `None` if the synchronizer or an earlier release saved it.
     pub origin: Option<Origin>,
-    /// The value is an edit on the standby that the synchronizer has reverted.
-    pub is_reverted_edit: bool,
+    /// Set if the value is an edit on the standby that the synchronizer has reverted.
+    pub marker: Option<Marker>,
 }
 
 /// Reads all saved values. A key can occur more than once.
@@ -30,8 +31,8 @@ pub async fn all_saved(etcd: &Etcd, keys: &StateKeys) -> Result<Vec<SavedValue>,
     let (single, entries, of_runs) =
         tokio::try_join!(saved_values(etcd, keys), saved_entries(etcd, keys), saved_by_runs(etcd, keys))?;
     let single = single.into_iter().map(|kv| {
-        let is_reverted_edit = entries.get(&kv.key).is_some_and(|entry| entry.marker.is_some());
-        SavedValue { entry: keys.saved_entry(&kv.key), kv, origin: None, is_reverted_edit }
+        let marker = entries.get(&kv.key).and_then(|entry| entry.marker.clone());
+        SavedValue { entry: keys.saved_entry(&kv.key), kv, origin: None, marker }
     });
     Ok(single.chain(of_runs).collect())
 }
@@ -42,18 +43,14 @@ pub async fn saved_by_runs(etcd: &Etcd, keys: &StateKeys) -> Result<Vec<SavedVal
     let saved = values(etcd, &prefix).await?.into_iter().filter_map(|kv| {
         let entry = Bytes::from([&prefix[..], &kv.key].concat());
         let (origin, key) = keys.saved_run_key(&entry)?;
-        Some(SavedValue { kv: KeyValue { key, ..kv }, entry, origin: Some(origin), is_reverted_edit: false })
+        Some(SavedValue { kv: KeyValue { key, ..kv }, entry, origin: Some(origin), marker: None })
     });
     Ok(saved.collect())
 }
 
-/// Counts the values that commands have saved.
-pub async fn count_saved_by_runs(etcd: &Etcd, keys: &StateKeys) -> Result<u64, Error> {
-    Ok(entries(etcd, &keys.saved_runs_prefix()).await?.len() as u64)
-}
-
 /// Counts all saved values.
 pub async fn count_saved(etcd: &Etcd, keys: &StateKeys) -> Result<u64, Error> {
-    let (single, of_runs) = tokio::try_join!(saved_keys(etcd, keys), count_saved_by_runs(etcd, keys))?;
-    Ok(single.len() as u64 + of_runs)
+    let prefix = keys.saved_runs_prefix();
+    let (single, of_runs) = tokio::try_join!(saved_keys(etcd, keys), entries(etcd, &prefix))?;
+    Ok((single.len() + of_runs.len()) as u64)
 }

@@ -3,7 +3,6 @@
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::link::format::Completeness;
 use etcd_sync_harness::compare::await_true;
-use etcd_sync_harness::daemon::run_command;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use serde_json::Value;
 
@@ -111,17 +110,9 @@ async fn backup_files_of_every_release_can_be_restored() -> Result<()> {
         let link = replay(release, "rejoined").await?;
         ensure!(link.standby.get(UNREPLICATED).await?.is_none() && link.primary.get(UNREPLICATED).await?.is_none());
         let file = testdata(release, "rejoined.jsonl").display().to_string();
-        let mut restore = link.run("restore", &["--yes", &file]).await?;
+        let restore = link.run("restore", &["--yes", &file]).await?;
         // Values that the file marks as lost writes belong on the primary.
         let is_marked = std::fs::read_to_string(&file)?.contains("not-replicated");
-        if is_marked {
-            ensure!(
-                restore.code == Some(1) && restore.contains_text("rewind restore --from"),
-                "{release}: {restore:?}"
-            );
-            let command = vec!["rewind".to_owned(), "restore".to_owned()];
-            restore = run_command(&[command, link.flags(&["--yes", "--from", &file])].concat()).await?;
-        }
         let target = if is_marked { &link.primary } else { &link.standby };
         let expected = object("ConfigMap", UNREPLICATED, "after the switchover");
         ensure!(text(target, UNREPLICATED).await? == Some(expected), "{release}: {restore:?}");

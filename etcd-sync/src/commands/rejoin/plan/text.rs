@@ -122,13 +122,12 @@ impl RejoinResult {
         saved(self.saved, "", &self.file);
         saved(self.later_saved, &format!(" that clients wrote during the {command}"), &self.later_file);
         if self.file.is_some() && command == DisplayNames::REJOIN.command {
-            text += &paragraph("`etcd-sync rewind restore --from` brings the lost writes among them back.");
+            text += &paragraph("`etcd-sync restore` brings the lost writes among them back.");
         }
         if self.is_later_file_ephemeral {
             text += &warning(
                 palette,
-                "this file will be lost with the pod. Review it now with `etcd-sync rewind restore --from FILE \
-                 --dry-run`.",
+                "this file will be lost with the pod. Review it now with `etcd-sync restore FILE --dry-run`.",
             );
         }
         if self.later_deleted > 0 {

@@ -3,7 +3,6 @@
 pub mod bursts;
 pub mod inventory;
 pub mod list;
-pub mod saved;
 #[cfg(test)]
 mod tests;
 pub mod view;

@@ -97,15 +97,16 @@ async fn second_saved_value_of_a_key_neither_blocks_nor_overwrites() -> Result<(
     // An earlier release saved this value.
     link.primary.put(link.keys.saved_entry(SECRET.as_bytes()), "1").await?;
     let link = Link { primary: link.standby, standby: link.primary, keys: link.keys };
-    let restore = async || json(&link.run("restore", &["--saved", "--yes", "-o=json"]).await?);
+    let flags = ["--saved", "--yes", "--other-values=restore", "--credentials=restore", "-o=json"];
+    let restore = async || json(&link.run("restore", &flags).await?);
     let value = async |key: &str| anyhow::Ok(link.standby.get(key).await?.context("it is not restored")?.value);
 
     let restored = restore().await?;
     let reasons: Vec<&Value> = restored["savedBy"].as_array().into_iter().flatten().map(|run| &run["reason"]).collect();
     ensure!(reasons == ["not-replicated"; 2], "{restored:#}");
-    ensure!(value(LATE).await? == "newer" && value(SECRET).await? == "1");
+    ensure!(value(LATE).await? == "newer" && link.standby.get(SECRET).await?.is_none());
     link.standby.delete(LATE).await?;
     restore().await?;
-    ensure!(value(LATE).await? == "older");
+    ensure!(value(LATE).await? == "older" && value(SECRET).await? == "1");
     Ok(())
 }

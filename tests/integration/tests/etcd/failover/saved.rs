@@ -22,7 +22,9 @@ async fn values_saved_on_standby_are_restored_to_primary() -> Result<()> {
     }
     link.standby.put(CHANGED, "new").await?;
 
-    let output = link.run("restore", &["--saved", "--yes"]).await?;
+    let refused = link.run("restore", &["--saved", "--yes"]).await?;
+    ensure!(refused.code == Some(1) && refused.contains_text("--other-values=restore"), "{refused:?}");
+    let output = link.run("restore", &["--saved", "--yes", "--other-values=restore"]).await?;
     ensure!(output.code == Some(1) && output.stdout.contains("1  removed from the saved values"), "{output:?}");
     let value = async |key: &str| anyhow::Ok(link.standby.get(key).await?.map(|kv| kv.value));
     ensure!(value(LOST).await?.is_some_and(|value| value == "old"), "it is not back");

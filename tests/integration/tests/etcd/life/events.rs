@@ -294,7 +294,8 @@ impl Life {
             }
         }
         let command = ["restore", "--saved", "--follow-roles=false", "--config", &self.operator.config(serving)];
-        let reply = self.operator.change(&command.map(str::to_owned)).await?;
+        let flags = command.into_iter().chain(["--other-values=restore", "--accept-unchecked"]);
+        let reply = self.operator.change(&Vec::from_iter(flags.map(str::to_owned))).await?;
         // Exit code 1 also means that a key exists with another value.
         let has_ended = reply.document["refused"].is_null() && list(&reply.document["plan"]).is_ok();
         ensure!(has_ended && matches!(reply.output.code, Some(0 | 1)), "restore failed: {:?}", reply.output);

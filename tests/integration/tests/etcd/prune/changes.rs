@@ -128,14 +128,11 @@ async fn keys_created_since_plan_are_not_overwritten() -> Result<()> {
     link.standby.put(key(1), SECRET).await?;
     link.primary.put(key(2), "the primary's").await?;
     terminal.type_line("4")?;
+    terminal.wait_for("Type the number of keys (3) to restore them", WAIT_TIMEOUT).await?;
+    terminal.type_line("3")?;
     let (status, shown) = terminal.wait(WAIT_TIMEOUT).await?;
     assert_eq!(status.code(), Some(1), "{shown}");
-    for line in [
-        "1  restored",
-        "1  already present with the same value",
-        "1  skipped: present with a different value",
-        "1  skipped: the primary has the key",
-    ] {
+    for line in ["1  restored", "2  NOT restored: changed after the plan", "1  skipped: the primary has the key"] {
         ensure!(shown.contains(line), "{line:?} is not in:\n{shown}");
     }
     let made = link.standby.get(key(0)).await?;

@@ -53,12 +53,12 @@ async fn kms_encrypted_owner_and_dependents_are_restored_together() -> Result<()
     assert_eq!(revisions(&link).await?, [None, None, None]);
 
     let closed = run(&link, "restore", &["--dry-run", &file]).await?;
-    ensure!(closed.stdout.contains("Note: 3 of these cannot be decrypted"), "{}", closed.stdout);
+    ensure!(closed.stdout.contains("3  of these cannot be decrypted"), "{}", closed.stdout);
     let closed = json_of(&run(&link, "restore", &["--dry-run", "-o", "json", &file]).await?)?;
     assert_eq!(closed["closed"], 3);
 
     let output = run(&link, "restore", &["--yes", &file, &encryption_flag]).await?;
-    ensure!(output.code == Some(0) && !output.stdout.contains("Note"), "{}{}", output.stdout, output.stderr);
+    ensure!(output.code == Some(0) && !output.stdout.contains("decrypted"), "{}{}", output.stdout, output.stderr);
     let [a, b, owner] = revisions(&link).await?[..] else { unreachable!("three keys") };
     ensure!(a.is_some() && a == b && a == owner, "not in one transaction: {a:?} {b:?} {owner:?}");
     Ok(())
@@ -113,6 +113,8 @@ async fn restore_of_owner_and_dependents_skips_key_that_exists_on_primary() -> R
     terminal.wait_for("Type the number of keys (3) to restore them", WAIT_TIMEOUT).await?;
     link.primary.put(FAMILY[0].0, Bytes::from_static(b"the primary's")).await?;
     terminal.type_line("3")?;
+    terminal.wait_for("Type the number of keys (2) to restore them", WAIT_TIMEOUT).await?;
+    terminal.type_line("2")?;
     let (status, shown) = terminal.wait(WAIT_TIMEOUT).await?;
     assert_eq!(status.code(), Some(1), "{shown}");
     ensure!(shown.contains("1  skipped: the primary has the key") && shown.contains("2  restored"), "{shown}");

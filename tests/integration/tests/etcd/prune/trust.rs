@@ -62,7 +62,7 @@ async fn prune_is_refused_if_scope_differs_from_daemon() -> Result<()> {
     daemon.terminate(WAIT_TIMEOUT).await?;
     let before = standby_contents(&link).await?;
     let output = run(&link, "restore", &["--yes", &file, flag]).await?;
-    ensure!(output.code == Some(1) && output.stdout.contains("6  refused: not in scope"), "{}", output.stdout);
+    ensure!(output.code == Some(1) && output.stdout.contains("6  NOT restored: not in scope"), "{}", output.stdout);
     ensure!(standby_contents(&link).await? == before, "restored a key out of scope");
     Ok(())
 }
@@ -100,7 +100,7 @@ async fn restore_is_refused_if_primary_differs_from_recorded_one() -> Result<()>
     ensure_restore_refused(&link, &[&file], "pass --without-primary").await?;
     let output = run(&link, "restore", &["--yes", "--without-primary", &file]).await?;
     ensure!(output.code == Some(0), "{}{}", output.stdout, output.stderr);
-    ensure!(output.stderr.contains("the primary does not respond"), "{}", output.stderr);
+    ensure!(output.contains_text("The primary does not respond"), "{output:?}");
     assert_eq!(standby_contents(&link).await?.len(), before.len() + 6);
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `rewind restore --from`, the target of a restore, and the values that a rewind saves.
+//! Lost writes, the target of a restore, and the values that a rewind saves.
 
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::link::saved::{Origin, Reason};
@@ -23,13 +23,13 @@ async fn recover_lost_writes(file: Option<&str>) -> Result<()> {
     link.primary.restart_all().await?;
     let backup = Vec::from_iter(file.into_iter().flat_map(|file| ["--backup", file]));
     let rejoined = run_in_pod(&link, &[&["rejoin"], &backup[..]].concat()).await?;
-    ensure!(rejoined.is_complete() && rejoined.contains_text("rewind restore --from"), "{rejoined:?}");
+    ensure!(rejoined.is_complete() && rejoined.contains_text("`etcd-sync restore` brings"), "{rejoined:?}");
 
     let [from_file, from_etcd] = commands(&page("rewind.md"), "restore-lost-writes")?;
     let documented = file.map_or(from_etcd, |file| from_file.replace("saved.jsonl", file));
-    let command = arguments(&documented, "etcd-sync")?;
-    for _repeated in [false, true] {
-        let output = run_in_pod(&link, &command).await?;
+    let command = ["rewind", "restore", "--from", file.unwrap_or("saved"), "--revert-edits"];
+    for command in [&arguments(&documented, "etcd-sync")?[..], &command] {
+        let output = run_in_pod(&link, command).await?;
         ensure!(output.code == Some(0) && output.contains_text("not known to be lost writes"), "{output:?}");
         for (key, data) in [(created, "lost"), (edited, "lost"), (superseded, "newer")] {
             ensure!(link.standby.get(key).await?.is_some_and(|kv| kv.value == object(key, data)), "{key}: {output:?}");

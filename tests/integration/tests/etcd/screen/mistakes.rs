@@ -1,12 +1,12 @@
 //! Commands that an operator tries at the wrong moment, or with the wrong input.
 
 use anyhow::{Context, Result, ensure};
+use etcd_sync_core::link::saved::{Origin, Reason};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::config_text;
 
 use super::{Sites, key};
-use crate::advice::shell_words;
 use crate::rewind::await_stored;
 
 #[tokio::test]
@@ -36,7 +36,7 @@ async fn rejoin_with_the_endpoint_of_a_third_cluster_is_refused() -> Result<()> 
 }
 
 #[tokio::test]
-async fn restore_refuses_lost_writes_and_its_advice_puts_them_on_the_primary() -> Result<()> {
+async fn restore_puts_lost_writes_on_the_primary_and_pruned_keys_on_the_standby() -> Result<()> {
     let sites = Sites::start(3).await?;
     sites.fail_over(2).await?;
     let (old, new) = (&sites.link.primary, &sites.link.standby);
@@ -45,13 +45,25 @@ async fn restore_refuses_lost_writes_and_its_advice_puts_them_on_the_primary() -
     let rejoin = sites.run(&["rejoin", "--yes", &format!("--backup={file}")]).await?;
     ensure!(rejoin.is_complete() && rejoin.contains_text("Next: Start site-a's API servers"), "{rejoin:?}");
 
-    let refused = sites.run(&["restore", &file, "--yes"]).await?;
-    ensure!(refused.code == Some(1) && old.get("/app/lost/0").await?.is_none(), "{refused:?}");
-    let advice = refused.stderr.lines().find(|line| line.starts_with("  etcd-sync "));
-    let words = shell_words(advice.with_context(|| format!("{refused:?}"))?)?;
-    let words: Vec<&str> = words[1..].iter().map(String::as_str).chain(["--yes"]).collect();
-    let restored = sites.run(&words).await?;
-    ensure!(restored.code == Some(0) && new.get("/app/lost/1").await?.is_some(), "{restored:?}");
+    ensure!(rejoin.contains_text("`etcd-sync restore` brings the lost writes"), "{rejoin:?}");
+    let restored = sites.run(&["restore", &file, "--yes"]).await?;
+    ensure!(restored.code == Some(0) && restored.contains_text("RESTORE on the primary site-b"), "{restored:?}");
+    ensure!(new.get("/app/lost/1").await?.is_some() && old.get("/app/lost/1").await?.is_none(), "{restored:?}");
+
+    // The standby's etcd has values for both clusters. The newest go first, whatever the primary has saved.
+    let keys = &sites.link.keys;
+    new.put(keys.saved_entry(b"/app/installed"), "outdated").await?;
+    for (key, reason) in [("/app/late", Reason::NotReplicated), ("/app/surplus", Reason::Pruned)] {
+        old.put(keys.saved_run_entry(&Origin { run: "run".into(), reason }, key.as_bytes()), "saved").await?;
+    }
+    for (key, gets, lacks, text) in
+        [("/app/surplus", old, new, "omits writes that users lost"), ("/app/late", new, old, "on the primary site-b")]
+    {
+        let output = sites.run(&["restore", "--saved", "--yes"]).await?;
+        ensure!(output.code == Some(0) && output.contains_text(text), "{output:?}");
+        ensure!(gets.get(key).await?.is_some() && lacks.get(key).await?.is_none(), "{output:?}");
+    }
+    ensure!(new.get("/app/installed").await?.is_none(), "a value that nobody lost was restored");
     Ok(())
 }
 

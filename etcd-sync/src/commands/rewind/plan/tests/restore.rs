@@ -22,7 +22,16 @@ fn plan(selection: &Selection, candidates: Vec<Candidate>, primary: &PrimaryFact
     let keyring = &Keyring::none();
     let paused = &Paused::default();
     let mut plan = WriteBackPlan::new(
-        Options { scope, keyring, selection, revert_edits: false, paused, now_ms: UnixMs(NOW_MS) },
+        Options {
+            scope,
+            keyring,
+            selection,
+            revert_edits: false,
+            takes_other_values: false,
+            is_standby: false,
+            paused,
+            now_ms: UnixMs(NOW_MS),
+        },
         candidates,
     );
     plan.check(scope, keyring, primary);
@@ -144,7 +153,19 @@ fn plan_with(revert_edits: bool, paused: &Paused, candidates: Vec<Candidate>) ->
     let scope = &scope();
     let keyring = &Keyring::none();
     let selection = &Selection::default();
-    WriteBackPlan::new(Options { scope, keyring, selection, revert_edits, paused, now_ms: UnixMs(NOW_MS) }, candidates)
+    WriteBackPlan::new(
+        Options {
+            scope,
+            keyring,
+            selection,
+            revert_edits,
+            takes_other_values: false,
+            is_standby: false,
+            paused,
+            now_ms: UnixMs(NOW_MS),
+        },
+        candidates,
+    )
 }
 
 #[test]

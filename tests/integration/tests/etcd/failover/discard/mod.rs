@@ -125,7 +125,7 @@ async fn trial_promotion_can_be_discarded_even_after_compaction() -> Result<()> 
     let report: Value = serde_json::from_str(&monitor.http("/check?format=json").await?.1)?;
     ensure!(report["consistent"] == true, "{report:#}");
     let restore = link.run("restore", &["--dry-run", &folder.join("first").display().to_string()]).await?;
-    ensure!(restore.contains_text("153 keys, saved at"), "{restore:?}");
+    ensure!(restore.contains_text("153 values, saved at"), "{restore:?}");
 
     // Switch roles with a promotion and a rejoin. Then promote the other cluster for a test, with the unchanged
     // configuration.

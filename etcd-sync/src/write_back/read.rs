@@ -1,4 +1,4 @@
-//! Reads the objects of a serving primary on which a plan depends.
+//! Reads the objects on which a plan depends.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -20,15 +20,15 @@ const VALUES_PAGE: i64 = 32;
 /// The number of values of each resource whose encryption keys are looked at.
 const SAMPLE_VALUES: usize = 500;
 
-/// A cluster that serves users, with the link's settings.
+/// The cluster that is written to, with the link's settings.
 #[derive(Clone, Copy)]
-pub struct Primary<'a> {
+pub struct ObjectReader<'a> {
     pub etcd: &'a Etcd,
     pub scope: &'a Scope,
     pub encryption: &'a Encryption,
 }
 
-impl Primary<'_> {
+impl ObjectReader<'_> {
     /// Adds the present value to each candidate, and unwraps the data keys of both values.
     pub async fn add_current(self, candidates: &mut [Candidate]) -> Result<(), Error> {
         let mut present = self.etcd.get_many(Vec::from_iter(candidates.iter().map(|one| one.key.clone())), 0);
@@ -40,13 +40,11 @@ impl Primary<'_> {
         Ok(())
     }
 
-    /// Checks a plan, and returns the facts that it used. `before` has those of an earlier check of the same plan.
-    pub async fn check(self, plan: &mut WriteBackPlan, before: PrimaryFacts) -> Result<PrimaryFacts, Error> {
-        let Primary { etcd, scope, encryption } = self;
+    /// Reads all that the checks for a serving primary need, whichever of the planned objects are skipped later.
+    pub async fn primary_facts(self, plan: &WriteBackPlan) -> Result<PrimaryFacts, Error> {
+        let ObjectReader { etcd, scope, encryption } = self;
         let keyring = &encryption.keyring;
-        // The samples of a declined resource can still prove an encryption key.
-        let seen_before = before.objects.into_keys().collect();
-        let mut facts = PrimaryFacts { seen_before, samples: before.samples, ..PrimaryFacts::default() };
+        let mut facts = PrimaryFacts::default();
         if plan.planned().any(|item| item.has_owners()) {
             for range in scope.ranges_below(CRDS) {
                 let learn =
@@ -65,7 +63,6 @@ impl Primary<'_> {
             let limit = if is_whole { usize::MAX } else { SAMPLE_VALUES };
             read_values(etcd, encryption, range, limit, |kv| facts.samples.push(kv)).await?;
         }
-        plan.check(scope, keyring, &facts);
         Ok(facts)
     }
 

@@ -1,4 +1,4 @@
-//! The values that a source offers to `rewind restore`.
+//! The values that a source offers to a restore.
 
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
@@ -8,21 +8,26 @@ use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::CRDS;
+use etcd_sync_model::recovery::brake::UnrelatedDeletions;
 use etcd_sync_model::recovery::object::is_crd;
-use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::saved::SavedValue;
+use etcd_sync_model::saved::FileHeader;
 use etcd_sync_undo_log::Moment;
 use serde::Serialize;
 
-use crate::write_back::Selection;
-use crate::write_back::plan::Candidate;
-use crate::write_back::target::read_values;
+use super::Selection;
+use super::plan::Candidate;
+use super::read::read_values;
+use crate::saved::entries::Store;
+use crate::saved::origins::Origins;
 
 #[derive(Default)]
-pub(super) struct Offer {
+pub struct Offer {
     /// The end of the plan's title.
     pub description: String,
+    /// Set if the source is the undo log.
     pub moment: Option<Moment>,
+    /// The deletions that the brake has not counted, if no selection decides about them.
+    pub unrelated: Option<UnrelatedDeletions>,
     /// The candidates, still without the primary's present values.
     pub candidates: Vec<Candidate>,
     /// Warnings about objects that the plan may lack, or should not have.
@@ -31,14 +36,19 @@ pub(super) struct Offer {
     pub is_incomplete: bool,
     pub paused: Paused,
     pub snapshot: Option<SnapshotFacts>,
-    /// The entries to delete once their values are restored, with the pair whose standby has them.
-    pub entries: Vec<(Pair, Vec<SavedValue>)>,
+    /// Set if the source is a file of saved values.
+    pub file: Option<FileHeader>,
+    /// That file is not known to be from the pair.
+    pub is_foreign_file: bool,
+    /// The places of the values, if they are saved in etcd.
+    pub stores: Vec<Store>,
+    pub origins: Origins,
 }
 
 /// The facts about a snapshot that reports include.
 #[derive(Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct SnapshotFacts {
+pub struct SnapshotFacts {
     pub revision: Revision,
     pub has_checksum: bool,
     pub has_wrong_checksum: bool,
@@ -51,7 +61,7 @@ pub(super) struct SnapshotFacts {
 }
 
 impl SnapshotFacts {
-    pub(super) fn description(&self) -> String {
+    pub fn description(&self) -> String {
         let age = match self.newest_object_ms {
             Some(at_ms) => format!("its newest object was created at {}, {}", moment(at_ms), ago(now_ms(), at_ms)),
             None => "its age is unknown".to_owned(),
@@ -59,7 +69,7 @@ impl SnapshotFacts {
         format!("revision {}; {age}", self.revision)
     }
 
-    pub(super) fn notes(&self) -> Vec<String> {
+    pub fn notes(&self) -> Vec<String> {
         let no_checksum = "The file has no checksum, so damage can go unnoticed. If it is a member's snap/db, it may also \
                            lack the last writes.";
         let other_cluster = "The snapshot is of another cluster, or of an unknown one: the UID of kube-system is not the \
@@ -76,7 +86,7 @@ impl SnapshotFacts {
 }
 
 /// Lets a selection know the names from the CRDs in a cluster, and from those among `earlier` values.
-pub(super) async fn resolve_kinds(
+pub async fn resolve_kinds(
     selection: &mut Selection,
     etcd: &Etcd,
     scope: &Scope,

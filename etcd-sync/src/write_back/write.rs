@@ -1,8 +1,8 @@
-//! The fence of `rewind restore`: a key is written only if it and the primary's role are unchanged since the plan.
+//! The fence of a restore: a key is written only if it and the cluster's role are unchanged since the plan.
 
 use std::cell::RefCell;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::Result;
 use common_etcd::{Error, WriteError};
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::encryption::Keyring;
@@ -13,34 +13,38 @@ use etcd_sync_pair::write_back::{
     Collected, Fence, Sent, Write, WriteBackError, WriteOutcome, Writer, put_if_unchanged,
 };
 
-use super::target::Target;
-use crate::write_back::plan::{State, WriteBackPlan};
+use super::destination::Destination;
+use super::plan::{State, WriteBackPlan};
 
 /// Writes the planned items, and records the result in their states.
-pub(super) async fn write(
-    target: &Target,
-    space: &SpaceBudget<'_>,
+pub async fn write(
+    destination: &Destination,
     scope: &Scope,
     keyring: &Keyring,
     plan: &mut WriteBackPlan,
 ) -> Result<()> {
     let items: Vec<Item> = plan.items.iter().map(|item| Item::new(scope, keyring, &item.earlier)).collect();
     let planned: Vec<usize> = (0..items.len()).filter(|&index| plan.items[index].is_planned()).collect();
-    let fence = Restore { target, scope, keyring, plan: RefCell::new(plan), changed: RefCell::default() };
-    let writer = Writer { etcd: &target.pair.primary, scope, items: &items, fence: &fence, space: Some(space) };
+    let fence = Restore { destination, scope, keyring, plan: RefCell::new(plan), changed: RefCell::default() };
+    let etcd = destination.etcd();
+    let space = &SpaceBudget::new(etcd);
+    let writer = Writer { etcd, scope, items: &items, fence: &fence, space: Some(space) };
     let written = async {
         writer.write(&planned).await?;
         writer.settle().await
     };
-    written.await.map_err(|error| match error.downcast_ref() {
-        Some(WriteBackError::Write(WriteError::NotApplied(Error::PermissionDenied { .. }))) => error
+    written.await.map_err(|error| match (destination, error.downcast_ref()) {
+        (
+            Destination::Primary(_),
+            Some(WriteBackError::Write(WriteError::NotApplied(Error::PermissionDenied { .. }))),
+        ) => error
             .context("the primary's etcd user may not write. Pass --primary-user or --primary-cert of one that may"),
         _ => error.context("the restore did not finish; run the command again to restore the remaining objects"),
     })
 }
 
 struct Restore<'a> {
-    target: &'a Target,
+    destination: &'a Destination,
     scope: &'a Scope,
     keyring: &'a Keyring,
     plan: RefCell<&'a mut WriteBackPlan>,
@@ -64,25 +68,19 @@ impl Fence for Restore<'_> {
     }
 
     async fn send<'a>(&self, writes: &mut &'a [Write]) -> Sent<'a> {
-        let txn = |some: &[Write]| {
-            let mut txn = put_if_unchanged(some);
-            txn.compares.push(self.target.fence());
-            txn
-        };
-        self.target.pair.primary.txn_batch(writes, txn).await
+        self.destination.etcd().txn_batch(writes, |some| self.destination.fenced(put_if_unchanged(some))).await
     }
 
     async fn ensure_intact(&self) -> Result<()> {
-        let pair = &self.target.pair;
-        let role = pair.primary.get(&pair.keys.role).await.context("the primary cannot be read")?.0;
-        ensure!(role == self.target.role, "the primary's role has changed; check `etcd-sync status`");
-        Ok(())
+        self.destination.ensure_role().await
     }
 
     fn record(&self, index: usize, outcome: WriteOutcome) {
         let item = &mut self.plan.borrow_mut().items[index];
         match outcome {
             WriteOutcome::Written => item.state = item.written_state(),
+            // Controllers may have written the object's status since the plan.
+            WriteOutcome::Changed(Some(found)) if item.is_reverted_to(self.scope, &found) => item.current = Some(found),
             WriteOutcome::Changed(_) => self.changed.borrow_mut().push(index),
         }
     }
@@ -91,7 +89,9 @@ impl Fence for Restore<'_> {
 impl Collected for Restore<'_> {
     fn dependents(&self) -> Vec<usize> {
         let items = &self.plan.borrow().items;
-        (0..items.len()).filter(|&index| items[index].state == State::Restored && items[index].has_owners()).collect()
+        (0..items.len())
+            .filter(|&index| items[index].state == State::Restored && items[index].may_have_owners())
+            .collect()
     }
 
     fn on_found(&self, index: usize, found: &KeyValue) {

@@ -1,10 +1,12 @@
-//! The cluster to which `rewind restore` writes.
+//! The cluster to which a restore writes.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
 use common_etcd::Etcd;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::etcd::request::Compare;
+use etcd_sync_core::etcd::request::{Compare, Op, Txn};
+use etcd_sync_core::link::fence::{ensure_standby, is_standby};
 use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;
@@ -26,7 +28,14 @@ enum TargetRefusal {
     Changed,
 }
 
-pub(super) struct Target {
+pub enum Destination {
+    Primary(Box<Target>),
+    /// The standby of this pair. It gets values as local keys, which the synchronizer neither deletes nor passes on.
+    Standby(Box<Pair>),
+}
+
+/// The cluster that serves users.
+pub struct Target {
     /// The pair, with the target as its primary. A cluster without a standby is on both sides.
     pub pair: Pair,
     pub endpoints: String,
@@ -39,16 +48,51 @@ pub(super) struct Target {
 
 /// The other cluster of the pair.
 #[derive(PartialEq)]
-pub(super) enum Peer {
+pub enum Peer {
     Read(Role),
     /// The cluster cannot be read, for this reason.
     Unreadable(String),
     NotConfigured,
 }
 
+impl Destination {
+    pub fn etcd(&self) -> &Etcd {
+        match self {
+            Destination::Primary(target) => &target.pair.primary,
+            Destination::Standby(pair) => &pair.standby,
+        }
+    }
+
+    /// Makes a transaction of puts conditional on the role. On a standby, it also adds the keys to the ledger.
+    pub fn fenced(&self, mut txn: Txn) -> Txn {
+        match self {
+            Destination::Primary(target) => txn.compares.push(target.fence()),
+            Destination::Standby(pair) => {
+                let entry = |put: &Op| Op::Put { key: pair.keys.local_entry(put.key()), value: Bytes::new(), lease: 0 };
+                txn.success.extend(Vec::from_iter(txn.success.iter().map(entry)));
+                txn.compares.push(is_standby(&pair.keys));
+            }
+        }
+        txn
+    }
+
+    /// Fails if the role has changed since the plan.
+    pub async fn ensure_role(&self) -> Result<()> {
+        let role = async |pair: &Pair| self.etcd().get(&pair.keys.role).await.context("the role cannot be read");
+        match self {
+            Destination::Primary(target) => {
+                let is_same = role(&target.pair).await?.0 == target.role;
+                ensure!(is_same, "the primary's role has changed; check `etcd-sync status`");
+            }
+            Destination::Standby(pair) => ensure_standby(role(pair).await?.0.as_ref().map(|role| &role.value[..]))?,
+        }
+        Ok(())
+    }
+}
+
 impl Target {
     /// Refuses a standby, and a demoted or superseded primary.
-    pub(super) async fn find(config: &Config) -> Result<Target> {
+    pub async fn find(config: &Config) -> Result<Target> {
         if config.standby.endpoints().is_empty() {
             return Target::without_standby(config).await;
         }
@@ -58,7 +102,7 @@ impl Target {
         }
         let (side, mut verdict) = serving_side(&observed.clusters);
         let errors = observed.errors().unwrap_or_default();
-        anyhow::ensure!(verdict != Err(NotServing::Unreadable), "the primary cannot be read. {errors}");
+        ensure!(verdict != Err(NotServing::Unreadable), "the primary cannot be read. {errors}");
         let (pair, connection) = match side {
             Side::Primary => (Pair::new(config)?, &config.primary),
             Side::Standby => (Pair::new(config)?.reversed(), &config.standby),
@@ -92,27 +136,40 @@ impl Target {
     }
 
     /// Whether the other cluster cannot be read, and so may have taken over.
-    pub(super) fn is_unchecked(&self) -> bool {
+    pub fn is_unchecked(&self) -> bool {
         matches!(self.other, Peer::Unreadable(_))
     }
 
-    pub(super) fn readable_clusters(&self) -> impl Iterator<Item = &Etcd> {
+    /// The warning for a plan, if users may work on the other cluster.
+    pub fn warning(&self) -> Option<String> {
+        match &self.other {
+            Peer::Unreadable(error) => {
+                Some(format!("The other cluster cannot be read, so it may have taken over. {error}."))
+            }
+            Peer::Read(Role::None | Role::Primary) if self.role.is_some() => {
+                Some("The old primary is up and has not rejoined. If users still work there, cancel now.".into())
+            }
+            _ => None,
+        }
+    }
+
+    pub fn readable_clusters(&self) -> impl Iterator<Item = &Etcd> {
         [&self.pair.primary].into_iter().chain(matches!(self.other, Peer::Read(_)).then_some(&self.pair.standby))
     }
 
     /// Refuses if the other cluster has taken over meanwhile. A failover does not change the role of the target.
-    pub(super) async fn verify(&self, config: &Config) -> Result<()> {
+    pub async fn verify(&self, config: &Config) -> Result<()> {
         let now = Target::find(config).await?;
         let is_same = now.endpoints == self.endpoints && now.role == self.role;
         if is_same && (!now.is_unchecked() || self.is_unchecked()) { Ok(()) } else { refuse(TargetRefusal::Changed) }
     }
 
-    pub(super) fn has_standby(&self) -> bool {
+    pub fn has_standby(&self) -> bool {
         self.other == Peer::Read(Role::Standby)
     }
 
     /// The compare that guards every write to the target.
-    pub(super) fn fence(&self) -> Compare {
+    pub fn fence(&self) -> Compare {
         role_unchanged(&self.pair.keys, self.role.as_ref())
     }
 }

@@ -1,0 +1,119 @@
+//! Saved values as the source of a restore: a file, or those in etcd.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use anyhow::Result;
+use bytes::Bytes;
+use common_etcd::Etcd;
+use common_text::count;
+use etcd_sync_core::etcd::kv::{KeyValue, printable};
+use etcd_sync_core::link::reverted::Marker;
+use etcd_sync_undo_log::REPLAY_BYTES_MAX;
+
+use super::Selection;
+use super::destination::{Peer, Target};
+use super::plan::{Candidate, Origin};
+use super::source::Offer;
+use crate::output::refuse;
+use crate::saved::entries::{Store, precedence};
+use crate::saved::file::read_saved_file;
+use crate::saved::precedence::{Choice, Precedence};
+
+#[derive(Debug, thiserror::Error)]
+#[error("the saved values take more than {} MiB. Restore them in parts with --below", REPLAY_BYTES_MAX >> 20)]
+struct TooLarge;
+
+impl Offer {
+    pub fn from_file(path: &Path, selection: &Selection) -> Result<Offer> {
+        let mut all = SavedChoice::default();
+        let mut below = SavedChoice::default();
+        let head = read_saved_file(path, |kv, reason| {
+            let precedence = Precedence::in_file(all.values, reason);
+            if selection.below.is_empty() || selection.below.iter().any(|prefix| kv.key.starts_with(prefix)) {
+                below.add(kv.clone(), precedence.clone(), None);
+            }
+            all.add(kv, precedence, None);
+        })?;
+        let place = format!("at {} from cluster {}", printable(head.at.as_bytes()), head.cluster);
+        // Selected objects bring along others, so the selection applies this early only if memory requires it.
+        let offer = all.finish(&place).or_else(|_| below.finish(&place))?;
+        Ok(Offer { file: Some(head), ..offer })
+    }
+
+    /// Records whether the offer is of a file that is from none of these clusters.
+    pub async fn identify_file(&mut self, clusters: impl IntoIterator<Item = &Etcd>) -> Result<()> {
+        let Some(cluster) = self.file.as_ref().map(|head| head.cluster) else { return Ok(()) };
+        for etcd in clusters {
+            if etcd.identity().await?.cluster_id == cluster {
+                return Ok(());
+            }
+        }
+        self.is_foreign_file = true;
+        let note = format!("Cluster {cluster} is not known to belong to this pair. Check that this is the right file.");
+        self.notes.push(note);
+        Ok(())
+    }
+
+    /// Offers the values in both clusters to the primary.
+    pub async fn from_etcd(target: &Target) -> Result<Offer> {
+        let mut stores = Vec::new();
+        for etcd in target.readable_clusters() {
+            stores.push(Store::read(etcd, &target.pair.keys).await?);
+        }
+        let mut offer = Offer::from_stores(stores)?;
+        if !matches!(target.other, Peer::Read(_)) {
+            offer.notes.push("Values that are saved in the other cluster are not included.".to_owned());
+        }
+        Ok(offer)
+    }
+
+    /// The first store must be that of the cluster that is written to.
+    pub fn from_stores(stores: Vec<Store>) -> Result<Offer> {
+        let mut choice = SavedChoice::default();
+        for (number, store) in stores.iter().enumerate() {
+            for saved in &store.values {
+                // An edit can be applied again only where it was made.
+                let marker = saved.marker.clone().filter(|_| number == 0);
+                choice.add(saved.kv.clone(), precedence(number, saved), marker);
+            }
+        }
+        let origins = stores.iter().flat_map(|store| &store.values).filter_map(|saved| saved.origin.as_ref()).collect();
+        Ok(Offer { origins, stores, ..choice.finish("in etcd")? })
+    }
+}
+
+/// One value for each key, chosen by its [`Precedence`].
+#[derive(Default)]
+struct SavedChoice {
+    candidates: BTreeMap<Bytes, Choice<Candidate>>,
+    values: usize,
+    bytes: usize,
+}
+
+impl SavedChoice {
+    fn add(&mut self, kv: KeyValue, precedence: Precedence, marker: Option<Marker>) {
+        self.values += 1;
+        self.bytes += kv.key.len() + kv.value.len();
+        if self.bytes <= REPLAY_BYTES_MAX {
+            let origin = if precedence.is_lost_write() { Origin::LostWrite } else { Origin::OtherValue };
+            let candidate =
+                Candidate { key: kv.key.clone(), earlier: Some(kv.value), origin, marker, ..Candidate::default() };
+            self.candidates.entry(kv.key).or_default().offer(candidate, precedence);
+        }
+    }
+
+    fn finish(self, place: &str) -> Result<Offer> {
+        if self.bytes > REPLAY_BYTES_MAX {
+            return refuse(TooLarge);
+        }
+        let older = (self.values - self.candidates.len()) as u64;
+        let note = format!("Some keys were saved more than once. The plan omits {}.", count(older, "older value"));
+        Ok(Offer {
+            description: format!("of {}, saved {place}", count(self.values as u64, "value")),
+            candidates: self.candidates.into_values().filter_map(Choice::into_chosen).collect(),
+            notes: Vec::from_iter((older > 0).then_some(note)),
+            ..Offer::default()
+        })
+    }
+}
