@@ -54,7 +54,7 @@ pub struct RestoreArgs {
 pub struct WriteBackArgs {
     /// Also revert objects that were edited since.
     ///
-    /// Their present values are saved first. Nothing on a standby is reverted.
+    /// Their present values are saved first.
     #[arg(long, switch = false, help_heading = "Safety checks")]
     pub revert_edits: bool,
 

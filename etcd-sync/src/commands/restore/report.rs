@@ -62,7 +62,7 @@ impl Command {
 }
 
 impl RestoreReport {
-    /// Whether the source has no gap, and no wanted object is left out.
+    /// Whether the source has no gap, and no wanted object is omitted.
     pub(super) fn is_complete(&self) -> bool {
         let leaves_edits =
             self.command.is_restore() && self.chosen.items.iter().any(|item| item.state == State::Edited);

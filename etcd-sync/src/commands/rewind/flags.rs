@@ -99,7 +99,7 @@ pub struct SourceArgs {
     ///
     /// An etcd snapshot, also compressed, in an archive, or as `-` on stdin; the data directory of a stopped etcd; a file
     /// that a command has saved; or `saved` for the values in the etcd of either cluster. Without a selection, only lost
-    /// writes, reverted edits and the values that a rewind removed are restored.
+    /// writes, reverted edits and rewound values are restored.
     #[arg(long, value_name = "FILE|saved", conflicts_with = "until", help_heading = SELECTION)]
     pub from: Option<PathBuf>,
 
