@@ -17,6 +17,7 @@ pub mod repair;
 mod report;
 mod retry;
 pub mod role;
+pub mod running_writers;
 pub mod space;
 pub mod start;
 pub mod steps;

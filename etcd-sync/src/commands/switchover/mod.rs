@@ -4,8 +4,6 @@ pub mod direction;
 pub mod flags;
 mod virtual_ip;
 
-use std::collections::BTreeSet;
-
 use anyhow::{Context as _, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Sides;
@@ -22,14 +20,18 @@ use crate::checks::text::readiness_text;
 use crate::checks::{Readiness, ReadinessJson};
 use crate::commands::switching;
 use crate::output::guards::pods;
+use crate::output::site::Site;
 use crate::output::text::paragraph;
-use crate::output::{CommandReport, Ending, OnRefusal, palette, refuse, show, show_paragraph, to_json, with_report};
+use crate::output::{
+    CommandReport, Ending, OnRefusal, instruct, palette, refuse, show, show_paragraph, to_json, with_report,
+};
 use crate::switch::account::{add_preflight, link_state};
 use crate::switch::flags::SwitchoverFlags;
 use crate::switch::incremental::IncrementalComparison;
 use crate::switch::plan::decide;
 use crate::switch::preflight::run_switchover_preflight;
 use crate::switch::role::ending_pods;
+use crate::switch::running_writers::{Clearance, RunningWriters, WritersRefusal};
 use crate::switch::steps::{self, SwitchKind, SwitchSteps};
 use crate::switch::{CheckedSwitch, Context, facts, prepare_switch, refusal_effect};
 
@@ -56,7 +58,6 @@ async fn check<'a>(context: &'a Context<'a>, flags: &'a SwitchoverFlags) -> Resu
     }
     let is_promoted = steps::is_promoted(context, &prepared.run).await?;
     let mut findings = None;
-    let mut streaming = BTreeSet::new();
     let mut incremental = IncrementalComparison::default();
     if !is_promoted {
         facts::check_api_server(context).await?;
@@ -72,6 +73,7 @@ async fn check<'a>(context: &'a Context<'a>, flags: &'a SwitchoverFlags) -> Resu
             return Err(with_report(refusal, NotReady(preflight)));
         }
         virtual_ip::check_members_are_reachable(context).await.on_refusal(effect)?;
+        check_writers(context, flags, &prepared.run).await.on_refusal(effect)?;
         let mut account = Account::default();
         let state = link_state(&context.pair, &config.link, &mut account).await;
         add_preflight(&mut account, &state, &preflight);
@@ -86,13 +88,38 @@ async fn check<'a>(context: &'a Context<'a>, flags: &'a SwitchoverFlags) -> Resu
         }
         prepared.run.set_account(account);
         findings = Some(preflight.findings);
-        streaming.extend(preflight.facts.filtered.iter().flat_map(FilteredFact::streaming_links));
         if !procedure.confirm.dry_run {
             incremental = IncrementalComparison::start(context, preflight.base, primary_bytes);
         }
     }
-    let kind = SwitchKind::Switchover { flags, streaming, incremental: Box::new(incremental) };
+    let kind = SwitchKind::Switchover { flags, incremental: Box::new(incremental) };
     Ok(CheckedSwitch { prepared, steps: SwitchSteps::new(context, findings, kind) })
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the pair {0} is not streaming, so the promotion would lose its last writes. Let its synchronizer catch up, or remove \
+     it with `etcd-sync unlink {0}`. To accept the loss, pass --accept filtered"
+)]
+struct LinkNotStreaming(String);
+
+/// Refuses an unattended run whose step `stop-writers` is bound to fail.
+async fn check_writers(context: &Context<'_>, flags: &SwitchoverFlags, run: &Run) -> Result<()> {
+    let Context { config, procedure, .. } = context;
+    if !procedure.confirm.yes {
+        return Ok(());
+    }
+    let has_command = flags.writers.stop_writers_command.is_some();
+    let pods = RunningWriters::unreviewed_pods(run.volume_pods.clone(), &config.reviewed);
+    let mut lasting = vec![RunningWriters::lasting_pods(pods, has_command)];
+    if !has_command && !Check::Locks.is_in(&procedure.accept) {
+        lasting.push(Box::pin(steps::held_locks(context, &flags.writers)).await?);
+    }
+    let is_refused = |writers: &RunningWriters| writers.clearance(&procedure.accept, true) == Clearance::Refused;
+    let Some(writers) = lasting.into_iter().find(is_refused) else { return Ok(()) };
+    let refusal = WritersRefusal { writers, primary: Site::primary(config) };
+    instruct(&refusal.instructions());
+    refuse(refusal)
 }
 
 /// The report of a switchover that the preflight has stopped.
@@ -116,6 +143,10 @@ fn accept(context: &Context<'_>, flags: &SwitchoverFlags, preflight: &Readiness,
         findings.retain(|finding| finding.check != Check::Values);
     }
     decide::check_switchover_findings(&findings, accepted).or_else(refuse)?;
+    let mut stopped = preflight.facts.filtered.iter().flat_map(FilteredFact::stopped_links);
+    if let Some(link) = stopped.next().filter(|_| !Check::Filtered.is_in(accepted)) {
+        return refuse(LinkNotStreaming(link));
+    }
     run.accepted.checks.clone_from(accepted);
     preflight.record_in(run);
     Ok(())

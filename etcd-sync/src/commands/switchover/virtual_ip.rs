@@ -17,7 +17,7 @@ const KUBE_VIP_LEASE: &str = "leases/kube-system/plndr-cp-lock";
 /// Refuses if the primary's etcd is reached only at an address of kube-vip, which goes away with the API servers.
 pub async fn check_members_are_reachable(context: &Context<'_>) -> Result<()> {
     let Context { config, pair, scope, .. } = context;
-    if context.procedure.accept.iter().any(|check| check == Check::ClientPort.name()) {
+    if Check::ClientPort.is_in(&context.procedure.accept) {
         return Ok(());
     }
     let Some(recorded) = read_addresses(pair).await?.filter(|recorded| recorded.is_balanced) else { return Ok(()) };

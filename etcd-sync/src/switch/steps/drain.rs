@@ -8,6 +8,7 @@ use common_runtime::countdown::Countdown;
 use common_text::span;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::PrimaryRevision;
+use etcd_sync_model::findings::Check;
 use etcd_sync_model::journal::{Details, StepOutcome};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::pair::Pair;
@@ -24,12 +25,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The pause between two reads of the other links' checkpoints.
 const OTHER_LINKS_PAUSE: Duration = Duration::from_millis(100);
 
-/// Waits until the checkpoint has reached the primary's last revision. `streaming` names the other links that the preflight found streaming.
-pub async fn drain(
-    context: &Context<'_>,
-    streaming: &BTreeSet<String>,
-    drain_timeout: Duration,
-) -> Result<StepOutcome> {
+/// Waits until the checkpoints of all links have reached the primary's last revision.
+pub async fn drain(context: &Context<'_>, drain_timeout: Duration) -> Result<StepOutcome> {
     let pair = &context.pair;
     let began = Instant::now();
     let deadline = Instant::now() + drain_timeout;
@@ -43,7 +40,8 @@ pub async fn drain(
             && checkpoint.offset == 0
             && checkpoint.revision >= PrimaryRevision(head)
         {
-            let behind = await_other_links(pair, streaming.clone(), PrimaryRevision(head), deadline).await?;
+            let accepts_stopped = Check::Filtered.is_in(&context.procedure.accept);
+            let behind = await_other_links(pair, accepts_stopped, PrimaryRevision(head), deadline).await?;
             if let Some(link) = behind.awaited {
                 let message = format!(
                     "the pair {link} has not reached revision {head}, and the promotion would end it. Check \
@@ -92,26 +90,27 @@ pub async fn drain(
 /// The other links that have not applied the primary's last revision.
 #[derive(Default)]
 struct LinksBehind {
-    /// A link that streamed at the preflight or during the wait.
+    /// A link that the promotion must wait for.
     awaited: Option<String>,
-    /// The links that did not stream. Waiting for them would block the switchover.
+    /// The links that did not stream, if the operator has accepted that.
     stopped: Vec<String>,
 }
 
-/// Waits until the `awaited` links, and all others that stream from this primary, have applied `head`.
+/// Waits until the other links from this primary have applied `head`. With `accepts_stopped`, only those that stream count.
 async fn await_other_links(
     pair: &Pair,
-    mut awaited: BTreeSet<String>,
+    accepts_stopped: bool,
     head: PrimaryRevision,
     deadline: Instant,
 ) -> Result<LinksBehind> {
     let is_behind = |record: &ClusterSnapshot| {
         record.checkpoint.known().is_none_or(|at| at.phase != Phase::Streaming || at.applied() < head)
     };
+    let mut awaited = BTreeSet::new();
     loop {
         let mut behind = LinksBehind::default();
         for (name, record) in from_same_primary(&pair.standby, &pair.keys).await? {
-            if is_streaming(&record) {
+            if !accepts_stopped || is_streaming(&record) {
                 awaited.insert(name.clone());
             }
             match (is_behind(&record), awaited.contains(&name)) {

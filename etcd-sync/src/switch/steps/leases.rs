@@ -5,17 +5,20 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
-use common_etcd::{Etcd, LeaseTimes};
+use common_etcd::LeaseTimes;
 use common_runtime::countdown::Countdown;
 use common_text::wrap;
-use etcd_sync_core::etcd::kv::KeyRange;
+use etcd_sync_core::etcd::kv::{KeyRange, Revision, printable};
 use etcd_sync_core::link::leased::LeasedKeys;
-use etcd_sync_core::scope::Scope;
+use etcd_sync_model::findings::{Check, WarningId};
 use etcd_sync_pair::cluster::listing::leased_keys;
+use etcd_sync_pair::preflight::is_reviewed;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use tokio::time::{Instant, sleep};
 
 use crate::output::instruct;
+use crate::switch::Context;
+use crate::switch::running_writers::RunningWriters;
 
 /// A lease counts as abandoned after half of its time without a renewal, because clients usually renew after a third. The
 /// wait for that ends after this many seconds without one.
@@ -29,13 +32,14 @@ const UNREADABLE: &str = "the primary's leases cannot be read";
 /// The plain keys are listed again after the writers have stopped, unless that would prolong the write pause by more.
 const SECOND_LISTING_MAX: Duration = Duration::from_secs(1);
 
-/// The primary's plain keys that have had a lease.
+/// The primary's plain keys that have had a lease, and are not reviewed.
 pub(super) struct Leases<'a> {
-    etcd: &'a Etcd,
-    scope: &'a Scope,
+    context: &'a Context<'a>,
     ranges: Vec<KeyRange>,
     keys: Vec<Bytes>,
     listing_time: Duration,
+    /// The primary's revision before the listing.
+    listed_at: Revision,
 }
 
 /// A lease whose holder may still run.
@@ -46,27 +50,32 @@ struct LiveLease {
     is_long: bool,
 }
 
-/// The keys of the leases that are not known to be abandoned.
-pub(super) struct HeldLeases {
-    pub keys: LeasedKeys,
-    /// One of them has had a renewal just now.
-    pub is_renewed: bool,
-}
-
 impl<'a> Leases<'a> {
     /// Lists the keys in the plain `ranges`. Call it before the writers stop, because it reads all of those keys.
-    pub(super) async fn find(etcd: &'a Etcd, scope: &'a Scope, ranges: Vec<KeyRange>) -> Result<Self> {
+    pub(super) async fn find(context: &'a Context<'a>, ranges: Vec<KeyRange>) -> Result<Self> {
         let began = Instant::now();
-        let keys = leased_keys(etcd, scope, ranges.clone()).await.context(UNREADABLE)?;
-        Ok(Leases { etcd, scope, ranges, keys, listing_time: began.elapsed() })
+        let primary = &context.pair.primary;
+        let listed_at = if ranges.is_empty() { 0 } else { primary.identity().await.context(UNREADABLE)?.revision };
+        let mut keys = leased_keys(primary, context.scope, ranges.clone()).await.context(UNREADABLE)?;
+        let warning = |key: &Bytes| WarningId::LeasedKeys.about(&[&printable(key)]);
+        keys.retain(|key| !is_reviewed(&context.config.reviewed, Check::Locks, &warning(key)));
+        Ok(Leases { context, ranges, keys, listing_time: began.elapsed(), listed_at })
     }
 
-    /// Waits until no lease is renewed any more, or until the deadline. With `is_unattended`, it returns as soon as it has
-    /// seen a renewal of each, because nobody would stop them.
-    pub(super) async fn await_abandoned(mut self, deadline: Instant, is_unattended: bool) -> Result<HeldLeases> {
+    /// Whether an application may have taken a lock between the listing and `revision`.
+    pub(super) fn may_have_changed(&self, revision: Revision) -> bool {
+        revision != self.listed_at
+    }
+
+    /// Waits until no lease is renewed any more, or for `limit`. If nobody will stop the holders, it returns as soon as
+    /// it has seen a renewal of each.
+    pub(super) async fn await_abandoned(&mut self, limit: Duration) -> Result<RunningWriters> {
+        let deadline = Instant::now() + limit;
+        let procedure = self.context.procedure;
+        let needs_no_stop = procedure.confirm.yes || Check::Locks.is_in(&procedure.accept);
         // A lock's key can be named after its lease, so a restarted holder has a new one.
         if self.listing_time < SECOND_LISTING_MAX {
-            self = Leases::find(self.etcd, self.scope, self.ranges).await?;
+            *self = Leases::find(self.context, self.ranges.clone()).await?;
         }
         let mut live = self.read_live().await?;
         if live.values().any(|lease| !lease.is_long) {
@@ -74,27 +83,27 @@ impl<'a> Leases<'a> {
             instruct(&wrap(&text, "     ", "     "));
         }
         let mut renewed = BTreeSet::new();
-        let _countdown =
-            Countdown::start("waiting for the leases, at most", deadline.saturating_duration_since(Instant::now()));
+        let _countdown = Countdown::start("waiting for the leases, at most", limit);
         while Instant::now() < deadline
-            && live.iter().any(|(id, lease)| !(lease.is_long || is_unattended && renewed.contains(id)))
+            && live.iter().any(|(id, lease)| !(lease.is_long || needs_no_stop && renewed.contains(id)))
         {
             sleep(POLL_INTERVAL).await;
             let earlier = std::mem::replace(&mut live, self.read_live().await?);
             let is_renewed = |id: &i64| earlier.get(id).is_none_or(|old| live[id].remaining_s >= old.remaining_s);
             renewed.extend(live.keys().copied().filter(is_renewed));
         }
-        Ok(HeldLeases { keys: keys_of(&live), is_renewed: live.values().any(|lease| !lease.is_long) })
+        Ok(RunningWriters::Locks { keys: keys_of(&live), is_renewed: live.values().any(|lease| !lease.is_long) })
     }
 
     /// Reads the keys again, because a restarted application has a new lease.
     async fn read_live(&self) -> Result<BTreeMap<i64, LiveLease>> {
-        let found: Vec<_> = self.etcd.get_many(self.keys.clone(), 0).try_collect().await.context(UNREADABLE)?;
+        let primary = &self.context.pair.primary;
+        let found: Vec<_> = primary.get_many(self.keys.clone(), 0).try_collect().await.context(UNREADABLE)?;
         let mut by_lease: BTreeMap<i64, Vec<Bytes>> = BTreeMap::new();
         for kv in found.into_iter().flatten().filter(|kv| kv.lease != 0) {
             by_lease.entry(kv.lease).or_default().push(kv.key);
         }
-        let lookups = stream::iter(by_lease.keys().copied()).map(|id| self.etcd.lease_times(id));
+        let lookups = stream::iter(by_lease.keys().copied()).map(|id| primary.lease_times(id));
         let times: Vec<_> = lookups.buffered(LOOKUPS_AT_ONCE).try_collect().await.context(UNREADABLE)?;
         let live = by_lease.into_iter().zip(times).filter_map(|((id, keys), times)| {
             let LeaseTimes { granted_s, remaining_s } = times?;

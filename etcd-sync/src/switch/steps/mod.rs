@@ -18,7 +18,6 @@ mod takeover;
 mod volume_pods;
 mod writers;
 
-use std::collections::BTreeSet;
 use std::collections::HashSet;
 use std::mem;
 
@@ -41,6 +40,7 @@ pub use demote::{clear_demoted, clear_without_waking, demoted_by, guard_demoted}
 pub use dns::await_lookup_in_pod;
 pub use promote::is_promoted;
 pub use rewind::{Planned, Released, RewindSteps, release_rewind};
+pub use writers::held_locks;
 
 /// The state of one attempt of a switch.
 pub struct SwitchSteps<'a> {
@@ -52,15 +52,8 @@ pub struct SwitchSteps<'a> {
 }
 
 pub enum SwitchKind<'a> {
-    Switchover {
-        flags: &'a SwitchoverFlags,
-        /// The other links that were streaming at the preflight.
-        streaming: BTreeSet<String>,
-        incremental: Box<IncrementalComparison>,
-    },
-    Failover {
-        scanner: Box<Scanner<'a>>,
-    },
+    Switchover { flags: &'a SwitchoverFlags, incremental: Box<IncrementalComparison> },
+    Failover { scanner: Box<Scanner<'a>> },
     Rewind(Box<RewindSteps<'a>>),
 }
 
@@ -156,9 +149,7 @@ impl SwitchKind<'_> {
             (Step::SaveNewer, Rewind(rewind)) => rewind.save_newer(context, journal).await?,
             (Step::Rewind, Rewind(rewind)) => rewind.rewind(context, journal).await?,
             (Step::Promote, Rewind(rewind)) => rewind.promote(context, journal).await?,
-            (Step::Drain, Switchover { flags, streaming, .. }) => {
-                drain::drain(context, streaming, flags.drain_timeout).await?
-            }
+            (Step::Drain, Switchover { flags, .. }) => drain::drain(context, flags.drain_timeout).await?,
             (Step::Compare, Switchover { flags, incremental, .. }) => {
                 compare::compare(context, flags.accept_mismatched, *mem::take(incremental), journal).await?
             }

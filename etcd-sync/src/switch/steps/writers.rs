@@ -9,14 +9,15 @@ use common_text::wrap;
 use etcd_sync_core::distribution::Distribution;
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_model::journal::redact::redacted_command;
-use etcd_sync_model::journal::{Action, Details, StepOutcome};
+use etcd_sync_model::journal::{Action, Details, Step, StepOutcome};
 use etcd_sync_pair::cluster::distribution;
 use etcd_sync_pair::record::links::{Link, others, ranges_of_all_links};
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
-use super::leases::{HeldLeases, Leases};
+use super::leases::Leases;
 use super::volume_pods::SharedVolumes;
+use crate::kubernetes::volumes::plan::{still_listed_text, stop_instructions};
 use crate::output::site::Site;
 use crate::output::task::command_text;
 use crate::output::{Confirmation, instruct};
@@ -24,6 +25,7 @@ use crate::switch::Context;
 use crate::switch::flags::WriterFlags;
 use crate::switch::idle::{IDLE_TIME, IdleResult, Stop, await_idle};
 use crate::switch::journal::Journal;
+use crate::switch::running_writers::{Clearance, RunningWriters, WritersRefusal};
 
 /// The pause between two requests to an etcd that has stopped.
 const ETCD_PAUSE: Duration = Duration::from_millis(500);
@@ -37,25 +39,32 @@ pub fn plan(flags: Option<&WriterFlags>) -> Action {
 pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &mut Journal) -> Result<StepOutcome> {
     let WriterFlags { stop_writers_command: command, writers_timeout, .. } = flags;
     let site = Site::primary(context.config);
-    let volumes = Box::pin(SharedVolumes::read(context)).await?;
-    if let Confirmation::No(reason) = Box::pin(volumes.ask_to_stop_pods(command.is_some())).await? {
-        return Ok(StepOutcome::failed(Details::NotConfirmed, reason.to_string()));
+    let confirm = context.procedure.confirm;
+    let mut volumes = Box::pin(SharedVolumes::read(context)).await?;
+    if command.is_none() || !confirm.yes {
+        let pods = Box::pin(volumes.pods()).await?;
+        if !pods.is_empty() {
+            instruct(&stop_instructions(&pods, &site));
+            // The command stops the API servers without a prompt.
+            let prompt = "Type stopped when you have done that, or if your command does it: ";
+            if command.is_some()
+                && let Confirmation::No(reason) = confirm.ask(prompt, "stopped")?
+            {
+                return Ok(StepOutcome::failed(Details::NotConfirmed, reason.to_string()));
+            }
+        }
     }
-    let ranges = ranges_of_all_links(&context.pair.standby, &context.pair.keys, context.scope).await?;
-    let others = others(&context.pair.standby, &context.pair.keys).await?;
-    let other_links_prefixes: Vec<String> = others.iter().filter_map(Link::prefix_list).flatten().collect();
-    let prefixes: Vec<&str> =
-        context.scope.kubernetes_prefixes().chain(other_links_prefixes.iter().map(String::as_str)).collect();
-    let kubernetes: Vec<KeyRange> = prefixes.iter().map(|prefix| KeyRange::prefix(prefix.as_bytes())).collect();
-    let plain_ranges = ranges.iter().flat_map(|range| range.without(&kubernetes)).collect();
-    let leases = Leases::find(&context.pair.primary, context.scope, plain_ranges).await?;
+    let written = WrittenRanges::read(context).await?;
+    let ranges = &written.all;
+    let prefixes = Vec::from_iter(written.prefixes.iter().map(String::as_str));
+    let mut leases = Leases::find(context, written.plain()).await?;
     let distribution = distribution::recognize(&context.pair.primary, context.scope).await?;
     if distribution != journal.run().distribution {
         journal.update(|run| run.primary_distribution = Some(distribution)).await?;
     }
     let stop = match command {
         Some(_) => Stop::ByCommand,
-        None => Stop::by_hand(&context.pair.primary, &ranges, &prefixes).await?,
+        None => Stop::by_hand(&context.pair.primary, ranges, &prefixes).await?,
     };
     match command {
         // Run it in every attempt, because the writers may have been started again.
@@ -82,7 +91,7 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
             };
             instruct(&text);
             let prompt = "Type stopped when you have done that: ";
-            if let Confirmation::No(reason) = context.procedure.confirm.ask(prompt, "stopped")? {
+            if let Confirmation::No(reason) = confirm.ask(prompt, "stopped")? {
                 return Ok(StepOutcome::failed(Details::NotConfirmed, reason.to_string()));
             }
         }
@@ -92,23 +101,13 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
     }
     let api = context.config.api_servers.primary.as_ref();
     // This wait comes first, so that the next one covers the last writes of an application that stops meanwhile.
-    let is_unattended = context.procedure.confirm.yes;
-    let HeldLeases { keys, is_renewed } =
-        Box::pin(leases.await_abandoned(Instant::now() + *writers_timeout, is_unattended)).await?;
-    if is_renewed && !is_unattended {
-        let message = format!(
-            "an application still renews the leases of these keys{}: {keys}. Stop it. To switch while it runs, pass \
-             --yes",
-            site.after("on")
-        );
-        return Ok(StepOutcome::failed(Details::NotIdle, message));
-    }
-    if keys != journal.run().leased_keys {
-        journal.update(|run| run.leased_keys = keys).await?;
+    let mut locks = Box::pin(leases.await_abandoned(*writers_timeout)).await?;
+    if locks.clearance(&context.procedure.accept, confirm.yes) == Clearance::Refused {
+        return Ok(refused(locks, site));
     }
     info!("waiting until the primary has had no writes for up to {} s", IDLE_TIME.as_secs());
     let servers = (&prefixes[..], &context.encryption);
-    let quiet = await_idle(&context.pair.primary, &ranges, api, servers, stop, *writers_timeout, |last| {
+    let quiet = await_idle(&context.pair.primary, ranges, api, servers, stop, *writers_timeout, |last| {
         info!("the primary still receives writes, so the wait starts again: {last}")
     })
     .await?;
@@ -120,16 +119,86 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
             return Ok(stopped_etcd.unwrap_or_else(|| StepOutcome::failed(Details::NotIdle, message)));
         }
     };
-    Ok(match Box::pin(volumes.confirm_pods_stopped(journal)).await? {
-        Confirmation::Yes => {
-            let message = format!("writes stopped at revision {revision}");
-            StepOutcome::done(Details::WritesStopped { revision }, message)
+    // A supervisor may have started the application again.
+    if leases.may_have_changed(revision) {
+        locks = Box::pin(leases.await_abandoned(*writers_timeout)).await?;
+    }
+    for writers in [locks, RunningWriters::Pods(Box::pin(volumes.pods()).await?)] {
+        if let Some(failure) = clear(context, writers, journal).await? {
+            return Ok(failure);
         }
-        Confirmation::No(reason) => {
-            let message = format!("pods may still use the volumes: {reason}");
-            StepOutcome::failed(Details::NotConfirmed, message)
+    }
+    Ok(StepOutcome::done(Details::WritesStopped { revision }, format!("writes stopped at revision {revision}")))
+}
+
+/// Watches the primary's leases without stopping anything, and returns the locks that stay held.
+pub async fn held_locks(context: &Context<'_>, flags: &WriterFlags) -> Result<RunningWriters> {
+    let plain = WrittenRanges::read(context).await?.plain();
+    Leases::find(context, plain).await?.await_abandoned(flags.writers_timeout).await
+}
+
+/// The keys of all links, because a promotion ends all.
+struct WrittenRanges {
+    all: Vec<KeyRange>,
+    /// The API servers' prefixes.
+    prefixes: Vec<String>,
+}
+
+impl WrittenRanges {
+    async fn read(Context { pair, scope, .. }: &Context<'_>) -> Result<WrittenRanges> {
+        let all = ranges_of_all_links(&pair.standby, &pair.keys, scope).await?;
+        let others = others(&pair.standby, &pair.keys).await?;
+        let of_others = others.iter().filter_map(Link::prefix_list).flatten();
+        Ok(WrittenRanges { all, prefixes: scope.kubernetes_prefixes().map(str::to_owned).chain(of_others).collect() })
+    }
+
+    fn plain(&self) -> Vec<KeyRange> {
+        let kubernetes = Vec::from_iter(self.prefixes.iter().map(|prefix| KeyRange::prefix(prefix.as_bytes())));
+        self.all.iter().flat_map(|range| range.without(&kubernetes)).collect()
+    }
+}
+
+/// Returns the step's failure, unless the writers are gone, accepted, or confirmed to be stopped.
+async fn clear(context: &Context<'_>, writers: RunningWriters, journal: &mut Journal) -> Result<Option<StepOutcome>> {
+    let procedure = context.procedure;
+    let site = Site::primary(context.config);
+    let is_confirmed = match writers.clearance(&procedure.accept, procedure.confirm.yes) {
+        Clearance::Given => false,
+        Clearance::Refused => return Ok(Some(refused(writers, site))),
+        Clearance::Ask => {
+            instruct(&match &writers {
+                RunningWriters::Pods(pods) => still_listed_text(pods, &site),
+                RunningWriters::Locks { keys, .. } => {
+                    indented(&format!("WARNING: applications may still hold the leases of these keys: {keys}."))
+                }
+            });
+            let prompt = "Type confirmed if they are stopped, or press Enter to cancel: ";
+            if let Confirmation::No(reason) = procedure.confirm.ask(prompt, "confirmed")? {
+                let message = format!("writers may still run: {reason}");
+                return Ok(Some(StepOutcome::failed(Details::NotConfirmed, message)));
+            }
+            true
         }
-    })
+    };
+    // The final report names the accepted writers.
+    let mut run = journal.run().clone();
+    match writers {
+        RunningWriters::Pods(_) if is_confirmed => run.unstopped_pods = Default::default(),
+        // An earlier attempt at the promotion may have deleted the Pods, but not stopped their containers.
+        RunningWriters::Pods(pods) if pods.is_empty() && run.last(Step::Promote).is_some() => {}
+        RunningWriters::Pods(pods) => run.unstopped_pods = pods.truncated(),
+        RunningWriters::Locks { keys, .. } => run.leased_keys = if is_confirmed { Default::default() } else { keys },
+    }
+    if run != *journal.run() {
+        journal.update(|stored| *stored = run).await?;
+    }
+    Ok(None)
+}
+
+fn refused(writers: RunningWriters, primary: Site) -> StepOutcome {
+    let refusal = WritersRefusal { writers, primary };
+    instruct(&refusal.instructions());
+    StepOutcome::failed(Details::Refused, refusal.to_string())
 }
 
 /// Waits for the primary's etcd, if one service runs it and the API server. Stopping that service is the obvious way to

@@ -218,12 +218,15 @@ async fn switchover_waits_for_second_link_to_catch_up_and_reports_it() -> Result
 }
 
 #[tokio::test]
-async fn a_switchover_names_a_stopped_link_that_is_behind() -> Result<()> {
+async fn a_switchover_leaves_a_stopped_link_behind_only_if_that_is_accepted() -> Result<()> {
     let (link, [_first, second]) = two_links().await?;
     second.terminate(WAIT_TIMEOUT).await?;
     link.primary.put(KEY, "last").await?;
     let folder = tempfile::tempdir()?;
-    let switched = command(&link, "switchover", folder.path(), &["--stop-writers-command=true"]).await?;
+    let flags = ["--stop-writers-command=true", "--accept=filtered"];
+    let refused = command(&link, "switchover", folder.path(), &flags[..1]).await?;
+    ensure!(refused.code == Some(1) && refused.contains_text("nothing was changed: the pair second"), "{refused:?}");
+    let switched = command(&link, "switchover", folder.path(), &flags).await?;
     ensure!(switched.contains_text("the pair second is not streaming and is behind"), "{switched:?}");
     ensure!(!switched.contains_text("nothing was lost"), "{switched:?}");
     Ok(())

@@ -45,8 +45,12 @@ async fn filtered_user_data_is_reported_until_marked_reviewed() -> Result<()> {
     ensure!(output.code == Some(0) && output.contains_text("reviewed: not synchronized: 20 keys"), "{output:?}");
 
     let journal = format!("--journal-folder={}", folder.path().display());
-    let output =
-        link.run("switchover", &[&reviewed[..], &["--yes", "--stop-writers-command=true", &journal]].concat()).await?;
+    let output = link
+        .run(
+            "switchover",
+            &[&reviewed[..], &["--yes", "--stop-writers-command=true", "--reviewed=locks:/app/", &journal]].concat(),
+        )
+        .await?;
     let (_, end) = output.stdout.split_once("Recovery point").with_context(|| format!("{output:?}"))?;
     ensure!(end.split_whitespace().collect::<Vec<_>>().join(" ").contains("20 keys with a lease"), "{end}");
     ensure!(!output.contains_text("nothing was lost") && !output.contains_text("nothing is lost"), "{output:?}");

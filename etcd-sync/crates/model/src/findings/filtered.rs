@@ -20,9 +20,9 @@ pub struct FilteredFact {
 }
 
 impl FilteredFact {
-    /// The names of the other links that are streaming.
-    pub fn streaming_links(&self) -> impl Iterator<Item = String> {
-        self.other_links.iter().filter(|(_, streams)| **streams).map(|(name, _)| name.clone())
+    /// The names of the other links that are not streaming.
+    pub fn stopped_links(&self) -> impl Iterator<Item = String> {
+        self.other_links.iter().filter(|(_, streams)| !**streams).map(|(name, _)| name.clone())
     }
 
     /// The data that a switchover does not compare, one phrase for each cause.

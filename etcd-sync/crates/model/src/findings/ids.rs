@@ -32,10 +32,18 @@ named_enum! {
         Clocks = "clocks",
         Machines = "machines",
         Volumes = "volumes",
+        Locks = "locks",
         Workloads = "workloads",
         Outside = "outside",
         Dns = "dns",
         ClientPort = "client-port",
+    }
+}
+
+impl Check {
+    /// Whether `names`, such as the value of `--accept`, includes this check.
+    pub fn is_in(self, names: &[String]) -> bool {
+        names.iter().any(|name| name == self.name())
     }
 }
 

@@ -85,11 +85,27 @@ async fn deleted_pods_need_no_confirmation_and_undo_stops_the_new_ones_before_th
 }
 
 #[tokio::test]
-async fn pods_that_outlive_an_unattended_switchover_are_named_until_they_are_gone() -> Result<()> {
+async fn unattended_switchover_promotes_only_after_the_pods_are_deleted() -> Result<()> {
+    let (link, _daemon) = start_pair().await?;
+    let folder = tempfile::tempdir()?;
+    // Without a command, nothing could stop the pod, so no run starts.
+    for (flags, runs) in [(&["--yes"][..], 0), (&["--yes", STOP], 1)] {
+        let output = run(&link, "switchover", folder.path(), flags).await?;
+        ensure!(output.code == Some(1) && output.contains_text(DELETE), "{output:?}");
+        ensure!(role(&link.standby, &link).await? == "standby" && journal(&link).await?.len() == runs, "{output:?}");
+    }
+    link.primary.delete(POD).await?;
+    let output = run(&link, "switchover", folder.path(), &["--yes", STOP]).await?;
+    ensure!(output.is_complete() && !output.contains_text("Stop these pods"), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn accepted_pods_are_named_until_they_are_gone() -> Result<()> {
     let (link, _daemon) = start_pair().await?;
     let folder = tempfile::tempdir()?;
     // The Pods of a demoted primary would end.
-    let flags = ["--yes", STOP, "--mark-primary-demoted=false", "--reviewed=volumes:primary-pods:apps/other"];
+    let flags = ["--yes", STOP, "--mark-primary-demoted=false", "--accept=volumes"];
     let output = run(&link, "switchover", folder.path(), &flags).await?;
     ensure!(output.code == Some(3) && output.contains_text("NOW: Stop these pods"), "{output:?}");
     ensure!(output.contains_text("their volumes: apps/db-0 on n1"), "{output:?}");

@@ -88,13 +88,34 @@ async fn switchover_waits_until_a_lease_is_no_longer_renewed() -> Result<()> {
 }
 
 #[tokio::test]
-async fn unattended_switchover_ends_and_names_a_renewed_lease() -> Result<()> {
+async fn unattended_switchover_promotes_beside_a_renewed_lease_only_if_that_is_accepted() -> Result<()> {
     let (link, _daemon) = synchronized_link().await?;
     let lease = put_leased(&link.primary, LOCK, 60).await?;
-    let flags = [SHOP[0], SHOP[1], "--yes", "--stop-writers-command=true"];
-    let output = while_renewed(&link.primary, &lease, link.run("switchover", &flags)).await?;
+    let flags = [SHOP[0], SHOP[1], "--yes", "--stop-writers-command=true", "--accept=locks"];
+    let switchover = async |flags| while_renewed(&link.primary, &lease, link.run("switchover", flags)).await;
+    // Without a command, nothing could stop the application, so no run starts.
+    for (flags, has_run) in [(&flags[..3], false), (&flags[..4], true)] {
+        let output = switchover(flags).await?;
+        ensure!(output.code == Some(1) && output.contains_text("pass --accept locks"), "{output:?}");
+        ensure!(link.standby.get(&link.keys.open_run).await?.is_some() == has_run, "{output:?}");
+        ensure!(link.standby.get(&link.keys.promotion).await?.is_none(), "{output:?}");
+    }
+    let output = switchover(&flags).await?;
     let (_, tasks) = output.stdout.split_once("NOW").with_context(|| format!("{output:?}"))?;
     ensure!(output.code == Some(3) && tasks.contains(LOCK) && output.contains_text("may still hold"), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn lock_that_is_taken_during_the_idle_wait_stops_a_switchover() -> Result<()> {
+    let (link, _daemon) = synchronized_link().await?;
+    let flags = link.flags(&[SHOP[0], SHOP[1], "--yes"]);
+    let terminal = Terminal::start(&[vec!["switchover".to_owned()], flags].concat())?;
+    terminal.wait_for("no write may arrive", WAIT_TIMEOUT).await?;
+    let lease = put_leased(&link.primary, LOCK, 60).await?;
+    let (status, shown) = while_renewed(&link.primary, &lease, terminal.wait(WAIT_TIMEOUT)).await?;
+    ensure!(status.code() == Some(1) && shown.contains("renews"), "{shown}");
+    ensure!(link.standby.get(&link.keys.promotion).await?.is_none(), "{shown}");
     Ok(())
 }
 

@@ -21,7 +21,7 @@ async fn incremental_comparison_detects_keys_missing_on_standby() -> Result<()> 
     let [created, unleased] = ["/app/created", "/app/unleased"];
     link.primary.put_leased(unleased, "first").await?;
     skip_changes(&link).await?;
-    let switchover = Switchover::start(&link, &SCOPE).await?;
+    let switchover = Switchover::start(&link, &[&SCOPE[..], &["--reviewed=locks"]].concat()).await?;
     link.standby.delete(deleted).await?;
     link.standby.put_leased(leased, "first").await?;
     link.standby.delete(restored).await?;
