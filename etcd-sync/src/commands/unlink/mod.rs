@@ -4,9 +4,7 @@ pub mod flags;
 mod plan;
 
 use anyhow::{Context, Result};
-use bytes::Bytes;
 use common_etcd::{Etcd, WriteError};
-use common_kms::Encryption;
 use common_runtime::clock::now_ms;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
@@ -22,10 +20,10 @@ use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_pair::saved::count_saved;
 
 use self::flags::UnlinkArgs;
-use self::plan::{Contents, Facts, UnlinkPlan, UnlinkRefusal};
-use crate::commands::change::{self, Change};
+use self::plan::{Contents, StoredLink, UnlinkPlan, UnlinkRefusal};
+use crate::commands::change::{Operation, perform};
 use crate::output::site::Site;
-use crate::output::{CommandOutcome, CommandReport, Ending, Question, refuse, to_json};
+use crate::output::{Answers, CommandOutcome, Decision, Ending, Next, Question, refuse};
 
 /// Entries read at once.
 const ENTRIES_AT_ONCE: i64 = 120;
@@ -35,76 +33,69 @@ const FAILURES_MAX: usize = 5;
 
 /// Shows the record, and removes it after a confirmation. Exits with code 1 if refused or not confirmed.
 pub async fn run(config: Config, options: UnlinkArgs) -> Result<Ending> {
-    let command = Unlink {
-        label: config.standby.label(),
-        site: Site::standby(&config),
-        standby: config.standby.etcd()?,
-        keys: StateKeys::new(&options.name),
-        encryption: config.encryption_or_none(),
-        link: options.name,
-    };
-    Ok(change::run(&command, options.confirm).await)
+    let link = &options.name;
+    let command = Unlink { config: &config, standby: config.standby.etcd()?, keys: StateKeys::new(link), link };
+    Ok(perform(&command, options.confirm).await)
 }
 
-struct Unlink {
-    /// The standby, as messages call it.
-    label: String,
-    site: Site,
+struct Unlink<'a> {
+    config: &'a Config,
     standby: Etcd,
     keys: StateKeys,
-    encryption: Encryption,
-    link: String,
+    link: &'a String,
 }
 
-impl Change for Unlink {
-    type Facts = Facts;
-    type Plan = UnlinkReport;
+impl Operation for Unlink<'_> {
+    type Facts = StoredLink;
+    type Plan = UnlinkPlan;
 
-    async fn read(&self) -> Result<Facts> {
-        let Unlink { standby, keys, link, .. } = self;
+    async fn read(&self) -> Result<StoredLink> {
+        let Unlink { config, ref standby, ref keys, link } = *self;
         let known = links(standby).await.context("the pairs of this cluster cannot be read")?;
         let record = read_snapshot(standby, keys).await.context("the record of this pair cannot be read")?;
         let own = known.iter().find(|found| found.name == *link);
-        let prefixes = own.and_then(Link::prefix_list);
         let (all_keys, _) = standby.count(&KeyRange::prefix(&keys.root)).await?;
-        let has_marker = standby.get(&self.marker()).await?.0.is_some();
+        let has_marker = standby.get(&link_role_key(keys)).await?.0.is_some();
         let (hold_records, _) = standby.count(&KeyRange::prefix(&keys.holds_prefix)).await?;
         let unknown = Link { name: link.clone(), scope: None, checkpoint: record.checkpoint.clone() };
-        let guards = Guards::of_link(standby, own.unwrap_or(&unknown), &self.encryption).read().await;
+        let encryption = config.encryption_or_none();
+        let guards = Guards::of_link(standby, own.unwrap_or(&unknown), &encryption).read().await;
         let contents = Contents {
             keys: (all_keys - hold_records).unsigned_abs().saturating_sub(has_marker.into()),
             saved: count_saved(standby, keys).await?,
             waiting: waiting_keys(standby, keys).await?.len() as u64,
         };
-        Ok(Facts {
-            site: self.site.clone(),
-            known: known.iter().map(|found| (found.name.clone(), found.text())).collect(),
-            scope: own.and_then(|found| found.scope.clone()),
-            prefixes,
+        let plan = UnlinkPlan {
+            site: Site::standby(config),
+            link: link.clone(),
+            prefixes: own.and_then(Link::prefix_list).map(|prefixes| prefixes.join(", ")),
+            checkpoint: record.checkpoint.known(),
+            role: record.role(),
+            others: known.iter().map(|found| found.name.clone()).filter(|name| name != link).collect(),
             contents,
             guards: guards.context("the guards cannot be read")?,
             now_ms: now_ms(),
-            record,
+            is_removed: false,
+        };
+        let scope = own.and_then(|found| found.scope.clone());
+        Ok(StoredLink { record, known: known.iter().map(Link::text).collect(), scope, plan })
+    }
+
+    fn decide(&self, stored: &StoredLink, _: &Answers) -> Result<Decision<UnlinkPlan>> {
+        stored.check_is_unused().or_else(refuse)?;
+        let prompt = format!("Type {} to remove this record, anything else to cancel: ", self.link);
+        let loss = "It loses the record of the pair, and keeps the synchronized keys.";
+        let question = Question { prompt, expected: self.link.clone() }.changing(&self.config.standby.label(), loss);
+        Ok(Decision {
+            plan: stored.plan.clone(),
+            text: vec![stored.plan.plan_text()],
+            next: Ok(Next::Confirm(question)),
         })
     }
 
-    fn decide(&self, facts: &Facts) -> Result<UnlinkReport> {
-        Ok(UnlinkReport { plan: UnlinkPlan::new(&self.link, facts).or_else(refuse)?, is_removed: false })
-    }
-
-    fn plan_text(&self, report: &UnlinkReport) -> String {
-        report.plan.text()
-    }
-
-    async fn question(&self, _: &mut Self::Facts, _: &mut UnlinkReport) -> Result<Option<Question>> {
-        let prompt = format!("Type {} to remove this record, anything else to cancel: ", self.link);
-        let question = Question { prompt, expected: self.link.clone() };
-        Ok(Some(question.changing(&self.label, "It loses the record of the pair, and keeps the synchronized keys.")))
-    }
-
-    async fn execute(&self, facts: Facts, report: &mut UnlinkReport) -> Result<CommandOutcome> {
-        let Unlink { standby, keys, link, .. } = self;
-        let change = RoleChange::unlink(keys, facts.scope.as_ref(), report.plan.ends_role());
+    async fn execute(&self, facts: StoredLink, plan: &mut UnlinkPlan) -> Result<CommandOutcome> {
+        let Unlink { ref standby, ref keys, link, .. } = *self;
+        let change = RoleChange::unlink(keys, facts.scope.as_ref(), plan.ends_role());
         let committed = match migrated(standby, keys, &facts.record).await? {
             Some(decided) => commit(standby, &decided, &change).await,
             None => Ok(Committed::Outdated),
@@ -116,33 +107,12 @@ impl Change for Unlink {
         }
         // The records of the holds stay, so that a later pair of this name releases them at its promotion.
         for range in KeyRange::prefix(&keys.root).without(&[KeyRange::prefix(&keys.holds_prefix)]) {
-            let cleared = clear(standby, range, &self.marker()).await;
+            // This key keeps replicas of an earlier release from starting the link again.
+            let cleared = clear(standby, range, &link_role_key(keys)).await;
             cleared.context("part of the record was not removed; run the command again")?;
         }
-        report.is_removed = true;
+        plan.is_removed = true;
         Ok(CommandOutcome::Success)
-    }
-}
-
-impl Unlink {
-    /// A key that stays. It keeps replicas of an earlier release from starting the link again.
-    fn marker(&self) -> Bytes {
-        link_role_key(&self.keys)
-    }
-}
-
-struct UnlinkReport {
-    plan: UnlinkPlan,
-    is_removed: bool,
-}
-
-impl CommandReport for UnlinkReport {
-    fn text(&self) -> String {
-        if self.is_removed { "Removed.\n" } else { "" }.to_owned()
-    }
-
-    fn json(&self) -> serde_json::Value {
-        to_json(self.plan.json(self.is_removed))
     }
 }
 

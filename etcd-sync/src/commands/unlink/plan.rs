@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use crate::output::guards::staying_text;
 use crate::output::site::Site;
+use crate::output::{CommandReport, to_json};
 
 /// The reason why nothing is removed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -32,17 +33,31 @@ pub enum UnlinkRefusal {
 }
 
 /// The state of the cluster that has the link's record.
-pub struct Facts {
-    pub site: Site,
+pub struct StoredLink {
     pub record: ClusterSnapshot,
-    /// The name and the description of each link of the cluster.
-    pub known: Vec<(String, String)>,
-    /// The link's stored scope, and the prefixes in it.
+    /// The description of each link of the cluster.
+    pub known: Vec<String>,
     pub scope: Option<KeyValue>,
-    pub prefixes: Option<Vec<String>>,
-    pub contents: Contents,
-    pub guards: GuardStatus,
-    pub now_ms: UnixMs,
+    pub plan: UnlinkPlan,
+}
+
+impl StoredLink {
+    /// Refuses a link that is unknown or in use.
+    pub fn check_is_unused(&self) -> Result<(), UnlinkRefusal> {
+        let link = self.plan.link.clone();
+        if self.plan.contents.keys == 0 {
+            let known = if self.known.is_empty() { "none".to_owned() } else { self.known.join(", ") };
+            return Err(UnlinkRefusal::Unknown { link, known });
+        }
+        if let Some(leader) = self.record.candidates.first() {
+            let site = self.plan.site.clone();
+            return Err(UnlinkRefusal::SynchronizerRunning { site, link, holder: leader.holder.clone() });
+        }
+        match &self.record.open_run {
+            Some(run) => Err(UnlinkRefusal::OpenRun { link, run: printable(&run.value) }),
+            None => Ok(()),
+        }
+    }
 }
 
 /// The keys that belong to a link.
@@ -70,46 +85,16 @@ pub struct UnlinkPlan {
     pub contents: Contents,
     pub guards: GuardStatus,
     pub now_ms: UnixMs,
+    pub is_removed: bool,
 }
 
 impl UnlinkPlan {
-    /// Plans the removal, unless the link is unknown or in use.
-    pub fn new(link: &str, facts: &Facts) -> Result<UnlinkPlan, UnlinkRefusal> {
-        let link = link.to_owned();
-        if facts.contents.keys == 0 {
-            let known: Vec<&str> = facts.known.iter().map(|(_, text)| text.as_str()).collect();
-            let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-            return Err(UnlinkRefusal::Unknown { link, known });
-        }
-        if let Some(leader) = facts.record.candidates.first() {
-            return Err(UnlinkRefusal::SynchronizerRunning {
-                site: facts.site.clone(),
-                link,
-                holder: leader.holder.clone(),
-            });
-        }
-        if let Some(run) = &facts.record.open_run {
-            return Err(UnlinkRefusal::OpenRun { link, run: printable(&run.value) });
-        }
-        Ok(UnlinkPlan {
-            site: facts.site.clone(),
-            prefixes: facts.prefixes.as_ref().map(|prefixes| prefixes.join(", ")),
-            checkpoint: facts.record.checkpoint.known(),
-            role: facts.record.role(),
-            others: facts.known.iter().map(|(name, _)| name.clone()).filter(|name| *name != link).collect(),
-            contents: facts.contents.clone(),
-            guards: facts.guards.clone(),
-            now_ms: facts.now_ms,
-            link,
-        })
-    }
-
     /// Whether the cluster loses the standby role, because this is its last link.
     pub fn ends_role(&self) -> bool {
         self.others.is_empty() && self.role == Role::Standby
     }
 
-    pub fn text(&self) -> String {
+    pub fn plan_text(&self) -> String {
         let UnlinkPlan { link, contents, others, .. } = self;
         let cluster = self.site.or("this cluster");
         let Contents { keys, saved, waiting } = contents;
@@ -159,9 +144,15 @@ impl UnlinkPlan {
         });
         lines.join("\n") + "\n" + &staying_text(&self.guards)
     }
+}
 
-    pub fn json(&self, removed: bool) -> PlanJson<'_> {
-        PlanJson {
+impl CommandReport for UnlinkPlan {
+    fn text(&self) -> String {
+        if self.is_removed { "Removed.\n" } else { "" }.to_owned()
+    }
+
+    fn json(&self) -> serde_json::Value {
+        to_json(PlanJson {
             link: &self.link,
             prefixes: self.prefixes.as_deref(),
             checkpoint: self.checkpoint.as_ref(),
@@ -171,15 +162,15 @@ impl UnlinkPlan {
             pod_block: self.guards.has_pod_block,
             ends_role: self.ends_role(),
             others: &self.others,
-            removed,
-        }
+            removed: self.is_removed,
+        })
     }
 }
 
 /// The JSON document of `unlink`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct PlanJson<'a> {
+struct PlanJson<'a> {
     link: &'a str,
     prefixes: Option<&'a str>,
     checkpoint: Option<&'a Checkpoint>,
@@ -216,12 +207,13 @@ mod tests {
             contents: contents(0, 0),
             guards: GuardStatus::default(),
             now_ms: UnixMs(2_000),
+            is_removed: false,
         }
     }
 
     #[test]
     fn plan_lists_removed_data_and_remaining_links() {
-        let text = plan(Role::Standby, &["default"]).text();
+        let text = plan(Role::Standby, &["default"]).plan_text();
         assert_eq!(
             text,
             "Pair prod: /registry/\n\
@@ -229,13 +221,13 @@ mod tests {
              To remove: its record, 12 keys below /etcd-sync/prod/. Synchronized keys are not changed.\n\
              Remaining pairs: default.\n"
         );
-        let promoted = UnlinkPlan { contents: contents(1, 2), ..plan(Role::Primary, &[]) }.text();
+        let promoted = UnlinkPlan { contents: contents(1, 2), ..plan(Role::Primary, &[]) }.plan_text();
         assert!(promoted.contains("cannot rejoin") && promoted.contains("1 value saved"), "{promoted}");
         assert!(promoted.contains("waiting objects, such as volumes and claims (2)"), "{promoted}");
         // `activate` and `failover` are advised only if the link's primary is gone. A standby gets only `failover`,
         // because `activate` refuses to run there.
         assert!(promoted.contains("If it is gone, activate them first"), "{promoted}");
-        let standby = UnlinkPlan { contents: contents(0, 2), ..plan(Role::Standby, &[]) }.text();
+        let standby = UnlinkPlan { contents: contents(0, 2), ..plan(Role::Standby, &[]) }.plan_text();
         assert!(standby.contains("`etcd-sync failover --link prod`") && !standby.contains("activate"), "{standby}");
     }
 
