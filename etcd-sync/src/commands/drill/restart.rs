@@ -38,8 +38,8 @@ fn trial_of(plan: &ClusterPlan) -> Trial {
     let services =
         plan.services.iter().map(|service| format!("{} ({})", pods(service.pods.len()), service.selection.selector));
     let mut details = format!("would be restarted: {}", services.collect::<Vec<_>>().join(", "));
-    let left = plan.services.iter().flat_map(|service| &service.left).filter(|pod| pod.reason.needs_manual_restart());
-    let left: Vec<String> = left
+    let left: Vec<String> = plan
+        .manual_pods()
         .map(|pod| format!("{}/{} would not be restarted: {}", pod.namespace, pod.name, pod.reason.text()))
         .collect();
     let level = if left.is_empty() { Level::Pass } else { Level::Warn };

@@ -3,7 +3,6 @@
 pub mod flags;
 
 use anyhow::{Context, Result, bail};
-use common_runtime::countdown::Countdown;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_pair::preflight::sources::api_servers::address_flags;
@@ -11,16 +10,16 @@ use serde::Serialize;
 use serde_json::Value;
 
 use self::flags::RestartServicesArgs;
-use crate::commands::change::{self, Change};
+use crate::commands::change::{Operation, perform};
 use crate::kubernetes::flags::RestartConfig;
 use crate::kubernetes::restart::plan::{RestartPlan, RestartReport};
 use crate::kubernetes::restart::{self, Search};
-use crate::output::{CommandOutcome, CommandReport, Ending, Question, SetOnFailure, to_json};
+use crate::output::{Answers, CommandOutcome, CommandReport, Decision, Ending, Next, Question, SetOnFailure, to_json};
 
 /// Restarts the pods. Exits with code 1 if refused, or if pods are not ready in time. An unreachable cluster is an
 /// error, but the others are still restarted.
 pub async fn run(config: Config, options: RestartServicesArgs) -> Result<Ending> {
-    Ok(change::run(&RestartServices { config: &config, restart: &options.restart.into() }, options.confirm).await)
+    Ok(perform(&RestartServices { config: &config, restart: &options.restart.into() }, options.confirm).await)
 }
 
 struct RestartServices<'a> {
@@ -28,7 +27,7 @@ struct RestartServices<'a> {
     restart: &'a RestartConfig,
 }
 
-impl Change for RestartServices<'_> {
+impl Operation for RestartServices<'_> {
     type Facts = (Search, RestartPlan);
     type Plan = ServicesReport;
 
@@ -47,29 +46,28 @@ impl Change for RestartServices<'_> {
         Ok((search, plan))
     }
 
-    fn decide(&self, (_, plan): &Self::Facts) -> Result<ServicesReport> {
-        Ok(ServicesReport { plan: plan.clone(), result: None })
-    }
-
-    fn plan_text(&self, report: &ServicesReport) -> String {
-        report.plan.text()
-    }
-
-    async fn question(&self, _: &mut Self::Facts, report: &mut ServicesReport) -> Result<Option<Question>> {
-        let count = report.plan.count();
+    fn decide(&self, (_, plan): &Self::Facts, _: &Answers) -> Result<Decision<ServicesReport>> {
+        let count = plan.count();
         let prompt = format!("Type the number of pods ({count}) to restart them, anything else to cancel: ");
-        Ok((count > 0).then(|| Question { prompt, expected: count.to_string() }))
+        let next =
+            if count > 0 { Next::Confirm(Question { prompt, expected: count.to_string() }) } else { Next::Nothing };
+        let report = ServicesReport { plan: plan.clone(), refused: SetOnFailure, result: None };
+        Ok(Decision { plan: report, text: vec![plan.text()], next: Ok(next) })
     }
 
     async fn execute(&self, (search, plan): Self::Facts, report: &mut ServicesReport) -> Result<CommandOutcome> {
-        let _countdown = Countdown::start("waiting for the pods, at most", self.restart.timeout);
-        let result =
-            restart::execute(&search.clusters(), &plan, self.restart.timeout, &|step| tracing::info!("{step}")).await?;
-        outcome(&plan, Some(report.result.insert(result)))
+        report.result = Some(restart::execute(&search.clusters(), &plan, self.restart.timeout).await?);
+        self.outcome_of_plan(report)
     }
 
-    fn outcome_of_plan(&self, report: &ServicesReport) -> Result<CommandOutcome> {
-        outcome(&report.plan, None)
+    fn outcome_of_plan(&self, ServicesReport { plan, result, .. }: &ServicesReport) -> Result<CommandOutcome> {
+        let mut failed = plan.unreachable_clusters();
+        failed.extend(result.iter().flat_map(RestartReport::failed));
+        if !failed.is_empty() {
+            let failed = failed.join(", ");
+            bail!("the restart is incomplete in {failed} (see above); fix the cause, then run the command again");
+        }
+        Ok(CommandOutcome::success_if(!plan.needs_manual_restart() && result.iter().all(RestartReport::is_complete)))
     }
 
     fn refusal_effect(_: &Self::Plan) -> Option<&'static str> {
@@ -77,8 +75,10 @@ impl Change for RestartServices<'_> {
     }
 }
 
+#[derive(Serialize)]
 struct ServicesReport {
     plan: RestartPlan,
+    refused: SetOnFailure,
     result: Option<RestartReport>,
 }
 
@@ -88,27 +88,6 @@ impl CommandReport for ServicesReport {
     }
 
     fn json(&self) -> Value {
-        to_json(ServicesJson { plan: &self.plan, refused: SetOnFailure, result: self.result.as_ref() })
+        to_json(self)
     }
-}
-
-fn outcome(plan: &RestartPlan, report: Option<&RestartReport>) -> Result<CommandOutcome> {
-    let mut failed = plan.unreachable_clusters();
-    failed.extend(report.map(RestartReport::failed).unwrap_or_default());
-    if !failed.is_empty() {
-        bail!(
-            "the restart is incomplete in {} (see above); fix the cause, then run the command again",
-            failed.join(", ")
-        );
-    }
-    let is_complete = !plan.needs_manual_restart() && report.is_none_or(RestartReport::is_complete);
-    Ok(CommandOutcome::success_if(is_complete))
-}
-
-/// The JSON document of `restart-services`.
-#[derive(Serialize)]
-struct ServicesJson<'a> {
-    plan: &'a RestartPlan,
-    refused: SetOnFailure,
-    result: Option<&'a RestartReport>,
 }

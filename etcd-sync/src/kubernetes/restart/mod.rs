@@ -3,21 +3,23 @@
 pub mod plan;
 pub mod pods;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use common_kube::{Cluster, Error};
+use common_runtime::countdown::Countdown;
 use common_runtime::retry::{self, Retryable};
 use futures_util::future::join_all;
 use k8s_openapi::api::core::v1::Pod as ApiPod;
 use kube::Api;
 use kube::api::{DeleteParams, Preconditions};
 use tokio::time::{Instant, sleep};
+use tracing::info;
 
 use self::plan::{
-    ClusterPlan, ClusterReport, FailedPod, OwnerReport, PlannedPod, Pod, Progress, RestartCondition, RestartPlan,
-    RestartReport, Selection,
+    ClusterPlan, ClusterReport, DesiredReplicas, FailedPod, OwnerReport, PlannedPod, Pod, RestartCondition,
+    RestartPlan, RestartReport, Selection,
 };
 use self::pods::{desired_pods, mark_parallel, pods};
 use super::workloads::workloads;
@@ -95,49 +97,31 @@ impl Search {
 }
 
 /// Deletes the plan's pods by UID, and waits until their owners have enough ready pods again. A second call with the
-/// same plan does not delete the replacement pods. `progress` receives a line for each step. Failures within a cluster
-/// are part of the report.
+/// same plan does not delete the replacement pods. Failures within a cluster are part of the report.
 pub async fn execute(
     clusters: &[&Cluster],
     plan: &RestartPlan,
     limit: Duration,
-    progress: &(dyn Fn(&str) + Sync),
 ) -> Result<RestartReport, UnknownCluster> {
     let start = Instant::now();
-    let mut waits: HashMap<usize, Vec<RestartCondition>> = HashMap::new();
-    for wait in plan.restart_conditions() {
-        waits.entry(wait.cluster).or_default().push(wait);
+    let _countdown = Countdown::start("waiting for the pods, at most", limit);
+    let client_of = |part: &ClusterPlan| clusters.iter().find(|cluster| cluster.name() == part.cluster);
+    if let Some(part) = plan.clusters.iter().find(|part| client_of(part).is_none() && part.pods().next().is_some()) {
+        return Err(UnknownCluster(part.cluster.clone()));
     }
-    let mut parts = Vec::new();
-    for (at, part) in plan.clusters.iter().enumerate() {
-        let Some(waits) = waits.remove(&at) else {
-            parts.push((None, part, Vec::new()));
-            continue;
-        };
-        let cluster = clusters.iter().find(|cluster| cluster.name() == part.cluster);
-        let cluster = cluster.ok_or_else(|| UnknownCluster(part.cluster.clone()))?;
-        parts.push((Some(cluster), part, waits));
-    }
-    let done = parts.into_iter().map(|(cluster, part, waits)| async move {
-        match cluster {
-            Some(cluster) => restart(cluster, part, waits, limit, progress).await,
-            None => ClusterReport { cluster: part.cluster.clone(), ..ClusterReport::default() },
-        }
+    let done = plan.clusters.iter().map(async |part| match client_of(part) {
+        Some(cluster) => restart(cluster, part, limit).await,
+        None => ClusterReport { cluster: part.cluster.clone(), ..ClusterReport::default() },
     });
     let clusters = join_all(done).await;
-    Ok(RestartReport { clusters, limit_ms: milliseconds(limit), took_ms: milliseconds(start.elapsed()) })
+    Ok(RestartReport { clusters, limit_ms: limit.as_millis() as u64, took_ms: start.elapsed().as_millis() as u64 })
 }
 
-/// Deletes CoreDNS's pods and waits until new ones are ready.
-pub async fn restart_coredns(
-    cluster: &Cluster,
-    limit: Duration,
-    progress: &(dyn Fn(&str) + Sync),
-) -> Result<(RestartPlan, RestartReport), UnknownCluster> {
+/// Deletes CoreDNS's pods. Returns whether there were any, and new ones are ready within `limit`.
+pub async fn restart_coredns(cluster: &Cluster, limit: Duration) -> bool {
     let selection = Selection { selector: DNS_SELECTOR.to_owned(), namespace: Some(DNS_NAMESPACE.to_owned()) };
-    let plan = RestartPlan { clusters: vec![plan_cluster(cluster, vec![selection]).await] };
-    let report = execute(&[cluster], &plan, limit, progress).await?;
-    Ok((plan, report))
+    let plan = plan_cluster(cluster, vec![selection]).await;
+    plan.pods().next().is_some() && restart(cluster, &plan, limit).await.is_complete()
 }
 
 async fn plan_cluster(cluster: &Cluster, selections: Vec<Selection>) -> ClusterPlan {
@@ -155,42 +139,28 @@ async fn plan_cluster(cluster: &Cluster, selections: Vec<Selection>) -> ClusterP
     plan
 }
 
-async fn restart(
-    cluster: &Cluster,
-    part: &ClusterPlan,
-    waits: Vec<RestartCondition>,
-    limit: Duration,
-    progress: &(dyn Fn(&str) + Sync),
-) -> ClusterReport {
+async fn restart(cluster: &Cluster, part: &ClusterPlan, limit: Duration) -> ClusterReport {
     let mut report = ClusterReport { cluster: part.cluster.clone(), ..ClusterReport::default() };
-    for pod in part.services.iter().flat_map(|service| &service.pods) {
-        let pod_name = format!("{}/{}", pod.namespace, pod.name);
+    let mut undeleted = HashSet::new();
+    for pod in part.pods() {
+        let PlannedPod { namespace, name, uid, .. } = pod.clone();
         match delete(cluster, pod).await {
             Ok(true) => {
-                progress(&format!("{}: deleted pod {pod_name}", cluster.name()));
+                info!("{}: deleted pod {namespace}/{name}", cluster.name());
                 report.deleted += 1;
             }
             Ok(false) => report.gone += 1,
             Err(error) => {
-                let namespace = pod.namespace.clone();
-                let name = pod.name.clone();
-                let why = error.to_string();
-                report.failed.push(FailedPod { namespace, name, why });
+                undeleted.insert(uid);
+                report.failed.push(FailedPod { namespace, name, why: error.to_string() });
             }
         }
     }
     // Do not wait for the replacement of a pod that was not deleted.
-    let failed = |wait: &RestartCondition| {
-        report.failed.iter().any(|pod| pod.namespace == wait.namespace && waits_for_pod(part, wait, pod))
-    };
-    let waits: Vec<RestartCondition> = waits.into_iter().filter(|wait| !failed(wait)).collect();
-    let (owners, error) = await_owners(cluster, waits, limit, progress).await;
+    let mut waits = part.restart_conditions();
+    waits.retain(|wait| !wait.uids.iter().any(|uid| undeleted.contains(uid)));
+    let (owners, error) = await_owners(cluster, &waits, limit).await;
     ClusterReport { owners, error, ..report }
-}
-
-fn waits_for_pod(part: &ClusterPlan, wait: &RestartCondition, failed: &FailedPod) -> bool {
-    let mut pods = part.services.iter().flat_map(|service| &service.pods);
-    pods.any(|pod| pod.namespace == failed.namespace && pod.name == failed.name && wait.uids.contains(&pod.uid))
 }
 
 /// Deletes the pod if it has the planned UID and is not terminating. Returns whether it did.
@@ -220,65 +190,39 @@ async fn delete(cluster: &Cluster, pod: &PlannedPod) -> Result<bool, Error> {
 /// Waits for all owners, up to `limit`. Also returns the error of the last poll, if it failed.
 async fn await_owners(
     cluster: &Cluster,
-    waits: Vec<RestartCondition>,
+    waits: &[RestartCondition],
     limit: Duration,
-    progress: &(dyn Fn(&str) + Sync),
 ) -> (Vec<OwnerReport>, Option<String>) {
     let deadline = Instant::now() + limit;
-    let mut owners: Vec<OwnerReport> =
-        waits.iter().map(|wait| OwnerReport::new(wait, initial_progress(wait))).collect();
+    let before_first_poll = |wait| OwnerReport::new(wait, wait.progress(&[], DesiredReplicas::Unknown));
+    let mut owners: Vec<OwnerReport> = waits.iter().map(before_first_poll).collect();
     loop {
-        let mut failed = None;
-        match read_progress(cluster, &waits, &owners).await {
-            Ok(now) => {
-                for (owner, now) in owners.iter_mut().zip(now) {
-                    if owner.progress != now {
-                        owner.progress = now;
-                        let state = owner.waiting().unwrap_or_else(|| "restarted".to_owned());
-                        progress(&format!("{}: {}: {state}", cluster.name(), owner.title()));
-                    }
-                }
-            }
-            // Keep polling: the API server may be restarting or busy.
-            Err(error) if error.is_transient() => failed = Some(error.to_string()),
-            Err(error) => return (owners, Some(error.to_string())),
-        }
-        if owners.iter().all(|owner| owner.progress.is_finished()) {
-            return (owners, None);
-        }
-        if Instant::now() >= deadline {
-            return (owners, failed);
+        let error = update_progress(cluster, waits, &mut owners).await.err();
+        // Keep polling after a transient error, because the API server may be restarting or busy.
+        let is_final = error.as_ref().is_some_and(|error| !error.is_transient()) || Instant::now() >= deadline;
+        if is_final || owners.iter().all(|owner| owner.progress.is_finished()) {
+            return (owners, error.map(|error| error.to_string()));
         }
         sleep(POLL_INTERVAL.min(deadline - Instant::now())).await;
     }
 }
 
 /// Reads the progress of each unfinished owner.
-async fn read_progress(
+async fn update_progress(
     cluster: &Cluster,
     waits: &[RestartCondition],
-    owners: &[OwnerReport],
-) -> Result<Vec<Progress>, Error> {
+    owners: &mut [OwnerReport],
+) -> Result<(), Error> {
     let mut lists: BTreeMap<&Selection, Vec<Pod>> = BTreeMap::new();
-    let mut now = Vec::new();
-    for (wait, owner) in waits.iter().zip(owners) {
-        if owner.progress.is_finished() {
-            now.push(owner.progress.clone());
-            continue;
-        }
+    for (wait, owner) in waits.iter().zip(owners).filter(|(_, owner)| !owner.progress.is_finished()) {
         if !lists.contains_key(&wait.selection) {
             lists.insert(&wait.selection, pods(cluster, &wait.selection).await?);
         }
-        now.push(wait.progress(&lists[&wait.selection], desired_pods(cluster, wait).await?));
+        let now = wait.progress(&lists[&wait.selection], desired_pods(cluster, wait).await?);
+        if owner.progress != now {
+            owner.progress = now;
+            info!("{}: {}: {}", cluster.name(), owner.title(), owner.waiting().as_deref().unwrap_or("restarted"));
+        }
     }
-    Ok(now)
-}
-
-/// The progress before the first poll.
-fn initial_progress(wait: &RestartCondition) -> Progress {
-    Progress::Waiting { ready: 0, needed: wait.ready, missing: wait.pods(), unready: Vec::new(), deleting: Vec::new() }
-}
-
-fn milliseconds(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+    Ok(())
 }

@@ -3,11 +3,12 @@
 use std::collections::{BTreeSet, HashMap};
 
 use common_kube::{Cluster, Error};
-use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
+use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::api::apps::v1::ReplicaSet;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod as ApiPod, PodStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
-use kube::Api;
-use kube::api::ListParams;
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams};
+use kube::{Api, Resource};
 
 use super::plan::{DesiredReplicas, Owner, Pod, RestartCondition, Selection};
 use crate::kubernetes::list::list_all;
@@ -34,22 +35,38 @@ pub(crate) async fn pods(cluster: &Cluster, selection: &Selection) -> Result<Vec
 }
 
 pub(crate) async fn api_pods(cluster: &Cluster, selection: &Selection) -> Result<Vec<ApiPod>, Error> {
-    let api: Api<ApiPod> = match &selection.namespace {
-        Some(namespace) => Api::namespaced(cluster.client(), namespace),
-        None => Api::all(cluster.client()),
-    };
+    let api: Api<ApiPod> = selected_api(cluster, selection);
     let what = format!("list pods with {}", selection.selector);
     let request = async |page: ListParams| cluster.request(&what, api.list(&page.labels(&selection.selector))).await;
     list_all(request, Some).await
 }
 
+fn selected_api<K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>>(
+    cluster: &Cluster,
+    selection: &Selection,
+) -> Api<K> {
+    match &selection.namespace {
+        Some(namespace) => Api::namespaced(cluster.client(), namespace),
+        None => Api::all(cluster.client()),
+    }
+}
+
+/// Reads an object of the group `apps`, such as a Deployment.
+pub(crate) async fn workload(
+    cluster: &Cluster,
+    kind: &str,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<DynamicObject>, Error> {
+    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("apps", "v1", kind));
+    let api: Api<DynamicObject> = Api::namespaced_with(cluster.client(), namespace, &resource);
+    cluster.request(&format!("read {kind} {namespace}/{name}"), api.get_opt(name)).await
+}
+
 /// Maps each ReplicaSet's UID to its controller. The pod selector also matches the ReplicaSets, because they carry
 /// their pods' labels.
 async fn deployments(cluster: &Cluster, selection: &Selection) -> Result<HashMap<String, Owner>, Error> {
-    let api: Api<ReplicaSet> = match &selection.namespace {
-        Some(namespace) => Api::namespaced(cluster.client(), namespace),
-        None => Api::all(cluster.client()),
-    };
+    let api: Api<ReplicaSet> = selected_api(cluster, selection);
     let what = format!("list replicasets with {}", selection.selector);
     let request =
         async |page: ListParams| cluster.request(&what, api.list_metadata(&page.labels(&selection.selector))).await;
@@ -63,11 +80,8 @@ pub(crate) async fn mark_parallel(cluster: &Cluster, pods: &mut [Pod]) -> Result
     let sets: BTreeSet<(String, Owner)> =
         blocking.filter_map(|pod| Some((pod.namespace.clone(), pod.owner.clone()?))).collect();
     for (namespace, owner) in sets.into_iter().filter(|(_, owner)| is_in_apps_group(owner)) {
-        let api = Api::<StatefulSet>::namespaced(cluster.client(), &namespace);
-        let set =
-            cluster.request(&format!("read StatefulSet {namespace}/{}", owner.name), api.get_opt(&owner.name)).await?;
-        let is_parallel =
-            set.and_then(|set| set.spec?.pod_management_policy).is_some_and(|policy| policy == "Parallel");
+        let set = workload(cluster, &owner.kind, &namespace, &owner.name).await?;
+        let is_parallel = set.is_some_and(|set| set.data["spec"]["podManagementPolicy"] == "Parallel");
         for pod in pods.iter_mut().filter(|pod| pod.owner.as_ref() == Some(&owner)) {
             pod.is_parallel = is_parallel;
         }
@@ -77,38 +91,18 @@ pub(crate) async fn mark_parallel(cluster: &Cluster, pods: &mut [Pod]) -> Result
 
 /// The owner's desired number of pods.
 pub(crate) async fn desired_pods(cluster: &Cluster, wait: &RestartCondition) -> Result<DesiredReplicas, Error> {
-    let owner = &wait.owner;
-    let client = cluster.client();
-    let namespace = &wait.namespace;
-    if !is_in_apps_group(owner) {
-        return Ok(DesiredReplicas::Unknown);
-    }
-    let name = &owner.name;
-    let what = format!("read {} {namespace}/{}", owner.kind, owner.name);
-    let (meta, wanted) = match owner.kind.as_str() {
-        "Deployment" => {
-            let found = cluster.request(&what, Api::<Deployment>::namespaced(client, namespace).get_opt(name)).await?;
-            found.map(|found| (found.metadata, found.spec.and_then(|spec| spec.replicas)))
-        }
-        "StatefulSet" => {
-            let found = cluster.request(&what, Api::<StatefulSet>::namespaced(client, namespace).get_opt(name)).await?;
-            found.map(|found| (found.metadata, found.spec.and_then(|spec| spec.replicas)))
-        }
-        "ReplicaSet" => {
-            let found = cluster.request(&what, Api::<ReplicaSet>::namespaced(client, namespace).get_opt(name)).await?;
-            found.map(|found| (found.metadata, found.spec.and_then(|spec| spec.replicas)))
-        }
-        "DaemonSet" => {
-            let found = cluster.request(&what, Api::<DaemonSet>::namespaced(client, namespace).get_opt(name)).await?;
-            found.map(|found| (found.metadata, found.status.map(|status| status.desired_number_scheduled)))
-        }
+    let RestartCondition { owner, namespace, .. } = wait;
+    let field = match owner.kind.as_str() {
+        "Deployment" | "StatefulSet" | "ReplicaSet" if is_in_apps_group(owner) => "/spec/replicas",
+        "DaemonSet" if is_in_apps_group(owner) => "/status/desiredNumberScheduled",
         _ => return Ok(DesiredReplicas::Unknown),
-    }
-    .unwrap_or_default();
-    if meta.uid.as_ref() != Some(&owner.uid) {
+    };
+    let found = workload(cluster, &owner.kind, namespace, &owner.name).await?;
+    let Some(found) = found.filter(|found| found.metadata.uid.as_ref() == Some(&owner.uid)) else {
         return Ok(DesiredReplicas::Gone);
-    }
-    Ok(wanted.and_then(|pods| u64::try_from(pods).ok()).map_or(DesiredReplicas::Unknown, DesiredReplicas::Pods))
+    };
+    let wanted = found.data.pointer(field).and_then(serde_json::Value::as_u64);
+    Ok(wanted.map_or(DesiredReplicas::Unknown, DesiredReplicas::Pods))
 }
 
 /// Whether a pod is ready and not terminating.

@@ -195,9 +195,8 @@ pub async fn await_lookup_in_pod(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> 
         }
         if !dns.is_drill() && restarted_at.elapsed() >= COREDNS_RESTART_INTERVAL {
             info!("inside the cluster {} is {resolved}: restarting CoreDNS", target.name);
-            let (plan, report) = restart_coredns(cluster, COREDNS_TIMEOUT, &|line| info!("{line}")).await?;
+            restarts += u64::from(restart_coredns(cluster, COREDNS_TIMEOUT).await);
             restarted_at = Instant::now();
-            restarts += u64::from(plan.count() > 0 && report.is_complete());
         }
         tokio::time::sleep(PAUSE).await;
     }

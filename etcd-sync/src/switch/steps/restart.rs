@@ -1,12 +1,10 @@
 //! The steps that restart services which cache old state.
 
 use anyhow::{Context as _, Result};
-use common_runtime::countdown::Countdown;
 use common_runtime::shell;
 use common_text::count;
 use etcd_sync_model::journal::redact::redacted_command;
 use etcd_sync_model::journal::{Action, Details, SkipReason, Step, StepOutcome};
-use tracing::info;
 
 use crate::kubernetes::restart::plan::{ELASTICSEARCH, OwnerReport};
 use crate::kubernetes::restart::{self, Search};
@@ -68,14 +66,11 @@ pub async fn restart_services(context: &Context<'_>, step: Step, journal: &mut J
     }
     let hook_error = before_elasticsearch(context, &mut restart_note, journal).await?;
     let plan = restart_note.plan;
-    let _countdown = Countdown::start("waiting for the pods, at most", config.timeout);
-    let report = restart::execute(&search.clusters(), &plan, config.timeout, &|line| info!("{line}")).await?;
+    let report = restart::execute(&search.clusters(), &plan, config.timeout).await?;
     let mut problems: Vec<String> = Vec::new();
     for part in &plan.clusters {
         problems.extend(part.error.as_ref().map(|error| format!("{}: {error}", part.cluster)));
-        let left =
-            part.services.iter().flat_map(|service| &service.left).filter(|pod| pod.reason.needs_manual_restart());
-        problems.extend(left.map(|pod| format!("{}/{} {}", pod.namespace, pod.name, pod.reason.text())));
+        problems.extend(part.manual_pods().map(|pod| format!("{}/{} {}", pod.namespace, pod.name, pod.reason.text())));
     }
     let describe = |(cluster, owner): (&str, &OwnerReport)| {
         format!("{cluster}: {}: {}", owner.title(), owner.waiting().unwrap_or_default())

@@ -336,10 +336,10 @@ async fn execute_twice(site: &Site) -> Result<()> {
     ensure!(made.count() == 4, "{made:?}");
     // Round-trip the plan through JSON, as the journal does.
     let kept = serde_json::from_str(&serde_json::to_string(&made)?)?;
-    let first = execute(&[&cluster], &made, WAIT_TIMEOUT, &|_| {}).await?;
+    let first = execute(&[&cluster], &made, WAIT_TIMEOUT).await?;
     ensure!(first.is_complete() && first.clusters[0].deleted == 4, "{first:?}");
     let after = site.ready(ES).await?;
-    let second = execute(&[&cluster], &kept, WAIT_TIMEOUT, &|_| {}).await?;
+    let second = execute(&[&cluster], &kept, WAIT_TIMEOUT).await?;
     ensure!(second.is_complete() && second.clusters[0].deleted == 0 && second.clusters[0].gone == 4, "{second:?}");
     ensure!(site.ready(ES).await? == after, "pods of the second generation were deleted");
     ensure!(site.deletions()? >= 4, "{}", site.deletions()?);
@@ -349,14 +349,14 @@ async fn execute_twice(site: &Site) -> Result<()> {
     let web = format!("/apis/apps/v1/namespaces/{SYSTEM}/deployments/web");
     let image = json!({"spec": {"replicas": 1, "template": {"metadata": {"annotations": {"round": "2"}}}}});
     site.api().patch(&web, &image).await?;
-    let rolled = execute(&[&cluster], &made, WAIT_TIMEOUT, &|_| {}).await?;
+    let rolled = execute(&[&cluster], &made, WAIT_TIMEOUT).await?;
     ensure!(rolled.is_complete(), "{rolled:?}");
     // A deleted Deployment is not waited for.
     let made = plan(&cluster, &labels).await;
     site.api().delete(&web).await?;
-    let gone = execute(&[&cluster], &made, WAIT_TIMEOUT, &|_| {}).await?;
+    let gone = execute(&[&cluster], &made, WAIT_TIMEOUT).await?;
     ensure!(gone.is_complete() && gone.text().contains("Deployment/web: deleted since the plan"), "{}", gone.text());
-    let other = execute(&[], &made, WAIT_TIMEOUT, &|_| {}).await.unwrap_err();
+    let other = execute(&[], &made, WAIT_TIMEOUT).await.unwrap_err();
     ensure!(other.to_string().contains("includes the cluster standby"), "{other}");
     Ok(())
 }
@@ -388,8 +388,7 @@ async fn check_lookups(site: &Site) -> Result<()> {
     let absent = nslookup(&cluster, &absent, "a").await.unwrap_err();
     ensure!(absent.to_string().contains("has no ready pod"), "{absent}");
 
-    let (plan, report) = restart_coredns(&cluster, WAIT_TIMEOUT, &|_| {}).await?;
-    ensure!(plan.count() == 2 && report.is_complete(), "{}", report.text());
+    ensure!(restart_coredns(&cluster, WAIT_TIMEOUT).await, "CoreDNS was not restarted");
     let after = site.ready("k8s-app=kube-dns").await?;
     ensure!(after.len() == 2 && after.is_disjoint(&before), "{before:?} {after:?}");
     Ok(())

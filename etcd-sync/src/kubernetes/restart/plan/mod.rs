@@ -155,8 +155,6 @@ impl SkipReason {
 /// The condition under which an owner counts as restarted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestartCondition {
-    /// Index of the cluster in the plan.
-    pub cluster: usize,
     pub selection: Selection,
     pub namespace: String,
     pub owner: Owner,
@@ -216,24 +214,49 @@ impl ClusterPlan {
     /// Adds the pods that match a selector.
     pub fn add(&mut self, selection: Selection, mut found: Vec<Pod>) {
         found.sort_by(|a, b| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
-        let planned_pods: BTreeSet<&str> =
-            self.services.iter().flat_map(|service| &service.pods).map(|pod| pod.uid.as_str()).collect();
+        let planned_uids: BTreeSet<&str> = self.pods().map(|pod| pod.uid.as_str()).collect();
         let mut pods = Vec::new();
         let mut left = Vec::new();
-        let blocked: Vec<bool> = found.iter().map(|pod| stateful_set::is_blocked(pod, &found)).collect();
-        for (pod, is_blocked) in found.into_iter().zip(blocked) {
-            match restartable_owner(&pod, &planned_pods) {
-                Ok(_) if is_blocked => {
-                    left.push(SkippedPod { namespace: pod.namespace, name: pod.name, reason: SkipReason::Blocked });
+        for pod in &found {
+            let Pod { namespace, name, uid, ready, .. } = pod.clone();
+            match restartable_owner(pod, &planned_uids) {
+                Ok(_) if stateful_set::is_blocked(pod, &found) => {
+                    left.push(SkippedPod { namespace, name, reason: SkipReason::Blocked });
                 }
-                Ok(owner) => {
-                    let Pod { namespace, name, uid, ready, .. } = pod;
-                    pods.push(PlannedPod { namespace, name, uid, owner, ready });
-                }
-                Err(reason) => left.push(SkippedPod { namespace: pod.namespace, name: pod.name, reason }),
+                Ok(owner) => pods.push(PlannedPod { namespace, name, uid, owner, ready }),
+                Err(reason) => left.push(SkippedPod { namespace, name, reason }),
             }
         }
         self.services.push(ServicePlan { selection, pods, left });
+    }
+
+    /// The pods to delete.
+    pub fn pods(&self) -> impl Iterator<Item = &PlannedPod> {
+        self.services.iter().flat_map(|service| &service.pods)
+    }
+
+    /// The matching pods that the operator must restart by hand.
+    pub fn manual_pods(&self) -> impl Iterator<Item = &SkippedPod> {
+        self.services.iter().flat_map(|service| &service.left).filter(|pod| pod.reason.needs_manual_restart())
+    }
+
+    /// The conditions to wait for: one for each owner, in plan order.
+    pub fn restart_conditions(&self) -> Vec<RestartCondition> {
+        let mut waits: Vec<RestartCondition> = Vec::new();
+        for ServicePlan { selection, pods, .. } in &self.services {
+            for PlannedPod { namespace, uid, owner, ready, .. } in pods.iter().cloned() {
+                let is_same = |wait: &&mut RestartCondition| wait.selection == *selection && wait.owner == owner;
+                let ready = u64::from(ready);
+                if let Some(wait) = waits.iter_mut().find(is_same) {
+                    wait.uids.insert(uid);
+                    wait.ready += ready;
+                } else {
+                    let selection = selection.clone();
+                    waits.push(RestartCondition { selection, namespace, owner, uids: [uid].into(), ready });
+                }
+            }
+        }
+        waits
     }
 }
 
@@ -257,11 +280,9 @@ fn restartable_owner(pod: &Pod, planned_uids: &BTreeSet<&str>) -> Result<Owner, 
 }
 
 impl RestartPlan {
-    /// Every pod to delete, with the index of its cluster.
-    pub fn pods(&self) -> impl Iterator<Item = (usize, &PlannedPod)> {
-        let services =
-            self.clusters.iter().enumerate().flat_map(|(at, cluster)| cluster.services.iter().map(move |s| (at, s)));
-        services.flat_map(|(at, service)| service.pods.iter().map(move |pod| (at, pod)))
+    /// Every pod to delete.
+    pub fn pods(&self) -> impl Iterator<Item = &PlannedPod> {
+        self.clusters.iter().flat_map(ClusterPlan::pods)
     }
 
     /// How many pods are to be deleted.
@@ -277,8 +298,7 @@ impl RestartPlan {
 
     /// Whether the operator must restart any matching pod by hand.
     pub fn needs_manual_restart(&self) -> bool {
-        let mut services = self.clusters.iter().flat_map(|cluster| &cluster.services);
-        services.any(|service| service.left.iter().any(|pod| pod.reason.needs_manual_restart()))
+        self.clusters.iter().any(|cluster| cluster.manual_pods().next().is_some())
     }
 
     /// The names of the clusters that could not be queried.
@@ -298,35 +318,6 @@ impl RestartPlan {
         let new = found.clusters.into_iter().filter(|part| !self.covers(&part.cluster)).collect::<Vec<_>>();
         self.clusters.retain(|part| new.iter().all(|new| new.cluster != part.cluster));
         self.clusters.extend(new);
-    }
-
-    /// The conditions to wait for: one for each owner, in plan order.
-    pub fn restart_conditions(&self) -> Vec<RestartCondition> {
-        let mut waits: Vec<RestartCondition> = Vec::new();
-        for (cluster, plan) in self.clusters.iter().enumerate() {
-            for ServicePlan { selection, pods, .. } in &plan.services {
-                for PlannedPod { namespace, uid, owner, ready, .. } in pods {
-                    let same = |wait: &RestartCondition| {
-                        (wait.cluster, &wait.selection, &wait.namespace, &wait.owner)
-                            == (cluster, selection, namespace, owner)
-                    };
-                    let at = waits.iter().position(same).unwrap_or_else(|| {
-                        waits.push(RestartCondition {
-                            cluster,
-                            selection: selection.clone(),
-                            namespace: namespace.clone(),
-                            owner: owner.clone(),
-                            uids: BTreeSet::new(),
-                            ready: 0,
-                        });
-                        waits.len() - 1
-                    });
-                    waits[at].uids.insert(uid.clone());
-                    waits[at].ready += u64::from(*ready);
-                }
-            }
-        }
-        waits
     }
 }
 

@@ -29,7 +29,7 @@ fn plan(pods: Vec<Pod>) -> RestartPlan {
 }
 
 fn wait(pods: Vec<Pod>) -> RestartCondition {
-    let mut waits = plan(pods).restart_conditions();
+    let mut waits = plan(pods).clusters[0].restart_conditions();
     assert_eq!(waits.len(), 1, "{waits:?}");
     waits.remove(0)
 }
@@ -134,7 +134,7 @@ fn resumed_restart_selects_pods_again_only_in_previously_unreachable_clusters() 
     assert!(kept.covers("east") && kept.unreachable_clusters().is_empty(), "{kept:?}");
     // The replacement pods are not added to the plan.
     kept.merge(asked("3"));
-    assert_eq!(kept.pods().map(|(_, pod)| pod.uid.as_str()).collect::<Vec<_>>(), ["1", "2"]);
+    assert_eq!(kept.pods().map(|pod| pod.uid.as_str()).collect::<Vec<_>>(), ["1", "2"]);
 }
 
 #[test]
@@ -259,7 +259,7 @@ fn pods_that_their_stateful_set_would_not_replace_are_not_deleted() {
         (pods[stuck].node_lost, pods[stuck].deleting) = (node_lost, !node_lost);
         let other_set = pod("logs-5", "logs-5", Some(("StatefulSet", "logs")));
         let plan = plan([&pods[..], &[other_set]].concat());
-        plan.pods().map(|(_, pod)| pod.name.as_str()).collect::<Vec<_>>().join(" ")
+        plan.pods().map(|pod| pod.name.as_str()).collect::<Vec<_>>().join(" ")
     };
     for node_lost in [false, true] {
         assert_eq!(restarted(0, node_lost, false), "logs-5");

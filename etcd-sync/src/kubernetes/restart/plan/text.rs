@@ -15,7 +15,7 @@ impl RestartPlan {
         let mut text = match self.count() {
             0 => "No pods to restart.\n".to_owned(),
             pods => {
-                let owners = self.restart_conditions().len() as u64;
+                let owners = self.clusters.iter().flat_map(ClusterPlan::restart_conditions).count() as u64;
                 let message = format!(
                     "{} of {} will be deleted, so that new ones start:",
                     count(pods, "pod"),
@@ -38,7 +38,7 @@ impl ClusterPlan {
         }
         text.push_str(&format!("{}\n", self.cluster));
         let mut owners: Vec<(&str, &Owner, Vec<&PlannedPod>)> = Vec::new();
-        for pod in self.services.iter().flat_map(|service| &service.pods) {
+        for pod in self.pods() {
             match owners.iter_mut().find(|(space, owner, _)| (*space, *owner) == (&pod.namespace, &pod.owner)) {
                 Some((_, _, pods)) => pods.push(pod),
                 None => owners.push((&pod.namespace, &pod.owner, vec![pod])),
