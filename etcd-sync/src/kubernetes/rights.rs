@@ -6,61 +6,34 @@ use k8s_openapi::api::authorization::v1::{ResourceAttributes, SelfSubjectAccessR
 use kube::Api;
 use kube::api::PostParams;
 
-/// A permission that the synchronizer, a drill or a switch uses on the standby.
-struct Right {
-    description: &'static str,
-    verb: &'static str,
-    group: &'static str,
-    resource: &'static str,
-    subresource: &'static str,
-    /// Empty for all namespaces.
-    namespace: &'static str,
-}
-
-const DELETE_PODS: Right = Right {
-    description: "delete pods in kube-system",
-    verb: "delete",
-    group: "",
-    resource: "pods",
-    subresource: "",
-    namespace: "kube-system",
-};
+/// A permission that the synchronizer, a drill or a switch uses on the standby: its description, verb, resource and
+/// namespace. An empty namespace means all.
+struct Right(&'static str, &'static str, &'static str, &'static str);
 
 const RIGHTS: [Right; 5] = [
-    Right {
-        description: "list all resources",
-        verb: "list",
-        group: "*",
-        resource: "*",
-        subresource: "",
-        namespace: "",
-    },
-    DELETE_PODS,
-    Right { description: "delete pods in cpaas-system", namespace: "cpaas-system", ..DELETE_PODS },
-    Right {
-        description: "run commands in pods",
-        verb: "create",
-        subresource: "exec",
-        namespace: "cpaas-system",
-        ..DELETE_PODS
-    },
-    Right { description: "create Secrets in kube-system", verb: "create", resource: "secrets", ..DELETE_PODS },
+    Right("list all resources", "list", "*", ""),
+    Right("delete pods in kube-system", "delete", "pods", "kube-system"),
+    Right("delete pods in cpaas-system", "delete", "pods", "cpaas-system"),
+    Right("run commands in pods", "create", "pods/exec", "cpaas-system"),
+    Right("create Secrets in kube-system", "create", "secrets", "kube-system"),
 ];
 
 /// Describes each right that the cluster's user has. A review stores nothing.
 pub async fn granted(cluster: &Cluster) -> Result<Vec<&'static str>, Error> {
     let answers = try_join_all(RIGHTS.iter().map(|right| is_granted(cluster, right))).await?;
     let granted = RIGHTS.iter().zip(answers).filter(|(_, is_granted)| *is_granted);
-    Ok(granted.map(|(right, _)| right.description).collect())
+    Ok(granted.map(|(Right(description, ..), _)| *description).collect())
 }
 
-async fn is_granted(cluster: &Cluster, right: &Right) -> Result<bool, Error> {
+async fn is_granted(cluster: &Cluster, &Right(_, verb, resource, namespace): &Right) -> Result<bool, Error> {
+    let group = if resource == "*" { "*" } else { "" };
+    let (resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));
     let attributes = ResourceAttributes {
-        verb: Some(right.verb.to_owned()),
-        group: Some(right.group.to_owned()),
-        resource: Some(right.resource.to_owned()),
-        subresource: Some(right.subresource.to_owned()),
-        namespace: Some(right.namespace.to_owned()),
+        verb: Some(verb.to_owned()),
+        group: Some(group.to_owned()),
+        resource: Some(resource.to_owned()),
+        subresource: Some(subresource.to_owned()),
+        namespace: Some(namespace.to_owned()),
         ..ResourceAttributes::default()
     };
     let spec = SelfSubjectAccessReviewSpec { resource_attributes: Some(attributes), ..Default::default() };

@@ -5,18 +5,17 @@ pub mod plan;
 use std::time::Duration;
 
 use common_kube::Cluster;
-use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Status};
 use kube::Api;
 use kube::api::AttachParams;
 use kube::core::Selector;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-use self::plan::{Nslookup, PodKind, PodRef};
+use self::plan::{Nslookup, PodRef};
 use super::restart::plan::Selection;
-use super::restart::pods::{api_pods, is_ready};
+use super::restart::pods::{api_pods, is_ready, workload};
 
 /// Time limit for nslookup, which tries every server several times.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -103,26 +102,12 @@ async fn read_output(stream: Option<impl AsyncRead + Unpin>) -> std::io::Result<
 async fn find(cluster: &Cluster, wanted: &PodRef) -> Result<Pod, LookupError> {
     let PodRef { namespace, kind, name } = wanted;
     let none = || LookupError::NoPod { cluster: cluster.name().to_owned(), pod: wanted.to_string() };
-    let client = cluster.client();
-    let what = format!("read {wanted}");
-    let selector: Option<LabelSelector> = match kind {
-        PodKind::Pod => {
-            let pod = cluster.request(&what, Api::<Pod>::namespaced(client, namespace).get_opt(name)).await?;
-            return pod.filter(is_ready).ok_or_else(none);
-        }
-        PodKind::Deployment => {
-            let found = cluster.request(&what, Api::<Deployment>::namespaced(client, namespace).get_opt(name)).await?;
-            found.and_then(|found| Some(found.spec?.selector))
-        }
-        PodKind::StatefulSet => {
-            let found = cluster.request(&what, Api::<StatefulSet>::namespaced(client, namespace).get_opt(name)).await?;
-            found.and_then(|found| Some(found.spec?.selector))
-        }
-        PodKind::DaemonSet => {
-            let found = cluster.request(&what, Api::<DaemonSet>::namespaced(client, namespace).get_opt(name)).await?;
-            found.and_then(|found| Some(found.spec?.selector))
-        }
-    };
+    if *kind == "Pod" {
+        let api = Api::<Pod>::namespaced(cluster.client(), namespace);
+        return cluster.request(&format!("read {wanted}"), api.get_opt(name)).await?.filter(is_ready).ok_or_else(none);
+    }
+    let found = workload(cluster, kind, namespace, name).await?;
+    let selector = found.and_then(|found| LabelSelector::deserialize(&found.data["spec"]["selector"]).ok());
     let selector = selector.and_then(|selector| Selector::try_from(selector).ok()).ok_or_else(none)?;
     let selection = Selection { selector: selector.to_string(), namespace: Some(namespace.clone()) };
     api_pods(cluster, &selection).await?.into_iter().find(is_ready).ok_or_else(none)

@@ -7,6 +7,8 @@ use std::str::FromStr;
 
 use serde::Serialize;
 
+const KINDS: [&str; 4] = ["Pod", "Deployment", "StatefulSet", "DaemonSet"];
+
 /// The parsed output of `nslookup NAME`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -22,29 +24,10 @@ pub struct Nslookup {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodRef {
     pub namespace: String,
-    pub kind: PodKind,
+    /// Such as `Deployment`.
+    pub kind: &'static str,
     /// The name of the pod or of its owner. For an owner, one of its ready pods is used.
     pub name: String,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PodKind {
-    Pod,
-    Deployment,
-    StatefulSet,
-    DaemonSet,
-}
-
-impl PodKind {
-    /// The resource name in API paths.
-    pub fn plural(self) -> &'static str {
-        match self {
-            PodKind::Pod => "pods",
-            PodKind::Deployment => "deployments",
-            PodKind::StatefulSet => "statefulsets",
-            PodKind::DaemonSet => "daemonsets",
-        }
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -56,25 +39,17 @@ impl FromStr for PodRef {
 
     fn from_str(text: &str) -> Result<PodRef, InvalidPodRef> {
         let parts: Vec<&str> = text.split('/').collect();
-        let kind = match parts.get(1).copied().unwrap_or_default() {
-            "pods" | "pod" => Some(PodKind::Pod),
-            "deployments" | "deployment" => Some(PodKind::Deployment),
-            "statefulsets" | "statefulset" => Some(PodKind::StatefulSet),
-            "daemonsets" | "daemonset" => Some(PodKind::DaemonSet),
-            _ => None,
-        };
-        match (parts.as_slice(), kind) {
-            ([namespace, _, name], Some(kind)) if !namespace.is_empty() && !name.is_empty() => {
-                Ok(PodRef { namespace: (*namespace).to_owned(), kind, name: (*name).to_owned() })
-            }
-            _ => Err(InvalidPodRef),
-        }
+        let [namespace, kind, name] = parts[..] else { return Err(InvalidPodRef) };
+        let singular = kind.strip_suffix('s').unwrap_or(kind);
+        let kind = KINDS.into_iter().find(|known| known.to_lowercase() == singular);
+        let kind = kind.filter(|_| !namespace.is_empty() && !name.is_empty()).ok_or(InvalidPodRef)?;
+        Ok(PodRef { namespace: namespace.to_owned(), kind, name: name.to_owned() })
     }
 }
 
 impl fmt::Display for PodRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}/{}", self.namespace, self.kind.plural(), self.name)
+        write!(f, "{}/{}s/{}", self.namespace, self.kind.to_lowercase(), self.name)
     }
 }
 
@@ -229,10 +204,7 @@ mod tests {
     #[test]
     fn pod_reference_needs_namespace_kind_and_name() {
         let sentry: PodRef = "cpaas-system/deployment/sentry".parse().unwrap();
-        assert_eq!(
-            (sentry.kind, sentry.to_string().as_str()),
-            (PodKind::Deployment, "cpaas-system/deployments/sentry")
-        );
+        assert_eq!((sentry.kind, sentry.to_string().as_str()), ("Deployment", "cpaas-system/deployments/sentry"));
         for bad in ["", "sentry", "a/deployments", "a/jobs/b", "a/pods/b/c", "/pods/b", "a/pods/"] {
             assert!(bad.parse::<PodRef>().is_err(), "{bad}");
         }

@@ -3,11 +3,11 @@
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::waiting::VOLUMES;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_model::journal::VolumePods;
+use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::pair::Pair;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
@@ -30,14 +30,12 @@ impl VolumeReader<'_> {
     /// The claims of the volumes that wait on the standby.
     pub async fn waiting_claims(self, pair: &Pair) -> Result<Claims, Error> {
         let mut claims = Claims::default();
-        for live in self.scope.ranges_below(VOLUMES) {
-            let range = pair.keys.waiting_range(&live);
-            let add = |entry: KeyValue| {
-                let volume = KeyValue { key: entry.key.slice(pair.keys.waiting_prefix.len()..), ..entry };
-                claims.add_volume(&self.encryption.keyring, &volume);
-            };
-            self.for_each(&pair.standby, range, add).await?;
-        }
+        let ranges = self.scope.ranges_below(VOLUMES).iter().map(|live| pair.keys.waiting_range(live)).collect();
+        let add = |entry: KeyValue| {
+            let volume = KeyValue { key: entry.key.slice(pair.keys.waiting_prefix.len()..), ..entry };
+            claims.add_volume(&self.encryption.keyring, &volume);
+        };
+        self.for_each(&pair.standby, ranges, add).await?;
         Ok(claims)
     }
 
@@ -46,14 +44,12 @@ impl VolumeReader<'_> {
         let keyring = &self.encryption.keyring;
         let kinds = Kinds::default();
         let mut claims = Claims::default();
-        for range in self.scope.ranges_below(VOLUMES) {
-            let add = |volume: KeyValue| {
-                if self.scope.in_scope(&volume.key) && !content::is_filtered(self.scope, &kinds, keyring, &volume) {
-                    claims.add_volume(keyring, &volume);
-                }
-            };
-            self.for_each(&pair.primary, range, add).await?;
-        }
+        let add = |volume: KeyValue| {
+            if self.scope.in_scope(&volume.key) && !content::is_filtered(self.scope, &kinds, keyring, &volume) {
+                claims.add_volume(keyring, &volume);
+            }
+        };
+        self.for_each(&pair.primary, self.scope.ranges_below(VOLUMES), add).await?;
         Ok(claims)
     }
 
@@ -70,25 +66,23 @@ impl VolumeReader<'_> {
 
     pub async fn cordons(self, etcd: &Etcd) -> Result<Cordons, Error> {
         let mut cordons = Cordons::default();
-        for range in self.scope.ranges_below(NODES) {
-            self.for_each(etcd, range, |node| cordons.add_node(&self.encryption.keyring, &node)).await?;
-        }
+        let add = |node| cordons.add_node(&self.encryption.keyring, &node);
+        self.for_each(etcd, self.scope.ranges_below(NODES), add).await?;
         Ok(cordons)
     }
 
     async fn pods_in(self, etcd: &Etcd, claims: &Claims, range: KeyRange) -> Result<VolumePods, Error> {
         let mut pods = VolumePods::default();
-        match self.for_each(etcd, range, |pod| add_pod(&mut pods, &self.encryption.keyring, claims, &pod)).await {
+        match self.for_each(etcd, vec![range], |pod| add_pod(&mut pods, &self.encryption.keyring, claims, &pod)).await {
             Ok(()) => Ok(pods),
             Err(Error::PermissionDenied { .. }) => Ok(VolumePods::unknown()),
             Err(error) => Err(error),
         }
     }
 
-    async fn for_each(self, etcd: &Etcd, range: KeyRange, mut visit: impl FnMut(KeyValue)) -> Result<(), Error> {
-        let mut pages = etcd.pages(ReadRange { range, limit: PAGE, keys_only: false, revision: 0 });
-        while let Some(page) = Box::pin(pages.next()).await? {
-            self.encryption.unwrap_keys(&page.kvs).await;
+    async fn for_each(self, etcd: &Etcd, ranges: Vec<KeyRange>, mut visit: impl FnMut(KeyValue)) -> Result<(), Error> {
+        let mut scan = Scan::objects(etcd, self.encryption, ranges, PAGE);
+        while let Some(page) = Box::pin(scan.next()).await? {
             page.kvs.into_iter().for_each(&mut visit);
         }
         Ok(())
