@@ -12,14 +12,15 @@ use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::Compare;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_model::saved::{FORMAT, FileHeader, Location, SavedBy, file_name, run_name};
-use etcd_sync_pair::cluster::space::{NEGLIGIBLE_GROWTH_BYTES, growth_by};
+use etcd_sync_pair::cluster::space::{NEGLIGIBLE_GROWTH_BYTES, SpaceEstimate, growth_by};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::saved::write::{SaveError, exceeds_limits, save_for_run, space_for_saving};
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 
 use super::file::{SavedFileWriter, read_saved_file};
 use crate::flags::output::FileOrStdout;
-use crate::output::{announce_values_on_stdout, refuse, show_paragraph};
+use crate::output::text::paragraph;
+use crate::output::{announce_values_on_stdout, refuse, show};
 
 /// The maximum number of files from interrupted attempts.
 const FILES_MAX: u32 = 99;
@@ -96,12 +97,26 @@ impl Backup {
     /// Adds the space that the values need in etcd to the plan, and refuses if they do not fit. `growth` is their
     /// [`growth_by`].
     pub async fn show_and_check_space(&self, pair: &Pair, growth: u64) -> Result<()> {
+        let estimate = self.estimate_space(pair, growth).await?;
+        show(&Backup::space_text(estimate.as_ref()));
+        self.check_space(estimate.as_ref())
+    }
+
+    /// The space that the values need in etcd. `None` if they go elsewhere, or their [`growth_by`] is negligible.
+    pub async fn estimate_space(&self, pair: &Pair, growth: u64) -> Result<Option<SpaceEstimate>> {
         if self.medium != Medium::Etcd || growth <= NEGLIGIBLE_GROWTH_BYTES {
-            return Ok(());
+            return Ok(None);
         }
-        let estimate = space_for_saving(pair).await?.estimate(growth).await;
-        show_paragraph(&format!("Saving the values {}.", estimate.summary()));
-        estimate.check().or_else(|_| refuse(BackupRefusal::NoRoom(self.flag())))
+        Ok(Some(space_for_saving(pair).await?.estimate(growth).await))
+    }
+
+    pub fn space_text(estimate: Option<&SpaceEstimate>) -> String {
+        estimate.map(|estimate| paragraph(&format!("Saving the values {}.", estimate.summary()))).unwrap_or_default()
+    }
+
+    /// Refuses values that do not fit.
+    pub fn check_space(&self, estimate: Option<&SpaceEstimate>) -> Result<()> {
+        estimate.map_or(Ok(()), SpaceEstimate::check).or_else(|_| refuse(BackupRefusal::NoRoom(self.flag())))
     }
 
     /// The final place of the values.

@@ -12,6 +12,7 @@ use common_kms::Encryption;
 use common_runtime::clock::now_ms;
 use common_runtime::retry;
 use etcd_sync_config::Config;
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Topic, is_same_request};
 use etcd_sync_core::link::fence::is_standby;
@@ -22,7 +23,7 @@ use etcd_sync_model::recovery::approval::approval_txn;
 use etcd_sync_model::recovery::losses::Loss;
 use etcd_sync_model::saved::SavedBy;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_pair::cluster::space::growth_by;
+use etcd_sync_pair::cluster::space::{SpaceEstimate, growth_by};
 use etcd_sync_pair::compare::losses::LossScan;
 use etcd_sync_pair::dependents::{Dependents, Removal};
 use etcd_sync_pair::pair::Pair;
@@ -36,10 +37,11 @@ use self::flags::AcceptArgs;
 use self::plan::{
     AcceptPlan, AcceptRefusal, AcceptResult, AfterApproval, PlanJson, ResultJson, TxnOutcome, check_role, txn_outcome,
 };
-use crate::commands::change::{self, Change};
+use crate::commands::change::{Operation, perform};
 use crate::output::site::Site;
 use crate::output::{
-    CommandOutcome, CommandReport, Ending, OnRefusal, Question, SetOnFailure, dependents, refuse, to_json,
+    Answers, CommandOutcome, CommandReport, Decision, Ending, Next, OnRefusal, Question, SetOnFailure, dependents,
+    refuse, to_json,
 };
 use crate::saved::backup::Backup;
 
@@ -57,9 +59,14 @@ const NOT_APPROVED: &str = "nothing was approved";
 
 /// Approves the pending request. Exits with code 1 if refused or not confirmed.
 pub async fn run(config: Config, options: AcceptArgs) -> Result<Ending> {
-    let command =
-        Accept { pair: &Pair::new(&config)?, encryption: &OnceCell::new(), config: &config, options: &options };
-    Ok(change::run(&command, options.confirm).await.or_report(AcceptReport::default()))
+    let backup = Backup::new(SavedBy::Accept, &config.link, options.backup.clone(), options.in_pod);
+    let pair = &Pair::new(&config)?;
+    let command = Accept { pair, encryption: &OnceCell::new(), config: &config, options: &options, backup };
+    let ending = match command.backup.check_terminal() {
+        Err(refusal) if !options.confirm.dry_run => refusal.on_refusal(NOT_APPROVED).into(),
+        _ => perform(&command, options.confirm).await,
+    };
+    Ok(ending.or_report(AcceptReport::default()))
 }
 
 #[derive(Default)]
@@ -89,50 +96,100 @@ struct Accept<'a> {
     encryption: &'a OnceCell<Encryption>,
     config: &'a Config,
     options: &'a AcceptArgs,
+    backup: Backup,
 }
 
-/// A pending request, and the state in which it was read.
-struct PendingRequest {
+/// The standby's record, and the request in it.
+struct RequestFacts<'a> {
     record: ClusterSnapshot,
-    request: ApprovalRequest,
-    mod_revision: i64,
+    /// `None` if no approval is pending, or the cluster is not a standby.
+    pending: Option<PendingRequest<'a>>,
+}
+
+/// A request and its losses.
+struct PendingRequest<'a> {
+    plan: AcceptPlan,
+    primary: ClusterId,
     /// The primary's Raft position before the comparison.
     mark: Option<RaftMark>,
-}
-
-/// A pending request and its losses.
-struct Losses<'a> {
-    pending: PendingRequest,
-    /// `None` if the approval cannot remove anything.
+    /// `None` if the approval cannot remove anything, or is for another primary.
     scan: Option<LossScan<'a>>,
-    plan: AcceptPlan,
     /// The objects without a copy that the garbage collector would delete.
     dependents: Vec<KeyValue>,
-    /// The space that the affected values need if they are saved in etcd.
-    saved_growth: u64,
+    space: Option<SpaceEstimate>,
 }
 
-impl<'a> Change for Accept<'a> {
-    type Facts = Option<Losses<'a>>;
+impl<'a> Operation for Accept<'a> {
+    type Facts = RequestFacts<'a>;
     type Plan = AcceptReport;
 
     async fn read(&self) -> Result<Self::Facts> {
-        if !self.options.confirm.dry_run {
-            self.backup().check_terminal().on_refusal(NOT_APPROVED)?;
+        let record = read_snapshot(&self.pair.standby, &self.pair.keys).await;
+        let record = record.context("the standby's record cannot be read")?;
+        let is_standby = check_role(record.role_value(), record.checkpoint.exists()).is_ok();
+        let pending = if is_standby { self.read_request(&record).await? } else { None };
+        Ok(RequestFacts { record, pending })
+    }
+
+    fn decide(&self, RequestFacts { record, pending }: &Self::Facts, _: &Answers) -> Result<Decision<AcceptReport>> {
+        check_role(record.role_value(), record.checkpoint.exists()).or_else(refuse).on_refusal(NOT_APPROVED)?;
+        let Some(PendingRequest { plan, primary, space, .. }) = pending else {
+            let text = vec!["No approval is pending for this pair.\n".to_owned()];
+            return Ok(Decision { plan: AcceptReport::default(), text, next: Ok(Next::Nothing) });
+        };
+        if *primary != plan.request.primary {
+            let refusal = AcceptRefusal::OtherPrimary { asked: plan.request.primary, found: *primary };
+            return refuse(refusal).on_refusal(NOT_APPROVED);
         }
-        let Some(pending) = self.read_request().await.on_refusal(NOT_APPROVED)? else { return Ok(None) };
-        let PendingRequest { record, request, .. } = &pending;
+        let text = plan.text(self.options.limit, &Site::standby(self.config)) + &Backup::space_text(space.as_ref());
+        Ok(Decision::new(AcceptReport { plan: Some(plan.clone()), ..AcceptReport::default() }, text, |_, _| {
+            self.backup.check_space(space.as_ref())?;
+            let expected = plan.confirmation();
+            let prompt = format!("Type {expected} to approve this, anything else to leave replication paused: ");
+            let loss = "It loses the values that the plan counts; they are saved first.";
+            Ok(Next::Confirm(Question { prompt, expected }.changing(&self.config.standby.label(), loss)))
+        }))
+    }
+
+    async fn execute(
+        &self,
+        RequestFacts { record, pending }: Self::Facts,
+        report: &mut AcceptReport,
+    ) -> Result<CommandOutcome> {
+        let PendingRequest { scan, mut plan, mark, dependents, .. } = pending.context("no approval is pending")?;
+        if let Some(scan) = scan.as_ref().filter(|_| plan.count() > 0) {
+            self.save(scan, &plan, &dependents, &mut report.result).await?;
+        }
+        plan.now_ms = now_ms();
+        let approval = plan.approval(mark, record.approval.known().as_ref(), &self.options.by);
+        self.store_approval(&record, &plan.request, &approval).await?;
+        report.result.next = Some(self.wait_until_used(&approval, &plan.request).await);
+        Ok(CommandOutcome::Success)
+    }
+
+    fn refusal_effect(_: &Self::Plan) -> Option<&'static str> {
+        Some(NOT_APPROVED)
+    }
+}
+
+impl<'a> Accept<'a> {
+    /// Reads the pending request, if any, and compares the clusters to find its losses.
+    async fn read_request(&self, record: &ClusterSnapshot) -> Result<Option<PendingRequest<'a>>> {
+        let Some(request) = record.approval_request.get()? else { return Ok(None) };
+        let reading = self.pair.primary.raft_reading().await.context("the primary cannot be read")?;
+        let mark = reading.as_ref().map(RaftMark::of);
+        let primary = self.pair.primary.identity().await.context("the primary cannot be read")?.cluster_id;
         let scope = &self.config.scope;
         let checkpoint = record.checkpoint.get()?;
         let mut plan = AcceptPlan::new(&self.config.link, request.clone(), now_ms());
         plan.is_first_sync = checkpoint.as_ref().is_none_or(|checkpoint| checkpoint.phase == Phase::FirstSync);
-        let valid = record.approval.known().filter(|approval| approval.approves(request, plan.now_ms));
+        let valid = record.approval.known().filter(|approval| approval.approves(&request, plan.now_ms));
         plan.approved = valid.map(|approval| (approval.given_ms, approval.by));
-        if request.topic == Topic::StandbyRestored {
-            return Ok(Some(Losses { pending, scan: None, plan, dependents: Vec::new(), saved_growth: 0 }));
+        if request.topic == Topic::StandbyRestored || primary != request.primary {
+            return Ok(Some(PendingRequest { plan, primary, mark, scan: None, dependents: Vec::new(), space: None }));
         }
         let encryption = self.encryption.get_or_try_init(async || self.config.encryption()).await?;
-        let scan = LossScan::begin(self.pair, scope, encryption, record, checkpoint.as_ref(), request).await?;
+        let scan = LossScan::begin(self.pair, scope, encryption, record, checkpoint.as_ref(), &request).await?;
         plan.compared = true;
         let mut saved_growth = 0;
         let mut removal = Removal::default();
@@ -146,54 +203,8 @@ impl<'a> Change for Accept<'a> {
         .await?;
         let dependents = Dependents { pair: self.pair, scope, encryption }.without_copy(&removal).await?;
         plan.dependents = dependents::keys(&dependents);
-        saved_growth += growth_by(&dependents);
-        Ok(Some(Losses { pending, scan: Some(scan), plan, dependents, saved_growth }))
-    }
-
-    fn decide(&self, losses: &Self::Facts) -> Result<AcceptReport> {
-        Ok(AcceptReport { plan: losses.as_ref().map(|losses| losses.plan.clone()), result: AcceptResult::default() })
-    }
-
-    fn plan_text(&self, report: &AcceptReport) -> String {
-        match &report.plan {
-            Some(plan) => plan.text(self.options.limit, &Site::standby(self.config)),
-            None => "No approval is pending for this pair.\n".to_owned(),
-        }
-    }
-
-    async fn question(&self, losses: &mut Self::Facts, report: &mut AcceptReport) -> Result<Option<Question>> {
-        if let Some(losses) = losses {
-            self.backup().show_and_check_space(self.pair, losses.saved_growth).await?;
-        }
-        Ok(report.plan.as_ref().map(AcceptPlan::confirmation).map(|expected| {
-            Question {
-                prompt: format!("Type {expected} to approve this, anything else to leave replication paused: "),
-                expected,
-            }
-            .changing(&self.config.standby.label(), "It loses the values that the plan counts; they are saved first.")
-        }))
-    }
-
-    async fn execute(&self, losses: Self::Facts, report: &mut AcceptReport) -> Result<CommandOutcome> {
-        let Losses { pending, scan, mut plan, dependents, .. } = losses.context("no approval is pending")?;
-        if let Some(scan) = scan.as_ref().filter(|_| plan.count() > 0) {
-            self.save(scan, &plan, &dependents, &mut report.result).await?;
-        }
-        plan.now_ms = now_ms();
-        let approval = plan.approval(pending.mark, pending.record.approval.known().as_ref(), &self.options.by);
-        self.store_approval(&pending, &approval).await?;
-        report.result.next = Some(self.wait_until_used(&approval, &pending.request).await);
-        Ok(CommandOutcome::Success)
-    }
-
-    fn refusal_effect(_: &Self::Plan) -> Option<&'static str> {
-        Some(NOT_APPROVED)
-    }
-}
-
-impl Accept<'_> {
-    fn backup(&self) -> Backup {
-        Backup::new(SavedBy::Accept, &self.config.link, self.options.backup.clone(), self.options.in_pod)
+        let space = self.backup.estimate_space(self.pair, saved_growth + growth_by(&dependents)).await?;
+        Ok(Some(PendingRequest { plan, primary, mark, scan: Some(scan), dependents, space }))
     }
 
     /// Saves the current value of every affected key, and the `dependents`.
@@ -204,42 +215,28 @@ impl Accept<'_> {
         dependents: &[KeyValue],
         result: &mut AcceptResult,
     ) -> Result<()> {
-        let backup = self.backup();
-        let mut file = backup.begin_for(&self.pair.standby, plan.count() + dependents.len() as u64).await?;
+        let mut file = self.backup.begin_for(&self.pair.standby, plan.count() + dependents.len() as u64).await?;
         let scanned = scan.losses(|standby, _| file.add(standby, Reason::Approved)).await;
         scanned.context("cannot save the values, so nothing was approved")?;
         dependents.iter().try_for_each(|kv| file.add(kv, Reason::Dependent))?;
         result.saved = file.keys();
-        result.saved_in = backup.finish(file, self.pair, &is_standby(&self.pair.keys)).await?;
+        result.saved_in = self.backup.finish(file, self.pair, &is_standby(&self.pair.keys)).await?;
         Ok(())
     }
 
-    /// Reads the pending request, if any, and checks that it is for the current primary.
-    async fn read_request(&self) -> Result<Option<PendingRequest>> {
-        let Pair { primary, standby, keys } = self.pair;
-        let record = read_snapshot(standby, keys).await.context("the standby's record cannot be read")?;
-        check_role(record.role_value(), record.checkpoint.exists()).or_else(refuse)?;
-        let (Some(request), Some(kv)) = (record.approval_request.get()?, record.approval_request.entry()) else {
-            return Ok(None);
-        };
-        let mod_revision = kv.mod_revision;
-        let reading = primary.raft_reading().await.context("the primary cannot be read")?;
-        let identity = primary.identity().await.context("the primary cannot be read")?;
-        let found = identity.cluster_id;
-        if found != request.primary {
-            return refuse(AcceptRefusal::OtherPrimary { asked: request.primary, found });
-        }
-        Ok(Some(PendingRequest { record, request, mod_revision, mark: reading.as_ref().map(RaftMark::of) }))
-    }
-
     /// Stores the approval, unless the request or the cluster's role has changed.
-    async fn store_approval(&self, pending: &PendingRequest, approval: &Approval) -> Result<()> {
+    async fn store_approval(
+        &self,
+        record: &ClusterSnapshot,
+        request: &ApprovalRequest,
+        approval: &Approval,
+    ) -> Result<()> {
         let Pair { standby, keys, .. } = self.pair;
-        let mut revision = pending.mod_revision;
-        let mut has_role = pending.record.role_entry.is_some();
+        let mut revision = record.approval_request.mod_revision();
+        let mut has_role = record.role_entry.is_some();
         for _ in 0..TRIES {
             let error = match standby.txn(approval_txn(keys, has_role, revision, approval.encode())).await {
-                Ok(reply) => match txn_outcome(&reply, &pending.request, ApprovalRequest::decode).or_else(refuse)? {
+                Ok(reply) => match txn_outcome(&reply, request).or_else(refuse)? {
                     TxnOutcome::Stored => return Ok(()),
                     TxnOutcome::RequestedAgain { revision: again, has_role: now } => {
                         revision = again;

@@ -11,7 +11,6 @@ use etcd_sync_core::etcd::request::TxnReply;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Group, is_same_request};
 use etcd_sync_core::link::fence::{NotStandby, ensure_standby};
 use etcd_sync_core::link::history::RaftMark;
-use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::approval::Grant;
 use etcd_sync_model::recovery::losses::Loss;
@@ -149,11 +148,7 @@ pub enum TxnOutcome {
 }
 
 /// Interprets the reply to [`approval_txn`]. Fails if the role or the request has changed since it was `shown`.
-pub fn txn_outcome(
-    reply: &TxnReply,
-    shown: &ApprovalRequest,
-    decode: fn(&[u8]) -> Result<ApprovalRequest, BadRecord>,
-) -> Result<TxnOutcome, AcceptRefusal> {
+pub fn txn_outcome(reply: &TxnReply, shown: &ApprovalRequest) -> Result<TxnOutcome, AcceptRefusal> {
     if reply.succeeded {
         return Ok(TxnOutcome::Stored);
     }
@@ -161,7 +156,7 @@ pub fn txn_outcome(
     let role = get(0).map(|role| &role.value[..]);
     check_role(role, get(2).is_some())?;
     let Some(found) = get(1) else { return Err(AcceptRefusal::Withdrawn) };
-    match decode(&found.value) {
+    match ApprovalRequest::decode(&found.value) {
         Ok(now) if is_same_request(&now, shown) => {
             Ok(TxnOutcome::RequestedAgain { revision: found.mod_revision, has_role: role.is_some() })
         }

@@ -267,7 +267,7 @@ fn approval_is_refused_if_the_request_or_role_changed() {
             Some(kv("checkpoint", "", (1, 1))),
         ],
     };
-    let outcome = |reply| txn_outcome(&reply, &plan.request, ApprovalRequest::decode);
+    let outcome = |reply| txn_outcome(&reply, &plan.request);
     let again = ApprovalRequest { holder: "pod-b".into(), asked_ms: UnixMs(7), ..plan.request.clone() };
     assert_eq!(
         outcome(reply(Some(&role), Some(&again))),

@@ -192,11 +192,12 @@ impl AcceptPlan {
     }
 
     pub fn json(&self) -> PlanJson<'_> {
-        let all = self.all_groups();
-        let groups = all.into_iter().map(|(group, (Count { deleted, replaced }, reported))| {
-            let resource = group.resource.clone();
-            let namespace = group.namespace.clone();
-            GroupJson { resource, namespace, deleted, replaced, asked: reported }
+        let groups = self.all_groups().into_iter().map(|(group, (Count { deleted, replaced }, asked))| GroupJson {
+            resource: &group.resource,
+            namespace: &group.namespace,
+            deleted,
+            replaced,
+            asked,
         });
         let keys = self
             .first
@@ -266,15 +267,15 @@ pub struct PlanJson<'a> {
     undecided: u64,
     replaced: u64,
     bytes: u64,
-    groups: Vec<GroupJson>,
+    groups: Vec<GroupJson<'a>>,
     keys: Vec<KeyJson<'a>>,
     dependents: &'a [String],
 }
 
 #[derive(Serialize)]
-struct GroupJson {
-    resource: String,
-    namespace: String,
+struct GroupJson<'a> {
+    resource: &'a str,
+    namespace: &'a str,
     deleted: u64,
     replaced: u64,
     asked: u64,
