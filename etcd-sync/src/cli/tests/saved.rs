@@ -1,8 +1,7 @@
 use super::{ENDPOINTS, parse_command};
 use crate::cli::invocation::CommandConfig;
-use crate::commands::prune::flags::PruneArgs;
-use crate::commands::prune::plan::{Origin, Selection};
 use crate::commands::restore::flags::RestoreArgs;
+use crate::commands::prune::flags::{Origin, PruneArgs, Selection};
 use crate::flags::output::FileOrStdout;
 
 fn config(args: &[&str], variables: &[(&str, &str)]) -> Result<CommandConfig, String> {
@@ -26,7 +25,7 @@ fn restore(args: &[&str], variables: &[(&str, &str)]) -> RestoreArgs {
 #[test]
 fn prune_defaults_to_no_filter_and_a_confirmation() {
     let parsed = prune(&[], &[]);
-    assert_eq!(parsed.selection(), Selection::default());
+    assert_eq!(parsed.selection, Selection::default());
     assert_eq!(
         (parsed.confirm.yes, parsed.confirm.dry_run, parsed.deletion_limit, parsed.accept_deletions),
         (false, false, 100, None)
@@ -51,13 +50,16 @@ fn prune_selection_flags_are_parsed_and_validated() {
         "--older-than=2h",
         "--origin=leftover",
     ];
-    let selection = prune(&selection_args, &[]).selection();
-    assert_eq!(selection.keys, [&b"/a\xff\\"[..], "/ü".as_bytes()]);
-    assert_eq!((selection.namespaces, selection.older_than_s), (vec!["a".into(), "b".into(), "c".into()], Some(7_200)));
+    let selection = prune(&selection_args, &[]).selection;
+    assert_eq!(selection.key, [&b"/a\xff\\"[..], "/ü".as_bytes()]);
+    assert_eq!(
+        (selection.namespace, selection.older_than.map(|age| age.as_secs())),
+        (vec!["a".into(), "b".into(), "c".into()], Some(7_200))
+    );
     assert_eq!((selection.below[0].as_ref(), selection.origin), (&b"/x"[..], Origin::Leftover));
     let of_environment =
         prune(&[], &[("ETCD_SYNC_NAMESPACE", "a,b"), ("ETCD_SYNC_KEY", "/a\n/b\n"), ("ETCD_SYNC_YES", "on")]);
-    assert_eq!((of_environment.selection().namespaces.len(), of_environment.selection().keys.len()), (2, 2));
+    assert_eq!((of_environment.selection.namespace.len(), of_environment.selection.key.len()), (2, 2));
     assert!(!of_environment.confirm.yes, "nothing but the command line confirms");
     for (bad, expected) in [
         (r"--key=/a\x0", "as `check` shows it"),

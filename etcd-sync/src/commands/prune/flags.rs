@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use common_runtime::flags::{duration, non_empty_text, number};
 
-use super::plan::{Origin, Selection};
 use crate::flags::confirm::ConfirmArgs;
 use crate::flags::key::key;
 use crate::flags::output::{FileOrStdout, file_or_stdout, limit};
@@ -15,33 +14,8 @@ use crate::flags::output::{FileOrStdout, file_or_stdout, limit};
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Selection (a key must match every flag, and one entry of each list)")]
 pub struct PruneArgs {
-    /// Only keys with this prefix.
-    ///
-    /// May be repeated.
-    #[arg(long, value_name = "PREFIX", value_parser = key)]
-    pub below: Vec<Bytes>,
-
-    /// Only keys in these namespaces.
-    ///
-    /// This includes the Namespace objects themselves. Comma-separated or repeated.
-    #[arg(long, value_name = "NAMESPACE,...", value_delimiter = ',', value_parser = non_empty_text)]
-    pub namespace: Vec<String>,
-
-    /// Only this key, written as `check` shows it.
-    ///
-    /// May be repeated.
-    #[arg(long, value_name = "KEY", value_parser = key)]
-    pub key: Vec<Bytes>,
-
-    /// Only objects that are at least this old.
-    ///
-    /// Keys of unknown age are not selected. From 1s to 3650d.
-    #[arg(long, value_name = "DURATION", value_parser = duration("1s", "3650d"))]
-    pub older_than: Option<Duration>,
-
-    /// Only keys of this origin: local or leftover
-    #[arg(long, value_name = "ORIGIN", default_value = "all")]
-    pub origin: Origin,
+    #[command(flatten)]
+    pub selection: Selection,
 
     /// The plan and the confirmation.
     #[command(flatten)]
@@ -90,14 +64,46 @@ pub struct PruneArgs {
     pub in_pod: bool,
 }
 
-impl PruneArgs {
-    pub fn selection(&self) -> Selection {
-        Selection {
-            below: self.below.clone(),
-            namespaces: self.namespace.clone(),
-            keys: self.key.clone(),
-            older_than_s: self.older_than.map(|age| age.as_secs()),
-            origin: self.origin,
-        }
-    }
+/// The operator's filters. A key must match one entry of every non-empty list.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
+pub struct Selection {
+    /// Only keys with this prefix.
+    ///
+    /// May be repeated.
+    #[arg(long, value_name = "PREFIX", value_parser = key)]
+    pub below: Vec<Bytes>,
+
+    /// Only keys in these namespaces.
+    ///
+    /// This includes the Namespace objects themselves. Comma-separated or repeated.
+    #[arg(long, value_name = "NAMESPACE,...", value_delimiter = ',', value_parser = non_empty_text)]
+    pub namespace: Vec<String>,
+
+    /// Only this key, written as `check` shows it.
+    ///
+    /// May be repeated.
+    #[arg(long, value_name = "KEY", value_parser = key)]
+    pub key: Vec<Bytes>,
+
+    /// Only objects that are at least this old.
+    ///
+    /// Keys of unknown age are not selected. From 1s to 3650d.
+    #[arg(long, value_name = "DURATION", value_parser = duration("1s", "3650d"))]
+    pub older_than: Option<Duration>,
+
+    /// Only keys of this origin: local or leftover
+    #[arg(long, value_name = "ORIGIN", default_value = "all")]
+    pub origin: Origin,
+}
+
+/// Where a surplus key comes from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum Origin {
+    /// Any origin.
+    #[default]
+    All,
+    /// Created on the standby.
+    Local,
+    /// Synchronized earlier and since deleted on the primary, or of unknown origin.
+    Leftover,
 }

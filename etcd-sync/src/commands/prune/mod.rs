@@ -3,24 +3,25 @@
 pub mod flags;
 pub mod plan;
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, SystemTime};
+use std::cell::Cell;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use common_etcd::WriteError;
 use common_kms::Encryption;
+use common_runtime::clock::now_ms;
 use common_runtime::retry;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, from_printable, printable};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::saved::Reason;
-use etcd_sync_core::link::state::Checkpoint;
-use etcd_sync_core::scope::{Decision, Scope, content};
+use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::scope::{self, Scope, content};
 use etcd_sync_model::compare::check::{CheckReport, Difference, Finding, SurplusReason};
 use etcd_sync_model::saved::{Location, SavedBy};
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_pair::cluster::space::{growth, growth_by};
+use etcd_sync_pair::cluster::space::{SpaceEstimate, growth, growth_by};
 use etcd_sync_pair::compare::timed::compare;
 use etcd_sync_pair::dependents::{Dependents, Removal};
 use etcd_sync_pair::migrate::move_roles;
@@ -31,12 +32,12 @@ use serde::Serialize;
 use serde_json::Value;
 
 use self::flags::PruneArgs;
-use self::plan::{
-    Candidate, OutcomeJson, PlanJson, PlannedAt, PrunePlan, PruneResult, PruneTally, deletion_txn, may_delete,
-    may_prune,
+use self::plan::{Candidate, PlannedAt, PrunePlan, PruneRefusal, PruneResult, PruneTally, deletion_txn, may_prune};
+use crate::commands::change::{Operation, perform};
+use crate::output::{
+    Answers, CommandOutcome, CommandReport, Decision, Ending, Next, OnRefusal, Question, SetOnFailure, Stop,
+    dependents, refuse, to_json,
 };
-use crate::commands::change::{self, Change};
-use crate::output::{CommandOutcome, CommandReport, Ending, Question, SetOnFailure, dependents, refuse, to_json};
 use crate::saved::backup::Backup;
 use crate::write_back::primary::on_primary;
 
@@ -47,11 +48,17 @@ const DELETES_AT_ONCE: usize = 128;
 const TRIES: usize = 5;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
+const NOT_DELETED: &str = "nothing was deleted";
+
 /// Saves and deletes the selected keys. Exits with code 1 if refused, or if any remain.
 pub async fn run(config: Config, options: PruneArgs) -> Result<Ending> {
+    let backup = Backup::new(SavedBy::Prune, &config.link, options.backup.clone(), options.in_pod);
+    if !options.confirm.dry_run {
+        backup.check_terminal().on_refusal(NOT_DELETED)?;
+    }
     let pair = Pair::new(&config)?;
-    let command = Prune { encryption: config.encryption()?, config: &config, options: &options, pair };
-    Ok(change::run(&command, options.confirm).await)
+    let command = Prune { encryption: config.encryption()?, config: &config, options: &options, pair, backup };
+    Ok(perform(&command, options.confirm).await)
 }
 
 struct Prune<'a> {
@@ -59,91 +66,114 @@ struct Prune<'a> {
     options: &'a PruneArgs,
     pair: Pair,
     encryption: Encryption,
+    backup: Backup,
 }
 
-impl Change for Prune<'_> {
-    /// The plan, and the values of its dependents.
-    type Facts = (PrunePlan, Vec<KeyValue>);
+/// The standby's record, and its selected surplus keys.
+struct SurplusFacts {
+    record: ClusterSnapshot,
+    /// The phase before the comparison.
+    phase: Option<Phase>,
+    /// The reason for a pause that the comparison observed.
+    paused: Option<String>,
+    /// `None` if the record rules out a prune.
+    plan: Option<PrunePlan>,
+    dependents: Vec<KeyValue>,
+    space: Option<SpaceEstimate>,
+}
+
+impl SurplusFacts {
+    fn check_standby(&self, link: &str) -> Result<(), PruneRefusal> {
+        let paused = self.paused.as_ref().or(self.record.condition.as_ref().map(|condition| &condition.paused));
+        may_prune(link, self.record.role_value(), paused.map(String::as_str), self.phase)
+    }
+}
+
+impl Operation for Prune<'_> {
+    type Facts = SurplusFacts;
     type Plan = PruneReport;
 
-    async fn read(&self) -> Result<Self::Facts> {
-        let Prune { config, options, pair, encryption } = self;
-        let record = read_snapshot(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
-        let checkpoint = record.checkpoint.get()?;
-        ensure_prunable(&config.link, &record, checkpoint.as_ref(), None)?;
+    async fn read(&self) -> Result<SurplusFacts> {
+        let Prune { config, options, pair, encryption, backup } = self;
+        let Config { scope, link, .. } = config;
+        let read_record =
+            async || read_snapshot(&pair.standby, &pair.keys).await.context("the standby's record cannot be read");
+        let record = read_record().await?;
+        let phase = record.checkpoint.get()?.map(|checkpoint| checkpoint.phase);
+        let mut facts = SurplusFacts { record, phase, paused: None, plan: None, dependents: Vec::new(), space: None };
+        if facts.check_standby(link).is_err() {
+            return Ok(facts);
+        }
         let error_context = "cannot determine which keys are surplus";
-        let report = compare(pair, &config.scope, encryption, false, options.timeout, error_context).await?;
+        let report = compare(pair, scope, encryption, false, options.timeout, error_context).await?;
         // The standby may have been promoted or paused during the comparison.
-        let record = read_snapshot(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
-        ensure_prunable(&config.link, &record, checkpoint.as_ref(), report.at.paused.as_deref())?;
-        let candidates = read_candidates(pair, encryption, &config.scope, &report).await?;
+        facts.record = read_record().await?;
+        facts.paused.clone_from(&report.at.paused);
         let at = PlannedAt {
-            link: config.link.clone(),
+            link: link.clone(),
             primary_revision: report.at.primary_revision,
             standby_revision: report.at.standby_revision,
             surplus: report.surplus.count,
-            now_s: i64::try_from(unix_time().as_secs()).unwrap_or(i64::MAX),
+            now_s: (now_ms().0 / 1_000).cast_signed(),
         };
-        let plan = PrunePlan::new(candidates, &options.selection(), &config.scope, at);
-        let removed = plan.selected.iter().map(|row| row.candidate.key.clone()).collect();
-        let search = Dependents { pair, scope: &config.scope, encryption };
-        Ok((plan, search.without_copy(&Removal { removed, ..Removal::default() }).await?))
+        let candidates = read_candidates(pair, encryption, scope, &report).await?;
+        let plan = facts.plan.insert(PrunePlan::new(candidates, &options.selection, scope, at));
+        let removed = plan.keys.iter().map(|row| row.candidate.key.clone()).collect();
+        let removal = Removal { removed, ..Removal::default() };
+        facts.dependents = Dependents { pair, scope, encryption }.without_copy(&removal).await?;
+        plan.dependents = dependents::keys(&facts.dependents);
+        let saved_growth = growth(plan.keys.iter().map(|row| row.candidate.size_bytes)) + growth_by(&facts.dependents);
+        facts.space = backup.estimate_space(pair, saved_growth).await?;
+        Ok(facts)
     }
 
-    fn decide(&self, (plan, dependents): &Self::Facts) -> Result<PruneReport> {
-        let plan = PrunePlan { dependents: dependents::keys(dependents), ..plan.clone() };
-        Ok(PruneReport { plan, done: None, saved_in: None })
+    fn decide(&self, facts: &SurplusFacts, _: &Answers) -> Result<Decision<PruneReport>> {
+        facts.check_standby(&self.config.link).or_else(refuse)?;
+        let PruneArgs { limit, deletion_limit, accept_deletions, .. } = *self.options;
+        let plan = facts.plan.clone().context("the clusters were not compared")?;
+        let count = plan.selected;
+        let text = plan.text(limit);
+        let report = PruneReport { plan, refused: SetOnFailure, error: SetOnFailure, result: None };
+        Ok(Decision::new(report, text, |_, text| {
+            if count > deletion_limit.max(accept_deletions.unwrap_or(0)) {
+                return Stop::refuse(PruneRefusal::TooMany { count, limit: deletion_limit });
+            }
+            text.push(Backup::space_text(facts.space.as_ref()));
+            self.backup.check_space(facts.space.as_ref())?;
+            let loss = "It loses the selected surplus keys; they are saved first.";
+            let question = Question::for_keys(count, "delete them").changing(&self.config.standby.label(), loss);
+            Ok(if count > 0 { Next::Confirm(question) } else { Next::Nothing })
+        }))
     }
 
-    fn plan_text(&self, report: &PruneReport) -> String {
-        report.plan.text(self.options.limit)
-    }
-
-    async fn question(&self, (_, dependents): &mut Self::Facts, report: &mut PruneReport) -> Result<Option<Question>> {
-        let count = report.plan.count();
-        may_delete(count, self.options.deletion_limit, self.options.accept_deletions).or_else(refuse)?;
-        let saved_growth = growth(report.plan.selected.iter().map(|row| row.candidate.size_bytes));
-        self.backup().show_and_check_space(&self.pair, saved_growth + growth_by(&*dependents)).await?;
-        if !self.options.confirm.dry_run {
-            self.backup().check_terminal()?;
-        }
-        let loss = "It loses the selected surplus keys; they are saved first.";
-        Ok((count > 0).then(|| Question::for_keys(count, "delete them").changing(&self.config.standby.label(), loss)))
-    }
-
-    async fn execute(&self, (_, dependents): Self::Facts, report: &mut PruneReport) -> Result<CommandOutcome> {
+    async fn execute(&self, facts: SurplusFacts, report: &mut PruneReport) -> Result<CommandOutcome> {
         move_roles(&self.pair.standby).await?;
-        let done = report.done.insert(PruneTally::default());
-        let backup = self.backup();
-        let saved = self.save(&backup, &report.plan, &dependents, done).await?;
+        let done = report.result.insert(PruneTally::default());
+        let saved = self.save(&report.plan, &facts.dependents, done).await?;
         if !saved.is_empty() {
-            let location = report.saved_in.insert(backup.location());
-            delete_all(&self.pair, self.config, saved, location, done).await?;
+            let location = self.backup.location();
+            done.saved_in = Some(location.clone());
+            delete_all(&self.pair, self.config, saved, &location, done).await?;
         }
         Ok(CommandOutcome::success_if(done.is_complete()))
     }
 
     fn refusal_effect(_: &Self::Plan) -> Option<&'static str> {
-        Some("nothing was deleted")
+        Some(NOT_DELETED)
     }
 }
 
 impl Prune<'_> {
-    fn backup(&self) -> Backup {
-        Backup::new(SavedBy::Prune, &self.config.link, self.options.backup.clone(), self.options.in_pod)
-    }
-
     /// Saves the keys that are unchanged since the plan, and returns them with their revisions. Also saves `dependents`.
     async fn save(
         &self,
-        backup: &Backup,
         plan: &PrunePlan,
         dependents: &[KeyValue],
         done: &mut PruneTally,
     ) -> Result<Vec<(Bytes, Revision)>> {
-        let pair = &self.pair;
-        let mut file = backup.begin_for(&pair.standby, plan.count() + dependents.len() as u64).await?;
-        let planned = plan.selected.iter().map(|row| &row.candidate);
+        let Prune { pair, backup, .. } = self;
+        let mut file = backup.begin_for(&pair.standby, plan.selected + dependents.len() as u64).await?;
+        let planned = plan.keys.iter().map(|row| &row.candidate);
         let values = pair.standby.get_many(planned.clone().map(|planned| planned.key.clone()), 0);
         let mut reads = iter(planned).zip(values);
         let mut saved = Vec::new();
@@ -165,34 +195,23 @@ impl Prune<'_> {
     }
 }
 
+#[derive(Serialize)]
 struct PruneReport {
     plan: PrunePlan,
+    refused: SetOnFailure,
+    error: SetOnFailure,
     /// `None` unless the plan was confirmed.
-    done: Option<PruneTally>,
-    saved_in: Option<Location>,
+    result: Option<PruneTally>,
 }
 
 impl CommandReport for PruneReport {
     fn text(&self) -> String {
-        self.done.as_ref().map(|done| done.text(self.saved_in.as_ref())).unwrap_or_default()
+        self.result.as_ref().map(PruneTally::text).unwrap_or_default()
     }
 
     fn json(&self) -> Value {
-        let result = self.done.as_ref().map(|done| done.json(self.saved_in.as_ref()));
-        to_json(PruneJson { plan: self.plan.json(), refused: SetOnFailure, error: SetOnFailure, result })
+        to_json(self)
     }
-}
-
-/// Refuses unless the standby can be pruned. `paused` is the reason for a pause that the comparison observed.
-fn ensure_prunable(
-    link: &str,
-    record: &ClusterSnapshot,
-    checkpoint: Option<&Checkpoint>,
-    paused: Option<&str>,
-) -> Result<()> {
-    let role = record.role_value();
-    let paused = paused.or(record.condition.as_ref().map(|condition| &condition.paused[..]));
-    may_prune(link, role, paused, checkpoint.map(|checkpoint| checkpoint.phase)).or_else(refuse)
 }
 
 /// Reads the surplus keys, and keeps only the headers of their values.
@@ -214,7 +233,7 @@ async fn read_candidates(
     let mut candidates = Vec::new();
     for reason in reasons {
         let Some(kv) = values.try_next().await.context("the surplus keys cannot be read")?.flatten() else { continue };
-        if scope.decide_kv(&kv) != Decision::InScope && reason != SurplusReason::Orphan {
+        if scope.decide_kv(&kv) != scope::Decision::InScope && reason != SurplusReason::Orphan {
             continue;
         }
         // Copy the key, because a slice would keep the whole response in memory.
@@ -234,37 +253,31 @@ async fn delete_all(
     location: &Location,
     done: &mut PruneTally,
 ) -> Result<()> {
-    let failed = AtomicBool::new(false);
-    let delete = |(key, mod_revision): (Bytes, Revision)| {
-        let failed = &failed;
-        async move {
-            if failed.load(Ordering::Relaxed) {
-                return None;
-            }
-            let result = delete(pair, &config.scope, &key, mod_revision).await;
-            failed.fetch_or(result.is_err(), Ordering::Relaxed);
-            Some((key, result))
-        }
+    let has_failed = Cell::new(false);
+    let delete = async |(key, mod_revision): (Bytes, Revision)| {
+        let result = delete(pair, &config.scope, &key, mod_revision).await;
+        has_failed.set(has_failed.get() || result.is_err());
+        (key, result)
     };
-    let mut deletions = iter(saved).map(delete).buffered(DELETES_AT_ONCE);
+    let keys = saved.into_iter().take_while(|_| !has_failed.get());
+    let mut deletions = iter(keys.map(&delete)).buffered(DELETES_AT_ONCE);
     let mut first_error = None;
-    while let Some(deleted) = deletions.next().await {
-        match deleted {
-            Some((key, Ok(result))) => {
+    while let Some((key, result)) = deletions.next().await {
+        match result {
+            Ok(result) => {
                 if config.log.detail {
                     tracing::info!(key = %printable(&key), fate = ?result, "pruned");
                 }
                 done.add(&key, result);
             }
-            Some((_, Err(error))) => first_error = first_error.or(Some(error)),
-            None => {}
+            Err(error) => first_error = first_error.or(Some(error)),
         }
     }
     let Some(error) = first_error else { return Ok(()) };
     let message = format!(
         "prune stopped after deleting {}. Every key that may have been deleted is saved in {}. Run \
          `etcd-sync prune` again to continue",
-        common_text::count(done.count(PruneResult::Deleted), "key"),
+        common_text::count(done.deleted, "key"),
         location.describe()
     );
     Err(error.context(message))
@@ -302,17 +315,4 @@ async fn delete(pair: &Pair, scope: &Scope, key: &Bytes, mod_revision: Revision)
         }
         tokio::time::sleep(retry::jitter(RETRY_DELAY)).await;
     }
-}
-
-fn unix_time() -> Duration {
-    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
-}
-
-/// The JSON document of `prune`.
-#[derive(Serialize)]
-struct PruneJson<'a> {
-    plan: PlanJson<'a>,
-    refused: SetOnFailure,
-    error: SetOnFailure,
-    result: Option<OutcomeJson<'a>>,
 }

@@ -16,22 +16,27 @@ use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::{Scope, content};
 use etcd_sync_model::compare::check::SurplusReason;
 use etcd_sync_session::families::generations;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
-pub use report::{OutcomeJson, PlanJson, PruneTally};
-pub use select::{Origin, Selection};
+pub use self::report::PruneTally;
+use super::flags::Selection;
 
 /// A surplus key and its metadata, without its value.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Candidate {
+    #[serde(serialize_with = "serialize_key")]
     pub key: Bytes,
     /// The reason why only the standby has the key.
+    #[serde(rename = "origin")]
     pub reason: SurplusReason,
     /// The key is deleted only if it still has this revision.
     pub mod_revision: Revision,
     /// The size of the key and its value.
+    #[serde(skip)]
     pub size_bytes: usize,
     /// `None` if the value is not an object, or cannot be decrypted or decoded.
+    #[serde(skip)]
     pub metadata: Option<ObjectMetadata>,
 }
 
@@ -73,7 +78,8 @@ impl Candidate {
 }
 
 /// The comparison on which a plan is based.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct PlannedAt {
     pub link: String,
     pub primary_revision: PrimaryRevision,
@@ -81,15 +87,20 @@ pub struct PlannedAt {
     /// The total number of surplus keys, including those that the comparison did not list.
     pub surplus: u64,
     /// Now, in Unix seconds.
+    #[serde(skip)]
     pub now_s: i64,
 }
 
 /// The keys to delete, and the side effects.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct PrunePlan {
+    #[serde(flatten)]
     pub at: PlannedAt,
     /// The keys to delete, owners before dependents.
-    pub selected: Vec<Row>,
+    pub keys: Vec<Row>,
+    /// Their number.
+    pub selected: u64,
     /// The number of matching keys that are skipped because their age is unknown.
     pub age_unknown: u64,
     /// Keys given with `--key` that are not surplus.
@@ -100,9 +111,12 @@ pub struct PrunePlan {
 }
 
 /// One key to delete.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Row {
+    #[serde(flatten)]
     pub candidate: Candidate,
+    pub age_seconds: Option<u64>,
     /// The object's kind, or its resource if the value cannot be decoded. Empty for plain keys.
     pub kind: String,
     /// Empty if the key has no namespace.
@@ -113,8 +127,14 @@ pub struct Row {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Warning {
     pub kind: WarningKind,
-    /// The affected keys, each with a detail for display.
-    pub keys: Vec<(String, String)>,
+    pub text: &'static str,
+    pub keys: Vec<WarnedKey>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct WarnedKey {
+    pub key: String,
+    pub detail: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -154,17 +174,15 @@ impl PrunePlan {
         let ownership: Vec<_> = selected.iter().map(ownership).collect();
         let generation = generations(&ownership);
         let warnings = report::warnings(scope, &selected, &others);
-        let mut rows: Vec<(u32, Row)> =
-            generation.into_iter().zip(selected.into_iter().map(|candidate| Row::new(scope, candidate))).collect();
+        let mut rows: Vec<(u32, Row)> = generation
+            .into_iter()
+            .zip(selected.into_iter().map(|candidate| Row::new(scope, candidate, at.now_s)))
+            .collect();
         // Owners come before their dependents. The sort is stable, so the keys at each ownership depth stay in key
         // order.
         rows.sort_by_key(|(generation, _)| *generation);
-        let selected = rows.into_iter().map(|(_, row)| row).collect();
-        PrunePlan { at, selected, age_unknown, not_surplus, warnings, dependents: Vec::new() }
-    }
-
-    pub fn count(&self) -> u64 {
-        self.selected.len() as u64
+        let keys = Vec::from_iter(rows.into_iter().map(|(_, row)| row));
+        PrunePlan { at, selected: keys.len() as u64, keys, age_unknown, not_surplus, warnings, dependents: Vec::new() }
     }
 }
 
@@ -242,17 +260,16 @@ pub fn may_prune(
     }
 }
 
-/// Checks the deletion limit. `accepted` is the value of `--accept-deletions`.
-pub fn may_delete(count: u64, limit: u64, accepted: Option<u64>) -> Result<(), PruneRefusal> {
-    if count > limit.max(accepted.unwrap_or(0)) { Err(PruneRefusal::TooMany { count, limit }) } else { Ok(()) }
-}
-
 impl Row {
-    fn new(scope: &Scope, candidate: Candidate) -> Row {
+    fn new(scope: &Scope, candidate: Candidate, now_s: i64) -> Row {
         let relative = scope.split(&candidate.key).map(|(_, relative)| relative);
         let resource = relative.and_then(resource_of).map(printable).unwrap_or_default();
         let namespace = relative.and_then(namespace_of).map(printable).unwrap_or_default();
         let kind = candidate.metadata.as_ref().map_or(resource, |metadata| metadata.kind.clone());
-        Row { candidate, kind, namespace }
+        Row { age_seconds: candidate.age_s(now_s), candidate, kind, namespace }
     }
+}
+
+fn serialize_key<S: Serializer>(key: &Bytes, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&printable(key))
 }

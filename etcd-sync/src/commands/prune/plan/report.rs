@@ -1,19 +1,18 @@
-//! Renders the plan and the result of a prune as text and JSON.
+//! Renders the plan and the result of a prune as text.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use common_text::{count, short_age, wide_table};
-use etcd_sync_core::etcd::kv::{Revision, printable};
+use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::object::object_key::{ObjectKey, namespace_of};
-use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, NAMESPACES};
 use etcd_sync_model::compare::check::{LISTED_KEYS_MAX, SurplusReason};
 use etcd_sync_model::saved::Location;
 use serde::Serialize;
 
-use super::{Candidate, PrunePlan, PruneResult, Row, Warning, WarningKind};
+use super::{Candidate, PrunePlan, PruneResult, Row, WarnedKey, Warning, WarningKind};
 use crate::output::dependents;
 use crate::output::text::{or_dash, remainder};
 
@@ -22,7 +21,7 @@ const CLAIMS: &str = "persistentvolumeclaims/";
 
 /// Finds the side effects of deleting `selected`. `others` are the surplus keys that remain.
 pub(super) fn warnings(scope: &Scope, selected: &[Candidate], others: &[Candidate]) -> Vec<Warning> {
-    let mut found: BTreeMap<WarningKind, Vec<(String, String)>> = BTreeMap::new();
+    let mut found: BTreeMap<WarningKind, Vec<WarnedKey>> = BTreeMap::new();
     let mut owned = HashMap::<&str, u64>::new();
     let mut owned_left = HashMap::<&str, u64>::new();
     for (candidates, counts) in [(selected, &mut owned), (others, &mut owned_left)] {
@@ -36,7 +35,8 @@ pub(super) fn warnings(scope: &Scope, selected: &[Candidate], others: &[Candidat
     let mut left_in = HashMap::<Vec<u8>, u64>::new();
     others.iter().filter_map(inside).for_each(|namespace| *left_in.entry(namespace).or_default() += 1);
     for Candidate { key, metadata, .. } in selected {
-        let mut warn = |kind, detail: String| found.entry(kind).or_default().push((printable(key), detail));
+        let mut warn =
+            |kind, detail: String| found.entry(kind).or_default().push(WarnedKey { key: printable(key), detail });
         if let Some(metadata) = metadata {
             let count = |counts: &HashMap<&str, u64>| counts.get(&metadata.uid[..]).copied().unwrap_or(0);
             let with = count(&owned);
@@ -62,7 +62,7 @@ pub(super) fn warnings(scope: &Scope, selected: &[Candidate], others: &[Candidat
             warn(WarningKind::Definition, name.to_owned());
         }
     }
-    found.into_iter().map(|(kind, keys)| Warning { kind, keys }).collect()
+    found.into_iter().map(|(kind, keys)| Warning { kind, text: kind.text(), keys }).collect()
 }
 
 fn owns(with: u64, without: u64) -> String {
@@ -112,7 +112,7 @@ fn origin(reason: SurplusReason) -> &'static str {
 impl PrunePlan {
     /// Renders the plan with at most `limit` keys.
     pub fn text(&self, limit: usize) -> String {
-        let count = self.selected.len();
+        let count = self.keys.len();
         let surplus = self.at.surplus;
         let total = common_text::count(surplus, "surplus key");
         let verb = if count == 1 { "is" } else { "are" };
@@ -121,8 +121,8 @@ impl PrunePlan {
             0 => ".\n",
             _ => ", to be saved and deleted from the standby:\n",
         });
-        let shown = &self.selected[..limit.min(count)];
-        table(&mut text, shown, self.at.now_s);
+        let shown = &self.keys[..limit.min(count)];
+        table(&mut text, shown);
         text += &remainder(count as u64, shown.len());
         let is_shown = |reason: SurplusReason| shown.iter().any(|row| row.candidate.reason == reason);
         if is_shown(SurplusReason::Local) {
@@ -151,52 +151,24 @@ impl PrunePlan {
         for key in &self.not_surplus {
             text.push_str(&format!("Not surplus, so not selected: {key}\n"));
         }
-        for Warning { kind, keys } in &self.warnings {
+        for Warning { kind, keys, .. } in &self.warnings {
             text.push_str(&format!("Warning: {}.\n", kind.text()));
             let shown = limit.min(keys.len());
-            keys[..shown].iter().for_each(|(key, detail)| text.push_str(&format!("  {key}  ({detail})\n")));
+            keys[..shown].iter().for_each(|WarnedKey { key, detail }| text.push_str(&format!("  {key}  ({detail})\n")));
             text += &remainder(keys.len() as u64, shown);
         }
         text + &dependents::text(&self.dependents, limit)
     }
-
-    /// Renders the plan with all keys.
-    pub fn json(&self) -> PlanJson<'_> {
-        let keys = self.selected.iter().map(|Row { candidate, kind, namespace }| CandidateJson {
-            key: printable(&candidate.key),
-            origin: origin(candidate.reason),
-            kind,
-            namespace,
-            age_seconds: candidate.age_s(self.at.now_s),
-            mod_revision: candidate.mod_revision,
-        });
-        let warnings = self.warnings.iter().map(|Warning { kind, keys }| {
-            let keys = keys.iter().map(|(key, detail)| WarnedKeyJson { key, detail });
-            WarningJson { kind, text: kind.text(), keys: keys.collect::<Vec<_>>() }
-        });
-        PlanJson {
-            link: &self.at.link,
-            primary_revision: self.at.primary_revision,
-            standby_revision: self.at.standby_revision,
-            surplus: self.at.surplus,
-            selected: self.selected.len(),
-            age_unknown: self.age_unknown,
-            not_surplus: &self.not_surplus,
-            keys: keys.collect::<Vec<_>>(),
-            warnings: warnings.collect::<Vec<_>>(),
-            dependents: &self.dependents,
-        }
-    }
 }
 
-fn table(text: &mut String, rows: &[Row], now_s: i64) {
+fn table(text: &mut String, rows: &[Row]) {
     if rows.is_empty() {
         return;
     }
     let line = |row: &Row| {
-        let Row { candidate, kind, namespace } = row;
+        let Row { candidate, kind, namespace, age_seconds } = row;
         let reason = origin(candidate.reason).to_owned();
-        let age = candidate.age_s(now_s).map(Duration::from_secs).map_or_else(|| "unknown".to_owned(), short_age);
+        let age = age_seconds.map(Duration::from_secs).map_or_else(|| "unknown".to_owned(), short_age);
         [reason, or_dash(kind), or_dash(namespace), age, printable(&candidate.key)]
     };
     let head = ["ORIGIN", "KIND", "NAMESPACE", "AGE", "KEY"].map(str::to_owned);
@@ -205,126 +177,54 @@ fn table(text: &mut String, rows: &[Row], now_s: i64) {
 }
 
 /// The results for all keys of a plan.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct PruneTally {
-    counts: BTreeMap<PruneResult, u64>,
-    /// The keys that stay, with the reason.
-    stayed: Vec<(String, PruneResult)>,
+    /// `None` if nothing was saved.
+    pub saved_in: Option<Location>,
+    pub deleted: u64,
+    gone: u64,
+    not_deleted: Vec<KeptKey>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct KeptKey {
+    key: String,
+    reason: PruneResult,
 }
 
 impl PruneTally {
     pub fn add(&mut self, key: &[u8], result: PruneResult) {
-        *self.counts.entry(result).or_default() += 1;
-        if matches!(result, PruneResult::Changed | PruneResult::OnPrimary) {
-            self.stayed.push((printable(key), result));
+        match result {
+            PruneResult::Deleted => self.deleted += 1,
+            PruneResult::Gone => self.gone += 1,
+            reason => self.not_deleted.push(KeptKey { key: printable(key), reason }),
         }
-    }
-
-    pub fn count(&self, result: PruneResult) -> u64 {
-        self.counts.get(&result).copied().unwrap_or(0)
     }
 
     /// Whether every key of the plan is gone.
     pub fn is_complete(&self) -> bool {
-        self.stayed.is_empty()
+        self.not_deleted.is_empty()
     }
 
-    /// Renders the result. `file` is `None` if nothing was saved.
-    pub fn text(&self, file: Option<&Location>) -> String {
-        let saved = file.map(|file| format!(" (saved in {})", file.describe())).unwrap_or_default();
-        let mut text = format!("Deleted: {}{saved}\n", self.count(PruneResult::Deleted));
-        if self.count(PruneResult::Gone) > 0 {
-            text.push_str(&format!(
-                "Already deleted by the garbage collector or another client: {}\n",
-                self.count(PruneResult::Gone)
-            ));
+    pub fn text(&self) -> String {
+        let PruneTally { saved_in, deleted, gone, not_deleted } = self;
+        let saved = saved_in.as_ref().map(|file| format!(" (saved in {})", file.describe())).unwrap_or_default();
+        let mut text = format!("Deleted: {deleted}{saved}\n");
+        if *gone > 0 {
+            text += &format!("Already deleted by the garbage collector or another client: {gone}\n");
         }
-        if !self.stayed.is_empty() {
-            text.push_str(&format!("Not deleted: {}\n", self.stayed.len()));
+        if !not_deleted.is_empty() {
+            text += &format!("Not deleted: {}\n", not_deleted.len());
         }
-        for (key, result) in &self.stayed {
-            text.push_str(&format!("  {key}  ({})\n", result.text()));
+        for KeptKey { key, reason } in not_deleted {
+            let reason = match reason {
+                PruneResult::OnPrimary => "the primary has it now: it is no longer surplus",
+                _ => "changed since the plan: check it, and prune again if it is still to be deleted",
+            };
+            text += &format!("  {key}  ({reason})\n");
         }
-        if let Some(file) = file {
-            text.push_str(&format!("To restore them: {}\n", file.restore_command()));
-        }
+        text.extend(saved_in.iter().map(|file| format!("To restore them: {}\n", file.restore_command())));
         text
     }
-
-    pub fn json<'a>(&'a self, file: Option<&'a Location>) -> OutcomeJson<'a> {
-        let stayed = self.stayed.iter().map(|(key, result)| NotDeletedJson { key, reason: result });
-        OutcomeJson {
-            saved_in: file,
-            deleted: self.count(PruneResult::Deleted),
-            gone: self.count(PruneResult::Gone),
-            not_deleted: stayed.collect::<Vec<_>>(),
-        }
-    }
-}
-
-impl PruneResult {
-    fn text(self) -> &'static str {
-        match self {
-            PruneResult::Deleted => "deleted",
-            PruneResult::Gone => "already deleted",
-            PruneResult::Changed => "changed since the plan: check it, and prune again if it is still to be deleted",
-            PruneResult::OnPrimary => "the primary has it now: it is no longer surplus",
-        }
-    }
-}
-
-/// A [`PrunePlan`] in a JSON document.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct PlanJson<'a> {
-    link: &'a str,
-    primary_revision: PrimaryRevision,
-    standby_revision: StandbyRevision,
-    surplus: u64,
-    selected: usize,
-    age_unknown: u64,
-    not_surplus: &'a [String],
-    keys: Vec<CandidateJson<'a>>,
-    warnings: Vec<WarningJson<'a>>,
-    dependents: &'a [String],
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct CandidateJson<'a> {
-    key: String,
-    origin: &'a str,
-    kind: &'a str,
-    namespace: &'a str,
-    age_seconds: Option<u64>,
-    mod_revision: Revision,
-}
-
-#[derive(Serialize)]
-struct WarnedKeyJson<'a> {
-    key: &'a str,
-    detail: &'a str,
-}
-
-#[derive(Serialize)]
-struct WarningJson<'a> {
-    kind: &'a WarningKind,
-    text: &'a str,
-    keys: Vec<WarnedKeyJson<'a>>,
-}
-
-/// An [`PruneTally`] in a JSON document.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct OutcomeJson<'a> {
-    saved_in: Option<&'a Location>,
-    deleted: u64,
-    gone: u64,
-    not_deleted: Vec<NotDeletedJson<'a>>,
-}
-
-#[derive(Serialize)]
-struct NotDeletedJson<'a> {
-    key: &'a str,
-    reason: &'a PruneResult,
 }

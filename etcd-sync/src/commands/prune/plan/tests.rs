@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use etcd_sync_core::object::Owner;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::ScopeConfig;
@@ -5,6 +7,7 @@ use etcd_sync_model::saved::Location;
 use serde_json::json;
 
 use super::*;
+use crate::commands::prune::flags::Origin;
 
 const NOW: i64 = 1_000_000;
 
@@ -45,7 +48,7 @@ fn plan(candidates: Vec<Candidate>, selection: Selection) -> PrunePlan {
 }
 
 fn keys(plan: &PrunePlan) -> Vec<String> {
-    plan.selected.iter().map(|row| printable(&row.candidate.key)).collect()
+    plan.keys.iter().map(|row| printable(&row.candidate.key)).collect()
 }
 
 fn bytes(texts: &[&str]) -> Vec<Bytes> {
@@ -65,28 +68,28 @@ fn sample_candidates() -> Vec<Candidate> {
 
 #[test]
 fn empty_selection_matches_every_surplus_key() {
-    assert_eq!(plan(sample_candidates(), Selection::default()).count(), 6);
+    assert_eq!(plan(sample_candidates(), Selection::default()).selected, 6);
 }
 
 #[test]
 fn key_is_pruned_only_if_it_matches_every_filter() {
     for (selection, expected) in [
         (
-            Selection { namespaces: vec!["shop".into()], ..Selection::default() },
+            Selection { namespace: vec!["shop".into()], ..Selection::default() },
             vec!["/registry/configmaps/shop/a", "/registry/namespaces/shop"],
         ),
         (
             Selection {
-                namespaces: vec!["shop".into(), "apps".into()],
+                namespace: vec!["shop".into(), "apps".into()],
                 below: bytes(&["/registry/configmaps/", "/registry/secrets/"]),
-                older_than_s: Some(60),
+                older_than: Some(Duration::from_secs(60)),
                 ..Selection::default()
             },
             vec!["/registry/configmaps/apps/old", "/registry/configmaps/shop/a"],
         ),
         (
             Selection {
-                keys: bytes(&["plain/x", "/registry/configmaps/apps/old"]),
+                key: bytes(&["plain/x", "/registry/configmaps/apps/old"]),
                 origin: Origin::Leftover,
                 ..Selection::default()
             },
@@ -94,7 +97,7 @@ fn key_is_pruned_only_if_it_matches_every_filter() {
         ),
         (Selection { origin: Origin::Local, below: bytes(&["plain/"]), ..Selection::default() }, vec![]),
         // A namespace must match exactly.
-        (Selection { namespaces: vec!["sho".into()], ..Selection::default() }, vec![]),
+        (Selection { namespace: vec!["sho".into()], ..Selection::default() }, vec![]),
     ] {
         assert_eq!(keys(&plan(sample_candidates(), selection.clone())), expected, "{selection:?}");
     }
@@ -102,8 +105,9 @@ fn key_is_pruned_only_if_it_matches_every_filter() {
 
 #[test]
 fn keys_of_unknown_age_are_counted_but_not_selected() {
-    let plan = plan(sample_candidates(), Selection { older_than_s: Some(1), ..Selection::default() });
-    assert_eq!((plan.count(), plan.age_unknown), (4, 2));
+    let plan =
+        plan(sample_candidates(), Selection { older_than: Some(Duration::from_secs(1)), ..Selection::default() });
+    assert_eq!((plan.selected, plan.age_unknown), (4, 2));
 }
 
 #[test]
@@ -111,13 +115,13 @@ fn a_key_out_of_scope_is_never_selected() {
     let out =
         ["/registry/configmaps/kube-system/a", "/registry/minions/n", "/etcd-sync/default/role", "compact_rev_key"];
     let candidates = out.iter().map(|key| leftover(key)).collect();
-    assert_eq!(plan(candidates, Selection { keys: bytes(&out), ..Selection::default() }).count(), 0);
+    assert_eq!(plan(candidates, Selection { key: bytes(&out), ..Selection::default() }).selected, 0);
 }
 
 #[test]
 fn requested_keys_that_are_not_surplus_are_reported() {
     let keys = bytes(&["plain/x", "/registry/configmaps/apps/mirrored"]);
-    let plan = plan(sample_candidates(), Selection { keys, ..Selection::default() });
+    let plan = plan(sample_candidates(), Selection { key: keys, ..Selection::default() });
     assert_eq!(plan.not_surplus, ["/registry/configmaps/apps/mirrored"]);
 }
 
@@ -130,7 +134,7 @@ fn plan_shows_keys_and_warnings_but_no_values() {
     let namespaces = vec!["apps".into(), "shop".into()];
     let key_prefixes =
         bytes(&["/registry/deployments/", "/registry/namespaces/", "/registry/replicasets/", "/registry/secrets/"]);
-    let plan = plan(candidates, Selection { namespaces, below: key_prefixes, ..Selection::default() });
+    let plan = plan(candidates, Selection { namespace: namespaces, below: key_prefixes, ..Selection::default() });
     assert_eq!(
         plan.text(usize::MAX),
         "4 of 9 surplus keys of pair default are selected, to be saved and deleted from the standby:
@@ -149,7 +153,7 @@ out of scope. Use `kubectl delete namespace` on the standby to delete both.
 "
     );
     assert!(plan.text(2).contains("  … and 2 more (--limit 0 shows all)\n"));
-    let json = json!(plan.json());
+    let json = json!(plan);
     assert_eq!(
         (&json["selected"], &json["keys"][2]["kind"], &json["keys"][2]["ageSeconds"]),
         (&4.into(), &"Deployment".into(), &7_300.into())
@@ -206,14 +210,12 @@ fn outcome_lists_keys_that_were_not_deleted() {
     assert!(outcome.is_complete());
     outcome.add(b"/c\xff", PruneResult::Changed);
     assert!(!outcome.is_complete());
+    outcome.saved_in = Some(Location::File("saved.jsonl".into()));
     assert_eq!(
-        outcome.text(Some(&Location::File("saved.jsonl".into()))),
+        outcome.text(),
         "Deleted: 1 (saved in saved.jsonl)\nAlready deleted by the garbage collector or another client: 1\n\
          Not deleted: 1\n  /c\\xff  (changed since the plan: check it, and prune again if it is still to be deleted)\n\
          To restore them: etcd-sync restore saved.jsonl\n"
     );
-    assert_eq!(
-        json!(outcome.json(Some(&Location::Etcd)))["notDeleted"],
-        serde_json::json!([{ "key": "/c\\xff", "reason": "changed" }])
-    );
+    assert_eq!(json!(outcome)["notDeleted"], serde_json::json!([{ "key": "/c\\xff", "reason": "changed" }]));
 }
