@@ -5,13 +5,12 @@ use common_kms::Encryption;
 use common_runtime::clock::now_ms;
 use common_text::UnixMs;
 use etcd_sync_config::Config;
-use etcd_sync_core::link::fence::other_role;
+use etcd_sync_core::link::guards::Readers;
 use etcd_sync_core::link::pods::PodList;
-use etcd_sync_core::link::role::{Promotion, Role};
-use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_core::link::role::Role;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::pods::PodRules;
-use etcd_sync_model::journal::{Command, Run};
+use etcd_sync_model::journal::{Command, PlannedStep, Run};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::cluster::space::SpaceEstimate;
 use etcd_sync_pair::direction::{FIRST_TIMEOUT, observe};
@@ -21,8 +20,8 @@ use etcd_sync_pair::record::snapshot::read_snapshot;
 
 use super::flags::UndoConfig;
 use super::history::HistorySincePromotion;
-use super::old_primary::{check_data, is_superseded, old_primary};
-use super::plan::{ChangedKey, UndoRefusal};
+use super::old_primary::{check_data, is_superseded, read_old_primary};
+use super::plan::{ChangedKey, Promoted, UndoRefusal, undone_run};
 use crate::output::{dependents, refuse};
 use crate::switch::Executor;
 use crate::switch::role::{BecomeStandby, ending_pods};
@@ -36,21 +35,31 @@ pub(super) struct Undo<'a> {
     started_ms: UnixMs,
 }
 
-/// The promotion, and the writes since then.
-pub struct Promoted {
+/// The state of the cluster that was promoted.
+pub struct UndoFacts {
     pub record: ClusterSnapshot,
-    pub promotion: Promotion,
-    /// The promoted cluster's revision at that moment.
-    pub revision: StandbyRevision,
-    pub checkpoint: Checkpoint,
-    /// The pods that end when the cluster becomes the standby again.
-    pub ending: PodList,
+    /// `None` unless the cluster is promoted now.
+    pub promoted: Option<Promoted>,
+    /// Empty unless that promotion can be undone.
+    pub effects: Effects,
+    /// The journal's entry of the promotion.
+    pub promoting_run: Option<Run>,
+    /// The rules with which the cluster becomes the standby again.
+    pub rules: PodRules,
+}
+
+/// The effects of an undo on the promoted cluster.
+#[derive(Clone, Default)]
+pub struct Effects {
+    /// The writes since the promotion.
     pub written: Vec<ChangedKey>,
     /// The keys of the objects without a copy that the garbage collector will delete.
     pub dependents: Vec<String>,
+    /// The pods that the guards end.
+    pub ending: PodList,
     pub space: Option<SpaceEstimate>,
-    /// The role of the old primary.
-    pub old_role: Role,
+    /// The running programs that would see objects vanish.
+    pub readers: Option<Readers>,
 }
 
 impl<'a> Undo<'a> {
@@ -86,37 +95,51 @@ impl<'a> Undo<'a> {
         }
     }
 
-    /// Refuses a promotion that cannot be undone.
-    pub async fn read_promoted(&self, record: ClusterSnapshot) -> Result<Promoted> {
-        let Undo { config, pair, .. } = self;
-        let promotion = record.promotion.get()?.zip(record.promoted_at());
-        let (Role::Primary, Some((promotion, revision)), Some(checkpoint)) =
-            (record.role(), promotion, record.checkpoint.get()?)
-        else {
-            return refuse(UndoRefusal::NotPromoted(
-                other_role(record.role_value()).unwrap_or_else(|| "standby".into()),
-            ));
+    /// Reads the promotion, and its effects if it can be undone. `unfinished` is the plan of an earlier attempt.
+    pub async fn read_facts(&self, record: ClusterSnapshot, unfinished: &[PlannedStep]) -> Result<UndoFacts> {
+        let promoted = self.read_promoted(&record).await?;
+        let rules = match record.checkpoint.get()? {
+            // After the role change, the checkpoint says whether the pods must still end.
+            Some(checkpoint) if promoted.is_none() => checkpoint.pods,
+            checkpoint => PodRules::of_new_standby(&self.config.scope, checkpoint.as_ref()),
         };
-        let old_role = old_primary(pair, promotion.primary).await?;
-        if old_role == Role::Primary && is_superseded(pair, &record).await? {
-            return refuse(UndoRefusal::Superseded);
-        }
+        let effects = match promoted.as_ref().filter(|promoted| promoted.check().is_ok()) {
+            Some(promoted) => self.read_effects(promoted.revision, &rules).await?,
+            None => Effects::default(),
+        };
+        let id = promoted.as_ref().map(|promoted| promoted.promotion.run.as_str()).or(undone_run(unfinished));
+        let promoting_run = self.read_run(id.unwrap_or_default()).await?;
+        Ok(UndoFacts { record, promoted, effects, promoting_run, rules })
+    }
+
+    async fn read_promoted(&self, record: &ClusterSnapshot) -> Result<Option<Promoted>> {
+        let pair = &self.pair;
+        let (Role::Primary, Some(promotion), Some(revision), Some(checkpoint)) =
+            (record.role(), record.promotion.get()?, record.promoted_at(), record.checkpoint.get()?)
+        else {
+            return Ok(None);
+        };
+        let old_primary = read_old_primary(pair).await;
+        let is_superseded =
+            old_primary == Ok((promotion.primary, Role::Primary)) && is_superseded(pair, record).await?;
         let others = others(&pair.standby, &pair.keys).await.context("the pairs of this cluster cannot be read")?;
-        if !others.is_empty() {
-            let names: Vec<String> = others.into_iter().map(|link| link.name).collect();
-            return refuse(UndoRefusal::OtherLinks(names.join(", ")));
-        }
+        let other_links = others.into_iter().map(|link| link.name).collect();
+        Ok(Some(Promoted { promotion, revision, checkpoint, old_primary, is_superseded, other_links }))
+    }
+
+    async fn read_effects(&self, promoted: StandbyRevision, rules: &PodRules) -> Result<Effects> {
+        let Undo { config, pair, encryption, .. } = self;
         Box::pin(check_data(config)).await?;
-        let written = self.history_since(revision).written().await?;
-        let dependents = dependents::keys(&self.history_since(revision).dependents(&written).await?);
-        let space = self.history_since(revision).estimate_space(&written).await?;
-        let rules = PodRules::of_new_standby(&config.scope, Some(&checkpoint));
-        let readers = BecomeStandby { config, pair, encryption: &self.encryption, rules: &rules }.readers().await?;
-        if !readers.0.is_empty() {
-            return refuse(UndoRefusal::Readers(readers));
-        }
-        let ending = ending_pods(&config.scope, pair, &self.encryption, &rules).await?;
-        Ok(Promoted { record, promotion, revision, checkpoint, ending, written, dependents, space, old_role })
+        let history = self.history_since(promoted);
+        let written = history.written().await?;
+        let readers = BecomeStandby { config, pair, encryption, rules }.readers().await?;
+        Ok(Effects {
+            dependents: dependents::keys(&history.dependents(&written).await?),
+            space: history.estimate_space(&written).await?,
+            ending: ending_pods(&config.scope, pair, encryption, rules).await?,
+            readers: (!readers.0.is_empty()).then_some(readers),
+            written,
+        })
     }
 
     /// Reads the run of a promotion. An entry that this release cannot decode stays as it is, and gives `None`.

@@ -13,14 +13,6 @@ use etcd_sync_model::journal::{Action, Details, Run, SkipReason, StepOutcome};
 use crate::output::site::Site;
 use crate::output::task::ManualTask;
 
-/// The reason why the operator must point the domain back.
-pub enum DnsLeft {
-    /// The command lacks the domain or its earlier addresses.
-    Manual(ManualTask),
-    /// The change failed, so the run stays unfinished.
-    Failed { task: ManualTask, error: anyhow::Error },
-}
-
 /// The action of [`restore_dns`].
 pub fn plan(config: &DnsConfig, run: Option<&Run>) -> Action {
     match (&config.target, run.and_then(Run::previous_addresses)) {
@@ -33,15 +25,16 @@ pub fn plan(config: &DnsConfig, run: Option<&Run>) -> Action {
 }
 
 /// Restores the addresses that the domain had before the promoting `run`. `planned` is the action of the step.
+/// Also returns a task if the operator must do that.
 pub async fn restore_dns(
     config: &Config,
     mut dns_config: DnsConfig,
     run: Option<&Run>,
     planned: &Action,
-) -> Result<StepOutcome, DnsLeft> {
+) -> (StepOutcome, Option<ManualTask>) {
     let primary = Site::primary(config);
     let old_primary = primary.or("the old primary");
-    let manual = |task: String| Err(DnsLeft::Manual(ManualTask::urgent(task)));
+    let manual = |task: String| (StepOutcome::from(SkipReason::Manual), Some(ManualTask::urgent(task)));
     let Some(target) = &mut dns_config.target else {
         return manual(match planned {
             Action::RestoreDns { domain, addresses } => switch_advice(domain, old_primary, addresses),
@@ -68,13 +61,12 @@ pub async fn restore_dns(
         anyhow::Ok(())
     };
     match switched.await {
-        Ok(()) => Ok(StepOutcome::done(Details::DnsChecked { complete: true }, message)),
-        Err(error) => Err(DnsLeft::Failed {
-            task: ManualTask::urgent(format!(
-                "{advice} Then run `etcd-sync undo` again. The automatic change failed: {error:#}"
-            )),
-            error,
-        }),
+        Ok(()) => (StepOutcome::done(Details::DnsChecked { complete: true }, message), None),
+        Err(error) => {
+            let task = format!("{advice} Then run `etcd-sync undo` again. The automatic change failed: {error:#}");
+            let outcome = StepOutcome::failed(Details::DnsChecked { complete: false }, format!("{error:#}"));
+            (outcome, Some(ManualTask::urgent(task)))
+        }
     }
 }
 

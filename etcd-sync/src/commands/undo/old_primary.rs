@@ -12,7 +12,7 @@ use etcd_sync_pair::observe::read_cluster;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::role::role;
 
-use super::plan::{UndoRefusal, may_serve};
+use super::plan::UndoRefusal;
 use crate::checks::liveness::PRIMARY_TIMEOUT;
 use crate::commands::discard::plan::check_kept;
 use crate::commands::discard::state::{Observed, State};
@@ -21,19 +21,13 @@ use crate::commands::rejoin::flags::RejoinArgs;
 use crate::commands::rejoin::plan::{Origin, StartingPoint};
 use crate::output::refuse;
 
-/// Reads the old primary's role. Refuses a cluster that is down, is a standby, or has another ID than `cluster`.
-pub async fn old_primary(pair: &Pair, cluster: ClusterId) -> Result<Role> {
-    let read = async {
-        let identity = pair.primary.identity().await?;
-        let role = role(&pair.primary).await?;
-        Ok::<_, Error>((identity.cluster_id, role))
-    };
-    let (found, role) = match tokio::time::timeout(PRIMARY_TIMEOUT, read).await {
-        Ok(Ok(found)) => found,
-        Ok(Err(error)) => return refuse(UndoRefusal::PrimaryUnavailable(error.to_string())),
-        Err(_) => return refuse(UndoRefusal::PrimaryUnavailable(format!("no response within {PRIMARY_TIMEOUT:?}"))),
-    };
-    if found == cluster && may_serve(&role) { Ok(role) } else { refuse(UndoRefusal::OtherPrimary) }
+/// Reads the old primary's ID and role. The error is the reason why it is not available.
+pub async fn read_old_primary(pair: &Pair) -> Result<(ClusterId, Role), String> {
+    let read = async { Ok::<_, Error>((pair.primary.identity().await?.cluster_id, role(&pair.primary).await?)) };
+    match tokio::time::timeout(PRIMARY_TIMEOUT, read).await {
+        Ok(found) => found.map_err(|error| error.to_string()),
+        Err(_) => Err(format!("no response within {PRIMARY_TIMEOUT:?}")),
+    }
 }
 
 /// Whether the other cluster was promoted after this one, whose record is `own`.

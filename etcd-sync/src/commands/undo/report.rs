@@ -3,28 +3,34 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use common_text::moment;
+use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::pods::PodList;
 use etcd_sync_core::link::role::Promotion;
 use etcd_sync_model::journal::{Action, Details, Run, Step, StepOutcome};
 use serde::Serialize;
 use serde_json::Value;
 
+use super::context::Effects;
 use super::plan::reclaim::ReclaimPlan;
-use super::plan::{ChangedKey, PlanJson, plan_json, undone_run};
+use super::plan::{self, ChangeKind, undone_run};
 use crate::output::site::Site;
 use crate::output::task::ManualTask;
-use crate::output::{CommandReport, palette, to_json};
+use crate::output::text::paragraph;
+use crate::output::{CommandReport, dependents, palette, to_json};
+use crate::switch::plan::run_report;
+use crate::switch::space;
+
+/// The maximum number of keys that are listed.
+const SHOWN: usize = 20;
 
 #[derive(Default)]
 pub(super) struct UndoReport {
-    /// The promotion, and the writes since then.
-    pub plan: Option<(Promotion, Vec<ChangedKey>)>,
-    /// The keys of the objects without a copy that the garbage collector will delete.
-    pub dependents: Vec<String>,
+    /// `None` if an earlier attempt has changed the role.
+    pub promotion: Option<Promotion>,
+    pub effects: Effects,
     /// The unfinished run of another command.
     pub abandoned_run: Option<String>,
-    /// The pods that the guards end.
-    pub ending: PodList,
     /// The run before this attempt.
     pub run: Option<Run>,
     pub undone: Option<Undone>,
@@ -39,6 +45,24 @@ pub(super) struct Undone {
 }
 
 impl UndoReport {
+    pub fn plan_text(&self, cluster: &str) -> String {
+        let Effects { written, dependents, ending, space, .. } = &self.effects;
+        let mut text = match &self.promotion {
+            Some(Promotion { run, at_ms, .. }) => {
+                let when = moment(*at_ms);
+                let title = format!("UNDO the promotion of {when} (run {run}): {cluster} becomes the standby again.");
+                paragraph(&title) + &plan::text(written, SHOWN) + &dependents::text(dependents, SHOWN)
+            }
+            None => "An earlier run made this cluster the standby. Continuing with the remaining steps.\n".to_owned(),
+        };
+        text.extend(self.abandoned_run.iter().map(|run| format!("The unfinished run {run} is abandoned first.\n")));
+        text.extend(self.run.iter().map(run_report::plan_text));
+        if !ending.is_empty() {
+            text += &paragraph(&format!("The guards end {ending} on {cluster}, before any object begins to wait."));
+        }
+        text + &space::text(space.as_ref())
+    }
+
     /// Everything that the command changes, in order.
     fn steps(&self) -> Vec<StepJson<'_>> {
         let mut steps = Vec::from_iter(self.abandoned_run.as_deref().map(|run| StepJson::AbandonRun { run }));
@@ -50,7 +74,7 @@ impl UndoReport {
             Action::RestoreGuards => Some(StepJson::RestoreHolds),
             _ => None,
         }));
-        steps.extend((!self.ending.is_empty()).then_some(StepJson::EndPods { pods: &self.ending }));
+        steps.extend(Some(&self.effects.ending).filter(|pods| !pods.is_empty()).map(|pods| StepJson::EndPods { pods }));
         steps
     }
 }
@@ -68,8 +92,18 @@ impl CommandReport for UndoReport {
 
     fn json(&self) -> Value {
         let undone = self.undone.as_ref();
+        let Effects { written, dependents, .. } = &self.effects;
+        let written = written.iter().map(|one| ChangedKeyJson {
+            key: printable(&one.kv.key),
+            change: one.kind,
+            by: &one.field_manager,
+        });
         to_json(UndoJson {
-            plan: self.plan.as_ref().map(|(promotion, written)| plan_json(&promotion.run, written, &self.dependents)),
+            plan: self.promotion.as_ref().map(|Promotion { run, .. }| PlanJson {
+                run,
+                written: written.collect(),
+                dependents,
+            }),
             steps: self.steps(),
             undone: undone.and_then(|undone| undone_run(&undone.run.plan)),
             saved: match undone.and_then(|undone| undone.run.outcome(Step::Save)) {
@@ -105,6 +139,20 @@ struct UndoJson<'a> {
     undone: Option<&'a str>,
     saved: u64,
     left_to_you: &'a [ManualTask],
+}
+
+#[derive(Serialize)]
+struct PlanJson<'a> {
+    run: &'a str,
+    written: Vec<ChangedKeyJson<'a>>,
+    dependents: &'a [String],
+}
+
+#[derive(Serialize)]
+struct ChangedKeyJson<'a> {
+    key: String,
+    change: ChangeKind,
+    by: &'a Option<String>,
 }
 
 /// One change that `undo` makes.

@@ -10,7 +10,6 @@ use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::saved::Reason;
-use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::journal::{
     Command, Details, Place, Run, SkipReason, State, Step, StepOutcome, StepStatus, VolumePods,
 };
@@ -20,10 +19,10 @@ use etcd_sync_pair::record::role_change::Committed;
 use futures_util::future::{LocalBoxFuture, MaybeDone, maybe_done};
 use serde::Deserialize;
 
-use super::context::{Promoted, Undo};
-use super::dns::{DnsLeft, restore_dns};
-use super::old_primary::{check_data, old_primary};
-use super::plan::{ChangedKey, UndoRefusal};
+use super::context::{Undo, UndoFacts};
+use super::dns::restore_dns;
+use super::old_primary::{check_data, read_old_primary};
+use super::plan::{ChangedKey, Promoted, UndoRefusal, old_role};
 use crate::kubernetes::volumes;
 use crate::output::refuse;
 use crate::output::site::Site;
@@ -36,9 +35,7 @@ use crate::switch::steps::clear_without_waking;
 /// The state of one attempt.
 pub(super) struct UndoSteps<'a> {
     undo: &'a Undo<'a>,
-    /// `None` if an earlier attempt has changed the role.
-    promoted: Option<&'a Promoted>,
-    promoting_run: Option<&'a Run>,
+    facts: &'a UndoFacts,
     operation: BecomeStandby<'a>,
     /// The values that the undo removes, as read after the confirmation.
     to_save: Vec<(KeyValue, Reason)>,
@@ -51,15 +48,9 @@ pub(super) struct UndoSteps<'a> {
 }
 
 impl<'a> UndoSteps<'a> {
-    pub fn new(
-        undo: &'a Undo<'a>,
-        run: &Run,
-        promoted: Option<&'a Promoted>,
-        promoting_run: Option<&'a Run>,
-        rules: &'a PodRules,
-    ) -> Self {
+    pub fn new(undo: &'a Undo<'a>, run: &Run, facts: &'a UndoFacts) -> Self {
         let Undo { config, pair, encryption, .. } = undo;
-        let operation = BecomeStandby { config, pair, encryption, rules };
+        let operation = BecomeStandby { config, pair, encryption, rules: &facts.rules };
         let was_blocked = was_demoted(run);
         let wake_old_primary = async move {
             if was_blocked {
@@ -69,7 +60,7 @@ impl<'a> UndoSteps<'a> {
         let stopping: LocalBoxFuture<'a, _> =
             Box::pin(async move { tokio::join!(operation.stop_programs(is_standby(&pair.keys)), wake_old_primary).0 });
         let stopping = maybe_done(stopping);
-        UndoSteps { undo, promoted, promoting_run, operation, to_save: vec![], decided: None, stopping, tasks: vec![] }
+        UndoSteps { undo, facts, operation, to_save: vec![], decided: None, stopping, tasks: vec![] }
     }
 
     /// The tasks that remain after the role change of `run`, until the old primary serves the users again.
@@ -94,7 +85,7 @@ impl<'a> UndoSteps<'a> {
     }
 
     async fn save(&mut self, promoted: &Promoted) -> Result<StepOutcome> {
-        self.decided = Some(self.operation.prepare(&promoted.record).await?);
+        self.decided = Some(self.operation.prepare(&self.facts.record).await?);
         Ok(match self.undo.history_since(promoted.revision).save(&self.to_save).await? as u64 {
             0 => SkipReason::NothingToSave.into(),
             values => {
@@ -104,9 +95,13 @@ impl<'a> UndoSteps<'a> {
         })
     }
 
+    async fn old_role(&self, promoted: &Promoted) -> Result<Role> {
+        old_role(read_old_primary(&self.undo.pair).await, promoted.promotion.primary).or_else(refuse)
+    }
+
     async fn clear_demotion(&self, promoted: &Promoted) -> Result<StepOutcome> {
         let Undo { config, pair, encryption, .. } = self.undo;
-        let Role::Demoted { token } = old_primary(pair, promoted.promotion.primary).await? else {
+        let Role::Demoted { token } = self.old_role(promoted).await? else {
             return Ok(SkipReason::NotDemoted.into());
         };
         clear_without_waking(DemotedPrimary { config, pair, encryption }, &token).await?;
@@ -118,7 +113,7 @@ impl<'a> UndoSteps<'a> {
         let Promoted { promotion, checkpoint, .. } = promoted;
         // The pods end after the role change, so a later attempt could not find them.
         journal.note(serde_json::to_value(volumes::pods_with_volumes(config, pair).await)?).await?;
-        old_primary(pair, promotion.primary).await?;
+        self.old_role(promoted).await?;
         // Read the run again, because this command may have abandoned it.
         let undone = self.undo.read_run(&promotion.run).await?.map(|run| Run { state: State::Undone, ..run });
         let key = pair.keys.journal_entry(&promotion.run);
@@ -141,24 +136,22 @@ impl<'a> UndoSteps<'a> {
             (&mut self.stopping).await;
             pending().await
         };
-        let restore = restore_dns(self.undo.config, self.undo.options.dns.clone(), self.promoting_run, &planned.action);
-        let restored = tokio::select! {
+        let restore = restore_dns(
+            self.undo.config,
+            self.undo.options.dns.clone(),
+            self.facts.promoting_run.as_ref(),
+            &planned.action,
+        );
+        let (outcome, task) = tokio::select! {
             restored = Box::pin(restore) => restored,
             never = stop_programs => never,
         };
-        Ok(match restored {
-            Ok(outcome) => outcome,
-            Err(DnsLeft::Manual(task)) => {
-                self.tasks.push(task);
-                SkipReason::Manual.into()
-            }
-            Err(DnsLeft::Failed { task, error }) => {
-                self.tasks.push(task);
-                // The run stops here, but the programs must stop too.
-                self.restore_holds().await;
-                StepOutcome::failed(Details::DnsChecked { complete: false }, format!("{error:#}"))
-            }
-        })
+        self.tasks.extend(task);
+        if !outcome.is_finished() {
+            // The run stops here, but the programs must stop too.
+            self.restore_holds().await;
+        }
+        Ok(outcome)
     }
 
     async fn restore_holds(&mut self) -> StepOutcome {
@@ -178,14 +171,14 @@ impl<'a> UndoSteps<'a> {
 impl Steps for UndoSteps<'_> {
     // Both clusters may have changed during the prompt. A refusal here leaves no unfinished run.
     async fn check_preconditions(&mut self) -> Result<()> {
-        let Some(promoted) = self.promoted else { return Ok(()) };
+        let Some(promoted) = &self.facts.promoted else { return Ok(()) };
         let Undo { config, options, pair, .. } = self.undo;
         if !options.confirm.yes {
             Box::pin(check_data(config)).await?;
         }
         let written = self.undo.history_since(promoted.revision).written().await?;
         let is_by_user = |one: &&ChangedKey| !one.is_by_controller();
-        if !written.iter().filter(is_by_user).eq(promoted.written.iter().filter(is_by_user)) {
+        if !written.iter().filter(is_by_user).eq(self.facts.effects.written.iter().filter(is_by_user)) {
             return refuse(UndoRefusal::WrittenMeanwhile);
         }
         self.to_save = self.undo.history_since(promoted.revision).values_to_save(&written).await?;
@@ -197,13 +190,13 @@ impl Steps for UndoSteps<'_> {
     }
 
     async fn recover_outcome(&mut self, step: Step, _: &mut Journal) -> Result<Option<StepOutcome>> {
-        let is_done = step == Step::TakeRole && self.promoted.is_none();
+        let is_done = step == Step::TakeRole && self.facts.promoted.is_none();
         Ok(is_done
             .then(|| StepOutcome::done(Details::EarlierAttempt, "an earlier attempt made this cluster the standby")))
     }
 
     async fn execute(&mut self, step: Step, journal: &mut Journal) -> Result<StepOutcome> {
-        match (step, self.promoted) {
+        match (step, &self.facts.promoted) {
             (Step::Save, Some(promoted)) => self.save(promoted).await,
             (Step::ClearDemotion, Some(promoted)) => self.clear_demotion(promoted).await,
             (Step::TakeRole, Some(promoted)) => self.take_role(promoted, journal).await,

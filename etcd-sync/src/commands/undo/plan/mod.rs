@@ -3,11 +3,14 @@
 pub mod reclaim;
 
 use common_text::{count, wrap};
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::foreign::{DamageKind, classify_damage, manager};
 use etcd_sync_core::link::guards::Readers;
-use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::role::{Promotion, Role};
+use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::journal::{Action, PlannedStep};
 use etcd_sync_model::situation::Obstacle;
@@ -127,9 +130,39 @@ fn changed_text(refusal: &DiscardRefusal) -> String {
     }
 }
 
-/// Whether the old primary's role allows it to serve again. The undo clears a switchover's demotion mark.
-pub fn may_serve(role: &Role) -> bool {
-    matches!(role, Role::None | Role::Primary | Role::Demoted { .. })
+/// A promoted cluster and its old primary.
+pub struct Promoted {
+    pub promotion: Promotion,
+    /// The promoted cluster's revision at that moment.
+    pub revision: StandbyRevision,
+    pub checkpoint: Checkpoint,
+    /// The ID and the role of the cluster at the old primary's endpoints, or the reason why it is not available.
+    pub old_primary: Result<(ClusterId, Role), String>,
+    /// That cluster was promoted later.
+    pub is_superseded: bool,
+    pub other_links: Vec<String>,
+}
+
+impl Promoted {
+    /// Refuses a promotion that cannot be undone, whatever was written since. Returns the old primary's role.
+    pub fn check(&self) -> Result<Role, UndoRefusal> {
+        let role = old_role(self.old_primary.clone(), self.promotion.primary)?;
+        if self.is_superseded {
+            Err(UndoRefusal::Superseded)
+        } else if self.other_links.is_empty() {
+            Ok(role)
+        } else {
+            Err(UndoRefusal::OtherLinks(self.other_links.join(", ")))
+        }
+    }
+}
+
+/// Refuses an old primary that is down, is a standby, or has another ID than `cluster`. A demotion mark is cleared.
+pub fn old_role(found: Result<(ClusterId, Role), String>, cluster: ClusterId) -> Result<Role, UndoRefusal> {
+    match found.map_err(UndoRefusal::PrimaryUnavailable)? {
+        (id, role @ (Role::None | Role::Primary | Role::Demoted { .. })) if id == cluster => Ok(role),
+        _ => Err(UndoRefusal::OtherPrimary),
+    }
 }
 
 /// Compares a key's value at the promotion, live or waiting, with its current value.
@@ -194,31 +227,6 @@ pub fn undone_run(plan: &[PlannedStep]) -> Option<&str> {
     })
 }
 
-/// The promoting run and all changed keys, without their values.
-pub fn plan_json<'a>(run: &'a str, written: &'a [ChangedKey], dependents: &'a [String]) -> PlanJson<'a> {
-    let written = written.iter().map(|one| ChangedKeyJson {
-        key: printable(&one.kv.key),
-        change: &one.kind,
-        by: one.field_manager.as_deref(),
-    });
-    PlanJson { run, written: written.collect::<Vec<_>>(), dependents }
-}
-
-/// The plan of `undo` in a JSON document.
-#[derive(Serialize)]
-pub struct PlanJson<'a> {
-    run: &'a str,
-    written: Vec<ChangedKeyJson<'a>>,
-    dependents: &'a [String],
-}
-
-#[derive(Serialize)]
-struct ChangedKeyJson<'a> {
-    key: String,
-    change: &'a ChangeKind,
-    by: Option<&'a str>,
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -235,6 +243,17 @@ mod tests {
             mod_revision: 2,
             lease: 0,
         }
+    }
+
+    #[test]
+    fn only_the_recorded_primary_gets_its_role_back() {
+        let cluster = ClusterId(1);
+        for role in [Role::None, Role::Primary, Role::Demoted { token: "run".into() }] {
+            assert_eq!(old_role(Ok((cluster, role.clone())), cluster), Ok(role.clone()));
+            assert_eq!(old_role(Ok((ClusterId(2), role)), cluster), Err(UndoRefusal::OtherPrimary));
+        }
+        assert_eq!(old_role(Ok((cluster, Role::Standby)), cluster), Err(UndoRefusal::OtherPrimary));
+        assert_eq!(old_role(Err("down".into()), cluster), Err(UndoRefusal::PrimaryUnavailable("down".into())));
     }
 
     #[test]
