@@ -27,7 +27,6 @@ pub mod rewind;
 pub mod run;
 pub mod sign;
 pub mod status;
-mod switching;
 pub mod switchover;
 pub mod undo;
 pub mod unlink;

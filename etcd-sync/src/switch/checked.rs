@@ -12,7 +12,7 @@ use super::steps::{SwitchSteps, guard_demoted};
 use super::{Context, space};
 use crate::checks::liveness::share_sighting;
 use crate::output::text::labelled;
-use crate::output::{CommandOutcome, Ending, Next, Question, Refused, show};
+use crate::output::{CommandOutcome, Ending, Next, Question, Refused};
 use crate::write_back::undo_log::expire_if_promoted;
 
 /// A switch that has passed its checks.
@@ -70,7 +70,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    pub fn plan_text(&self, run: &Run) -> String {
+    fn plan_text(&self, run: &Run) -> String {
         if !self.shows_plan(run) {
             return String::new();
         }
@@ -86,19 +86,6 @@ impl Context<'_> {
 }
 
 impl CheckedSwitch<'_> {
-    pub fn report(&self) -> SwitchReport {
-        let stage = if self.steps.context.procedure.confirm.dry_run { Stage::DryRun } else { Stage::NotStarted };
-        SwitchReport { run: self.prepared.run.clone(), stage, started: None }
-    }
-
-    /// Shows the space that the promotion needs, and asks for the command's name.
-    pub async fn question(&self) -> Question {
-        let context = self.steps.context;
-        let run = &self.prepared.run;
-        show(&space::text(context.promotion_space(run).await.as_ref()));
-        context.question(run)
-    }
-
     pub async fn execute(mut self, report: &mut SwitchReport) -> Result<CommandOutcome> {
         let context = self.steps.context;
         let executor = context.executor(report.run.command);

@@ -8,6 +8,7 @@ use etcd_sync_model::journal::{PodOwner, VolumePods};
 use etcd_sync_pair::preflight::is_reviewed;
 
 use crate::kubernetes::volumes::plan::stop_instructions;
+use crate::output::Stop;
 use crate::output::site::Site;
 
 /// Programs that may still run on the primary.
@@ -40,23 +41,20 @@ pub struct WritersRefusal {
     pub primary: Site,
 }
 
-impl RunningWriters {
-    /// The pods that `--reviewed` does not name.
-    pub fn unreviewed_pods(mut pods: VolumePods, reviewed: &[String]) -> VolumePods {
-        let is_open = |warning| !is_reviewed(reviewed, Check::Volumes, &warning);
-        let are_all_open = is_open(WarningId::PrimaryPods.about(&[]));
-        pods.pods.retain(|pod| is_open(WarningId::PrimaryPods.about(&[pod])));
-        pods.incomplete &= are_all_open && is_open(WarningId::PodsUnknown.about(&[&"primary"]));
-        pods
-    }
+/// Removes the pods that `--reviewed` names.
+pub fn unreviewed(mut pods: VolumePods, reviewed: &[String]) -> VolumePods {
+    let is_open = |warning| !is_reviewed(reviewed, Check::Volumes, &warning);
+    pods.pods.retain(|pod| is_open(WarningId::PrimaryPods.about(&[pod])));
+    pods.incomplete &=
+        is_open(WarningId::PrimaryPods.about(&[])) && is_open(WarningId::PodsUnknown.about(&[&"primary"]));
+    pods
+}
 
+impl RunningWriters {
     /// The pods that an unattended run would find again. `--stop-writers-command` may delete the others, but a DaemonSet
     /// replaces its pods on a cordoned node.
     pub fn lasting_pods(mut pods: VolumePods, has_stop_command: bool) -> RunningWriters {
-        if has_stop_command {
-            pods.pods.retain(|pod| pod.owner == PodOwner::DaemonSet);
-            pods.unnamed = 0;
-        }
+        pods.pods.retain(|pod| !has_stop_command || pod.owner == PodOwner::DaemonSet);
         RunningWriters::Pods(pods)
     }
 
@@ -83,6 +81,12 @@ impl WritersRefusal {
             RunningWriters::Pods(pods) => stop_instructions(pods, &self.primary),
             RunningWriters::Locks { .. } => String::new(),
         }
+    }
+
+    /// Stops a decision, and adds the commands to its `text`.
+    pub fn stop(&self, text: &mut Vec<String>) -> Result<(), Stop> {
+        text.push(self.instructions());
+        Stop::refuse(self.clone())
     }
 }
 
@@ -158,7 +162,7 @@ mod tests {
 
     #[test]
     fn review_covers_only_the_pods_that_it_names() {
-        let remains = |pods, entry: &str| !RunningWriters::unreviewed_pods(pods, &[entry.to_owned()]).is_empty();
+        let remains = |pods, entry: &str| !unreviewed(pods, &[entry.to_owned()]).is_empty();
         assert!(!remains(pods(PodOwner::DaemonSet), "volumes:primary-pods:shop"));
         assert!(remains(pods(PodOwner::DaemonSet), "volumes:primary-pods:other"));
         assert!(remains(VolumePods::unknown(), "volumes:primary-pods:shop"));

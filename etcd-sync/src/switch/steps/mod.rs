@@ -40,7 +40,7 @@ pub use demote::{clear_demoted, clear_without_waking, demoted_by, guard_demoted}
 pub use dns::await_lookup_in_pod;
 pub use promote::is_promoted;
 pub use rewind::{Planned, Released, RewindSteps, release_rewind};
-pub use writers::held_locks;
+pub use writers::lasting_writers;
 
 /// The state of one attempt of a switch.
 pub struct SwitchSteps<'a> {

@@ -7,7 +7,7 @@ use etcd_sync_model::journal::VolumePods;
 use crate::kubernetes::volumes::plan::Claims;
 use crate::kubernetes::volumes::reader::VolumeReader;
 use crate::switch::Context;
-use crate::switch::running_writers::RunningWriters;
+use crate::switch::running_writers::unreviewed;
 
 const UNREADABLE: &str = "the primary's volumes cannot be read";
 
@@ -37,7 +37,7 @@ impl<'a> SharedVolumes<'a> {
         }
         let pods = reader(context).pods(&context.pair.primary, &self.claims).await;
         let pods = pods.context("the primary's pods cannot be read")?;
-        Ok(RunningWriters::unreviewed_pods(pods, &context.config.reviewed))
+        Ok(unreviewed(pods, &context.config.reviewed))
     }
 }
 

@@ -8,6 +8,7 @@ use common_runtime::shell;
 use common_text::wrap;
 use etcd_sync_core::distribution::Distribution;
 use etcd_sync_core::etcd::kv::KeyRange;
+use etcd_sync_model::findings::Check;
 use etcd_sync_model::journal::redact::redacted_command;
 use etcd_sync_model::journal::{Action, Details, Step, StepOutcome};
 use etcd_sync_pair::cluster::distribution;
@@ -131,10 +132,20 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
     Ok(StepOutcome::done(Details::WritesStopped { revision }, format!("writes stopped at revision {revision}")))
 }
 
-/// Watches the primary's leases without stopping anything, and returns the locks that stay held.
-pub async fn held_locks(context: &Context<'_>, flags: &WriterFlags) -> Result<RunningWriters> {
-    let plain = WrittenRanges::read(context).await?.plain();
-    Leases::find(context, plain).await?.await_abandoned(flags.writers_timeout).await
+/// Finds writers at which the step is bound to fail, because the run is unattended and nothing stops them.
+pub async fn lasting_writers(context: &Context<'_>, flags: &WriterFlags) -> Result<Option<WritersRefusal>> {
+    let procedure = context.procedure;
+    if !procedure.confirm.yes {
+        return Ok(None);
+    }
+    let has_command = flags.stop_writers_command.is_some();
+    let is_refused = |writers: &RunningWriters| writers.clearance(&procedure.accept, true) == Clearance::Refused;
+    let mut writers = RunningWriters::lasting_pods(SharedVolumes::read(context).await?.pods().await?, has_command);
+    if !is_refused(&writers) && !has_command && !Check::Locks.is_in(&procedure.accept) {
+        let plain = WrittenRanges::read(context).await?.plain();
+        writers = Leases::find(context, plain).await?.await_abandoned(flags.writers_timeout).await?;
+    }
+    Ok(is_refused(&writers).then(|| WritersRefusal { writers, primary: Site::primary(context.config) }))
 }
 
 /// The keys of all links, because a promotion ends all.
