@@ -15,6 +15,7 @@ use crate::output::text::paragraph;
 use crate::output::{Answers, Stop, palette};
 use crate::switch::plan::promotion::{Unaccepted, obtain_consent};
 use crate::switch::plan::{MissingKeys, SwitchRefusal, WorkloadReachability, decide};
+use crate::switch::running_writers::WritersRefusal;
 use crate::switch::{SwitchReport, space};
 
 /// The maximum number of damaged keys that are listed.
@@ -53,6 +54,8 @@ pub struct RewindFacts {
     pub text: String,
     /// The reason why the newer values cannot be saved.
     pub backup_refusal: Option<String>,
+    /// The writers at which the stop of the primary is bound to fail.
+    pub lasting_writers: Option<WritersRefusal>,
 }
 
 impl FailoverFacts {
@@ -118,9 +121,12 @@ impl<'a> FailoverRules<'a> {
         report.run.accepted.checks = self.checks.to_vec();
         report.run.plan_repair(risks.repairable);
 
-        let Some(RewindFacts { text: changes, backup_refusal, .. }) = &facts.rewind else { return Ok(()) };
+        let Some(RewindFacts { text: changes, backup_refusal, lasting_writers, .. }) = &facts.rewind else {
+            return Ok(());
+        };
         text.push(changes.clone());
         backup_refusal.clone().map_or(Ok(()), Stop::refuse)?;
+        lasting_writers.as_ref().map_or(Ok(()), |writers| writers.stop(text))?;
         text.push(space::text(facts.space.as_ref()));
         Ok(space::check_unless_accepted(facts.space.as_ref(), &self.standby, self.checks)?)
     }

@@ -112,5 +112,13 @@ async fn read_facts(
     rewind_text::add_to_account(&plan, &mut account, &removed);
     run.set_account(account);
     let text = format!("\n{}", rewind_text::text(&plan, target));
-    Ok(FailoverFacts { rewind: Some(RewindFacts { loss_before, text, backup_refusal }), space, ..facts })
+    let lasting_writers = match steps.writers {
+        Some(flags) => Box::pin(steps::lasting_writers(context, flags)).await?,
+        None => None,
+    };
+    Ok(FailoverFacts {
+        rewind: Some(RewindFacts { loss_before, text, backup_refusal, lasting_writers }),
+        space,
+        ..facts
+    })
 }

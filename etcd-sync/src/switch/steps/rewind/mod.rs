@@ -52,7 +52,7 @@ pub struct RewindSteps<'a> {
     /// The keys that the rewind gives their values. `None` if an earlier attempt has stopped replication.
     pub settled_keys: Option<HashSet<String>>,
     /// `None` if the primary is not stopped, because it is down.
-    writers: Option<&'a WriterFlags>,
+    pub writers: Option<&'a WriterFlags>,
     backup: Option<FileOrStdout>,
     in_pod: bool,
     /// The plan whose values this attempt has saved.
