@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Status};
 use kube::Api;
 use kube::api::AttachParams;
 use kube::core::Selector;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use self::plan::{Nslookup, PodRef};
@@ -46,15 +46,11 @@ pub enum LookupError {
 }
 
 /// The result of nslookup in a pod.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lookup {
     /// The pod it ran in, as `namespace/name`.
     pub pod: String,
-    #[serde(flatten)]
     pub response: Nslookup,
-    /// The command's stdout and stderr.
-    pub output: String,
 }
 
 /// Runs `nslookup NAME` in a ready pod.
@@ -86,7 +82,7 @@ pub async fn nslookup(cluster: &Cluster, pod: &PodRef, name: &str) -> Result<Loo
     // Use the exit status only if the output cannot be parsed, because nslookup also fails for an unknown name.
     match status.filter(|_| response == Nslookup::default()).and_then(failure) {
         Some(reason) => Err(failed(format!("{reason} {}", output.trim()).trim().to_owned())),
-        None => Ok(Lookup { pod: pod_name, response, output }),
+        None => Ok(Lookup { pod: pod_name, response }),
     }
 }
 

@@ -5,16 +5,11 @@ use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use serde::Serialize;
-
 const KINDS: [&str; 4] = ["Pod", "Deployment", "StatefulSet", "DaemonSet"];
 
 /// The parsed output of `nslookup NAME`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Nslookup {
-    /// The name server that was asked, without its port.
-    pub server: Option<IpAddr>,
     pub addresses: BTreeSet<IpAddr>,
     /// The reported error. There may be addresses too, because most names lack either A or AAAA records.
     pub trouble: Option<LookupFailure>,
@@ -54,27 +49,12 @@ impl fmt::Display for PodRef {
 }
 
 /// Why a name has no address.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LookupFailure {
-    /// The name has no record of the type asked for.
-    NoAnswer,
+    /// The name does not exist, or has no record of the type asked for.
     NoSuchName,
-    /// SERVFAIL or REFUSED.
+    /// No server answers, or one has failed or refused.
     ServerFailed,
-    /// No server answers.
-    NoServer,
-}
-
-impl LookupFailure {
-    pub fn text(self) -> &'static str {
-        match self {
-            LookupFailure::NoAnswer => "the name has no address",
-            LookupFailure::NoSuchName => "there is no such name",
-            LookupFailure::ServerFailed => "the name server failed or refused",
-            LookupFailure::NoServer => "no name server answered",
-        }
-    }
 }
 
 /// Parses the combined stdout and stderr of `nslookup`. Unknown lines are ignored.
@@ -87,12 +67,7 @@ pub fn parse(text: &str) -> Nslookup {
         if label.eq_ignore_ascii_case("name") {
             has_seen_name = true;
         } else if is_address(label) {
-            let address = value.split_whitespace().next().and_then(address);
-            match address {
-                Some(address) if has_seen_name => drop(found.addresses.insert(address)),
-                Some(address) => found.server = found.server.or(Some(address)),
-                None => {}
-            }
+            found.addresses.extend(address(value).filter(|_| has_seen_name));
         } else if let Some(trouble) = parse_failure(line) {
             found.trouble = found.trouble.max(Some(trouble));
         }
@@ -106,35 +81,27 @@ fn is_address(label: &str) -> bool {
     rest.is_some_and(|rest| rest.trim().bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// An address, perhaps with a port: BIND writes `10.0.0.1#53`, busybox `10.0.0.1:53` or `[::1]:53`.
-fn address(text: &str) -> Option<IpAddr> {
-    let text = text.split_once('#').map_or(text, |(address, _)| address);
-    // Drop the zone of a link-local address, which is meaningful only on its host.
-    let parse_without_zone = |text: &str| text.split_once('%').map_or(text, |(address, _)| address).parse().ok();
-    let bracketed = || parse_without_zone(text.strip_prefix('[')?.split_once(']')?.0);
-    let with_port = || text.rsplit_once(':').and_then(|(address, _)| address.parse().ok().filter(IpAddr::is_ipv4));
-    parse_without_zone(text).or_else(bracketed).or_else(with_port)
+/// The first word of a value, without the zone of a link-local address, which is meaningful only on its host.
+fn address(value: &str) -> Option<IpAddr> {
+    value.split([' ', '\t', '%']).next()?.parse().ok()
 }
 
 fn parse_failure(line: &str) -> Option<LookupFailure> {
+    use LookupFailure::{NoSuchName, ServerFailed};
+    // The first match counts, because a general phrase such as "can't find" precedes the cause.
+    const PHRASES: [(&[&str], LookupFailure); 5] = [
+        (
+            &["no servers could be reached", "no response from server", "temporary failure in name resolution"],
+            ServerFailed,
+        ),
+        (&["nxdomain", "name does not resolve", "name or service not known", "no answer"], NoSuchName),
+        (&["can't find", "servfail", "refused"], ServerFailed),
+        (&["can't resolve"], NoSuchName),
+        (&["timed out"], ServerFailed),
+    ];
     let line = line.to_ascii_lowercase();
-    let contains_any = |words: &[&str]| words.iter().any(|word| line.contains(word));
-    if contains_any(&["no servers could be reached", "no response from server", "temporary failure in name resolution"])
-    {
-        Some(LookupFailure::NoServer)
-    } else if contains_any(&["nxdomain", "name does not resolve", "name or service not known"]) {
-        Some(LookupFailure::NoSuchName)
-    } else if contains_any(&["no answer"]) {
-        Some(LookupFailure::NoAnswer)
-    } else if contains_any(&["can't find", "servfail", "refused"]) {
-        Some(LookupFailure::ServerFailed)
-    } else if contains_any(&["can't resolve"]) {
-        Some(LookupFailure::NoSuchName)
-    } else if contains_any(&["timed out"]) {
-        Some(LookupFailure::NoServer)
-    } else {
-        None
-    }
+    let found = PHRASES.into_iter().find(|(phrases, _)| phrases.iter().any(|phrase| line.contains(phrase)));
+    found.map(|(_, failure)| failure)
 }
 
 #[cfg(test)]
@@ -151,12 +118,9 @@ mod tests {
                     Name:\tvip.example.com\nAddress: 192.0.2.10\nName:\tvip.example.com\nAddress: 2001:db8::10\n\n";
         let found = parse(text);
         assert_eq!(addresses(&found), ["192.0.2.10", "2001:db8::10"]);
-        assert_eq!((found.server, found.trouble), (Some("10.96.0.10".parse().unwrap()), None));
+        assert_eq!(found.trouble, None);
         let dual = parse("Server:\t\tfd00::10\nAddress:\tfd00::10#53\n\nName:\ta\nAddress: 2001:db8::1\n");
-        assert_eq!(
-            (dual.server, addresses(&dual)),
-            (Some("fd00::10".parse().unwrap()), vec!["2001:db8::1".to_owned()])
-        );
+        assert_eq!(addresses(&dual), ["2001:db8::1"]);
     }
 
     #[test]
@@ -167,9 +131,12 @@ mod tests {
         let new = "Server:\t\t10.96.0.10\nAddress:\t10.96.0.10:53\n\nName:\tacp.example.com\nAddress: 192.0.2.10\n\n\
                    *** Can't find acp.example.com: No answer\n\n";
         let found = parse(new);
-        assert_eq!((addresses(&found), found.trouble), (vec!["192.0.2.10".to_owned()], Some(LookupFailure::NoAnswer)));
+        assert_eq!(
+            (addresses(&found), found.trouble),
+            (vec!["192.0.2.10".to_owned()], Some(LookupFailure::NoSuchName))
+        );
         let bracketed = parse("Server:\t\t[fd00::10]:53\nAddress:\t[fd00::10]:53\n\nName:\ta\nAddress: 192.0.2.1\n");
-        assert_eq!((bracketed.server, addresses(&bracketed).len()), (Some("fd00::10".parse().unwrap()), 1));
+        assert_eq!(addresses(&bracketed), ["192.0.2.1"]);
     }
 
     #[test]
@@ -181,19 +148,19 @@ mod tests {
             ),
             ("** server can't find a.b: SERVFAIL\n", LookupFailure::ServerFailed),
             ("** server can't find a.b: REFUSED\n", LookupFailure::ServerFailed),
-            ("*** Can't find a.b: No answer\n", LookupFailure::NoAnswer),
+            ("*** Can't find a.b: No answer\n", LookupFailure::NoSuchName),
             (
                 "nslookup: can't resolve '(null)': Name does not resolve\n\nnslookup: can't resolve 'a.b'\n",
                 LookupFailure::NoSuchName,
             ),
-            (";; connection timed out; no servers could be reached\n\n", LookupFailure::NoServer),
+            (";; connection timed out; no servers could be reached\n\n", LookupFailure::ServerFailed),
             (
                 ";; communications error to 10.0.0.1#53: timed out\n;; no servers could be reached\n",
-                LookupFailure::NoServer,
+                LookupFailure::ServerFailed,
             ),
             (
                 "nslookup: write to '10.0.0.1': Connection refused\n;; connection timed out; no servers could be reached\n",
-                LookupFailure::NoServer,
+                LookupFailure::ServerFailed,
             ),
         ] {
             let found = parse(text);

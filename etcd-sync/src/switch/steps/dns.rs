@@ -166,8 +166,7 @@ pub async fn await_lookup_in_pod(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> 
                     let details = Details::ResolvedInPod { pod: lookup.pod, coredns_restarts: restarts };
                     return Ok(StepOutcome::done(details, message));
                 }
-                let is_negative = addresses.is_empty()
-                    && matches!(lookup.response.trouble, Some(LookupFailure::NoSuchName | LookupFailure::NoAnswer));
+                let is_negative = addresses.is_empty() && lookup.response.trouble == Some(LookupFailure::NoSuchName);
                 if dns.is_drill() && is_negative {
                     return explain_missing_drill_name(dns, cluster, pod).await;
                 }

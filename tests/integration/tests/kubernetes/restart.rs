@@ -375,7 +375,6 @@ async fn check_lookups(site: &Site) -> Result<()> {
     ensure!(lacking.to_string().contains("--lookup-pod"), "{lacking}");
     site.kwok.install("nslookup", r#"printf 'Server:\t\t10.96.0.10\nAddress:\t10.96.0.10#53\n\nName:\t%s\nAddress: 192.0.2.10\nName:\t%s\nAddress: 2001:db8::10\n' "$1" "$1""#)?;
     let found = nslookup(&cluster, &pod, "acp.example.com").await?;
-    ensure!(found.output.contains("acp.example.com"), "{found:?}");
     ensure!(found.response.addresses.len() == 2 && found.pod.starts_with("cpaas-system/sentry-"), "{found:?}");
     let none = r#"printf 'Server:\t\t10.96.0.10\nAddress:\t10.96.0.10#53\n\n** server cannot find %s\n' "$1"; printf "** server can't find %s: NXDOMAIN\n" "$1"; exit 1"#;
     site.kwok.install("nslookup", none)?;
