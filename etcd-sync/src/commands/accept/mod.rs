@@ -35,7 +35,7 @@ use tokio::time::{Instant, sleep};
 
 use self::flags::AcceptArgs;
 use self::plan::{
-    AcceptPlan, AcceptRefusal, AcceptResult, AfterApproval, PlanJson, ResultJson, TxnOutcome, check_role, txn_outcome,
+    AcceptPlan, AcceptRefusal, AcceptResult, AfterApproval, PlanJson, TxnOutcome, check_role, txn_outcome,
 };
 use crate::commands::change::{Operation, perform};
 use crate::output::site::Site;
@@ -85,7 +85,7 @@ impl CommandReport for AcceptReport {
             plan: self.plan.as_ref().map(AcceptPlan::json),
             refused: SetOnFailure,
             error: SetOnFailure,
-            result: self.result.json(),
+            result: &self.result,
         })
     }
 }
@@ -163,6 +163,7 @@ impl<'a> Operation for Accept<'a> {
         plan.now_ms = now_ms();
         let approval = plan.approval(mark, record.approval.known().as_ref(), &self.options.by);
         self.store_approval(&record, &plan.request, &approval).await?;
+        report.result.given = true;
         report.result.next = Some(self.wait_until_used(&approval, &plan.request).await);
         Ok(CommandOutcome::Success)
     }
@@ -286,5 +287,5 @@ struct AcceptJson<'a> {
     plan: Option<PlanJson<'a>>,
     refused: SetOnFailure,
     error: SetOnFailure,
-    result: ResultJson<'a>,
+    result: &'a AcceptResult,
 }

@@ -10,8 +10,7 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_model::journal::{Command, Run, State, Step, StepStatus};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::snapshot::read_snapshot;
-use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use self::flags::JournalArgs;
@@ -20,7 +19,7 @@ use crate::kubernetes::volumes;
 use crate::output::site::Site;
 use crate::output::task::ManualTask;
 use crate::output::text::paragraph;
-use crate::output::{CommandOutcome, CommandReport, Ending, palette, refuse, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, palette, refuse};
 use crate::switch::journal::{Journal, is_out_of_space};
 use crate::switch::lock::RunLock;
 use crate::switch::plan::enable_api_servers_task;
@@ -48,7 +47,7 @@ pub async fn run(config: Config, options: JournalArgs) -> Result<Ending> {
     }
     let Some(id) = options.run else {
         let outcome = CommandOutcome::success_if(runs.iter().all(|run| run.state != State::Open));
-        return Ok(Ending::new(JournalReport::All { link: config.link, runs, unreadable }, Ok(outcome)));
+        return Ok(Ending::new(JournalReport::all(&config.link, &runs, unreadable), Ok(outcome)));
     };
     let Some(run) = runs.into_iter().find(|run| run.id == id) else {
         return refuse(match unreadable {
@@ -57,7 +56,7 @@ pub async fn run(config: Config, options: JournalArgs) -> Result<Ending> {
         });
     };
     let outcome = CommandOutcome::success_if(run.state != State::Open);
-    Ok(Ending::new(JournalReport::One(run), Ok(outcome)))
+    Ok(Ending::new(JournalReport { text: run_report::text(&run, palette()), json: run_json(&run) }, Ok(outcome)))
 }
 
 /// Limits the time of a read from the primary, which may be down.
@@ -65,44 +64,29 @@ async fn from_primary<T>(read: impl Future<Output = Result<T>>) -> Result<T> {
     timeout(PRIMARY_TIMEOUT, read).await.context("no response")?
 }
 
-enum JournalReport {
+struct JournalReport {
+    text: String,
+    json: Value,
+}
+
+impl JournalReport {
     /// `unreadable` is the error from reading the other cluster's journal.
-    All {
-        link: String,
-        runs: Vec<Run>,
-        unreadable: Option<String>,
-    },
-    One(Run),
-    Abandoned {
-        run: Option<Run>,
-        message: String,
-    },
+    fn all(link: &str, runs: &[Run], unreadable: Option<String>) -> JournalReport {
+        let note = |error| paragraph(&format!("The other cluster cannot be read, so its runs are not listed: {error}"));
+        JournalReport {
+            text: table(runs, link) + &unreadable.as_ref().map(note).unwrap_or_default(),
+            json: json!({"runs": Vec::from_iter(runs.iter().map(run_json)), "otherClusterError": unreadable}),
+        }
+    }
 }
 
 impl CommandReport for JournalReport {
     fn text(&self) -> String {
-        match self {
-            JournalReport::All { link, runs, unreadable: None } => table(runs, link),
-            JournalReport::All { link, runs, unreadable: Some(error) } => {
-                let note = format!("The other cluster cannot be read, so its runs are not listed: {error}");
-                table(runs, link) + &paragraph(&note)
-            }
-            JournalReport::One(run) => run_report::text(run, palette()),
-            JournalReport::Abandoned { message, .. } => message.clone(),
-        }
+        self.text.clone()
     }
 
     fn json(&self) -> Value {
-        match self {
-            JournalReport::All { runs, unreadable, .. } => to_json(RunsJson {
-                runs: runs.iter().map(run_json).collect::<Vec<Value>>(),
-                other_cluster_error: unreadable.as_deref(),
-            }),
-            JournalReport::One(run) => run_json(run),
-            JournalReport::Abandoned { run, message } => {
-                to_json(AbandonedJson { run: run.as_ref().map(run_json), said: message })
-            }
-        }
+        self.json.clone()
     }
 }
 
@@ -125,7 +109,8 @@ async fn abandon(config: &Config, options: &JournalArgs) -> Result<Ending> {
         },
         Err(error) => return Err(error),
     };
-    Ok(Ending::new(JournalReport::Abandoned { run, message }, Ok(CommandOutcome::Success)))
+    let json = json!({"run": run.as_ref().map(run_json), "said": message});
+    Ok(Ending::new(JournalReport { text: message, json }, Ok(CommandOutcome::Success)))
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -299,18 +284,4 @@ async fn clear_mark(config: &Config, pair: &Pair, run: &str, may_have_guards: bo
          journal --abandon` again, or run this on {primary}: etcdctl del {}",
         printable(&pair.keys.role)
     )
-}
-
-/// The JSON document of `journal`, after it abandoned a run.
-#[derive(Serialize)]
-struct AbandonedJson<'a> {
-    run: Option<Value>,
-    said: &'a str,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct RunsJson<'a> {
-    runs: Vec<Value>,
-    other_cluster_error: Option<&'a str>,
 }

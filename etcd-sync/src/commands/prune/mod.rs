@@ -236,11 +236,9 @@ async fn read_candidates(
         if scope.decide_kv(&kv) != scope::Decision::InScope && reason != SurplusReason::Orphan {
             continue;
         }
-        // Copy the key, because a slice would keep the whole response in memory.
-        let kv = KeyValue { key: Bytes::copy_from_slice(&kv.key), ..kv };
         encryption.unwrap_keys(std::slice::from_ref(&kv)).await;
         let header = scope.split(&kv.key).and_then(|_| content::header(&encryption.keyring, &kv));
-        candidates.push(Candidate::new(&kv, reason, header.as_ref()));
+        candidates.push(Candidate::new(&kv, reason, header));
     }
     Ok(candidates)
 }

@@ -21,7 +21,7 @@ use etcd_sync_model::journal::{Action, Command, PlannedStep, Run, SkipReason, St
 use self::context::{Undo, UndoFacts};
 use self::flags::UndoConfig;
 use self::plan::UndoRefusal;
-use self::report::{UndoReport, Undone};
+use self::report::UndoReport;
 use self::steps::UndoSteps;
 use super::change::{Operation, perform};
 use crate::output::site::Site;
@@ -63,7 +63,7 @@ impl Operation for Undo<'_> {
             effects: effects.clone(),
             abandoned_run: open_run.map(|open| printable(&open.value)).filter(|id| *id != run.id),
             run: Some(run),
-            undone: None,
+            ..UndoReport::default()
         };
         let cluster = self.config.standby.label();
         let text = prepared.history_text() + &report.plan_text(&cluster);
@@ -87,8 +87,9 @@ impl Operation for Undo<'_> {
         if let Some(error) = error {
             return Err(error);
         }
-        report.undone =
-            Some(Undone { standby: Site::standby(self.config), tasks: steps.manual_tasks(&run).await, run });
+        report.tasks = steps.manual_tasks(&run).await;
+        report.standby = Some(Site::standby(self.config));
+        report.run = Some(run);
         Ok(CommandOutcome::ActionRequired)
     }
 }

@@ -31,16 +31,10 @@ pub(super) struct UndoReport {
     pub effects: Effects,
     /// The unfinished run of another command.
     pub abandoned_run: Option<String>,
-    /// The run before this attempt.
+    /// The run. It is unfinished after an attempt if the change of DNS has failed.
     pub run: Option<Run>,
-    pub undone: Option<Undone>,
-}
-
-pub(super) struct Undone {
-    /// The run, which is unfinished if the change of DNS has failed.
-    pub run: Run,
-    /// The cluster that is the standby again.
-    pub standby: Site,
+    /// The cluster that is the standby again. `None` until then.
+    pub standby: Option<Site>,
     pub tasks: Vec<ManualTask>,
 }
 
@@ -81,17 +75,17 @@ impl UndoReport {
 
 impl CommandReport for UndoReport {
     fn text(&self) -> String {
-        let Some(undone) = &self.undone else { return String::new() };
+        let Some(standby) = &self.standby else { return String::new() };
         format!(
             "\n{} is the standby again. Its synchronizer resumes automatically;\ncheck it with `etcd-sync \
              status`.\n{}",
-            undone.standby.or("This cluster"),
-            ManualTask::text(&undone.tasks, palette())
+            standby.or("This cluster"),
+            ManualTask::text(&self.tasks, palette())
         )
     }
 
     fn json(&self) -> Value {
-        let undone = self.undone.as_ref();
+        let undone = self.run.as_ref().filter(|_| self.standby.is_some());
         let Effects { written, dependents, .. } = &self.effects;
         let written = written.iter().map(|one| ChangedKeyJson {
             key: printable(&one.kv.key),
@@ -105,12 +99,12 @@ impl CommandReport for UndoReport {
                 dependents,
             }),
             steps: self.steps(),
-            undone: undone.and_then(|undone| undone_run(&undone.run.plan)),
-            saved: match undone.and_then(|undone| undone.run.outcome(Step::Save)) {
+            undone: undone.and_then(|run| undone_run(&run.plan)),
+            saved: match undone.and_then(|run| run.outcome(Step::Save)) {
                 Some(StepOutcome { details: Details::Saved { values, .. }, .. }) => *values,
                 _ => 0,
             },
-            left_to_you: undone.map_or(&[][..], |undone| &undone.tasks),
+            left_to_you: &self.tasks,
         })
     }
 }

@@ -14,8 +14,9 @@ use etcd_sync_core::link::history::RaftMark;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::approval::Grant;
 use etcd_sync_model::recovery::losses::Loss;
+use serde::Serialize;
 
-pub use text::{AcceptResult, AfterApproval, PlanJson, ResultJson};
+pub use text::{AcceptResult, AfterApproval, PlanJson};
 
 /// The reason why `accept` approved nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -42,6 +43,12 @@ pub struct Count {
     pub replaced: u64,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct LostKey {
+    key: String,
+    loss: &'static str,
+}
+
 /// An approval request, and the losses if it is approved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AcceptPlan {
@@ -60,7 +67,7 @@ pub struct AcceptPlan {
     undecided: u64,
     bytes: u64,
     groups: BTreeMap<Group, Count>,
-    first: Vec<(String, Loss)>,
+    first: Vec<LostKey>,
 }
 
 impl AcceptPlan {
@@ -93,7 +100,8 @@ impl AcceptPlan {
         self.undecided += u64::from(loss == Loss::Undecided);
         self.bytes += standby.value.len() as u64;
         if self.first.len() < keys_max {
-            self.first.push((printable(&standby.key), loss));
+            let loss = if loss == Loss::Replaced { "replaced" } else { "deleted" };
+            self.first.push(LostKey { key: printable(&standby.key), loss });
         }
     }
 

@@ -4,31 +4,35 @@ use std::time::Duration;
 
 use common_text::{age, ago, count, moment};
 use etcd_sync_core::link::approval::{APPROVAL_TTL_MS, ApprovalRequest, Evidence, GROUPS_MAX, Topic};
-use etcd_sync_model::recovery::losses::Loss;
 use etcd_sync_model::saved::Location;
 use serde::Serialize;
 
-use super::{AcceptPlan, Count};
+use super::{AcceptPlan, Count, LostKey};
 use crate::output::dependents;
 use crate::output::site::Site;
 use crate::output::text::{or_dash, paragraph, remainder};
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct AcceptResult {
     /// Where the values are saved, if there were any.
     pub saved_in: Option<Location>,
     /// Number of saved values.
     pub saved: u64,
-    /// `None` if nothing was approved.
+    /// The approval is stored.
+    pub given: bool,
+    /// `None` until then.
     pub next: Option<AfterApproval>,
 }
 
 /// The state of the link after an approval.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum AfterApproval {
     Continues,
     /// The link needs another approval.
-    NeedsApproval(Topic),
+    #[serde(rename = "asks-again")]
+    NeedsApproval(#[serde(skip)] Topic),
     NoSynchronizer,
     /// The synchronizer has not used the approval yet.
     Waits,
@@ -151,10 +155,7 @@ impl AcceptPlan {
         }
         if self.count() > 0 {
             text.push_str("\nFirst keys:\n");
-            for (key, loss) in self.first.iter().take(limit) {
-                let verb = if *loss == Loss::Replaced { "replaced" } else { "deleted " };
-                text.push_str(&format!("  {verb}  {key}\n"));
-            }
+            text.extend(self.first.iter().take(limit).map(|LostKey { key, loss }| format!("  {loss:8}  {key}\n")));
             *text += &remainder(self.count(), limit.min(self.first.len()));
             *text += &dependents::text(&self.dependents, limit);
         }
@@ -199,10 +200,6 @@ impl AcceptPlan {
             replaced,
             asked,
         });
-        let keys = self
-            .first
-            .iter()
-            .map(|(key, loss)| KeyJson { key, loss: if *loss == Loss::Replaced { "replaced" } else { "deleted" } });
         PlanJson {
             link: &self.link,
             question: &self.request,
@@ -212,7 +209,7 @@ impl AcceptPlan {
             replaced: self.total.replaced,
             bytes: self.bytes,
             groups: groups.collect::<Vec<_>>(),
-            keys: keys.collect::<Vec<_>>(),
+            keys: &self.first,
             dependents: &self.dependents,
         }
     }
@@ -245,16 +242,6 @@ impl AcceptResult {
         }
         text
     }
-
-    pub fn json(&self) -> ResultJson<'_> {
-        let next = self.next.as_ref().map(|next| match next {
-            AfterApproval::Continues => "continues",
-            AfterApproval::NeedsApproval(_) => "asks-again",
-            AfterApproval::NoSynchronizer => "no-synchronizer",
-            AfterApproval::Waits => "waits",
-        });
-        ResultJson { saved_in: self.saved_in.as_ref(), saved: self.saved, given: self.next.is_some(), next }
-    }
 }
 
 /// A [`AcceptPlan`] in a JSON document.
@@ -268,7 +255,7 @@ pub struct PlanJson<'a> {
     replaced: u64,
     bytes: u64,
     groups: Vec<GroupJson<'a>>,
-    keys: Vec<KeyJson<'a>>,
+    keys: &'a [LostKey],
     dependents: &'a [String],
 }
 
@@ -279,20 +266,4 @@ struct GroupJson<'a> {
     deleted: u64,
     replaced: u64,
     asked: u64,
-}
-
-#[derive(Serialize)]
-struct KeyJson<'a> {
-    key: &'a str,
-    loss: &'a str,
-}
-
-/// An [`AcceptResult`] in a JSON document.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ResultJson<'a> {
-    saved_in: Option<&'a Location>,
-    saved: u64,
-    given: bool,
-    next: Option<&'a str>,
 }

@@ -37,42 +37,23 @@ pub struct Candidate {
     pub size_bytes: usize,
     /// `None` if the value is not an object, or cannot be decrypted or decoded.
     #[serde(skip)]
-    pub metadata: Option<ObjectMetadata>,
-}
-
-/// The fields of an object's header that a prune needs.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ObjectMetadata {
-    pub kind: String,
-    pub uid: String,
-    /// The creation time, in Unix seconds.
-    pub created: Option<i64>,
-    /// UIDs of its owners.
-    pub owners: Vec<String>,
-    pub has_finalizers: bool,
+    pub header: Option<Header>,
 }
 
 impl Candidate {
-    pub fn new(kv: &KeyValue, reason: SurplusReason, header: Option<&Header>) -> Self {
-        let metadata = header.map(|header| ObjectMetadata {
-            kind: header.kind.clone(),
-            uid: header.uid.clone(),
-            created: header.created,
-            owners: content::owners(header).into_iter().map(|owner| owner.uid).collect(),
-            has_finalizers: !header.finalizers.is_empty(),
-        });
+    pub fn new(kv: &KeyValue, reason: SurplusReason, header: Option<Header>) -> Self {
         // Copy the key, because a slice would keep the whole response in memory.
-        Candidate {
-            key: Bytes::copy_from_slice(&kv.key),
-            reason,
-            mod_revision: kv.mod_revision,
-            size_bytes: kv.key.len() + kv.value.len(),
-            metadata,
-        }
+        let key = Bytes::copy_from_slice(&kv.key);
+        Candidate { key, reason, mod_revision: kv.mod_revision, size_bytes: kv.key.len() + kv.value.len(), header }
+    }
+
+    /// The UIDs of its owners.
+    fn owners(&self) -> Vec<String> {
+        self.header.iter().flat_map(content::owners).map(|owner| owner.uid).collect()
     }
 
     fn age_s(&self, now_s: i64) -> Option<u64> {
-        let created = self.metadata.as_ref()?.created?;
+        let created = self.header.as_ref()?.created?;
         Some(u64::try_from(now_s - created).unwrap_or(0))
     }
 }
@@ -167,11 +148,9 @@ impl PrunePlan {
             age_unknown += u64::from(fits && old.is_none());
             if fits && old == Some(true) { selected.push(candidate) } else { others.push(candidate) }
         }
-        let ownership = |candidate: &Candidate| match &candidate.metadata {
-            Some(metadata) => (metadata.uid.clone(), metadata.owners.clone()),
-            None => (String::new(), Vec::new()),
-        };
-        let ownership: Vec<_> = selected.iter().map(ownership).collect();
+        let uid =
+            |candidate: &Candidate| candidate.header.as_ref().map(|header| header.uid.clone()).unwrap_or_default();
+        let ownership = Vec::from_iter(selected.iter().map(|candidate| (uid(candidate), candidate.owners())));
         let generation = generations(&ownership);
         let warnings = report::warnings(scope, &selected, &others);
         let mut rows: Vec<(u32, Row)> = generation
@@ -265,7 +244,7 @@ impl Row {
         let relative = scope.split(&candidate.key).map(|(_, relative)| relative);
         let resource = relative.and_then(resource_of).map(printable).unwrap_or_default();
         let namespace = relative.and_then(namespace_of).map(printable).unwrap_or_default();
-        let kind = candidate.metadata.as_ref().map_or(resource, |metadata| metadata.kind.clone());
+        let kind = candidate.header.as_ref().map_or(resource, |header| header.kind.clone());
         Row { age_seconds: candidate.age_s(now_s), candidate, kind, namespace }
     }
 }

@@ -22,30 +22,27 @@ const CLAIMS: &str = "persistentvolumeclaims/";
 /// Finds the side effects of deleting `selected`. `others` are the surplus keys that remain.
 pub(super) fn warnings(scope: &Scope, selected: &[Candidate], others: &[Candidate]) -> Vec<Warning> {
     let mut found: BTreeMap<WarningKind, Vec<WarnedKey>> = BTreeMap::new();
-    let mut owned = HashMap::<&str, u64>::new();
-    let mut owned_left = HashMap::<&str, u64>::new();
-    for (candidates, counts) in [(selected, &mut owned), (others, &mut owned_left)] {
-        for metadata in candidates.iter().filter_map(|candidate| candidate.metadata.as_ref()) {
-            metadata.owners.iter().for_each(|owner| *counts.entry(owner).or_default() += 1);
-        }
-    }
+    let [owned, owned_left] = [selected, others].map(|candidates| {
+        let mut counts = HashMap::<String, u64>::new();
+        candidates.iter().flat_map(Candidate::owners).for_each(|owner| *counts.entry(owner).or_default() += 1);
+        counts
+    });
     let inside = |key: &Candidate| -> Option<Vec<u8>> {
         scope.split(&key.key).and_then(|(_, relative)| namespace_of(relative)).map(<[u8]>::to_vec)
     };
     let mut left_in = HashMap::<Vec<u8>, u64>::new();
     others.iter().filter_map(inside).for_each(|namespace| *left_in.entry(namespace).or_default() += 1);
-    for Candidate { key, metadata, .. } in selected {
+    for Candidate { key, header, .. } in selected {
         let mut warn =
             |kind, detail: String| found.entry(kind).or_default().push(WarnedKey { key: printable(key), detail });
-        if let Some(metadata) = metadata {
-            let count = |counts: &HashMap<&str, u64>| counts.get(&metadata.uid[..]).copied().unwrap_or(0);
-            let with = count(&owned);
-            let without = count(&owned_left);
-            if !metadata.uid.is_empty() && with + without > 0 {
-                warn(WarningKind::Owner, owns(with, without));
+        if let Some(header) = header {
+            let [with, without] = [&owned, &owned_left].map(|counts| counts.get(&header.uid).copied().unwrap_or(0));
+            if !header.uid.is_empty() && with + without > 0 {
+                let rest = (without > 0).then(|| format!(", and {}", count(without, "unselected surplus key")));
+                warn(WarningKind::Owner, format!("owns {with} of the selected keys{}", rest.unwrap_or_default()));
             }
-            if metadata.has_finalizers {
-                warn(WarningKind::Finalizers, metadata.kind.clone());
+            if !header.finalizers.is_empty() {
+                warn(WarningKind::Finalizers, header.kind.clone());
             }
         }
         let Some((_, relative)) = scope.split(key) else { continue };
@@ -63,15 +60,6 @@ pub(super) fn warnings(scope: &Scope, selected: &[Candidate], others: &[Candidat
         }
     }
     found.into_iter().map(|(kind, keys)| Warning { kind, text: kind.text(), keys }).collect()
-}
-
-fn owns(with: u64, without: u64) -> String {
-    match without {
-        0 => format!("owns {with} of the selected keys"),
-        _ => {
-            format!("owns {with} of the selected keys, and {}", count(without, "unselected surplus key"))
-        }
-    }
 }
 
 impl WarningKind {

@@ -28,7 +28,7 @@ fn object(key: &str, kind: &str, uid: &str, owners: &[&str], age_s: Option<i64>)
         created: age_s.map(|age| NOW - age),
         ..Header::default()
     };
-    Candidate::new(&kv(key), SurplusReason::Local, Some(&header))
+    Candidate::new(&kv(key), SurplusReason::Local, Some(header))
 }
 
 fn leftover(key: &str) -> Candidate {
@@ -172,7 +172,7 @@ fn crds_claims_and_finalizers_cause_warnings() {
         finalizers: vec!["customresourcecleanup.apiextensions.k8s.io".into()],
         ..Header::default()
     };
-    let candidate = Candidate::new(&kv(crd), SurplusReason::Local, Some(&header));
+    let candidate = Candidate::new(&kv(crd), SurplusReason::Local, Some(header));
     let claim = leftover("/registry/persistentvolumeclaims/apps/data");
     let kinds: Vec<WarningKind> =
         plan(vec![candidate, claim], Selection::default()).warnings.iter().map(|w| w.kind).collect();
