@@ -3,7 +3,6 @@
 use common_kube::{Cluster, Error};
 use kube::Api;
 use kube::api::{DynamicObject, ListParams};
-use kube::discovery::ApiGroup;
 use kube::error::DiscoveryError;
 
 use super::list::list_all;
@@ -27,31 +26,24 @@ impl Machine {
 
 /// Lists all Machines. Returns `None` if the cluster does not serve that resource.
 pub async fn machines(cluster: &Cluster) -> Result<Option<Vec<Machine>>, Error> {
-    let Some(group) = group(cluster).await? else { return Ok(None) };
-    let Some((resource, _)) = group.recommended_resources().into_iter().find(|(resource, _)| resource.plural == PLURAL)
-    else {
-        return Ok(None);
+    let client = cluster.client();
+    let discovery = async {
+        match kube::discovery::group(&client, GROUP).await {
+            Err(kube::Error::Discovery(DiscoveryError::MissingApiGroup(_) | DiscoveryError::EmptyApiGroup(_))) => {
+                Ok(Vec::new())
+            }
+            found => found.map(|group| group.recommended_resources()),
+        }
     };
-    let api: Api<DynamicObject> = Api::all_with(cluster.client(), &resource);
+    let resources = cluster.request("discover its API resources", discovery).await?;
+    let Some((resource, _)) = resources.iter().find(|(resource, _)| resource.plural == PLURAL) else { return Ok(None) };
+    let api: Api<DynamicObject> = Api::all_with(cluster.client(), resource);
     let request = async |page: ListParams| cluster.request("list machines.platform.tkestack.io", api.list(&page)).await;
     match list_all(request, |object| Some(machine(object))).await {
         // The CRD was deleted after discovery.
         Err(error) if error.status() == Some(404) => Ok(None),
         machines => machines.map(Some),
     }
-}
-
-async fn group(cluster: &Cluster) -> Result<Option<ApiGroup>, Error> {
-    let client = cluster.client();
-    let found = async {
-        match kube::discovery::group(&client, GROUP).await {
-            Err(kube::Error::Discovery(DiscoveryError::MissingApiGroup(_) | DiscoveryError::EmptyApiGroup(_))) => {
-                Ok(None)
-            }
-            found => found.map(Some),
-        }
-    };
-    cluster.request("discover its API resources", found).await
 }
 
 fn machine(object: DynamicObject) -> Machine {

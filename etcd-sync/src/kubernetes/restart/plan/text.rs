@@ -5,7 +5,7 @@ use std::time::Duration;
 use common_text::{count, span, wrap};
 
 use super::{
-    ClusterPlan, ClusterReport, Owner, OwnerReport, PlannedPod, Progress, RestartPlan, RestartReport, ServicePlan,
+    ClusterPlan, ClusterReport, OwnerReport, Progress, RestartCondition, RestartPlan, RestartReport, ServicePlan,
     SkipReason, SkippedPod,
 };
 use crate::output::text::paragraph;
@@ -37,16 +37,9 @@ impl ClusterPlan {
             return;
         }
         text.push_str(&format!("{}\n", self.cluster));
-        let mut owners: Vec<(&str, &Owner, Vec<&PlannedPod>)> = Vec::new();
-        for pod in self.pods() {
-            match owners.iter_mut().find(|(space, owner, _)| (*space, *owner) == (&pod.namespace, &pod.owner)) {
-                Some((_, _, pods)) => pods.push(pod),
-                None => owners.push((&pod.namespace, &pod.owner, vec![pod])),
-            }
-        }
-        for (namespace, owner, pods) in owners {
+        for RestartCondition { namespace, owner, uids, .. } in self.restart_conditions() {
             text.push_str(&format!("  {namespace}/{}/{}\n", owner.kind, owner.name));
-            for pod in pods {
+            for pod in self.pods().filter(|pod| uids.contains(&pod.uid)) {
                 text.push_str(&format!("    {}{}\n", pod.name, if pod.ready { "" } else { " (not ready)" }));
             }
         }
@@ -165,13 +158,9 @@ impl OwnerReport {
         text.push_str(&wrap(&line, "  ", "    "));
         if !self.progress.is_finished() {
             // Commands stay on one line, so that they can be copied.
-            text.push_str(&format!("    kubectl -n {} get pods -l '{}'\n", self.namespace, self.selector));
-            text.push_str(&format!(
-                "    kubectl -n {} describe {} {}\n",
-                self.namespace,
-                self.kind.to_lowercase(),
-                self.name
-            ));
+            let OwnerReport { namespace, kind, name, selector, .. } = self;
+            text.push_str(&format!("    kubectl -n {namespace} get pods -l '{selector}'\n"));
+            text.push_str(&format!("    kubectl -n {namespace} describe {} {name}\n", kind.to_lowercase()));
         }
     }
 }
