@@ -11,15 +11,16 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_model::direction::{Purpose, Roles, Stage, decide, without_follow_roles};
 use etcd_sync_model::observation::{Clusters, ObservedCluster};
 use etcd_sync_model::read_error::ReadError;
+use futures_util::future::select_ok;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::info;
 use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
 
 use crate::observe::read_cluster;
-use crate::read::{read_error, read_unless_silent};
+use crate::pair::Pair;
+use crate::read::{read_error, read_unless_silent, read_within};
 use crate::record::site_names::with_stored_names;
 
 /// How often the roles are polled.
@@ -77,7 +78,7 @@ impl ObservedRoles {
 /// # Errors
 /// An endpoint or a file cannot be used. A cluster that does not answer is no error.
 pub async fn observe(config: &Config, limit: Duration) -> Result<ObservedRoles, Error> {
-    Ok(PairReader::new(config, Logging::Unchanged)?.read(limit).await)
+    Ok(PairReader::new(config)?.read(limit).await)
 }
 
 /// Why the direction of a command is not known.
@@ -160,17 +161,18 @@ pub async fn follow(
 
 /// Reads the roles now, and then again until the last receiver is dropped.
 async fn poll(config: &Config, is_idle: impl Fn(Roles) -> bool) -> Result<watch::Receiver<ObservedRoles>, Error> {
-    let mut reader = PairReader::new(config, Logging::Off)?;
-    let mut first = reader.read(FIRST_TIMEOUT).await;
+    let mut reader = PairReader::new(config)?;
+    // Log nothing, because every new client would repeat the error that the caller reports.
+    let mut first = reader.read(FIRST_TIMEOUT).with_subscriber(NoSubscriber::new()).await;
     // If only the later readings waited long enough for a slow cluster, each of them would restart the process.
     if first.errors().is_some() && (is_idle(first.roles) || !first.is_primary_outage()) {
-        first = reader.read(LATER_TIMEOUT).await;
+        first = reader.read(LATER_TIMEOUT).with_subscriber(NoSubscriber::new()).await;
     }
     let (sender, receiver) = watch::channel(first);
     tokio::spawn(async move {
         while !sender.is_closed() {
             sleep(INTERVAL).await;
-            sender.send_replace(reader.read(LATER_TIMEOUT).await);
+            sender.send_replace(reader.read(LATER_TIMEOUT).with_subscriber(NoSubscriber::new()).await);
         }
     });
     Ok(receiver)
@@ -181,89 +183,55 @@ fn full_label(cluster: &Connection) -> String {
     cluster.name().map_or_else(|| cluster.endpoints().join(","), str::to_owned)
 }
 
-/// Whether the clients log while they read.
-#[derive(Clone, Copy)]
-enum Logging {
-    /// For commands, which log no failed endpoints anyway. A second subscriber would slow all their later requests.
-    Unchanged,
-    /// For polling, because every new client would repeat the error that the caller reports.
-    Off,
-}
-
 struct PairReader {
-    clusters: Sides<ClusterReader>,
+    options: Sides<Options>,
+    /// The clients that answered last.
+    clients: Sides<Option<Etcd>>,
     labels: Sides<String>,
     keys: StateKeys,
 }
 
 impl PairReader {
-    fn new(config: &Config, logging: Logging) -> Result<Self, Error> {
-        let primary = ClusterReader::new(&config.primary, logging)?;
-        let standby = ClusterReader::new(&config.standby, logging)?;
-        let labels = Sides { primary: &config.primary, standby: &config.standby }.map(full_label);
-        Ok(PairReader { clusters: Sides { primary, standby }, labels, keys: StateKeys::new(&config.link) })
+    fn new(config: &Config) -> Result<Self, Error> {
+        let keys = Pair::new(config)?.keys;
+        let clusters = Sides { primary: &config.primary, standby: &config.standby };
+        let options = clusters.map(Connection::options);
+        Ok(PairReader { options, clients: Sides::default(), labels: clusters.map(full_label), keys })
     }
 
     async fn read(&mut self, limit: Duration) -> ObservedRoles {
-        let Sides { primary, standby } = &mut self.clusters;
-        let (primary, standby) = tokio::join!(primary.read(&self.keys, limit), standby.read(&self.keys, limit));
+        let (primary, standby) = tokio::join!(
+            read_any_member(&self.options.primary, &self.keys, &mut self.clients.primary, limit),
+            read_any_member(&self.options.standby, &self.keys, &mut self.clients.standby, limit)
+        );
         let clusters = Sides { primary, standby };
         ObservedRoles { roles: decide(&clusters), clusters, labels: self.labels.clone() }
     }
 }
 
-struct ClusterReader {
-    options: Options,
-    /// The client that answered last.
-    client: Option<Etcd>,
-    logging: Logging,
-}
-
-impl ClusterReader {
-    fn new(connection: &Connection, logging: Logging) -> Result<Self, Error> {
-        connection.etcd()?;
-        Ok(ClusterReader { options: connection.options(), client: None, logging })
-    }
-
-    /// Reads with the client that answered last. If that fails, tries all endpoints concurrently, so that one
-    /// unresponsive member does not block the read. These new clients also accept a cluster that was rebuilt behind the
-    /// same endpoints.
-    async fn read(&mut self, keys: &StateKeys, limit: Duration) -> Result<ObservedCluster, ReadError> {
-        if let Some(client) = self.client.take()
-            && let Ok((client, record)) = read_in_time(client, keys.clone(), FIRST_TIMEOUT, self.logging).await
-        {
-            self.client = Some(client);
-            return Ok(record);
-        }
-        let mut reads = JoinSet::new();
-        for endpoint in &self.options.endpoints {
-            let client = Etcd::new(Options { endpoints: vec![endpoint.clone()], ..self.options.clone() });
-            reads.spawn(read_in_time(client.map_err(read_error)?, keys.clone(), limit, self.logging));
-        }
-        let mut last_error = ReadError::TimedOut(limit);
-        while let Some(read) = reads.join_next().await {
-            match common_runtime::task::output(read).await {
-                Ok((client, record)) => {
-                    self.client = Some(client);
-                    return Ok(record);
-                }
-                Err(error) => last_error = error,
-            }
-        }
-        Err(last_error)
-    }
-}
-
-async fn read_in_time(
-    client: Etcd,
-    keys: StateKeys,
+/// Reads with the client that answered last. If that fails, tries all endpoints concurrently, so that one unresponsive
+/// member does not block the read. These new clients also accept a cluster that was rebuilt behind the same endpoints.
+async fn read_any_member(
+    options: &Options,
+    keys: &StateKeys,
+    last: &mut Option<Etcd>,
     limit: Duration,
-    logging: Logging,
-) -> Result<(Etcd, ObservedCluster), ReadError> {
-    let read = read_unless_silent(&client, limit, LATER_TIMEOUT, read_cluster(&client, &keys));
-    let cluster = match logging {
-        Logging::Unchanged => read.await?,
-        Logging::Off => read.with_subscriber(NoSubscriber::new()).await?,
-    };
-    Ok((client, cluster))
+) -> Result<ObservedCluster, ReadError> {
+    if let Some(client) = last
+        && let Ok(cluster) = read_within(LATER_TIMEOUT, Box::pin(read_cluster(client, keys))).await
+    {
+        return Ok(cluster);
+    }
+    *last = None;
+    let mut reads = Vec::new();
+    for endpoint in &options.endpoints {
+        let client = Etcd::new(Options { endpoints: vec![endpoint.clone()], ..options.clone() }).map_err(read_error)?;
+        reads.push(Box::pin(async move {
+            let cluster = read_unless_silent(&client, limit, LATER_TIMEOUT, read_cluster(&client, keys)).await?;
+            Ok::<_, ReadError>((client, cluster))
+        }));
+    }
+    let ((client, cluster), _) = select_ok(reads).await?;
+    *last = Some(client);
+    Ok(cluster)
 }

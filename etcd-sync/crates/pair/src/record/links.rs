@@ -11,12 +11,13 @@ use etcd_sync_core::link::overlap::{self, OtherLink, Overlap, ScopeRecord};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, StateKeys};
 use etcd_sync_core::scope::Scope;
+use etcd_sync_model::observation::Demotion;
 use etcd_sync_model::situation::is_receiving;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_model::status::former_primary_text;
 use futures_util::future::try_join_all;
 
-use super::role::{former_primary, role};
+use super::role::{demotion, role};
 use super::snapshot::{read_checkpoint, read_snapshot};
 use crate::cluster::read::link_names;
 use crate::pair::Pair;
@@ -116,8 +117,13 @@ pub async fn standby_links(etcd: &Etcd) -> Result<Vec<String>, Error> {
 }
 
 /// An explanation for the operator, if a switch to another standby has demoted the source or made it a standby.
-pub async fn demoted_source(pair: &Pair) -> Result<Option<String>, Error> {
-    Ok(former_primary(pair).await?.as_ref().map(former_primary_text))
+pub async fn demoted_source(Pair { primary, standby, keys }: &Pair) -> Result<Option<String>, Error> {
+    let role = role(primary).await?;
+    let is_former = match &role {
+        Role::Demoted { token } => demotion(standby, keys, token).await? == Demotion::ForOther,
+        role => *role == Role::Standby,
+    };
+    Ok(is_former.then(|| former_primary_text(&role)))
 }
 
 /// The names of the links that have a checkpoint, regardless of the cluster's current role.

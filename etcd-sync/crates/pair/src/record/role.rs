@@ -8,18 +8,10 @@ use etcd_sync_model::observation::Demotion;
 
 use crate::cluster::read::link_names;
 use crate::migrate::stored_roles;
-use crate::pair::Pair;
 
 /// Reads the role in effect.
 pub async fn role(etcd: &Etcd) -> Result<Role, Error> {
     Ok(Role::of_key(stored_roles(etcd, 0).await?.role()))
-}
-
-/// The role of the configured primary, if it was demoted in favour of another standby or is a standby itself.
-pub async fn former_primary(Pair { primary, standby, keys }: &Pair) -> Result<Option<Role>, Error> {
-    let role = role(primary).await?;
-    let Role::Demoted { token } = &role else { return Ok((role == Role::Standby).then_some(role)) };
-    Ok((demotion(standby, keys, token).await? == Demotion::ForOther).then_some(role))
 }
 
 /// Looks in the journals of a standby for the run that has demoted its source.
