@@ -3,14 +3,16 @@
 use etcd_sync_model::situation::{AdviceReport, Obstacle, advise};
 use etcd_sync_pair::situation::Observer;
 
-use crate::commands::discard::plan::DiscardRefusal;
+use crate::commands::discard::plan::NameRefusal;
 use crate::commands::rejoin::plan::RejoinRefusal;
 use crate::commands::undo::plan::UndoRefusal;
 use crate::output::{Refused, Unconfirmed};
+use crate::switch::rejoin::plan::PairRefusal;
 
 /// Classifies a refusal, to select the advice that follows it.
 pub fn obstacle(refused: &Refused) -> Obstacle {
-    (refused.as_ref().map(DiscardRefusal::obstacle))
+    (refused.as_ref().map(NameRefusal::obstacle))
+        .or(refused.as_ref().map(PairRefusal::obstacle))
         .or(refused.as_ref().map(RejoinRefusal::obstacle))
         .or(refused.as_ref().map(UndoRefusal::obstacle))
         .or(refused.as_ref::<Unconfirmed>().map(|_| Obstacle::Unconfirmed))

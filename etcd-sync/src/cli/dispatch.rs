@@ -5,6 +5,9 @@ use std::pin::Pin;
 
 use anyhow::{Context, Result};
 use common_runtime::interrupt;
+use etcd_sync_config::Config;
+use etcd_sync_model::direction::Purpose;
+use etcd_sync_pair::direction::directed;
 use etcd_sync_pair::record::site_names::with_stored_names;
 use etcd_sync_pair::situation::Observer;
 use futures_util::TryFutureExt;
@@ -13,6 +16,8 @@ use super::advice;
 use super::direction::apply_follow_roles;
 use super::invocation::{CommandConfig, Invocation};
 use crate::commands;
+use crate::commands::discard::flags::DiscardArgs;
+use crate::commands::rejoin::flags::RejoinArgs;
 use crate::output::{CommandOutcome, Ending, Reporter, remark};
 
 /// Runs the command, and reports its ending with the advised next step.
@@ -89,10 +94,20 @@ fn command(Invocation { config, command }: Invocation) -> Running {
         CommandConfig::Discard(discard) => Box::pin(commands::discard::run(config, discard)),
         CommandConfig::Unlink(unlink) => Box::pin(commands::unlink::run(config, unlink)),
         CommandConfig::Dns(dns) => Box::pin(commands::dns::run(config, dns)),
-        CommandConfig::Rejoin(rejoin) if rejoin.loser.is_some() => Box::pin(commands::loser::run(config, rejoin)),
-        CommandConfig::Rejoin(rejoin) => Box::pin(commands::rejoin::run(config, rejoin)),
+        CommandConfig::Rejoin(args) => Box::pin(rejoin(config, args)),
         CommandConfig::RestartServices(restart) => Box::pin(commands::restart_services::run(config, restart)),
         CommandConfig::Completion(args) => without_report(ready(Ok(commands::completion::run(args)))),
         CommandConfig::Console => without_report(commands::console::run(config)),
     }
+}
+
+/// Runs `rejoin`. If `--loser` names the promoted cluster, a discard makes that one the standby instead.
+async fn rejoin(config: Config, args: RejoinArgs) -> Result<Ending> {
+    let config = Box::pin(directed(config, Purpose::Rejoin { switched_back: args.switched_back })).await?;
+    if let Some(loser) = args.loser.clone()
+        && Box::pin(commands::rejoin::is_promoted_loser(&config, &loser)).await?
+    {
+        return Box::pin(commands::discard::run(config, DiscardArgs::of_loser(loser, args.shared, args.limit))).await;
+    }
+    Box::pin(commands::rejoin::run(config, args)).await
 }

@@ -21,7 +21,7 @@ impl CommandConfig {
     pub fn reporter(&self) -> Reporter {
         let backup = match self {
             CommandConfig::Accept(accept) => &accept.backup,
-            CommandConfig::Discard(discard) => &discard.shared.backup,
+            CommandConfig::Discard(discard) => &discard.save_to,
             CommandConfig::Failover(failover) => &failover.rewind.backup,
             CommandConfig::Prune(prune) => &prune.backup,
             CommandConfig::Rejoin(rejoin) => &rejoin.backup,

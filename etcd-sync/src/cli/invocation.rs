@@ -44,7 +44,7 @@ pub enum CommandConfig {
     Journal(journal::flags::JournalArgs),
     Repair(ConfirmArgs),
     Undo(undo::flags::UndoConfig),
-    Discard(discard::flags::DiscardConfig),
+    Discard(discard::flags::DiscardArgs),
     Unlink(unlink::flags::UnlinkArgs),
     Dns(dns::flags::DnsCommandConfig),
     Rejoin(rejoin::flags::RejoinArgs),
@@ -149,7 +149,7 @@ impl Invocation {
             }),
             CommandArgs::Repair(args) => CommandConfig::Repair(args),
             CommandArgs::Undo(args) => CommandConfig::Undo(undo::flags::UndoConfig::new(args, environment)?),
-            CommandArgs::Discard(args) => CommandConfig::Discard(discard::flags::DiscardConfig::new(args, environment)),
+            CommandArgs::Discard(args) => CommandConfig::Discard(args.with_environment(environment)),
             CommandArgs::Unlink(args) => CommandConfig::Unlink(args),
             CommandArgs::Dns(args) => CommandConfig::Dns(dns::flags::DnsCommandConfig::new(args)?),
             CommandArgs::Rejoin(args) => CommandConfig::Rejoin(args.with_environment(environment)),
@@ -183,8 +183,8 @@ fn accepts_other_scope(command: &CommandArgs) -> bool {
     let flag = match command {
         CommandArgs::Failover(args) => args.other_scope,
         CommandArgs::Rewind(args) => args.history().other_scope,
-        CommandArgs::Rejoin(args) => args.other_scope,
-        CommandArgs::Discard(args) => args.other_scope,
+        CommandArgs::Rejoin(args) => args.shared.other_scope,
+        CommandArgs::Discard(args) => args.shared.other_scope,
         _ => return false,
     };
     flag.accept_other_scope

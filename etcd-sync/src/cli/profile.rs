@@ -63,7 +63,7 @@ impl CommandConfig {
             C::Prune(args) => link(args.confirm.output).advised_as("prune"),
             C::Rejoin(args) => {
                 let purpose = Purpose::Rejoin { switched_back: args.switched_back };
-                Profile::new(args.confirm.output, Some(purpose)).advised_as("rejoin")
+                Profile::new(args.shared.confirm.output, Some(purpose)).advised_as("rejoin")
             }
             C::Repair(args) => link(args.output).needing(STANDBY).advised_as("repair"),
             C::RestartServices(args) => promotion(args.confirm.output).needing(NO_ETCD),

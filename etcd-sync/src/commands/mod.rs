@@ -14,7 +14,6 @@ pub mod dns;
 pub mod drill;
 pub mod failover;
 pub mod journal;
-pub mod loser;
 pub mod plan;
 pub mod preflight;
 pub mod prune;

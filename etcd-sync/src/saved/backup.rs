@@ -20,7 +20,7 @@ use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 use super::file::{SavedFileWriter, read_saved_file};
 use crate::flags::output::FileOrStdout;
 use crate::output::text::paragraph;
-use crate::output::{announce_values_on_stdout, refuse, show};
+use crate::output::{announce_values_on_stdout, refuse};
 
 /// The maximum number of files from interrupted attempts.
 const FILES_MAX: u32 = 99;
@@ -92,14 +92,6 @@ impl Backup {
     pub fn check_terminal(&self) -> Result<()> {
         let is_shown = self.medium == Medium::Stdout && std::io::stdout().is_terminal();
         if is_shown { refuse(BackupRefusal::Terminal(self.flag())) } else { Ok(()) }
-    }
-
-    /// Adds the space that the values need in etcd to the plan, and refuses if they do not fit. `growth` is their
-    /// [`growth_by`].
-    pub async fn show_and_check_space(&self, pair: &Pair, growth: u64) -> Result<()> {
-        let estimate = self.estimate_space(pair, growth).await?;
-        show(&Backup::space_text(estimate.as_ref()));
-        self.check_space(estimate.as_ref())
     }
 
     /// The space that the values need in etcd. `None` if they go elsewhere, or their [`growth_by`] is negligible.

@@ -13,6 +13,7 @@ pub mod partition;
 pub mod plan;
 pub mod preflight;
 pub mod promotion;
+pub mod rejoin;
 pub mod repair;
 mod report;
 mod retry;

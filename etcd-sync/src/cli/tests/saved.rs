@@ -1,7 +1,7 @@
 use super::{ENDPOINTS, parse_command};
 use crate::cli::invocation::CommandConfig;
-use crate::commands::restore::flags::RestoreArgs;
 use crate::commands::prune::flags::{Origin, PruneArgs, Selection};
+use crate::commands::restore::flags::RestoreArgs;
 use crate::flags::output::FileOrStdout;
 
 fn config(args: &[&str], variables: &[(&str, &str)]) -> Result<CommandConfig, String> {

@@ -1,19 +1,14 @@
 //! The flags of `discard`.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use common_runtime::config::Environment;
-use common_runtime::flags::{Switch, duration, non_empty_text};
-use etcd_sync_config::environment::{operator_name, service_host, state_folder};
-use etcd_sync_daemon::flags::holder;
-use etcd_sync_daemon::settings::SynchronizerArgs;
+use common_runtime::flags::{duration, non_empty_text};
+use etcd_sync_model::journal::Command;
 
-use crate::commands::rejoin::flags::RejoinArgs;
-use crate::flags::confirm::ConfirmArgs;
-use crate::flags::other_scope::OtherScopeArgs;
 use crate::flags::output::{FileOrStdout, file_or_stdout, limit};
+use crate::switch::rejoin::flags::RejoinOptions;
 
 /// `etcd-sync discard`.
 #[derive(Clone, Debug, Args)]
@@ -37,22 +32,6 @@ pub struct DiscardArgs {
     #[arg(long, value_name = "FILE|-", value_parser = file_or_stdout)]
     pub save_to: Option<FileOrStdout>,
 
-    /// Continue although the history differs.
-    ///
-    /// Use it if the kept cluster's history is not the one that was synchronized, as after a restore from a backup.
-    #[arg(long, switch = false)]
-    pub accept_other_history: bool,
-
-    #[command(flatten)]
-    pub other_scope: OtherScopeArgs,
-
-    /// Continue without proof of decryption.
-    ///
-    /// Use it when it cannot be proved that the discarded cluster's API server can decrypt the kept cluster's encrypted
-    /// values.
-    #[arg(long, switch = false)]
-    pub allow_unproved_encryption: bool,
-
     /// Command that stops that cluster's writers.
     ///
     /// The command runs in a shell. Without one, etcd-sync shows what to do and waits. It is not --stop-writers-command, which
@@ -69,63 +48,27 @@ pub struct DiscardArgs {
     )]
     pub writers_timeout: Duration,
 
-    /// Time limit of the copy and of the comparison.
-    ///
-    /// It applies to each. When it is reached, the exit code is 2; run the command again to continue. From 1s to 7d.
-    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = duration("1s", "7d"))]
-    pub timeout: Duration,
-
-    /// Directory for a copy of the journal.
-    ///
-    /// Default: etcd-sync in the state directory of the user (`$XDG_STATE_HOME` or ~/.local/state).
-    #[arg(long, value_name = "FOLDER", help_heading = "Journal")]
-    pub journal_folder: Option<PathBuf>,
-
-    /// The plan and the confirmation.
     #[command(flatten)]
-    pub confirm: ConfirmArgs,
+    pub shared: RejoinOptions,
 
     /// Number of keys to show per list (0: all)
     #[arg(long, value_name = "KEYS", default_value = "100", value_parser = limit, help_heading = "Output")]
     pub limit: usize,
-
-    #[command(flatten)]
-    pub settings: SynchronizerArgs,
 }
 
-#[derive(Clone, Debug)]
-pub struct DiscardConfig {
-    /// The endpoint or ID of the cluster to discard, from `--cluster`.
-    pub cluster: Option<String>,
-    /// The command that stops that cluster's writers.
-    pub stop_command: Option<String>,
-    /// The time limit for the writers to stop.
-    pub writers_timeout: Duration,
-    /// The settings of the steps that are shared with `rejoin`.
-    pub shared: RejoinArgs,
-}
+impl DiscardArgs {
+    pub fn with_environment(self, environment: &Environment) -> Self {
+        DiscardArgs { shared: self.shared.complete(Command::Discard, self.save_to.clone(), environment), ..self }
+    }
 
-impl DiscardConfig {
-    pub fn new(args: DiscardArgs, environment: &Environment) -> DiscardConfig {
-        let shared = RejoinArgs {
-            backup: args.save_to,
-            accept_other_history: args.accept_other_history,
-            other_scope: args.other_scope,
-            allow_unproved_encryption: args.allow_unproved_encryption,
-            settings: args.settings,
-            timeout: args.timeout,
-            journal_folder: args.journal_folder.or_else(|| state_folder(environment)),
-            confirm: args.confirm,
-            limit: Some(args.limit),
-            in_pod: service_host(environment).is_some(),
-            holder: format!("discard-{}", holder(environment)),
-            by: operator_name(environment),
-            ..RejoinArgs::default()
-        };
-        DiscardConfig {
-            cluster: args.cluster,
-            stop_command: args.stop_discarded_command,
-            writers_timeout: args.writers_timeout,
+    /// The discard of the cluster that `rejoin --loser` names. The other flags have their defaults.
+    pub fn of_loser(cluster: String, shared: RejoinOptions, limit: Option<usize>) -> Self {
+        DiscardArgs {
+            cluster: Some(cluster),
+            save_to: shared.destination.clone(),
+            stop_discarded_command: None,
+            writers_timeout: Duration::from_mins(15),
+            limit: limit.unwrap_or(100),
             shared,
         }
     }

@@ -1,20 +1,18 @@
-//! The other runs that a discard depends on: the promotion, unfinished runs, and the discards of other links.
+//! The other runs that a discard depends on: unfinished runs, and the discards of other links.
 
 use anyhow::{Context, Result, ensure};
 use common_etcd::Etcd;
-use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_model::journal::{Command, Run, Step};
-use etcd_sync_pair::cluster::read::link_names;
+use etcd_sync_model::journal::{Command, Step};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::links::others;
 use serde::Deserialize;
 
 use super::plan::SavedLink;
-use crate::commands::rejoin::context::Rejoin;
 use crate::switch::journal::Journal;
 use crate::switch::lock::RunLock;
+use crate::switch::rejoin::Rejoin;
 
 /// The discarded cluster's other links.
 #[derive(Default)]
@@ -23,22 +21,6 @@ pub struct OtherLinks {
     pub saved: Vec<SavedLink>,
     /// The links whose values are not saved yet.
     pub unsaved: Vec<String>,
-}
-
-/// Reads the runs of all links in the discarded cluster, oldest first.
-pub async fn all(pair: &Pair) -> Result<Vec<Run>> {
-    let mut runs = Vec::new();
-    for name in link_names(&pair.standby, 0).await.context("the journal cannot be read")? {
-        runs.extend(Journal::all(&pair.standby, &StateKeys::new(&name)).await?);
-    }
-    runs.sort_by(|a, b| a.id.cmp(&b.id));
-    Ok(runs)
-}
-
-/// The token of the kept cluster's demotion mark, if the mark is from one of `runs` or was set by hand.
-pub fn own_demotion<'a>(role: &'a Role, runs: &[Run]) -> Option<&'a str> {
-    let Role::Demoted { token } = role else { return None };
-    (Promotion::is_unjournaled(token) || runs.iter().any(|run| run.id == *token)).then_some(token)
 }
 
 /// Finds the unfinished runs that a discard replaces: the run that promoted the discarded cluster, and a rejoin of the

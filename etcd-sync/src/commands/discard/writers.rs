@@ -8,17 +8,17 @@ use etcd_sync_pair::cluster::distribution;
 use etcd_sync_pair::preflight::is_plain_pair;
 use tracing::warn;
 
-use super::flags::DiscardConfig;
-use crate::commands::rejoin::context::Rejoin;
+use super::flags::DiscardArgs;
 use crate::output::site::Site;
 use crate::output::task::command_text;
 use crate::output::text::paragraph;
 use crate::output::{Confirmation, instruct};
 use crate::switch::idle::{IDLE_TIME, IdleResult, Stop, await_idle};
+use crate::switch::rejoin::Rejoin;
 
 /// Shows how to stop the writers and asks whether that is done, unless a command stops them.
-pub async fn ask_to_stop(shared: &Rejoin<'_>, options: &DiscardConfig) -> Result<Confirmation> {
-    if options.stop_command.is_some() {
+pub async fn ask_to_stop(shared: &Rejoin<'_>, options: &DiscardArgs) -> Result<Confirmation> {
+    if options.stop_discarded_command.is_some() {
         return Ok(Confirmation::Yes);
     }
     let cluster = shared.config.standby.label();
@@ -36,9 +36,9 @@ pub async fn ask_to_stop(shared: &Rejoin<'_>, options: &DiscardConfig) -> Result
 }
 
 /// Runs the command that stops the writers, if there is one, and waits until the cluster receives no writes.
-pub async fn stop_writers(shared: &Rejoin<'_>, options: &DiscardConfig, run: &str) -> Result<StepOutcome> {
+pub async fn stop_writers(shared: &Rejoin<'_>, options: &DiscardArgs, run: &str) -> Result<StepOutcome> {
     let site = Site::standby(shared.config);
-    let command = options.stop_command.as_deref();
+    let command = options.stop_discarded_command.as_deref();
     let limit = options.writers_timeout;
     if let Some(command) = command
         && let Err(error) =

@@ -210,6 +210,8 @@ async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -
         append(&format!(
             "The run may have made {cluster} a standby. Run `etcd-sync rejoin` or `etcd-sync run` to finish the copy."
         ));
+    } else if run.command == Command::Rejoin && run.last(Step::Promote).is_some() {
+        append(&format!("The run may have promoted {}. Check `etcd-sync status`.", primary.or("the other cluster")));
     } else if run.command == Command::Rejoin {
         append("Nothing was changed.");
     } else if record.role() == Role::Primary {

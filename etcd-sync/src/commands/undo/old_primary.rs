@@ -5,7 +5,6 @@ use common_etcd::Error;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_model::journal::Command;
 use etcd_sync_model::observation::ObservedCluster;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::observe::read_cluster;
@@ -14,12 +13,10 @@ use etcd_sync_pair::record::role::role;
 
 use super::plan::UndoRefusal;
 use crate::checks::liveness::PRIMARY_TIMEOUT;
-use crate::commands::discard::plan::check_kept;
-use crate::commands::discard::state::{Observed, State};
-use crate::commands::rejoin::context::Rejoin;
-use crate::commands::rejoin::flags::RejoinArgs;
-use crate::commands::rejoin::plan::{Origin, StartingPoint};
 use crate::output::refuse;
+use crate::switch::rejoin::Rejoin;
+use crate::switch::rejoin::flags::RejoinOptions;
+use crate::switch::rejoin::plan::{StartingPoint, Terms, check_kept, start_of_discard};
 
 /// Reads the old primary's ID and role. The error is the reason why it is not available.
 pub async fn read_old_primary(pair: &Pair) -> Result<(ClusterId, Role), String> {
@@ -39,20 +36,11 @@ pub async fn is_superseded(Pair { primary, standby, keys }: &Pair, own: &Cluster
 
 /// Compares both clusters as `discard` does, and refuses an old primary that was emptied, rebuilt or restored.
 pub async fn check_data(config: &Config) -> Result<()> {
-    let options = RejoinArgs::default();
-    let shared = Rejoin::new(Command::Discard, config, &options)?;
-    let Pair { primary, standby, keys } = &shared.pair;
-    let (promoted, old) = tokio::try_join!(
-        Observed::read(standby, keys, &config.standby),
-        Observed::read(primary, keys, &config.primary)
-    )?;
-    let State { rejoin_state: state, history, .. } = State::load(&shared, promoted, old).await?;
-    let StartingPoint::Diverged(divergence) = state.start else { return refuse(UndoRefusal::Changed) };
-    let mut differences = shared.empty_plan(&state, divergence).await?;
-    let compared = shared.compare(&state, divergence, async |page| {
-        page.iter().for_each(|one| differences.add(&one.key, one.class, 0, Origin::Unknown));
-        Ok(())
-    });
-    compared.await?;
-    check_kept(&history, &differences, false).or_else(|refusal| refuse(UndoRefusal::OldPrimaryChanged(refusal)))
+    let options = RejoinOptions::default();
+    let discard = Rejoin::new(Terms::DISCARD, config, &options)?;
+    let (state, _) = discard.read_promoted().await?;
+    let start = start_of_discard(&state.clusters, &state.runs).or_else(refuse)?;
+    let StartingPoint::Diverged(divergence) = start else { return refuse(UndoRefusal::Changed) };
+    let differences = discard.compare(&state.clusters, divergence, |_| ()).await?;
+    check_kept(&state.clusters, &differences, false).or_else(|refusal| refuse(UndoRefusal::OldPrimaryChanged(refusal)))
 }

@@ -63,6 +63,10 @@ fn number(run: &Run, step: Step) -> String {
 fn action_text(run: &Run, action: &Action) -> String {
     let mut action = action.clone();
     match (&mut action, run.primary_name.clone(), run.standby_name.clone()) {
+        // A rejoin promotes the cluster that it then copies from.
+        (Action::Promote { endpoints }, name, _) if run.command == Command::Rejoin => {
+            return format!("make {} the primary", name.unwrap_or_else(|| endpoints.join(", ")));
+        }
         (Action::Demote { endpoints }, Some(name), _) | (Action::Promote { endpoints }, _, Some(name)) => {
             *endpoints = vec![name];
         }

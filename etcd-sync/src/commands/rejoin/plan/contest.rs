@@ -1,24 +1,41 @@
-//! The writes of both clusters after a reclaim, from which the operator chooses the ones to keep.
+//! The two primaries after a reclaim, between whose writes the operator chooses with `--loser`.
 
 use etcd_sync_core::etcd::kv::printable;
-use etcd_sync_core::revision::PrimaryRevision;
+use etcd_sync_core::link::role::Role;
 use etcd_sync_model::compare::check::CappedList;
 use serde::Serialize;
 
-use super::{Change, Divergence, KeyClass};
+use super::refusal::RejoinRefusal;
+use crate::switch::rejoin::plan::{Change, ClassifiedKey, Cluster, Divergence, KeyClass, KeysJson};
 
 /// The differing keys, by the cluster that changed them. The reclaimed cluster is first, and the promoted one second.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct WritesOfBoth {
-    /// One endpoint of each cluster.
-    pub endpoints: [String; 2],
-    /// The keys, each with the verb of its change.
-    pub writes: [CappedList<(&'static str, String)>; 2],
+#[derive(Clone, Debug, Default)]
+pub struct WritesOfBoth([CappedList<Write>; 2]);
+
+#[derive(Clone, Debug, Serialize)]
+struct Write {
+    key: String,
+    change: &'static str,
+}
+
+/// Whether `undo --reclaim` on the old primary has overridden the promotion of the new one.
+pub fn is_reclaimed(old: &Cluster, new: &Cluster) -> bool {
+    let records = old.reclaim.as_ref().zip(new.promotion.as_ref());
+    records.is_some_and(|(reclaim, (promotion, _))| reclaim.overrides(promotion))
+}
+
+/// Whether `name` is the cluster whose promotion a reclaim has overridden. Refuses unless it is that, or the old primary.
+pub fn is_promoted_loser(name: &str, old: &Cluster, new: &Cluster) -> Result<bool, RejoinRefusal> {
+    match (old.is_named(name), new.is_named(name)) {
+        // An interrupted attempt may already have changed the role, and with it the direction.
+        (true, false) => Ok(old.role == Role::Standby && new.reclaim.is_some()),
+        (false, true) if is_reclaimed(old, new) => Ok(true),
+        _ => Err(RejoinRefusal::WrongLoser { name: name.to_owned(), old: old.address().to_owned() }),
+    }
 }
 
 impl WritesOfBoth {
-    /// Adds a key. `new_revision` is the revision that wrote it on the promoted cluster, if that has the key.
-    pub fn add(&mut self, key: &[u8], class: KeyClass, new_revision: Option<PrimaryRevision>, divergence: &Divergence) {
+    pub fn add(&mut self, ClassifiedKey { key, class, new_revision, .. }: &ClassifiedKey, divergence: &Divergence) {
         let written = new_revision.is_some_and(|revision| revision > divergence.promoted).then_some("written");
         let verbs = match class {
             KeyClass::Unreplicated { change: Change::Changed, replaced: false, .. } => {
@@ -34,20 +51,20 @@ impl WritesOfBoth {
             | KeyClass::KeptLocal
             | KeyClass::Ignored => [None, None],
         };
-        for (writes, verb) in self.writes.iter_mut().zip(verbs) {
-            if let Some(verb) = verb {
-                writes.add(|_| (verb, printable(key)));
+        for (writes, verb) in self.0.iter_mut().zip(verbs) {
+            if let Some(change) = verb {
+                writes.add(|_| Write { key: printable(key), change });
             }
         }
     }
 
     /// Lists at most `limit` keys of each cluster.
-    pub fn text(&self, limit: usize) -> String {
+    pub fn text(&self, endpoints: [&str; 2], limit: usize) -> String {
         let mut text = "Both clusters have been the primary. One of them must lose its writes.\n".to_owned();
-        for ((endpoint, writes), how) in self.endpoints.iter().zip(&self.writes).zip(["reclaimed", "promoted"]) {
+        for ((endpoint, writes), how) in endpoints.iter().zip(&self.0).zip(["reclaimed", "promoted"]) {
             text += &format!("Changed on {endpoint} ({how}): {}\n", writes.count);
             let shown = &writes.first[..limit.min(writes.first.len())];
-            text.extend(shown.iter().map(|(verb, key)| format!("  {verb}  {key}\n")));
+            text.extend(shown.iter().map(|Write { key, change }| format!("  {change}  {key}\n")));
             if writes.count > shown.len() as u64 {
                 text += &format!("  … and {} more (increase --limit)\n", writes.count - shown.len() as u64);
             }
@@ -55,32 +72,21 @@ impl WritesOfBoth {
         text
     }
 
-    pub fn json(&self) -> WritesOfBothJson<'_> {
-        let cluster = |index: usize| {
-            let CappedList { first, count } = &self.writes[index];
-            let keys: Vec<_> = first.iter().map(|(verb, key)| WriteJson { key, change: verb }).collect();
-            WritesJson { endpoint: &self.endpoints[index], count: *count, keys }
-        };
+    pub fn json<'a>(&'a self, endpoints: [&'a str; 2]) -> impl Serialize {
+        let cluster = |index: usize| WritesJson { endpoint: endpoints[index], keys: (&self.0[index]).into() };
         WritesOfBothJson { reclaimed: cluster(0), promoted: cluster(1) }
     }
 }
 
-/// [`WritesOfBoth`] in a JSON document.
 #[derive(Serialize)]
-pub struct WritesOfBothJson<'a> {
+struct WritesOfBothJson<'a> {
     reclaimed: WritesJson<'a>,
     promoted: WritesJson<'a>,
 }
 
 #[derive(Serialize)]
-struct WriteJson<'a> {
-    key: &'a str,
-    change: &'a str,
-}
-
-#[derive(Serialize)]
 struct WritesJson<'a> {
     endpoint: &'a str,
-    count: u64,
-    keys: Vec<WriteJson<'a>>,
+    #[serde(flatten)]
+    keys: KeysJson<'a, Write>,
 }

@@ -1,321 +1,162 @@
 //! Plans a rejoin, in which the old primary becomes the standby of the promoted cluster.
 
-mod changes;
-mod changes_text;
-mod classify;
 mod contest;
-mod local_keys;
-mod order;
-mod steps;
-mod superseded;
-mod terms;
-#[cfg(test)]
-mod tests;
+mod refusal;
+mod start;
+mod switched;
 mod text;
 
-use common_text::{UnixMs, moment};
-use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::link::guards::Readers;
+use anyhow::Result;
+use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::link::rejoining::Rejoining;
-use etcd_sync_core::link::role::{Promotion, Role};
-use etcd_sync_core::link::state::{Checkpoint, Phase};
-use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_model::situation::Obstacle;
+use etcd_sync_core::link::role::Promotion;
+use etcd_sync_core::link::state::Phase;
+use etcd_sync_model::findings::comparison::Comparison;
+use etcd_sync_model::journal::{Action, Command, PlannedStep, SkipReason, Step};
+use etcd_sync_model::status::GuardStatus;
+use serde_json::Value;
 
-use crate::output::guards::holds::left_after_promotion;
-use crate::output::site::Site;
+use self::text::PlanView;
+use super::flags::RejoinArgs;
+use crate::output::{Answers, Decision, Next, OnRefusal, Question, Stop, palette, refuse, to_json};
+use crate::switch::plan::run_report;
+use crate::switch::rejoin::plan::{Clusters, Differences, Divergence, StartingPoint, planned_steps};
+use crate::switch::rejoin::{PairState, Report};
 
-pub use self::changes::{ListedKey, Note, RejoinPlan};
-pub use self::classify::{Change, KeyClass, Origin, Pair, classify_key};
-pub use self::contest::{WritesOfBoth, WritesOfBothJson};
-pub use self::local_keys::LocalKeys;
-pub use self::order::PromotionOrder;
-pub use self::steps::{recovered_outcome, remaining_steps};
-pub use self::superseded::{ReplicatedKeys, may_be_superseded};
-pub use self::terms::DisplayNames;
-pub use self::text::{FinalComparison, OutcomeJson, RejoinResult, StatusWording};
-pub(crate) use text::{KeysJson, keys_json};
+pub use self::contest::{WritesOfBoth, is_promoted_loser};
+pub use self::refusal::RejoinRefusal;
+pub use self::start::{check_guards, check_order};
+pub use self::switched::{after_manual_switch, check_still_switched};
+pub use self::text::divergence_outcome;
 
-/// The point of divergence of the two clusters' histories.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Divergence {
-    /// The last revision of the old primary that the new one applied, or 0 if unknown.
-    pub revision: StandbyRevision,
-    /// The number of applied changes of `revision`, or 0 if all were applied.
-    pub offset: u64,
-    /// The new primary's revision at its promotion.
-    pub promoted: PrimaryRevision,
-}
+/// The number of keys per list without `--limit`, if the operator must choose between the writes of two clusters.
+const CONTESTED_KEYS_SHOWN: usize = 100;
 
-impl Divergence {
-    pub fn is_known(&self) -> bool {
-        self.revision > StandbyRevision::ZERO
-    }
+const WRITES_FIELD: &str = "writes";
 
-    /// Whether the old primary last wrote the key after the point of divergence. All keys of a partly applied revision
-    /// count as later, because a key does not show whether its change was applied. Values are compared anyway.
-    pub fn is_later(&self, kv: &KeyValue) -> bool {
-        StandbyRevision(kv.mod_revision) > self.revision
-            || (self.offset > 0 && StandbyRevision(kv.mod_revision) == self.revision)
-    }
-}
-
-/// The observed state of both clusters. `old` and `new` refer to the old and the new primary.
-#[derive(Clone, Debug)]
-pub struct Facts {
-    pub old_cluster: ClusterId,
-    pub new_cluster: ClusterId,
-    pub old_revision: StandbyRevision,
-    pub old_role: Role,
-    pub new_role: Role,
-    /// The old primary's checkpoint, if it has a readable one.
-    pub old_checkpoint: Option<Checkpoint>,
-    /// The record that an earlier rejoin wrote in the old primary.
-    pub rejoining: Option<Rejoining>,
-    /// The promotion as it applies to this link, and the new primary's revision at that moment.
-    pub promotion: Option<(Promotion, PrimaryRevision)>,
-    /// The new primary's last checkpoint as a standby.
-    pub new_checkpoint: Option<Checkpoint>,
-    /// Whether the old primary has the last synchronized change. `None` if it is compacted or not recorded.
-    pub witness_recognized: Option<bool>,
-    /// Whether the old primary has unchanged keys from the history record. They survive a restore that changes the
-    /// cluster ID.
-    pub keys_recognized: bool,
-    /// Whether the new primary was synchronized with the scope that is configured now.
-    pub same_scope: bool,
-    /// The operator accepts that the old primary's history differs from the synchronized one.
-    pub accept_other_history: bool,
-    /// The operator confirms that a rebuilt cluster takes the place of the old primary, although it has data.
-    pub accept_other_cluster: bool,
+/// The state on which a rejoin decides. After a switch by hand, its new primary is as the plan's promotion will leave it.
+#[derive(Clone)]
+pub struct RejoinFacts {
+    pub state: PairState,
+    /// The operator's own configuration names the new primary as the primary.
+    pub is_as_configured: bool,
     /// The old primary has no role and no keys in scope. Only relevant if its ID or history is not recognized.
     pub old_is_empty: bool,
+    /// The guards of the new primary.
+    pub guards: GuardStatus,
+    /// The monitor's last comparison, if the new primary is still a standby.
+    pub last_check: Option<Comparison>,
+    pub writes: WritesOfBoth,
+    /// The old primary's plain keys with a lease.
+    pub leased: LeasedKeys,
 }
 
-/// The point from which the command starts.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StartingPoint {
-    /// The clusters have diverged, and all steps are needed.
-    Diverged(Divergence),
-    /// An earlier run has changed the role and was interrupted.
-    RoleChanged(Rejoining),
-    /// The cluster is already the standby, so there is nothing to do.
-    Standby(Phase),
+/// Adds the fields that only the document of a rejoin has.
+pub fn with_own_fields(mut report: Report) -> Report {
+    report.own_fields.insert(WRITES_FIELD.to_owned(), Value::Null);
+    report
 }
 
-/// A standby of this cluster that users may have been switched to by hand, without a promotion.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ManualSwitch {
-    pub endpoints: String,
-    /// The last revision of this cluster that the standby applied.
-    pub revision: StandbyRevision,
-    /// The time at which it applied that revision.
-    pub at_ms: UnixMs,
-}
-
-impl std::fmt::Display for ManualSwitch {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let ManualSwitch { endpoints, revision, at_ms } = self;
-        write!(
-            f,
-            "the cluster {endpoints} is still a standby of this cluster, but no synchronizer writes to it. It has \
-             everything up to revision {revision} (written {}). If users were switched to it by hand, rejoin \
-             promotes it first",
-            moment(*at_ms)
-        )
-    }
-}
-
-/// The reason why a rejoin is refused. The command prints advice for the pair's state after it.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum RejoinRefusal {
-    #[error(
-        "both sides are the same etcd cluster (id {cluster}). Set --primary-endpoints to the new primary and \
-         --standby-endpoints to the old primary. If they are, one was rebuilt with the other's peer URL and token, and \
-         needs another --initial-cluster-token"
-    )]
-    SameCluster { cluster: ClusterId },
-    #[error("the cluster at --primary-endpoints was not promoted: its role is {found}")]
-    NotPromoted { found: String },
-    #[error(
-        "{} is a standby, and the synchronizer {holder} still writes to it. If users work on that cluster now, \
-         uninstall the synchronizer first",
-        site.or("the cluster at --primary-endpoints")
-    )]
-    StillSynchronized { site: Site, holder: String },
-    /// The operator did not confirm that users were switched by hand.
-    #[error("{switched}. {why}")]
-    NotSwitched { switched: ManualSwitch, why: String },
-    #[error(
-        "the new primary has the role \"primary\" but no promotion record ({key}), so etcd-sync did not promote it \
-         and the point of divergence is unknown. If you can discard the data of the old primary, save it with \
-         `etcdctl snapshot save`, then start with an empty etcd"
-    )]
-    NoPromotion { key: String },
-    #[error(
-        "the new primary has no record of this pair. Pass the --link that its synchronizer used (`etcd-sync status` \
-         on the new primary lists all pairs)"
-    )]
-    OtherLink,
-    #[error(
-        "this cluster ({found}) is not the old primary: the new primary was a standby of cluster {recorded}. If it \
-         was rebuilt to replace the old primary, pass --accept-other-cluster"
-    )]
-    OtherCluster { recorded: ClusterId, found: ClusterId },
-    #[error(
-        "this cluster is already the standby of cluster {recorded}, not of {found}. Check --primary-endpoints and \
-         --link"
-    )]
-    OtherPrimary { recorded: ClusterId, found: ClusterId },
-    #[error("this cluster has the unknown role {found}. Find out who wrote it, then delete the key {key}")]
-    UnknownRole { found: String, key: String },
-    #[error(
-        "the scope differs from the one that the new primary was synchronized with, so the clusters cannot be \
-         compared. Use the same --prefix, --plain-prefix, --rule, --exclude-namespace, --include-namespace, \
-         --live-volumes and --defer (one --config file works for all commands). If those settings are lost or no \
-         longer exist, pass --accept-other-scope"
-    )]
-    OtherScope,
-    #[error(
-        "the old primary's history is not the one that was synchronized ({evidence}). It may have been restored from \
-         a backup. To treat every value that differs as not synchronized and save it, pass --accept-other-history"
-    )]
-    OtherHistory { evidence: String },
-    #[error("run {run} on the new primary is not finished, so users may still be on the old primary")]
-    UnfinishedRun { run: String },
-    #[error("on {}, {}", site.or("the new primary"), left_after_promotion(holds))]
-    HoldsLeft { site: Site, holds: Vec<String> },
-    #[error("on {}, {}", site.or("the new primary"), crate::output::guards::pods::left_after_promotion())]
-    PodBlockLeft { site: Site },
-    #[error("{0}")]
-    Readers(Readers),
-    #[error(
-        "the cluster that would become the standby is the one that became the primary last. Check `etcd-sync status`"
-    )]
-    PromotedLast,
-    #[error(
-        "both clusters have been the primary since `undo --reclaim`, so only you know whose writes to drop. Pass \
-         --loser {} or --loser {}",
-        endpoints[0], endpoints[1]
-    )]
-    LoserNotNamed { endpoints: [String; 2] },
-    #[error(
-        "--loser {name} does not name the old primary, {old}. Only after `undo --reclaim` can the promoted cluster \
-         be the loser"
-    )]
-    WrongLoser { name: String, old: String },
-    /// The preflight failed, so the copy would pause immediately.
-    #[error("{0}")]
-    Preflight(String),
-}
-
-impl RejoinRefusal {
-    /// Classifies the refusal, to select the advice that follows it.
-    pub fn obstacle(&self) -> Obstacle {
-        match self {
-            RejoinRefusal::OtherCluster { .. } => Obstacle::OldPrimaryReplaced,
-            RejoinRefusal::NotPromoted { .. }
-            | RejoinRefusal::UnfinishedRun { .. }
-            | RejoinRefusal::PromotedLast
-            | RejoinRefusal::LoserNotNamed { .. }
-            | RejoinRefusal::WrongLoser { .. } => Obstacle::Roles,
-            RejoinRefusal::SameCluster { .. }
-            | RejoinRefusal::StillSynchronized { .. }
-            | RejoinRefusal::NotSwitched { .. }
-            | RejoinRefusal::NoPromotion { .. }
-            | RejoinRefusal::HoldsLeft { .. }
-            | RejoinRefusal::PodBlockLeft { .. }
-            | RejoinRefusal::Readers(_)
-            | RejoinRefusal::OtherLink
-            | RejoinRefusal::OtherPrimary { .. }
-            | RejoinRefusal::UnknownRole { .. }
-            | RejoinRefusal::OtherScope
-            | RejoinRefusal::OtherHistory { .. }
-            | RejoinRefusal::Preflight(_) => Obstacle::Unspecified,
+impl RejoinFacts {
+    pub fn decide(&self, args: &RejoinArgs, answers: &Answers) -> Result<Decision<Report>> {
+        let state = &self.state;
+        let mut report = with_own_fields(state.report());
+        report.skipped = self.never_switched().filter(|_| !args.already_switched && !args.switched_back);
+        if report.skipped.is_some() {
+            return Ok(Decision::new(report, String::new(), |_, _| Ok(Next::Nothing)));
         }
-    }
-}
-
-/// Decides where the rejoin starts, or refuses. `role_key` and `promotion_key` are only for messages.
-pub fn decide_start(facts: &Facts, role_key: &str, promotion_key: &str) -> Result<StartingPoint, RejoinRefusal> {
-    let old = facts.old_cluster;
-    let new = facts.new_cluster;
-    if old == new {
-        return Err(RejoinRefusal::SameCluster { cluster: old });
-    }
-    if facts.new_role != Role::Primary {
-        return Err(RejoinRefusal::NotPromoted { found: role_text(&facts.new_role) });
-    }
-    // Each link rejoins separately, and the first one changes the cluster's role. A later link must therefore still
-    // rejoin although the cluster is already a standby.
-    let awaits_rejoin = facts.old_checkpoint.is_none()
-        && facts.new_checkpoint.is_some()
-        && facts.promotion.as_ref().is_some_and(|(promotion, _)| promotion.primary == old);
-    if facts.old_role == Role::Standby && !awaits_rejoin {
-        return match (&facts.rejoining, &facts.old_checkpoint) {
-            (Some(rejoining), _) if rejoining.primary == new && !rejoining.done => {
-                Ok(StartingPoint::RoleChanged(rejoining.clone()))
+        let start = self.start(args).or_else(|refusal| match refusal {
+            RejoinRefusal::StillSynchronized { .. } => refuse(refusal).on_refusal(switched::NOTHING_CHANGED),
+            _ => refuse(refusal),
+        })?;
+        Ok(Decision::new(report, String::new(), |report, text| match start {
+            StartingPoint::Diverged(divergence) => self.begin(divergence, args, answers, report, text),
+            StartingPoint::RoleChanged(rejoining) => {
+                let primary = rejoining.primary;
+                text.push(format!(
+                    "An earlier run made this cluster the standby of cluster {primary}.\nContinuing with the remaining \
+                     steps.\n"
+                ));
+                state.resume(rejoining.clone(), remaining_steps(&rejoining), report)?;
+                text.push(state.history_text());
+                Ok(Next::Resume)
             }
-            (_, Some(checkpoint)) if checkpoint.primary == new => Ok(StartingPoint::Standby(checkpoint.phase)),
-            (_, Some(checkpoint)) => Err(RejoinRefusal::OtherPrimary { recorded: checkpoint.primary, found: new }),
-            // Nothing was copied yet, so `etcd-sync run` starts the first sync.
-            (_, None) => Ok(StartingPoint::Standby(Phase::FirstSync)),
-        };
+            StartingPoint::Standby(phase) => {
+                let old = &state.clusters.old;
+                let is_idle = phase == Phase::Streaming && old.record.candidates.is_empty();
+                report.advice = is_idle.then(|| text::idle_advice(&old.site));
+                Ok(state.nothing_to_do("the old primary", phase, report))
+            }
+        }))
     }
-    if let Role::Other(found) = &facts.old_role {
-        return Err(RejoinRefusal::UnknownRole { found: found.clone(), key: role_key.to_owned() });
-    }
-    let Some((promotion, promoted)) = &facts.promotion else {
-        return Err(RejoinRefusal::NoPromotion { key: promotion_key.to_owned() });
-    };
-    if facts.new_checkpoint.is_none() {
-        return Err(RejoinRefusal::OtherLink);
-    }
-    if promotion.primary != old && !facts.keys_recognized && !facts.old_is_empty && !facts.accept_other_cluster {
-        return Err(RejoinRefusal::OtherCluster { recorded: promotion.primary, found: old });
-    }
-    if !facts.same_scope {
-        return Err(RejoinRefusal::OtherScope);
-    }
-    let divergence =
-        Divergence { revision: promotion.revision.reversed(), offset: promotion.offset, promoted: *promoted };
-    match other_history(facts, promotion) {
-        None => Ok(StartingPoint::Diverged(divergence)),
-        // An empty cluster needs no flag, because it has nothing to lose. `accept_other_cluster` counts here too,
-        // because a rebuilt etcd can have the old cluster ID.
-        Some(_) if facts.accept_other_history || facts.accept_other_cluster || facts.old_is_empty => {
-            Ok(StartingPoint::Diverged(Divergence { revision: StandbyRevision::ZERO, offset: 0, ..divergence }))
+
+    fn begin(
+        &self,
+        divergence: Divergence,
+        args: &RejoinArgs,
+        answers: &Answers,
+        report: &mut Report,
+        text: &mut Vec<String>,
+    ) -> Result<Next, Stop> {
+        let state = &self.state;
+        let clusters @ Clusters { old, new, .. } = &state.clusters;
+        let changes = state.checked_changes()?;
+        if args.loser.is_none() && contest::is_reclaimed(old, new) {
+            let endpoints = [old.address(), new.address()];
+            text.push(self.writes.text(endpoints, args.limit.unwrap_or(CONTESTED_KEYS_SHOWN)));
+            report.own_fields.insert(WRITES_FIELD.to_owned(), to_json(self.writes.json(endpoints)));
+            return Stop::refuse(RejoinRefusal::LoserNotNamed { endpoints: endpoints.map(str::to_owned) });
         }
-        Some(evidence) => Err(RejoinRefusal::OtherHistory { evidence }),
+        state.check_no_other_run()?;
+        let mut plan = steps(clusters, &changes.differences, changes.backup.location().name());
+        let mut repeated = vec![Step::TakeRole];
+        if self.needs_promotion() {
+            self.decide_promotion(args, answers, text)?;
+            repeated.extend([Step::Promote, Step::Activate]);
+        }
+        if self.has_promotion_steps() {
+            let promote =
+                PlannedStep { step: Step::Promote, action: Action::Promote { endpoints: new.endpoints.clone() } };
+            plan.splice(..0, [promote, PlannedStep { step: Step::Activate, action: Action::Activate }]);
+        }
+        let run = state.plan(StartingPoint::Diverged(divergence), plan, &repeated, report);
+        let view = PlanView::new(self, &changes.differences, args.loser.is_some());
+        report.plan = Some(to_json(view.json()));
+        text.push(state.history_text() + &view.text(args.limit, palette()) + &run_report::plan_text(&run));
+        text.push(text::leases_note(&self.leased));
+        state.check_consequences(changes, text)?;
+        let question = Question::for_keys(changes.differences.to_save(), "rejoin");
+        Ok(Next::Confirm(question.changing(old.label(), &changes.differences.loss_text(new.label()))))
+    }
+
+    /// Whether the plan promotes the new primary, or continues a run that has done so.
+    fn has_promotion_steps(&self) -> bool {
+        let promotion = self.state.clusters.new.promotion.as_ref();
+        let is_by_hand = promotion.is_some_and(|(promotion, _)| promotion.run == Promotion::BY_HAND);
+        self.needs_promotion() || (is_by_hand && self.state.run.last(Step::Promote).is_some())
     }
 }
 
-fn role_text(role: &Role) -> String {
-    match role {
-        Role::None => "not set".into(),
-        Role::Standby => "\"standby\"".into(),
-        Role::Primary => "\"primary\"".into(),
-        Role::Demoted { token } => format!("\"demoted:{token}\""),
-        Role::Other(other) => format!("\"{other}\""),
-    }
+/// The steps from the comparison on. `file` is where values are saved.
+fn steps(Clusters { old, new, .. }: &Clusters, differences: &Differences, file: &str) -> Vec<PlannedStep> {
+    let find = Action::FindDivergence { revision: Some(differences.divergence.revision) };
+    let save = match differences.to_save() {
+        0 => SkipReason::NothingToSave.into(),
+        values => Action::Save { values, file: file.to_owned() },
+    };
+    let role = Action::BecomeStandby { cluster: Some(old.id), primary: new.id };
+    planned_steps(Command::Rejoin, [find, save, role, differences.copy_action()])
 }
 
-/// Describes the evidence, if any, that the old primary's history differs from the synchronized one.
-fn other_history(facts: &Facts, promotion: &Promotion) -> Option<String> {
-    let found = facts.old_cluster;
-    if promotion.primary != found {
-        return Some(format!(
-            "its cluster id is {found} instead of {}, although it has keys of that cluster",
-            promotion.primary
-        ));
-    }
-    if facts.old_revision < promotion.revision.reversed() {
-        return Some(format!(
-            "it is at revision {}, but revision {} was already synchronized",
-            facts.old_revision, promotion.revision
-        ));
-    }
-    let witness = facts.new_checkpoint.as_ref().and_then(|checkpoint| checkpoint.witness.as_ref())?;
-    (facts.witness_recognized == Some(false))
-        .then(|| format!("its revision {} is not the synchronized change of {}", witness.revision, witness.key))
+/// The steps of a new run that finds the role changed already.
+fn remaining_steps(rejoining: &Rejoining) -> Vec<PlannedStep> {
+    let role = Action::BecomeStandby { cluster: None, primary: rejoining.primary };
+    let save = match rejoining.saved {
+        0 => Action::SaveReplaced,
+        values => Action::Save { values, file: rejoining.file.clone() },
+    };
+    planned_steps(Command::Rejoin, [Action::FindDivergence { revision: None }, save, role, Action::ResumeCopy])
 }
+
+#[cfg(test)]
+mod tests;

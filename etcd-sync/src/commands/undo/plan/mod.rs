@@ -16,7 +16,7 @@ use etcd_sync_model::journal::{Action, PlannedStep};
 use etcd_sync_model::situation::Obstacle;
 use serde::Serialize;
 
-use crate::commands::discard::plan::DiscardRefusal;
+use crate::switch::rejoin::plan::PairRefusal;
 
 /// The field managers of Kubernetes' own controllers.
 const CONTROLLERS: [&str; 6] = [
@@ -74,7 +74,7 @@ pub enum UndoRefusal {
     NewPrimaryUnavailable(String),
     /// The old primary has lost its data or its history.
     #[error("{}", changed_text(.0))]
-    OldPrimaryChanged(DiscardRefusal),
+    OldPrimaryChanged(PairRefusal),
     #[error("the cluster at --primary-endpoints is not this cluster's old primary, or it is already a standby")]
     OtherPrimary,
     #[error(
@@ -113,7 +113,7 @@ impl UndoRefusal {
                 Obstacle::Roles
             }
             UndoRefusal::NewPrimaryUnavailable(_) => Obstacle::Roles,
-            UndoRefusal::OldPrimaryChanged(DiscardRefusal::OtherHistory { .. }) => Obstacle::NoUndo,
+            UndoRefusal::OldPrimaryChanged(PairRefusal::OtherHistory { .. }) => Obstacle::NoUndo,
             UndoRefusal::OtherPrimary | UndoRefusal::OldPrimaryChanged(_) => Obstacle::OldPrimaryReplaced,
             UndoRefusal::WrittenMeanwhile | UndoRefusal::Readers(_) | UndoRefusal::Changed => Obstacle::Unspecified,
         }
@@ -121,9 +121,9 @@ impl UndoRefusal {
 }
 
 /// The text of a refusal of `discard`, without its advice to pass a flag that `undo` lacks.
-fn changed_text(refusal: &DiscardRefusal) -> String {
+fn changed_text(refusal: &PairRefusal) -> String {
     match refusal {
-        DiscardRefusal::OtherHistory { kept, evidence } => {
+        PairRefusal::OtherHistory { kept, evidence } => {
             format!("the history of {kept} is not the one that was synchronized ({evidence})")
         }
         other => other.to_string(),

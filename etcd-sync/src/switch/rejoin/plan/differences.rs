@@ -1,14 +1,14 @@
-//! Counts the changes that a rejoin would make.
+//! Counts the changes that make the old cluster equal to the new one.
 
-use common_text::UnixMs;
-use etcd_sync_core::etcd::cluster_id::ClusterId;
+use common_text::count;
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::link::role::Promotion;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_model::compare::check::CappedList;
+use etcd_sync_model::journal::{Action, Command, PlannedStep};
 use serde::Serialize;
 
-use super::{Change, Divergence, KeyClass, Origin};
+use super::classify::{Change, ClassifiedKey, Divergence, KeyClass, Origin};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ListedKey {
@@ -40,26 +40,13 @@ pub enum Note {
     Only { origin: Origin },
 }
 
-/// The changes that a rejoin would make.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RejoinPlan {
-    pub link: String,
-    /// The old primary's cluster id.
-    pub old_cluster: ClusterId,
-    pub new_cluster: ClusterId,
-    /// The endpoints of the old and the new primary, for display.
-    pub endpoints: [String; 2],
-    /// Their names.
-    pub names: [Option<String>; 2],
-    /// The old primary has handed over: a switchover demoted it, another link made it a standby, or the operator
-    /// named it as the loser.
-    pub has_handed_over: bool,
+/// The result of comparing the clusters.
+#[derive(Clone, Debug)]
+pub struct Differences {
     pub divergence: Divergence,
     pub promotion: Promotion,
     /// The old primary's revision when the comparison began.
     pub compared_revision: StandbyRevision,
-    /// The time of the comparison.
-    pub now_ms: UnixMs,
     /// Keys written on the old primary after the point of divergence, and never replicated.
     pub unreplicated: CappedList<ListedKey>,
     /// Keys deleted on the old primary after the point of divergence. They will be copied again.
@@ -82,22 +69,17 @@ pub struct RejoinPlan {
     pub same_later: u64,
     /// Keys that the old primary keeps, because they are filtered by content.
     pub kept_local: u64,
+    /// The most that the database grows by the values that are saved in it, and by those that are copied, in bytes.
+    pub saved_growth: u64,
+    pub copy_growth: u64,
 }
 
-impl RejoinPlan {
-    pub fn new(link: &str, clusters: [ClusterId; 2], divergence: Divergence, promotion: Promotion) -> RejoinPlan {
-        let [old_cluster, new_cluster] = clusters;
-        RejoinPlan {
-            link: link.to_owned(),
-            old_cluster,
-            new_cluster,
-            endpoints: Default::default(),
-            names: Default::default(),
-            has_handed_over: false,
+impl Differences {
+    pub fn new(divergence: Divergence, promotion: Promotion, compared_revision: StandbyRevision) -> Differences {
+        Differences {
             divergence,
             promotion,
-            compared_revision: StandbyRevision::ZERO,
-            now_ms: UnixMs::ZERO,
+            compared_revision,
             unreplicated: CappedList::default(),
             deleted_here: CappedList::default(),
             only_here: CappedList::default(),
@@ -109,13 +91,19 @@ impl RejoinPlan {
             same: 0,
             same_later: 0,
             kept_local: 0,
+            saved_growth: 0,
+            copy_growth: 0,
         }
     }
 
-    /// Counts a key with its mod revision. `origin` matters only for [`KeyClass::OnlyOld`] and [`KeyClass::NeverActivated`].
-    pub fn add(&mut self, key: &[u8], found: KeyClass, revision: Revision, origin: Origin) {
+    /// Counts a key. `saved_growth` is the space that its saved value needs.
+    pub fn add(&mut self, one: &ClassifiedKey, saved_growth: u64) {
+        let &ClassifiedKey { ref key, class, revision, origin, .. } = one;
+        self.superseded += u64::from(one.is_superseded);
+        self.saved_growth += saved_growth;
+        self.copy_growth += one.copy_growth;
         let line = |note| move |_| ListedKey { key: printable(key).into(), note, revision };
-        match found {
+        match class {
             KeyClass::Same { later } => {
                 self.same += 1;
                 self.same_later += u64::from(later);
@@ -134,11 +122,6 @@ impl RejoinPlan {
         }
     }
 
-    /// Whether users may still work on the old primary: it never handed over, and has writes that the new one lacks.
-    pub fn may_be_live(&self) -> bool {
-        !self.has_handed_over && self.divergence.is_known() && self.unreplicated.count + self.deleted_here.count > 0
-    }
-
     /// The number of keys to delete from the old primary.
     pub fn deletions(&self) -> u64 {
         self.unreplicated.count - self.unreplicated_replaced + self.only_here.count
@@ -155,5 +138,61 @@ impl RejoinPlan {
     /// The number of keys to create on the old primary, including those that it had deleted.
     pub fn creations(&self) -> u64 {
         self.new + self.deleted_here.count
+    }
+
+    pub fn copy_action(&self) -> Action {
+        Action::Copy { deletions: self.deletions(), overwrites: self.overwrites(), creations: self.creations() }
+    }
+
+    /// The loss of the old cluster, for the confirmation. `new` is the name of the other one.
+    pub fn loss_text(&self, new: &str) -> String {
+        match self.to_save() {
+            0 => format!("It has no value that {new} never had."),
+            values => format!("It loses {}, saved first.", count(values, "value")),
+        }
+    }
+
+    pub fn totals(&self) -> TotalsJson<'_> {
+        TotalsJson {
+            promotion: &self.promotion,
+            dependents: &self.dependents,
+            to_save: self.to_save(),
+            deletions: self.deletions(),
+            overwrites: self.overwrites(),
+            creations: self.creations(),
+            same: self.same,
+        }
+    }
+}
+
+/// Pairs the steps of `command` with their actions. The final comparison follows them.
+pub fn planned_steps(command: Command, actions: impl IntoIterator<Item = Action>) -> Vec<PlannedStep> {
+    let actions = actions.into_iter().chain([Action::Compare]);
+    command.steps().iter().zip(actions).map(|(&step, action)| PlannedStep { step, action }).collect()
+}
+
+/// The fields that the plans of both commands have in their JSON documents.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TotalsJson<'a> {
+    promotion: &'a Promotion,
+    dependents: &'a [String],
+    to_save: u64,
+    deletions: u64,
+    overwrites: u64,
+    creations: u64,
+    same: u64,
+}
+
+/// A list of keys in a JSON document.
+#[derive(Serialize)]
+pub struct KeysJson<'a, T = ListedKey> {
+    count: u64,
+    keys: &'a [T],
+}
+
+impl<'a, T> From<&'a CappedList<T>> for KeysJson<'a, T> {
+    fn from(listed: &'a CappedList<T>) -> Self {
+        KeysJson { count: listed.count, keys: &listed.first }
     }
 }

@@ -12,14 +12,13 @@ use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::{Decision, Scope};
-use etcd_sync_model::saved::SavedBy;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, interval, timeout};
 use tracing::warn;
 
-use super::context::Rejoin;
-use super::plan::DisplayNames;
+use super::Rejoin;
+use super::plan::{CompactedRange, Terms};
 use crate::saved::backup::Backup;
 use crate::saved::file::SavedFileWriter;
 
@@ -39,7 +38,7 @@ pub struct LateWrites {
     pub written: u64,
     pub deleted: u64,
     /// The revisions that were compacted before the watch could read them.
-    pub compacted_range: Option<(StandbyRevision, StandbyRevision)>,
+    pub compacted: Option<CompactedRange>,
 }
 
 /// A task that watches and saves other clients' writes.
@@ -47,7 +46,7 @@ pub struct LateWrites {
 pub struct WriteRecorder {
     task: JoinHandle<Result<LateWrites>>,
     until: watch::Sender<StandbyRevision>,
-    names: DisplayNames,
+    terms: Terms,
 }
 
 impl WriteRecorder {
@@ -59,7 +58,8 @@ impl WriteRecorder {
         work: impl Future<Output = T>,
         end: impl AsyncFnOnce() -> Result<StandbyRevision>,
     ) -> Result<(T, LateWrites)> {
-        let DisplayNames { command, target, .. } = self.names;
+        let command = self.terms.command.name();
+        let target = self.terms.target;
         let done = tokio::select! {
             done = work => done,
             ended = &mut self.task => {
@@ -77,23 +77,23 @@ impl WriteRecorder {
 
 impl Rejoin<'_> {
     /// Starts saving the old primary's writes from the revision `from`. They are saved beside `backup`.
-    pub fn record_writes(&self, backup: &Backup, cluster: ClusterId, from: StandbyRevision) -> WriteRecorder {
+    pub(super) fn record_writes(&self, backup: &Backup, cluster: ClusterId, from: StandbyRevision) -> WriteRecorder {
         let (until, receiver) = watch::channel(StandbyRevision::MAX);
         let work = RecorderTask {
             etcd: self.pair.standby.clone(),
             scope: std::sync::Arc::clone(&self.config.scope),
             keys: self.pair.keys.clone(),
             backup: backup.clone(),
-            cluster: cluster.to_owned(),
+            cluster,
             from,
-            reason: if self.file_kind() == SavedBy::Discard { Reason::Discarded } else { Reason::WrittenMeanwhile },
+            reason: if self.terms.is_discard() { Reason::Discarded } else { Reason::WrittenMeanwhile },
             file: None,
             revision_events: Vec::new(),
             is_own_revision: false,
             processed_revision: from - 1,
             writes: LateWrites::default(),
         };
-        WriteRecorder { task: tokio::spawn(work.run(receiver)), until, names: self.display_names() }
+        WriteRecorder { task: tokio::spawn(work.run(receiver)), until, terms: self.terms }
     }
 }
 
@@ -132,9 +132,8 @@ impl RecorderTask {
             match ended {
                 None => {}
                 Some(WatchError::Compacted { compact_revision, .. }) => {
-                    let (from, _) =
-                        self.writes.compacted_range.unwrap_or((self.processed_revision, StandbyRevision::ZERO));
-                    self.writes.compacted_range = Some((from, StandbyRevision(compact_revision + 1)));
+                    let from = self.writes.compacted.map_or(self.processed_revision, |earlier| earlier.from);
+                    self.writes.compacted = Some(CompactedRange { from, to: StandbyRevision(compact_revision + 1) });
                     self.processed_revision = self.processed_revision.max(StandbyRevision(compact_revision));
                 }
                 Some(error) => {

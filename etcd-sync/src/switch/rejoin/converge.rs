@@ -11,13 +11,14 @@ use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_daemon::flags::RunConfig;
 use etcd_sync_pair::cluster::space::PROMOTION_RESERVE_PERCENT;
 use etcd_sync_pair::compare::timed::compare;
+use etcd_sync_pair::record::links::is_streaming;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tracing::info;
 
-use super::context::Rejoin;
-use super::flags::RejoinArgs;
+use super::Rejoin;
+use super::flags::RejoinOptions;
 use super::plan::FinalComparison;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -33,6 +34,9 @@ const PAUSE_TIMEOUT: Duration = Duration::from_secs(20);
 const COMPARISONS_MAX: u32 = 6;
 const COMPARISON_INTERVAL: Duration = Duration::from_secs(5);
 
+/// How long to wait for a synchronizer with `--follow-roles` to read the roles, restart and win the election.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(8);
+
 /// A synchronizer embedded in this process. It joins the same election as any other.
 #[derive(Debug)]
 pub struct Synchronizer {
@@ -42,7 +46,7 @@ pub struct Synchronizer {
 
 impl Synchronizer {
     pub fn start(rejoin: &Rejoin, stop: &Shutdown) -> Result<Synchronizer> {
-        let RejoinArgs { holder, mut settings, allow_unproved_encryption, .. } = rejoin.options.clone();
+        let RejoinOptions { holder, mut settings, allow_unproved_encryption, .. } = rejoin.options.clone();
         // The plan has checked the space against this reserve, so the copy must not pause earlier.
         settings.standby_quota_reserve = settings.standby_quota_reserve.min(PROMOTION_RESERVE_PERCENT);
         settings.checkpoint_interval = settings.checkpoint_interval.min(CHECKPOINT_INTERVAL_MAX);
@@ -62,9 +66,9 @@ impl Synchronizer {
 impl Rejoin<'_> {
     /// Waits until the old primary has reached the new primary's current revision. Returns the revision reached, and
     /// whether another synchronizer is running.
-    pub async fn converge(&self, synchronizer: &Synchronizer) -> Result<(PrimaryRevision, bool)> {
+    pub(super) async fn converge(&self, synchronizer: &Synchronizer) -> Result<(PrimaryRevision, bool)> {
         let target = self.pair.primary.identity().await;
-        let target = target.with_context(|| format!("the {} cannot be read", self.display_names().source))?.revision;
+        let target = target.with_context(|| format!("the {} cannot be read", self.terms.source))?.revision;
         let deadline = Instant::now() + self.options.timeout;
         let mut paused_for: HashMap<String, Duration> = HashMap::new();
         let mut polled_at = Instant::now();
@@ -104,8 +108,19 @@ impl Rejoin<'_> {
         }
     }
 
+    /// Whether a synchronizer with `--follow-roles` starts streaming within a few seconds. It waits until the run is
+    /// closed and the embedded synchronizer has stopped.
+    pub(super) async fn hand_over(&self) -> bool {
+        let streams = async {
+            while !read_snapshot(&self.pair.standby, &self.pair.keys).await.is_ok_and(|record| is_streaming(&record)) {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        timeout(HANDOVER_TIMEOUT, Box::pin(streams)).await.is_ok()
+    }
+
     /// Lists the other candidates in the election.
-    pub async fn other_candidates(&self) -> Result<Vec<String>> {
+    pub(super) async fn other_candidates(&self) -> Result<Vec<String>> {
         let record =
             read_snapshot(&self.pair.standby, &self.pair.keys).await.context("cannot list the other synchronizers")?;
         let holders = record.candidates.into_iter().map(|candidate| candidate.holder);
@@ -113,7 +128,7 @@ impl Rejoin<'_> {
     }
 
     /// Compares everything, values included, while the synchronizer runs.
-    pub async fn run_final_comparison(&self) -> Result<FinalComparison> {
+    pub(super) async fn run_final_comparison(&self) -> Result<FinalComparison> {
         let mut tries = 0;
         loop {
             tries += 1;

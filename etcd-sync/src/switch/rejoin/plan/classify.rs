@@ -1,15 +1,58 @@
 //! Classifies the differences between the old and the new primary.
 
-use etcd_sync_core::etcd::kv::KeyValue;
+use bytes::Bytes;
+use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::saved::Reason;
-use etcd_sync_core::revision::PrimaryRevision;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use serde::Serialize;
 
-use super::Divergence;
+/// The point of divergence of the two clusters' histories.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Divergence {
+    /// The last revision of the old primary that the new one applied, or 0 if unknown.
+    pub revision: StandbyRevision,
+    /// The number of applied changes of `revision`, or 0 if all were applied.
+    pub offset: u64,
+    /// The new primary's revision at its promotion.
+    pub promoted: PrimaryRevision,
+}
+
+impl Divergence {
+    pub fn is_known(&self) -> bool {
+        self.revision > StandbyRevision::ZERO
+    }
+
+    /// Whether the old primary last wrote the key after the point of divergence. All keys of a partly applied revision
+    /// count as later, because a key does not show whether its change was applied. Values are compared anyway.
+    pub fn is_later(&self, kv: &KeyValue) -> bool {
+        StandbyRevision(kv.mod_revision) > self.revision
+            || (self.offset > 0 && StandbyRevision(kv.mod_revision) == self.revision)
+    }
+}
+
+/// One key of a comparison.
+#[derive(Default)]
+pub struct ClassifiedKey {
+    pub class: KeyClass,
+    pub key: Bytes,
+    /// The key's mod revision on the old primary, or on the new primary if the old one lacks it.
+    pub revision: Revision,
+    /// The old primary's value.
+    pub old: Option<KeyValue>,
+    /// The revision that wrote the new primary's value, if it has one.
+    pub new_revision: Option<PrimaryRevision>,
+    pub origin: Origin,
+    /// The old primary's value is superseded, and is not saved. Only set if the values are saved in etcd.
+    pub is_superseded: bool,
+    /// The most that the database grows by the copy of this key.
+    pub copy_growth: u64,
+    /// The new primary's value will wait, so the old primary's object disappears.
+    pub is_hidden: bool,
+}
 
 /// The values of one key on both clusters. The key is in scope by its name, and has no lease.
 #[derive(Clone, Copy, Debug)]
-pub struct Pair<'a> {
+pub struct KeyPair<'a> {
     /// The value on the old primary.
     pub old: Option<&'a KeyValue>,
     /// The value on the new primary.
@@ -32,7 +75,7 @@ pub enum Change {
 }
 
 /// Why only the old primary has a key that it did not write after the point of divergence.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Origin {
     /// The new primary had it when it was promoted, and deleted it since.
@@ -42,11 +85,12 @@ pub enum Origin {
     /// The object was waiting on the old primary, and was never activated.
     Waited,
     /// Deleted or missed: the revision of the promotion is compacted.
+    #[default]
     Unknown,
 }
 
 /// The classification of one key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum KeyClass {
     /// The values are equal.
     Same {
@@ -77,6 +121,7 @@ pub enum KeyClass {
     /// Filtered by content on the old primary, and therefore kept.
     KeptLocal,
     /// Filtered by content on the new primary.
+    #[default]
     Ignored,
 }
 
@@ -100,13 +145,26 @@ impl KeyClass {
             KeyClass::Unreplicated { replaced: true, .. } | KeyClass::Replaced | KeyClass::DeletedHere | KeyClass::New
         )
     }
+}
 
-    /// The reason for saving a value that [is lost](KeyClass::is_lost).
-    pub fn reason_to_save(self, origin: Origin, divergence: &Divergence) -> Reason {
-        match self {
+impl ClassifiedKey {
+    /// A value that only the old primary has, and that the walk over both clusters does not find.
+    pub fn only_old(class: KeyClass, origin: Origin, kv: KeyValue) -> ClassifiedKey {
+        let key = kv.key.clone();
+        ClassifiedKey { class, origin, key, revision: kv.mod_revision, old: Some(kv), ..ClassifiedKey::default() }
+    }
+
+    /// The old primary's value, if it must be saved.
+    pub fn value_to_save(&self) -> Option<&KeyValue> {
+        self.old.as_ref().filter(|_| self.class.is_lost() && !self.is_superseded)
+    }
+
+    /// The reason why a rejoin saves that value.
+    pub fn reason_to_save(&self, divergence: &Divergence) -> Reason {
+        match self.class {
             KeyClass::Unreplicated { .. } if !divergence.is_known() => Reason::Unproved,
             KeyClass::Unreplicated { replaced: false, both: true, .. } => Reason::DeletedSince,
-            KeyClass::OnlyOld if origin == Origin::Missed => Reason::NotReplicated,
+            KeyClass::OnlyOld if self.origin == Origin::Missed => Reason::NotReplicated,
             KeyClass::Unreplicated { .. } => Reason::NotReplicated,
             KeyClass::NeverActivated => Reason::NeverActivated,
             KeyClass::Dependent => Reason::Dependent,
@@ -115,7 +173,7 @@ impl KeyClass {
     }
 }
 
-pub fn classify_key(pair: Pair, divergence: &Divergence) -> KeyClass {
+pub fn classify_key(pair: KeyPair, divergence: &Divergence) -> KeyClass {
     let new = pair.new.filter(|_| !pair.new_filtered);
     match (pair.old, new) {
         (Some(old), Some(new)) if old.value == new.value => KeyClass::Same { later: divergence.is_later(old) },

@@ -7,7 +7,7 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::journal::account::{Account, Cause, Effect};
 
-use super::{Divergence, KeyClass};
+use super::classify::{Divergence, KeyClass};
 
 /// Whether a value is superseded if it was replicated. `new_revision` is the revision that wrote the key on the new
 /// primary, if that has the key.

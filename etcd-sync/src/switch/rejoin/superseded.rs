@@ -4,31 +4,29 @@ use anyhow::Result;
 use bytes::Bytes;
 use common_etcd::Error;
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_model::journal::Command;
+use etcd_sync_core::link::role::Promotion;
 use futures_util::TryStreamExt;
 
-use super::context::Rejoin;
-use super::differences::ClassifiedKey;
-use super::plan::{Divergence, ReplicatedKeys};
-use super::state::RejoinState;
+use super::Rejoin;
+use super::plan::{ClassifiedKey, Divergence, ReplicatedKeys};
 use crate::switch::journal::Journal;
 
 impl Rejoin<'_> {
     /// The keys that the promoting run proved replicated. `None` if it proved nothing, or its journal entry is gone.
-    pub async fn replicated_keys(&self, state: &RejoinState) -> Result<Option<ReplicatedKeys>> {
+    pub(super) async fn replicated_keys(&self, promotion: &Promotion) -> Result<Option<ReplicatedKeys>> {
         // A restored cluster may lack values that it had at the promotion.
-        if self.options.accept_other_history || self.options.accept_other_cluster {
+        if self.options.accept_other_history {
             return Ok(None);
         }
-        let promoted = if self.command == Command::Discard { &self.pair.standby } else { &self.pair.primary };
+        let promoted = self.pair.etcd(self.terms.original_primary.other());
         let runs = Journal::all(promoted, &self.pair.keys).await?;
-        let run = runs.iter().find(|run| state.promotion.as_ref().is_some_and(|promotion| promotion.run == run.id));
+        let run = runs.iter().find(|run| run.id == promotion.run);
         Ok(run.filter(|run| run.account.is_some()).and_then(|run| ReplicatedKeys::of(&run.account())))
     }
 
     /// Leaves `is_superseded` set only for the values that the new primary had at the point of divergence. The proof is
     /// its history or, after a compaction, `replicated`.
-    pub async fn prove_superseded(
+    pub(super) async fn prove_superseded(
         &self,
         page: &mut [ClassifiedKey],
         divergence: Divergence,
