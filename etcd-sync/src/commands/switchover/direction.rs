@@ -11,8 +11,8 @@ use etcd_sync_dns::flags::DnsConfig;
 use etcd_sync_model::direction::Purpose;
 use etcd_sync_pair::direction::{DirectionError, command_direction};
 use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::read::read_within;
 use etcd_sync_pair::record::snapshot::read_snapshot;
-use tokio::time::timeout;
 use tracing::warn;
 
 use super::flags::SwitchoverConfig;
@@ -110,13 +110,11 @@ pub async fn reverse_dns(
 /// Refuses to continue the unfinished `run` if the primary was reclaimed from it.
 pub async fn check_not_reclaimed(pair: &Pair, run: &str) -> Result<()> {
     let read = async { anyhow::Ok(read_snapshot(&pair.primary, &pair.keys).await?.reclaim.get()?) };
-    match timeout(PRIMARY_TIMEOUT, read).await {
-        Ok(Ok(Some(reclaim))) if reclaim.run == run => {
-            return refuse(SwitchDirectionRefusal::Reclaimed(run.to_owned()));
-        }
-        Ok(Ok(_)) => {}
+    match read_within(PRIMARY_TIMEOUT, read).await {
+        Ok(Some(reclaim)) if reclaim.run == run => return refuse(SwitchDirectionRefusal::Reclaimed(run.to_owned())),
+        Ok(_) => {}
         // The steps after the promotion must not depend on the old primary.
-        Ok(Err(_)) | Err(_) => warn!("the old primary does not answer, so it is not known whether it was reclaimed"),
+        Err(_) => warn!("the old primary does not answer, so it is not known whether it was reclaimed"),
     }
     Ok(())
 }

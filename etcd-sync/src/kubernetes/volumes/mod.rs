@@ -11,6 +11,7 @@ use common_etcd::Etcd;
 use etcd_sync_config::Config;
 use etcd_sync_model::journal::VolumePods;
 use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::read::read_within;
 use tracing::debug;
 
 use self::plan::{Cordons, deleted_pods_task, new_standby_task};
@@ -57,8 +58,8 @@ pub async fn cordons(config: &Config, etcd: &Etcd) -> Cordons {
 async fn try_read<T>(config: &Config, read: impl AsyncFnOnce(VolumeReader<'_>) -> Result<T>) -> Option<T> {
     let attempt = async {
         let encryption = config.encryption()?;
-        let reader = VolumeReader { scope: &config.scope, encryption: &encryption };
-        tokio::time::timeout(READ_TIMEOUT, read(reader)).await?
+        read(VolumeReader { scope: &config.scope, encryption: &encryption }).await
     };
-    Box::pin(attempt).await.inspect_err(|error| debug!(%error, "pods or nodes cannot be read")).ok()
+    let result = Box::pin(read_within(READ_TIMEOUT, attempt)).await;
+    result.inspect_err(|error| debug!(%error, "pods or nodes cannot be read")).ok()
 }

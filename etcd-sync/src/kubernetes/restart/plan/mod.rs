@@ -322,11 +322,6 @@ impl RestartPlan {
 }
 
 impl RestartCondition {
-    /// How many pods are to be deleted.
-    pub fn pods(&self) -> u64 {
-        self.uids.len() as u64
-    }
-
     /// Evaluates the pods that match now, and ignores those of other owners.
     ///
     /// Every deleted pod needs a replacement, and as many must be ready as before. Both numbers are capped by the
@@ -344,7 +339,7 @@ impl RestartCondition {
         let pods = others.len() as u64;
         let ready = others.iter().filter(|pod| pod.ready).count() as u64;
         let needed = self.ready.min(max_replicas);
-        let missing = self.pods().min(max_replicas).saturating_sub(pods);
+        let missing = (self.uids.len() as u64).min(max_replicas).saturating_sub(pods);
         if ready >= needed && missing == 0 {
             return Progress::Restarted { ready, pods };
         }

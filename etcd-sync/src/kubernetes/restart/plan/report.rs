@@ -61,7 +61,7 @@ impl OwnerReport {
             kind: wait.owner.kind.clone(),
             name: wait.owner.name.clone(),
             selector: wait.selection.selector.clone(),
-            planned: wait.pods(),
+            planned: wait.uids.len() as u64,
             were_ready: wait.ready,
             progress,
         }

@@ -48,7 +48,8 @@ impl ClusterPlan {
                 text.push_str(&wrap(&format!("Skipped: no pod has {}.", selection.selector), "  ", "    "));
             }
             for SkippedPod { namespace, name, reason } in left {
-                let message = format!("{}: {namespace}/{name} is not restarted: {}.", reason.severity(), reason.text());
+                let severity = if reason.needs_manual_restart() { "Warning" } else { "Note" };
+                let message = format!("{severity}: {namespace}/{name} is not restarted: {}.", reason.text());
                 text.push_str(&wrap(&message, "  ", "    "));
             }
         }
@@ -56,10 +57,6 @@ impl ClusterPlan {
 }
 
 impl SkipReason {
-    fn severity(self) -> &'static str {
-        if self.needs_manual_restart() { "Warning" } else { "Note" }
-    }
-
     pub fn text(self) -> &'static str {
         match self {
             SkipReason::Blocked => {
