@@ -9,7 +9,7 @@ use common_etcd::{Etcd, MemberQuota};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_pair::cluster::space::ASSUMED_QUOTA_HINT;
+use etcd_sync_pair::cluster::space::{ASSUMED_QUOTA_HINT, statuses_and_quotas};
 use tracing::warn;
 
 /// Polling interval for the members' database sizes.
@@ -121,7 +121,7 @@ impl QuotaReserve {
         let mut worst = FreeSpace::Enough;
         let mut tightest = None;
         self.usage.earlier_growth.store(self.usage.growth.swap(0, Ordering::Relaxed), Ordering::Relaxed);
-        let members = standby.quotas(standby.answering_members(STATUS_TIMEOUT).await).await;
+        let (_, members) = statuses_and_quotas(standby, STATUS_TIMEOUT).await;
         self.usage.is_quota_assumed.store(members.iter().any(|member| member.quota.is_assumed), Ordering::Relaxed);
         for MemberQuota { endpoint, status: member, quota } in members {
             // Do not pause if the alarm is already raised, because the next write fails with a more specific message.

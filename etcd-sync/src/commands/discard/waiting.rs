@@ -27,7 +27,7 @@ pub async fn growth(pair: &Pair, keys: Vec<Bytes>) -> Result<u64> {
 
 /// Moves the live objects among `keys` to their waiting entries, and returns their number. `role` must be unchanged.
 pub async fn move_to_waiting(pair: &Pair, role: Option<&KeyValue>, keys: &[Bytes]) -> Result<u64> {
-    let space = SpaceBudget::for_promotion(&pair.standby);
+    let space = SpaceBudget::for_new_standby(&pair.standby);
     let mut moved = 0;
     for page in keys.chunks(READS_AT_ONCE) {
         let found = try_join_all(page.iter().map(|key| pair.standby.get(key))).await;

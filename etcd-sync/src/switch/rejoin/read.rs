@@ -116,7 +116,7 @@ impl Rejoin<'_> {
             ending_pods: ending_pods(&config.scope, pair, encryption, rules).await?,
             readers: self.become_standby(rules).readers().await?,
             saved_space: backup.estimate_space(pair, differences.saved_growth).await?,
-            space: Some(SpaceBudget::for_promotion(&pair.standby).estimate(growth).await),
+            space: Some(SpaceBudget::for_new_standby(&pair.standby).estimate(growth).await),
             unusable_backup: backup.check_terminal().err().map(|refusal| refusal.to_string()),
             backup,
             differences,

@@ -14,6 +14,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_pair::cluster::space::statuses_and_quotas;
 use etcd_sync_pair::record::snapshot::read_checkpoint;
 use etcd_sync_pair::undo_log::{self, NewSegment, StoredHead};
 use etcd_sync_undo_log::{Assembler, Ending, GapReason, LogKeys, Moment, Reach, Retention, SegmentInfo};
@@ -180,8 +181,7 @@ impl Writer {
     /// Updates the limit, frees the space of compacted segments, and removes old ones.
     async fn check_limits(&self, log: &mut OpenLog) -> Result<()> {
         let is_compacted = async |revision| undo_log::is_compacted(&self.standby, &self.fence.keys, revision).await;
-        let members = self.standby.answering_members(STATUS_TIMEOUT).await;
-        let quotas = self.standby.quotas(members.clone()).await;
+        let (members, quotas) = statuses_and_quotas(&self.standby, STATUS_TIMEOUT).await;
         let last = if members.is_empty() { log.space } else { Space::assumed(self.config.max_bytes) };
         let space = Space::of(&quotas, self.config.max_bytes, self.quota.reserve_percent()).unwrap_or(last);
         // A span begins one check after manifests are written again, because a commit without one would end it.

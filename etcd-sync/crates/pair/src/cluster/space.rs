@@ -3,7 +3,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use common_etcd::{Etcd, MemberQuota};
+use common_etcd::{Etcd, MemberQuota, MemberStatus};
 use etcd_sync_core::etcd::kv::KeyValue;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
@@ -24,6 +24,10 @@ const FILE_RESERVE_PERCENT: u64 = 2;
 pub const ASSUMED_QUOTA_HINT: &str = ". etcd's default quota is assumed, because its /metrics cannot be read. If it has \
     another, give etcd-sync the same --quota-backend-bytes";
 
+/// The remedy of the checks for a standby that lacks space.
+pub const STANDBY_SPACE_REMEDY: &str =
+    "raise --quota-backend-bytes of the standby's etcd, or free space there (etcdctl compact, then etcdctl defrag)";
+
 /// The size of etcd's own fields in an entry.
 const ENTRY_OVERHEAD_BYTES: u64 = 64;
 /// The database grows by up to this factor of the bytes written, because its pages are not full.
@@ -39,6 +43,12 @@ const COMPACT: &str = "To make room, run `etcdctl compact` with the present revi
     member at a time. That removes the history, so take a snapshot first";
 const DEFRAGMENT: &str = "This command needs the history, so do not compact. To make room, run `etcdctl defrag` on one \
     member at a time";
+
+/// Reads the status of each member that answers within `timeout`, and the quotas of those that have one.
+pub async fn statuses_and_quotas(etcd: &Etcd, timeout: Duration) -> (Vec<(String, MemberStatus)>, Vec<MemberQuota>) {
+    let statuses = etcd.answering_members(timeout).await;
+    (statuses.clone(), etcd.quotas(statuses).await)
+}
 
 /// The most that a database grows by these keys and values, given by their sizes.
 pub fn growth(sizes: impl IntoIterator<Item = usize>) -> u64 {
@@ -83,6 +93,8 @@ struct Rules {
     reserve_percent: u64,
     /// A compaction would remove the values that the command works with.
     needs_history: bool,
+    /// Users wait for the writes, so an assumed quota does not stop them.
+    is_urgent: bool,
 }
 
 /// The writes would use the reserve.
@@ -121,8 +133,16 @@ impl<'a> SpaceBudget<'a> {
         SpaceBudget::with_reserve(etcd, RESERVE_PERCENT)
     }
 
-    /// The budget for the activation of the waiting objects.
+    /// The budget for the activation of the waiting objects. It refuses only at a known quota. If an assumed one turns
+    /// out to be real, etcd refuses a whole transaction, and the command continues when it is run again.
     pub fn for_promotion(etcd: &'a Etcd) -> Self {
+        let mut budget = SpaceBudget::for_new_standby(etcd);
+        budget.rules.is_urgent = true;
+        budget
+    }
+
+    /// The budget for turning a cluster into a standby.
+    pub fn for_new_standby(etcd: &'a Etcd) -> Self {
         SpaceBudget::with_reserve(etcd, PROMOTION_RESERVE_PERCENT)
     }
 
@@ -134,16 +154,16 @@ impl<'a> SpaceBudget<'a> {
 
     pub fn with_reserve(etcd: &'a Etcd, reserve_percent: u64) -> Self {
         let allowance = Allowance { bytes: NEGLIGIBLE_GROWTH_BYTES, read_at: None };
-        let rules = Rules { reserve_percent, needs_history: false };
+        let rules = Rules { reserve_percent, needs_history: false, is_urgent: false };
         SpaceBudget { etcd, rules, allowance: Mutex::new(allowance) }
     }
 
     pub async fn estimate(&self, growth_bytes: u64) -> SpaceEstimate {
-        let members = self.etcd.quotas(self.etcd.answering_members(STATUS_TIMEOUT).await).await;
+        let (_, members) = statuses_and_quotas(self.etcd, STATUS_TIMEOUT).await;
         let databases = members.iter().map(Database::of);
         let database =
             databases.min_by_key(|database| database.quota_bytes.saturating_sub(database.size_after(growth_bytes)));
-        let room = database.map_or(u64::MAX, |database| {
+        let room = database.filter(|database| self.rules.enforces(database)).map_or(u64::MAX, |database| {
             database.room(self.rules.reserve_percent / 2).min(database.quota_bytes.saturating_sub(database.size_bytes))
         });
         // Half of the room is left for other clients until the next reading.
@@ -195,9 +215,14 @@ impl SpaceEstimate {
         self.check_reserve(self.rules.reserve_percent)
     }
 
+    /// Whether the plan is known to leave the reserve, if an assumed quota is right.
+    pub fn fits(&self) -> bool {
+        self.database.is_some_and(|database| self.growth_bytes <= database.room(self.rules.reserve_percent))
+    }
+
     fn check_reserve(&self, percent: u64) -> Result<(), NoSpace> {
         match self.database {
-            Some(database) if self.growth_bytes > database.room(percent) => {
+            Some(database) if self.rules.enforces(&database) && self.growth_bytes > database.room(percent) => {
                 Err(NoSpace { database, growth_bytes: self.growth_bytes, rules: self.rules })
             }
             _ => Ok(()),
@@ -220,6 +245,12 @@ impl SpaceEstimate {
             None => ". Its size or its quota is not known, so that may not fit".to_owned(),
         };
         format!("adds up to {} to the database{outlook}", mebibytes(self.growth_bytes))
+    }
+}
+
+impl Rules {
+    fn enforces(self, database: &Database) -> bool {
+        !(self.is_urgent && database.is_quota_assumed)
     }
 }
 
@@ -252,4 +283,22 @@ impl Database {
 /// A size for a message, rounded up.
 pub fn mebibytes(bytes: u64) -> String {
     format!("{} MiB", bytes.div_ceil(1 << 20))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn assumed_quota_stops_everything_but_a_promotion() {
+        for (is_urgent, is_quota_assumed, is_refused) in [(true, true, false), (true, false, true), (false, true, true)]
+        {
+            let used = 2_040 << 20;
+            let database = Database { size_bytes: used, in_use_bytes: used, quota_bytes: 2 << 30, is_quota_assumed };
+            let rules = Rules { reserve_percent: PROMOTION_RESERVE_PERCENT, needs_history: false, is_urgent };
+            let estimate = SpaceEstimate { growth_bytes: 1 << 20, database: Some(database), rules };
+            assert_eq!(estimate.check().is_err(), is_refused, "{estimate:?}");
+            assert!(!estimate.fits());
+        }
+    }
 }
