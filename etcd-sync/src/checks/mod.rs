@@ -1,10 +1,8 @@
-//! The checks that run before a switch. They include those before a copy, from [`etcd_sync_pair::preflight`].
+//! The preflight, and the evidence that the primary is down.
 //!
-//! A check is one file in `before_switch/`, and is registered in that folder's `mod.rs`. Its `gather` function reads the
-//! clusters, and its pure `decide` function turns the result into [findings](etcd_sync_model::findings).
+//! `before_switch/mod.rs` has the observation, and the list of all checks. A check is a pure function of the observation.
 
 mod before_switch;
-mod compatibility;
 pub mod flags;
 pub mod liveness;
 mod options;
@@ -14,7 +12,9 @@ mod sources;
 pub mod text;
 pub mod verdict;
 
-pub use self::before_switch::{Readiness, ReadinessJson, before_switch, without_primary};
+pub use self::before_switch::{
+    CopyReport, Readiness, ReadinessJson, before_copy, before_switch, check_copy, without_primary,
+};
 pub use self::options::{Monitor, ReadinessConfig, SwitchOptions, default_dns_from};
 pub use self::sources::comparison::{compare_values, fetch_last_comparison};
 pub use self::sources::connections::responding_server;

@@ -6,10 +6,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use axum::http::Uri;
-use common_etcd::Etcd;
+use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_config::Config;
 use etcd_sync_dns::Dns;
+use etcd_sync_pair::pair::Pair;
 
 use super::flags::Limits;
 
@@ -32,6 +33,11 @@ pub struct SwitchOptions<'a> {
 }
 
 impl SwitchOptions<'_> {
+    pub(crate) fn pair(&self) -> Result<Pair, Error> {
+        let pair = Pair::new(self.config)?;
+        Ok(Pair { standby: self.standby.cloned().unwrap_or(pair.standby), ..pair })
+    }
+
     /// The timeout for the reads of one check.
     pub(crate) fn check_timeout(&self) -> Duration {
         if self.is_emergency { CHECK_TIMEOUT } else { self.readiness.timeout.max(CHECK_TIMEOUT) }

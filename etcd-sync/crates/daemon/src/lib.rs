@@ -64,7 +64,7 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::direction::DirectedConfig;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::preflight::Prober;
+use etcd_sync_pair::preflight::{CopyChecks, Prober};
 use etcd_sync_pair::situation::Observer;
 use etcd_sync_session::batch::BatchLimits;
 use etcd_sync_session::{
@@ -122,6 +122,7 @@ struct Daemon {
     served_versions: Option<Served>,
     notes: NoteLimit,
     quota: QuotaReserve,
+    checks: CopyChecks,
     prober: Prober,
     /// See [`Config::reviewed`].
     reviewed: Vec<String>,
@@ -144,7 +145,7 @@ enum TermEnd {
 }
 
 /// Synchronizes until SIGTERM or SIGINT.
-pub async fn run(config: Config, run: RunConfig, probe: impl SilenceProbe) -> Result<()> {
+pub async fn run(config: Config, run: RunConfig, checks: CopyChecks, probe: impl SilenceProbe) -> Result<()> {
     common_runtime::logging::log_build();
     let stop = Shutdown::on_signals().context("cannot listen for signals")?;
     // Read the API server settings before `--follow-roles` can swap the clusters, because the Lease must stay in this
@@ -159,7 +160,7 @@ pub async fn run(config: Config, run: RunConfig, probe: impl SilenceProbe) -> Re
         return Ok(());
     }
     progress::show(Arc::clone(&health));
-    let mut daemon = new_daemon(&config, run, Arc::clone(&health), stop)?;
+    let mut daemon = new_daemon(&config, run, checks, Arc::clone(&health), stop)?;
     if let Some(LeaseConfig { namespace, name }) = &daemon.run.lease
         && let Some(cluster) = own_servers.standby_cluster().await?
     {
@@ -184,16 +185,23 @@ pub async fn run(config: Config, run: RunConfig, probe: impl SilenceProbe) -> Re
 pub fn run_embedded(
     config: &Config,
     run: RunConfig,
+    checks: CopyChecks,
     stop: Shutdown,
 ) -> Result<impl Future<Output = Result<()>> + Send + use<>> {
     let health = Arc::new(Health::new(run.ready_lag));
-    let daemon = new_daemon(config, run, Arc::clone(&health), stop)?;
+    let daemon = new_daemon(config, run, checks, Arc::clone(&health), stop)?;
     progress::show(health);
     // Boxed, because the future is large.
     Ok(Box::pin(daemon.campaign_forever()))
 }
 
-fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdown) -> Result<Daemon> {
+fn new_daemon(
+    config: &Config,
+    run: RunConfig,
+    checks: CopyChecks,
+    health: Arc<Health>,
+    stop: Shutdown,
+) -> Result<Daemon> {
     let encryption = config.encryption()?;
     common_kms::warn_if_world_readable(config.encryption_config.as_deref());
     let session = SessionConfig {
@@ -247,6 +255,7 @@ fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdo
         served_versions: None,
         notes: NoteLimit::default(),
         quota,
+        checks,
         prober: Prober::default(),
         reviewed: config.reviewed.clone(),
         brake_check_due: Instant::now(),

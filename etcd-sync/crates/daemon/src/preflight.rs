@@ -4,34 +4,34 @@ use std::collections::BTreeSet;
 
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_model::findings::{Check, Level, refusal};
-use etcd_sync_pair::preflight::{Clients, CopyReport, apply_reviews, before_copy};
+use etcd_sync_pair::preflight::{Clients, CopyObservation, apply_reviews, observe_before_copy};
 use tracing::{info, warn};
 
 use super::Daemon;
 use super::drive::SessionOutcome;
 
 impl Daemon {
-    pub(super) async fn run_preflight_checks(&self, first: bool) -> Result<CopyReport, SessionOutcome> {
+    pub(super) async fn observe_for_preflight(&self, first: bool) -> Result<CopyObservation, SessionOutcome> {
         let Daemon { primary, standby, scope, api_servers, encryption, keys, .. } = self;
         let clients = Clients { primary, standby, scope, api_servers, encryption, keys, is_first_sync: first };
-        before_copy(clients, self.run.allow_unproved_encryption).await.map_err(SessionOutcome::Failed)
+        observe_before_copy(clients, self.run.allow_unproved_encryption).await.map_err(SessionOutcome::Failed)
     }
 
     /// Runs the preflight, and pauses replication if a check fails. The only write is a temporary Secret that tests the
-    /// encryption. `earlier_report` is reused if it is for the same type of copy.
+    /// encryption. `earlier` is reused if it is for the same type of copy.
     pub(super) async fn preflight(
         &mut self,
-        earlier_report: Option<CopyReport>,
+        earlier: Option<CopyObservation>,
         first: bool,
     ) -> Result<(), SessionOutcome> {
-        let mut report = match earlier_report.filter(|report| report.is_for_first_sync() == first) {
-            Some(report) => report,
-            None => self.run_preflight_checks(first).await?,
+        let mut seen = match earlier.filter(|seen| seen.is_first_sync == first) {
+            Some(seen) => seen,
+            None => self.observe_for_preflight(first).await?,
         };
         let Daemon { primary, standby, scope, api_servers, encryption, keys, .. } = self;
         let clients = Clients { primary, standby, scope, api_servers, encryption, keys, is_first_sync: first };
-        self.prober.recheck_with_test_secret(clients, &mut report).await;
-        let mut findings = report.findings;
+        self.prober.add_test_secret(clients, &mut seen).await;
+        let mut findings = (self.checks)(&seen);
         apply_reviews(&mut findings, &self.reviewed);
         let warned = findings.iter().filter(|finding| finding.level == Level::Warn);
         // Skip the warnings about etcd versions, because they were logged at startup.

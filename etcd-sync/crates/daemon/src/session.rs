@@ -176,7 +176,7 @@ impl Daemon {
         // A new link begins with a copy, so run its preflight concurrently to save round trips.
         let early_preflight = async {
             let is_new = self.standby.get(&self.keys.checkpoint).await?.0.is_none();
-            Ok::<_, Error>(if is_new { self.run_preflight_checks(true).await.ok() } else { None })
+            Ok::<_, Error>(if is_new { self.observe_for_preflight(true).await.ok() } else { None })
         };
         let (mut start, read) =
             while_leading(&mut stop, leadership, Box::pin(try_join(facts, early_preflight))).await?;

@@ -3,35 +3,26 @@
 use std::time::Duration;
 
 use axum::http::Request;
-use common_text::causes;
 use etcd_sync_core::link::side::{Side, Sides};
-use etcd_sync_model::findings::read_back::REMEDY;
-use etcd_sync_model::findings::{Check, Finding, Level, Purpose, WarningId};
+use etcd_sync_model::findings::{Check, Checked, Level, Purpose, Report, Unreadable, WarningId, read_back};
+use etcd_sync_model::read_error::ReadError;
 use etcd_sync_model::situation::Defect;
 use etcd_sync_pair::cluster::api_servers::{GRACE_SECONDS, is_running};
-use etcd_sync_pair::preflight::FactError;
-use etcd_sync_pair::preflight::reads::read_fact;
-use etcd_sync_pair::preflight::sources::api_servers::{ClientResult, UNUSABLE_REMEDY, address_flags, remedy};
+use etcd_sync_pair::preflight::sources::api_servers::{ClientResult, query, unusable};
 
+use super::SwitchObservation;
 use super::context::SwitchContext;
-use super::facts::Facts;
+use super::wording::RETRY;
 
 /// The timeout of the readiness request.
 const READY_LIMIT: Duration = Duration::from_secs(5);
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The outcome of asking an API server whether it is ready.
 pub enum ApiServerFact {
-    /// No address is configured. Holds the flag that sets it.
-    NotConfigured(&'static str),
+    NotConfigured,
     /// No client could be built from the configured files, so the server's state is unknown.
-    Unusable {
-        why: String,
-        fix: String,
-    },
-    Failed {
-        why: String,
-        fix: String,
-    },
+    Unusable(Unreadable),
+    Down(Unreadable),
     Answered {
         url: String,
         /// The failing `/readyz` checks. `None` if the server is ready.
@@ -39,152 +30,103 @@ pub enum ApiServerFact {
     },
 }
 
-pub async fn gather(SwitchContext { clusters, options, .. }: &SwitchContext<'_>) -> Sides<ApiServerFact> {
-    let flags = |side| address_flags(options.config.direction, side);
-    let (primary, standby) = tokio::join!(
-        query_readiness(&clusters.primary, flags(Side::Primary)),
-        query_readiness(&clusters.standby, flags(Side::Standby))
-    );
+pub async fn read(SwitchContext { clusters, .. }: &SwitchContext<'_>) -> Sides<ApiServerFact> {
+    let (primary, standby) = tokio::join!(query_readiness(&clusters.primary), query_readiness(&clusters.standby));
     Sides { primary, standby }
 }
 
-/// Asks the standby's etcd whether an API server uses it, which needs no setting.
-pub async fn gather_lease(context: &SwitchContext<'_>) -> Result<bool, FactError> {
-    let SwitchContext { options, pair, .. } = context;
-    // Other checks report a standby that cannot be read.
-    if !context.etcds().await.standby.as_ref().is_ok_and(|standby| standby.needs_api_server) {
+/// Asks the standby's etcd whether an API server uses it, which needs no setting. True if the pair needs none.
+pub async fn read_lease(context @ SwitchContext { options, pair, .. }: &SwitchContext<'_>) -> Result<bool, ReadError> {
+    if context.etcds().await.standby.as_ref().is_ok_and(|standby| !standby.record.needs_api_server()) {
         return Ok(true);
     }
     let read = is_running(&pair.standby, &options.config.scope, options.encryption, GRACE_SECONDS);
-    read_fact(options.check_timeout(), read).await
+    context.read(&[Side::Standby], options.check_timeout(), read).await
 }
 
-pub fn decide(facts: &Facts, api_servers: Sides<ApiServerFact>) -> Vec<Finding> {
-    let check = Check::ApiServers;
-    let mut findings = Vec::new();
+pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
+    // A failover is not blocked by an address or a file that only its later steps need.
+    let blocking = if seen.purpose == Purpose::Failover { Level::Warn } else { Level::Fail };
     let mut ready = Vec::new();
-    for (side, fact) in api_servers.each() {
-        if let Some(finding) = stopped_standby(facts, fact).filter(|_| side == Side::Standby) {
-            findings.push(finding);
+    for (side, fact) in seen.api_servers.each() {
+        if side == Side::Standby && !matches!(fact, ApiServerFact::Answered { .. }) && has_no_lease(seen, report) {
+            seen.report_defect(report, blocking, WarningId::NoApiServer, Defect::NoApiServer);
             continue;
         }
-        // A primary that is down is assumed to hold Kubernetes data, unless its standby is a plain etcd.
-        let kubernetes = *facts.kubernetes.get(side) && !(facts.is_plain && facts.primary.is_err());
-        // A failover is not blocked by an address or a file that only its later steps need.
-        let level = if facts.purpose == Purpose::Failover { Level::Warn } else { severity(side) };
+        // The primary's API server causes only warnings, because it may be the reason for the switch.
+        let worst = if side == Side::Primary { Level::Warn } else { Level::Fail };
         match fact {
-            ApiServerFact::NotConfigured(_) if !kubernetes => {}
-            ApiServerFact::NotConfigured(flag) => {
+            // A primary that is down is assumed to hold Kubernetes data, unless its standby is a plain etcd.
+            ApiServerFact::NotConfigured if !seen.kubernetes.get(side) || seen.is_plain && seen.is_primary_down => {}
+            ApiServerFact::NotConfigured => {
                 let evidence = format!("the address of the {side}'s API server is not set");
-                let warning = WarningId::AddressNotSet.about(&[&side]);
-                let fix = format!("set {flag}, with the token and the CA certificate for that server");
-                findings.push(Finding::warn(check, warning, evidence, fix));
+                report.warn(WarningId::AddressNotSet.about(&[&side]), evidence, seen.address_remedy(side));
             }
-            ApiServerFact::Unusable { why, fix } => {
-                let evidence = format!("the {side}'s API server was not checked ({why})");
-                findings.push(
-                    Finding::warn(check, WarningId::UnusableSettings.about(&[&side, &why]), evidence, fix)
-                        .with_level(level),
-                );
+            ApiServerFact::Unusable(cause) => {
+                let warning = WarningId::UnusableSettings.about(&[&side, cause]);
+                let evidence = format!("the {side}'s API server was not checked ({cause})");
+                report.raise(worst.min(blocking), warning, evidence, cause.fix_or(RETRY));
             }
-            ApiServerFact::Failed { why, fix } => {
-                let evidence = format!("the {side}'s API server does not answer ({why})");
-                findings.push(
-                    Finding::warn(check, WarningId::ServerDown.about(&[&side, &why]), evidence, fix).with_level(level),
-                );
+            ApiServerFact::Down(cause) => {
+                let warning = WarningId::ServerDown.about(&[&side, cause]);
+                let evidence = format!("the {side}'s API server does not answer ({cause})");
+                report.raise(worst.min(blocking), warning, evidence, cause.fix_or(RETRY));
             }
             ApiServerFact::Answered { url, unready: Some(failures) } => {
                 let evidence = format!("the {side}'s API server {url} is not ready: {failures}");
                 let fix = format!("run kubectl get --raw '/readyz?verbose' --server {url}");
-                findings.push(
-                    Finding::warn(check, WarningId::NotReady.about(&[&side, &url, &failures]), evidence, fix)
-                        .with_level(severity(side)),
-                );
+                report.raise(worst, WarningId::NotReady.about(&[&side, url, failures]), evidence, fix);
             }
             ApiServerFact::Answered { url, unready: None } => ready.push(format!("the {side}'s ({url})")),
         }
     }
     // The synchronizer records unreadable resources after a copy, and checks them again every minute.
-    if let Some(evidence) = facts.standby.as_ref().ok().and_then(|standby| standby.unreadable.clone()) {
-        findings.push(facts.fail_unless_failover(
-            check,
-            WarningId::UnreadableResources.about(&[&evidence]),
-            evidence,
-            REMEDY,
-        ));
+    let recorded = report.require(&seen.standby)?.record.read_back.as_ref();
+    if let Some(evidence) = recorded.and_then(read_back::unreadable) {
+        report.fail_unless_failover(WarningId::UnreadableResources.about(&[&evidence]), &evidence, read_back::REMEDY);
     }
-    if let Some(evidence) = facts.standby.as_ref().ok().and_then(|standby| standby.unasked_servers.clone()) {
+    if let Some(evidence) = recorded.and_then(read_back::unasked) {
         let fix = "let the synchronizer reach these addresses, or check that each server was restarted with the current \
                    encryption configuration";
-        findings.push(Finding::warn(check, WarningId::ServersNotAsked.about(&[&evidence]), evidence, fix));
+        report.warn(WarningId::ServersNotAsked.about(&[&evidence]), &evidence, fix);
     }
-    if findings.is_empty() {
-        let evidence = if ready.is_empty() {
-            "not checked: neither etcd holds Kubernetes data".to_owned()
-        } else {
-            format!("ready: {}", ready.join(", "))
-        };
-        findings.push(Finding::pass(check, evidence));
+    if ready.is_empty() {
+        report.otherwise_pass("not checked: neither etcd holds Kubernetes data");
     }
-    findings
+    report.otherwise_pass(format!("ready: {}", ready.join(", ")));
+    Ok(())
 }
 
-/// The finding for a standby without an API server. A failover may promote it, because the operator can start one
+/// Whether the standby is known to have no API server. A failover may promote it, because the operator can start one
 /// afterwards. Without a configured address, the lease is the only evidence.
-fn stopped_standby(facts: &Facts, fact: &ApiServerFact) -> Option<Finding> {
-    let check = Check::ApiServers;
-    match (&facts.has_api_server, fact) {
-        (Ok(true), _) | (_, ApiServerFact::Answered { .. }) => None,
-        (Ok(false), _) => {
-            let level = if facts.purpose == Purpose::Failover { Level::Warn } else { Level::Fail };
-            Some(facts.defect(check, WarningId::NoApiServer, Defect::NoApiServer).with_level(level))
+fn has_no_lease(seen: &SwitchObservation, report: &mut Report) -> bool {
+    let is_running = report.require_or(&seen.has_api_server, |report, cause| {
+        if !cause.is_reported {
+            let evidence =
+                format!("it is not known whether an API server runs on {} ({cause})", seen.site(Side::Standby));
+            report.warn(WarningId::Unfinished.about(&[&Check::ApiServers.name(), cause]), evidence, RETRY);
         }
-        (Err(why), ApiServerFact::NotConfigured(_)) => Some(Finding::warn(
-            check,
-            WarningId::Unfinished.about(&[&check.name(), why]),
-            format!("it is not known whether an API server runs on {} ({why})", facts.site(Side::Standby)),
-            "fix the cause, then run the command again",
-        )),
-        (Err(_), _) => None,
-    }
+    });
+    matches!(is_running, Ok(false))
 }
 
-/// The level for a broken API server. The primary's is only a warning, because it may be the reason for the switch.
-fn severity(side: Side) -> Level {
-    match side {
-        Side::Primary => Level::Warn,
-        Side::Standby => Level::Fail,
-    }
-}
-
-async fn query_readiness(cluster: &ClientResult, flag: &'static str) -> ApiServerFact {
+async fn query_readiness(cluster: &ClientResult) -> ApiServerFact {
     let cluster = match cluster {
         Ok(Some(cluster)) => cluster,
-        Ok(None) => return ApiServerFact::NotConfigured(flag),
-        Err(error) => {
-            return ApiServerFact::Unusable { why: error.to_string(), fix: UNUSABLE_REMEDY.to_owned() };
+        Ok(None) => return ApiServerFact::NotConfigured,
+        Err(error) => return ApiServerFact::Unusable(unusable(error)),
+    };
+    let ask = async {
+        let request = Request::get("/readyz").body(Vec::new()).expect("the path is valid");
+        match cluster.client().request_text(request).await {
+            Err(kube::Error::Api(status)) if !matches!(status.code, 401 | 403) => {
+                Ok(Some(format!("{}: {}", status.code, failing_readyz_checks(&status.message))))
+            }
+            answer => answer.map(|_| None),
         }
     };
-    let client = cluster.client();
-    let access = cluster.access();
-    let url = access.url().to_owned();
-    let failed = |error: anyhow::Error| {
-        let fix = remedy(access, &error);
-        ApiServerFact::Failed { why: format!("{}: {}", access.url(), causes(error.as_ref())), fix }
-    };
-    let request = match Request::get("/readyz").body(Vec::new()) {
-        Ok(request) => request,
-        Err(error) => return failed(error.into()),
-    };
-    match read_fact(READY_LIMIT, async { Ok::<_, anyhow::Error>(client.request_text(request).await) }).await {
-        Err(timeout) => failed(anyhow::anyhow!(timeout)),
-        Ok(Ok(_)) => ApiServerFact::Answered { url, unready: None },
-        Ok(Err(kube::Error::Api(status))) if !matches!(status.code, 401 | 403) => ApiServerFact::Answered {
-            url,
-            unready: Some(format!("{}: {}", status.code, failing_readyz_checks(&status.message))),
-        },
-        Ok(Err(error)) => failed(error.into()),
-    }
+    let answered = |unready| ApiServerFact::Answered { url: cluster.access().url().to_owned(), unready };
+    query(cluster, READY_LIMIT, ask).await.map_or_else(ApiServerFact::Down, answered)
 }
 
 /// Extracts the failing checks, such as `[-]etcd failed: reason withheld`, from a `/readyz` response.

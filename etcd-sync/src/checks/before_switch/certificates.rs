@@ -5,31 +5,22 @@ use std::time::Duration;
 
 use common_kube::{Access, ApiServer, Cluster, KubeconfigFile, ca_file};
 use common_runtime::clock::now_ms;
-use common_text::{UnixMs, age, date};
-use etcd_sync_config::Config;
+use common_text::{age, date};
 use etcd_sync_config::certificates::{Certificate, CertificateError, parse, parse_pem, read};
 use etcd_sync_core::link::side::Side;
-use etcd_sync_model::findings::{Check, Finding, WarningId};
-use etcd_sync_pair::preflight::sources::api_servers::ApiClients;
+use etcd_sync_model::findings::{Check, Checked, Finding, Report, WarningId};
 
+use super::SwitchObservation;
 use super::context::SwitchContext;
-use super::facts::Facts;
 use crate::checks::sources::connections::{CertificateFact, CertificateUse};
 
-pub async fn gather(context: &SwitchContext<'_>) -> Vec<CertificateFact> {
-    let presented = context.connections().await.certificates.clone();
-    [read_configured_certificates(context.options.config, &context.clusters, now_ms()), presented].concat()
-}
-
-pub fn decide(facts: &Facts, certificates: Vec<CertificateFact>) -> Vec<Finding> {
-    let check = Check::Certificates;
-    let now_s = i64::try_from(facts.now_ms.seconds()).unwrap_or(i64::MAX);
-    let mut findings: Vec<Finding> = certificates.iter().filter_map(|fact| validate(facts, fact, now_s)).collect();
+pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
+    let certificates = Vec::from_iter(seen.certificates.iter().chain(&seen.connections.certificates));
+    let now_s = i64::try_from(seen.now_ms.seconds()).unwrap_or(i64::MAX);
+    let mut findings: Vec<Finding> = certificates.iter().filter_map(|fact| validate(seen, fact, now_s)).collect();
     // Failures come first, because they may cause the warnings.
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.level));
-    if !findings.is_empty() {
-        return findings;
-    }
+    report.add(findings);
     let valid = certificates.iter().filter_map(|fact| Some((fact, fact.found.as_ref().ok()?)));
     let next = valid.min_by_key(|(_, certificate)| certificate.not_after_s);
     let valid = match certificates.len() {
@@ -45,11 +36,12 @@ pub fn decide(facts: &Facts, certificates: Vec<CertificateFact>) -> Vec<Finding>
             fact.origin
         ),
     };
-    vec![Finding::pass(check, evidence)]
+    report.otherwise_pass(evidence);
+    Ok(())
 }
 
 /// Returns a finding if the certificate is unreadable, invalid or about to expire.
-fn validate(facts: &Facts, fact: &CertificateFact, now_s: i64) -> Option<Finding> {
+fn validate(seen: &SwitchObservation, fact: &CertificateFact, now_s: i64) -> Option<Finding> {
     let check = Check::Certificates;
     let origin = &fact.origin;
     let certificate = match &fact.found {
@@ -88,7 +80,7 @@ fn validate(facts: &Facts, fact: &CertificateFact, now_s: i64) -> Option<Finding
         ));
     }
     let left = time_left(certificate, now_s);
-    (left < facts.limits.certificate_warning).then(|| {
+    (left < seen.limits.certificate_warning).then(|| {
         let evidence = format!("{origin} expires on {} (in {}; {subject})", date(certificate.not_after_s), age(left));
         let warning = WarningId::ExpiresSoon.about(&[&origin, &date(certificate.not_after_s), &age(left), &subject]);
         Finding::warn(check, warning, evidence, renew)
@@ -100,12 +92,13 @@ fn time_left(certificate: &Certificate, now_s: i64) -> Duration {
 }
 
 /// Reads all certificates in the configured TLS files.
-fn read_configured_certificates(config: &Config, clusters: &ApiClients, now_ms: UnixMs) -> Vec<CertificateFact> {
+pub fn read_files(SwitchContext { options, clusters, .. }: &SwitchContext<'_>) -> Vec<CertificateFact> {
+    let config = options.config;
     let mut facts = Vec::new();
     for (side, connection) in [(Side::Primary, &config.primary), (Side::Standby, &config.standby)] {
         let files = connection.options().tls.unwrap_or_default();
         if let Some(file) = &files.ca {
-            facts.extend(read_ca_bundle(&config.direction.flag(side, "cacert"), file, now_ms));
+            facts.extend(read_ca_bundle(&config.direction.flag(side, "cacert"), file));
         }
         if let Some(file) = &files.cert {
             let flag = config.direction.flag(side, "cert");
@@ -115,27 +108,27 @@ fn read_configured_certificates(config: &Config, clusters: &ApiClients, now_ms: 
     }
     for (_, cluster) in clusters.each() {
         match cluster.as_ref().ok().and_then(Option::as_ref).map(Cluster::access) {
-            Some(Access::Server(server)) => facts.extend(api_server_certificates(server, now_ms)),
-            Some(Access::Kubeconfig(kubeconfig)) => facts.extend(kubeconfig_certificates(kubeconfig, now_ms)),
+            Some(Access::Server(server)) => facts.extend(api_server_certificates(server)),
+            Some(Access::Kubeconfig(kubeconfig)) => facts.extend(kubeconfig_certificates(kubeconfig)),
             None => {}
         }
     }
     facts
 }
 
-fn api_server_certificates(server: &ApiServer, now_ms: UnixMs) -> Vec<CertificateFact> {
+fn api_server_certificates(server: &ApiServer) -> Vec<CertificateFact> {
     let flag = match server.flag {
         Some("active-cluster-vip") => "--primary-api-cacert",
         Some(_) => "--standby-api-cacert",
         None => "the service account's",
     };
-    ca_file(server).map(|file| read_ca_bundle(flag, &file, now_ms)).unwrap_or_default()
+    ca_file(server).map(|file| read_ca_bundle(flag, &file)).unwrap_or_default()
 }
 
-fn kubeconfig_certificates(kubeconfig: &KubeconfigFile, now_ms: UnixMs) -> Vec<CertificateFact> {
+fn kubeconfig_certificates(kubeconfig: &KubeconfigFile) -> Vec<CertificateFact> {
     let flag = "--standby-kubeconfig";
     let authorities = kubeconfig.authorities.iter().map(|der| parse(der)).collect();
-    let mut facts = describe_ca_bundle(flag, &kubeconfig.file, authorities, now_ms);
+    let mut facts = describe_ca_bundle(flag, &kubeconfig.file, authorities);
     let client = kubeconfig.client.as_ref().map(|pem| match pem {
         Ok(pem) => parse_pem(pem),
         Err(error) => vec![Err(CertificateError::Encoding(error.to_string()))],
@@ -145,8 +138,8 @@ fn kubeconfig_certificates(kubeconfig: &KubeconfigFile, now_ms: UnixMs) -> Vec<C
     facts
 }
 
-fn read_ca_bundle(flag: &str, file: &Path, now_ms: UnixMs) -> Vec<CertificateFact> {
-    describe_ca_bundle(flag, file, read(file), now_ms)
+fn read_ca_bundle(flag: &str, file: &Path) -> Vec<CertificateFact> {
+    describe_ca_bundle(flag, file, read(file))
 }
 
 /// Describes a CA bundle, in which an expired certificate may be left over from a renewal.
@@ -154,9 +147,8 @@ fn describe_ca_bundle(
     flag: &str,
     file: &Path,
     found: Vec<Result<Certificate, CertificateError>>,
-    now_ms: UnixMs,
 ) -> Vec<CertificateFact> {
-    let now_s = (now_ms.seconds()) as i64;
+    let now_s = now_ms().seconds() as i64;
     let valid = |one: &Certificate| (one.not_before_s..=one.not_after_s).contains(&now_s);
     let others_valid = found.iter().flatten().any(valid);
     let usage = CertificateUse::Authority { others_valid };

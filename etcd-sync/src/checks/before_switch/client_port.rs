@@ -1,61 +1,46 @@
 //! Reports whether the client port of each etcd member is open.
 
+use common_text::UnixMs;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_model::findings::{Check, Finding, WarningId};
+use etcd_sync_model::findings::{Checked, Report, WarningId};
 
-use super::context::SwitchContext;
-use super::facts::Facts;
+use super::SwitchObservation;
 use crate::checks::sources::connections::PortFact;
+use crate::checks::sources::etcds::StandbyFact;
 
 /// A checkpoint younger than this shows that a synchronizer is streaming.
 const CHECKPOINT_AGE_MAX_MS: u64 = 30_000;
 
-pub async fn gather(context: &SwitchContext<'_>) -> Vec<PortFact> {
-    context.connections().await.ports.clone()
-}
-
-pub fn decide(facts: &Facts, ports: Vec<PortFact>) -> Vec<Finding> {
-    let problems: Vec<Finding> =
-        [closed_primary(facts, &ports), unreachable_members(facts, &ports)].into_iter().flatten().collect();
-    if !problems.is_empty() {
-        return problems;
-    }
-    vec![Finding::pass(Check::ClientPort, if ports.is_empty() { "not checked".to_owned() } else { describe(&ports) })]
-}
-
-/// A closed port of the primary fails the check only if a synchronizer is streaming from it.
-fn closed_primary(facts: &Facts, ports: &[PortFact]) -> Option<Finding> {
-    let of_primary = ports.iter().filter(|port| port.side == Side::Primary);
-    let reason_text = of_primary.clone().find_map(|port| port.connect_error.as_deref());
-    let closed = of_primary.clone().count() > 0 && of_primary.clone().all(|port| port.connect_error.is_some());
-    if closed && streams(facts) {
+pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
+    let ports = &seen.connections.ports;
+    let standby = report.require(&seen.standby)?;
+    // A closed port of the primary is a problem only if a synchronizer is streaming from it.
+    let mut of_primary = ports.iter().filter(|port| port.side == Side::Primary).map(|port| port.connect_error.as_ref());
+    if let Some(error) = of_primary.next().flatten()
+        && of_primary.all(|error| error.is_some())
+        && streams(standby, seen.now_ms)
+    {
         let evidence = format!(
-            "a synchronizer streams from the primary, but its client port is not reachable from here ({}; {})",
-            describe(ports),
-            reason_text.unwrap_or_default()
+            "a synchronizer streams from the primary, but its client port is not reachable from here ({}; {error})",
+            describe(ports)
         );
         let fix = format!(
             "this machine cannot reach the primary, or {} is wrong. Run this command where the synchronizer runs",
-            facts.endpoints_flag(Side::Primary)
+            seen.endpoints_flag(Side::Primary)
         );
-        let warning = WarningId::PortClosed.about(&[&describe(ports), &reason_text.unwrap_or_default()]);
-        return Some(facts.fail_unless_failover(Check::ClientPort, warning, evidence, fix));
+        report.fail_unless_failover(WarningId::PortClosed.about(&[&describe(ports), error]), evidence, fix);
     }
-    None
-}
-
-/// Names the members that do not answer, although the standby does.
-fn unreachable_members(facts: &Facts, ports: &[PortFact]) -> Option<Finding> {
     let closed = ports.iter().filter(|port| port.side == Side::Standby && port.connect_error.is_some());
     let members = closed.map(|port| port.address.as_str()).collect::<Vec<_>>().join(", ");
-    if members.is_empty() || facts.standby.is_err() {
-        return None;
+    if !members.is_empty() {
+        let evidence = format!("these members of the standby cannot be reached, so they were not checked: {members}");
+        let fix = "start or replace them before the standby must serve users. If only a firewall hides them, check them \
+                   with `etcdctl endpoint health --cluster`";
+        report.warn(WarningId::MemberUnreachable.about(&[&members]), evidence, fix);
     }
-    let evidence = format!("these members of the standby cannot be reached, so they were not checked: {members}");
-    let fix = "start or replace them before the standby must serve users. If only a firewall hides them, check them with \
-               `etcdctl endpoint health --cluster`";
-    Some(Finding::warn(Check::ClientPort, WarningId::MemberUnreachable.about(&[&members]), evidence, fix))
+    report.otherwise_pass(if ports.is_empty() { "not checked".to_owned() } else { describe(ports) });
+    Ok(())
 }
 
 fn describe(ports: &[PortFact]) -> String {
@@ -67,10 +52,9 @@ fn describe(ports: &[PortFact]) -> String {
 }
 
 /// Whether a synchronizer reads from the primary, as the standby's record shows.
-fn streams(facts: &Facts) -> bool {
-    let Ok(standby) = &facts.standby else { return false };
-    let fresh = facts.checkpoint().is_some_and(|checkpoint| {
-        checkpoint.phase == Phase::Streaming && facts.now_ms.ms_since(checkpoint.at_ms) < CHECKPOINT_AGE_MAX_MS
+fn streams(standby: &StandbyFact, now_ms: UnixMs) -> bool {
+    let fresh = standby.checkpoint().is_some_and(|checkpoint| {
+        checkpoint.phase == Phase::Streaming && now_ms.ms_since(checkpoint.at_ms) < CHECKPOINT_AGE_MAX_MS
     });
-    standby.leader.is_some() && standby.paused.is_none() && fresh
+    !standby.record.candidates.is_empty() && standby.record.condition.is_none() && fresh
 }

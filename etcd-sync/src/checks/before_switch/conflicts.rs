@@ -2,35 +2,30 @@
 
 use common_text::count;
 use etcd_sync_model::compare::conflicts::{Example, Group};
-use etcd_sync_model::findings::{Check, Finding, Level, Purpose, WarningId};
-use etcd_sync_pair::preflight::reads::ReadFailure;
+use etcd_sync_model::findings::{Check, Checked, Finding, Level, Purpose, Report, WarningId};
+use etcd_sync_model::read_error::ReadError;
 
-use super::context::SwitchContext;
-use super::facts::Facts;
+use super::SwitchObservation;
+use super::wording::RETRY;
 use crate::checks::sources::conflicts::ConflictsFact;
 
 /// The number of examples shown for harmless conflicts, and for all conflicts before a failover, whose output must be
 /// short.
 const FEW_EXAMPLES: usize = 5;
 
-pub async fn gather(context: &SwitchContext<'_>) -> Result<ConflictsFact, ReadFailure> {
-    context.comparison().await.conflicts.clone()
-}
-
-pub fn decide(facts: &Facts, conflicts: Result<ConflictsFact, ReadFailure>) -> Vec<Finding> {
-    match &conflicts {
-        Ok(fact) if facts.purpose == Purpose::Failover => findings_for_report(fact, FEW_EXAMPLES),
-        Ok(fact) => findings_for_report(fact, ConflictsFact::EXAMPLES),
-        Err(cause) => {
-            let fix = match (cause, facts.purpose) {
-                (_, Purpose::Failover) => "to list the conflicts, run `etcd-sync preflight --for failover` again",
-                (ReadFailure::TimedOut(_), _) => "use a longer --timeout, or run `etcd-sync plan`",
-                _ => "fix the cause, then run the command again",
-            };
-            let warning = WarningId::SearchFailed.about(&[&cause]);
-            vec![Finding::warn(Check::Conflicts, warning, format!("the search for conflicts {cause}"), fix)]
-        }
-    }
+pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
+    let is_failover = seen.purpose == Purpose::Failover;
+    let conflicts = report.require_or(&seen.comparison.conflicts, |report, cause| {
+        let fix = match cause.why {
+            _ if is_failover => "to list the conflicts, run `etcd-sync preflight --for failover` again",
+            ReadError::TimedOut(_) => "use a longer --timeout, or run `etcd-sync plan`",
+            _ => RETRY,
+        };
+        let outcome = cause.outcome();
+        report.warn(WarningId::SearchFailed.about(&[&outcome]), format!("the search for conflicts {outcome}"), fix);
+    })?;
+    report.add(findings_for_report(conflicts, if is_failover { FEW_EXAMPLES } else { ConflictsFact::EXAMPLES }));
+    Ok(())
 }
 
 fn findings_for_report(ConflictsFact { report, is_from_copies }: &ConflictsFact, warnings_max: usize) -> Vec<Finding> {

@@ -7,11 +7,12 @@ use std::time::Duration;
 use etcd_sync_dns::plan::{
     Answer, Family, Obstacle, QueryResult, Records, ServerKind, Survey, Target, list, without_synthesized,
 };
-use etcd_sync_model::findings::{Check, Finding, Level, Purpose, WarningId};
-use etcd_sync_pair::preflight::reads::read_fact;
+use etcd_sync_model::findings::{Check, Checked, Finding, Purpose, Report, WarningId};
+use etcd_sync_model::read_error::ReadError;
+use etcd_sync_pair::read::read_within;
 
+use super::SwitchObservation;
 use super::context::SwitchContext;
-use super::facts::Facts;
 
 /// The time limit for finding and querying the name servers.
 const LIMIT: Duration = Duration::from_secs(45);
@@ -31,38 +32,51 @@ pub struct DnsFact {
 }
 
 /// Queries the domain's records, if `--domain` is set.
-pub async fn gather(context: &SwitchContext<'_>) -> Option<DnsFact> {
-    let dns = context.options.dns?;
+pub async fn read(context: &SwitchContext<'_>) -> Result<Option<DnsFact>, ReadError> {
+    let Some(dns) = context.options.dns else { return Ok(None) };
     let limit = if context.purpose == Purpose::Failover { FAILOVER_LIMIT } else { LIMIT };
-    let survey = read_fact(limit, async { anyhow::Ok(dns.survey(context.purpose).await) }).await;
-    let Survey { answers, obstacles } = survey.unwrap_or_else(|why| {
-        let result = QueryResult::Failed(why.to_string());
-        let answer =
-            Answer { server: "of the zone".into(), kind: ServerKind::Authoritative, result, is_optional: false };
-        Survey { answers: vec![answer], obstacles: Vec::new() }
-    });
-    Some(DnsFact { target: dns.target().clone(), from: context.options.primary_addresses(), answers, obstacles })
+    let survey = async { Ok::<_, ReadError>(dns.survey(context.purpose).await) };
+    let Survey { answers, obstacles } = read_within(limit, survey).await?;
+    Ok(Some(DnsFact { target: dns.target().clone(), from: context.options.primary_addresses(), answers, obstacles }))
 }
 
-pub fn decide(facts: &Facts, dns: Option<DnsFact>) -> Vec<Finding> {
-    let Some(dns) = &dns else {
-        return vec![Finding::pass(Check::Dns, "not checked: --domain is not set")];
+/// DNS never blocks a failover: the operator can change the record by hand after the promotion.
+pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
+    let dns = report.require_or(&seen.dns, |report, cause| {
+        let evidence = format!("the name servers did not resolve the domain ({cause})");
+        let fix = "check that they answer, or name the zone's servers with --dns-authoritative";
+        report.fail_unless_failover(WarningId::QueryFailed.about(&[cause]), evidence, fix);
+    })?;
+    let Some(dns) = dns else {
+        report.pass("not checked: --domain is not set");
+        return Ok(());
     };
-    // DNS never blocks a failover: the operator can change the record by hand after the promotion.
-    let blocking = if facts.purpose == Purpose::Failover { Level::Warn } else { Level::Fail };
-    let mut findings: Vec<Finding> =
-        dns.obstacles.iter().map(|obstacle| describe_obstacle(dns, obstacle).with_level(blocking)).collect();
+    let name = &dns.target.name;
+    for obstacle in &dns.obstacles {
+        match obstacle {
+            Obstacle::Update(error) => report.fail_unless_failover(
+                WarningId::UpdateFails.about(&[name]),
+                format!("a switch cannot update {name}: {error}"),
+                "correct that, or omit --dns-server and its key to change the record by hand during the switch",
+            ),
+            Obstacle::NoResolver => report.fail_unless_failover(
+                WarningId::NoResolver.about(&[name]),
+                format!("no resolver answers, so a switch cannot verify {name}"),
+                "set --dns-resolver to a resolver that your users ask",
+            ),
+        }
+    }
     for answer in &dns.answers {
         match &answer.result {
             QueryResult::Failed(_) if answer.is_optional => {}
-            QueryResult::Failed(why) => findings.push(query_failure(dns, answer, why, blocking)),
-            QueryResult::Records(records) => findings.extend(validate_records(dns, answer, records, blocking)),
+            QueryResult::Failed(why) => report_failure(report, dns, answer, why),
+            QueryResult::Records(records) => validate_records(report, dns, answer, records),
         }
     }
-    if findings.is_empty() {
-        findings.push(summarize(dns));
+    if report.is_empty() {
+        report.add([summarize(dns)]);
     }
-    findings
+    Ok(())
 }
 
 /// The finding for answers without a fault.
@@ -81,45 +95,21 @@ fn summarize(dns: &DnsFact) -> Finding {
     Finding::pass(Check::Dns, evidence)
 }
 
-fn describe_obstacle(dns: &DnsFact, obstacle: &Obstacle) -> Finding {
-    let name = &dns.target.name;
-    match obstacle {
-        Obstacle::Update(error) => Finding::warn(
-            Check::Dns,
-            WarningId::UpdateFails.about(&[name]),
-            format!("a switch cannot update {name}: {error}"),
-            "correct that, or omit --dns-server and its key to change the record by hand during the switch",
-        ),
-        Obstacle::NoResolver => Finding::warn(
-            Check::Dns,
-            WarningId::NoResolver.about(&[name]),
-            format!("no resolver answers, so a switch cannot verify {name}"),
-            "set --dns-resolver to a resolver that your users ask",
-        ),
-    }
-}
-
 /// A switch tolerates a silent server of the zone while another one answers.
-fn query_failure(dns: &DnsFact, answer: &Answer, why: &str, blocking: Level) -> Finding {
+fn report_failure(report: &mut Report, dns: &DnsFact, answer: &Answer, why: &str) {
     let evidence = format!("{} {} did not resolve {} ({why})", server_kind(answer), answer.server, dns.target.name);
     let warning = WarningId::QueryFailed.about(&[&server_kind(answer), &answer.server, &dns.target.name, &why]);
-    match answer.kind {
-        ServerKind::Authoritative => {
-            let has_other = dns.answers.iter().any(|other| other.kind == answer.kind && other.records().is_some());
-            let fix = "check that it answers, or name the zone's servers with --dns-authoritative";
-            Finding::warn(Check::Dns, warning, evidence, fix).with_level(if has_other { Level::Warn } else { blocking })
-        }
-        ServerKind::Resolver => Finding::warn(
-            Check::Dns,
-            warning,
-            evidence,
-            "check that it answers, or choose other resolvers with --dns-resolver",
-        ),
+    let fix = "check that it answers, or name the zone's servers with --dns-authoritative";
+    if answer.kind == ServerKind::Resolver {
+        report.warn(warning, evidence, "check that it answers, or choose other resolvers with --dns-resolver");
+    } else if dns.answers.iter().any(|other| other.kind == answer.kind && other.records().is_some()) {
+        report.warn(warning, evidence, fix);
+    } else {
+        report.fail_unless_failover(warning, evidence, fix);
     }
 }
 
-fn validate_records(dns: &DnsFact, answer: &Answer, records: &Records, blocking: Level) -> Vec<Finding> {
-    let check = Check::Dns;
+fn validate_records(report: &mut Report, dns: &DnsFact, answer: &Answer, records: &Records) {
     let by = format!("according to {} {}", server_kind(answer), answer.server);
     let name = &dns.target.name;
     let addresses = &match answer.kind {
@@ -128,12 +118,13 @@ fn validate_records(dns: &DnsFact, answer: &Answer, records: &Records, blocking:
     };
     if addresses.is_empty() {
         // A CNAME without addresses is not a failure, because another server may resolve its target.
-        let evidence = format!("{name} has no address, {by}");
-        let fix = "check that --domain is the name that users connect to";
-        let finding = Finding::warn(check, WarningId::NoAddress.about(&[name]), evidence, fix).with_level(blocking);
-        return if records.alias.is_some() { Vec::new() } else { vec![finding] };
+        if records.alias.is_none() {
+            let evidence = format!("{name} has no address, {by}");
+            let fix = "check that --domain is the name that users connect to";
+            report.fail_unless_failover(WarningId::NoAddress.about(&[name]), evidence, fix);
+        }
+        return;
     }
-    let mut findings = Vec::new();
     let all_in = |known: &BTreeSet<IpAddr>| addresses.is_subset(known);
     let at_primary = all_in(&dns.from);
     let at_standby = all_in(&dns.target.addresses);
@@ -142,7 +133,7 @@ fn validate_records(dns: &DnsFact, answer: &Answer, records: &Records, blocking:
         let warning =
             WarningId::AlreadySwitched.about(&[&name, &list(addresses), &server_kind(answer), &answer.server]);
         let fix = "if no switch is in progress, find out who changed the record";
-        findings.push(Finding::warn(check, warning, evidence, fix));
+        report.warn(warning, evidence, fix);
     } else if !at_primary && !dns.from.is_empty() {
         let evidence = format!(
             "{name} points at {}, which is neither the primary's address ({}) nor the standby's ({}), {by}",
@@ -152,33 +143,25 @@ fn validate_records(dns: &DnsFact, answer: &Answer, records: &Records, blocking:
         );
         let warning = WarningId::OtherAddress.about(&[&name, &list(addresses), &answer.server]);
         let fix = "check --domain and --dns-from, and find out who changed the record";
-        findings.push(Finding::warn(check, warning, evidence, fix).with_level(blocking));
+        report.fail_unless_failover(warning, evidence, fix);
     }
+    let long_ttl = |ttl_s: u32| WarningId::LongTtl.about(&[name, &ttl_s, &server_kind(answer), &answer.server]);
     let ttl_s = records.ttl_s();
     if ttl_s > TTL_WARN_S {
-        let evidence = format!("{name} has a TTL of {ttl_s} s, {by}");
         let fix = "clients keep the old address for that long. Lower the TTL to 60 s, and let the old TTL expire \
                    before you switch";
-        let warning = WarningId::LongTtl.about(&[&name, &ttl_s, &server_kind(answer), &answer.server]);
-        findings.push(Finding::warn(check, warning, evidence, fix));
+        report.warn(long_ttl(ttl_s), format!("{name} has a TTL of {ttl_s} s, {by}"), fix);
     }
-    findings.extend(long_negative_ttl(dns, answer, records));
-    findings
-}
-
-/// Warns if the switch adds an address family whose absence resolvers may cache for a long time.
-fn long_negative_ttl(dns: &DnsFact, answer: &Answer, records: &Records) -> Option<Finding> {
-    let added = Family::among(&dns.target.addresses).into_iter().find(|family| !records.families().contains(family))?;
-    let ttl_s = records.ttl_of(added);
-    let name = &dns.target.name;
-    (ttl_s > TTL_WARN_S).then(|| {
-        Finding::warn(
-            Check::Dns,
-            WarningId::LongTtl.about(&[&name, &ttl_s, &server_kind(answer), &answer.server]),
-            format!("resolvers may cache for {ttl_s} s that {name} has no {} record", added.record()),
-            "the switch adds one, and waits for them. Lower the last number of the zone's SOA record to 60",
-        )
-    })
+    // The switch may add an address family whose absence resolvers cache for a long time.
+    let added = Family::among(&dns.target.addresses).into_iter().find(|family| !records.families().contains(family));
+    if let Some(added) = added
+        && let ttl_s = records.ttl_of(added)
+        && ttl_s > TTL_WARN_S
+    {
+        let evidence = format!("resolvers may cache for {ttl_s} s that {name} has no {} record", added.record());
+        let fix = "the switch adds one, and waits for them. Lower the last number of the zone's SOA record to 60";
+        report.warn(long_ttl(ttl_s), evidence, fix);
+    }
 }
 
 fn server_kind(answer: &Answer) -> &'static str {

@@ -1,16 +1,18 @@
 //! Warns about conditions that would stop a later failover, and that no other check reports.
 
 use common_text::count;
+use etcd_sync_core::link::side::Side;
 use etcd_sync_model::findings::comparison::{Compared, LastComparison};
-use etcd_sync_model::findings::{Check, Finding, Purpose, WarningId};
+use etcd_sync_model::findings::{Check, Checked, Finding, Observed, Purpose, Report, WarningId};
+use etcd_sync_model::read_error::ReadError;
 use etcd_sync_model::verdict::is_old;
 use etcd_sync_pair::damage::History;
-use etcd_sync_pair::preflight::FactError;
-use etcd_sync_pair::preflight::reads::read_fact;
+use etcd_sync_pair::read::read_within;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 
+use super::SwitchObservation;
 use super::context::SwitchContext;
-use super::facts::Facts;
+use super::wording::RETRY;
 use crate::checks::options::SwitchOptions;
 use crate::checks::sources::comparison::last_comparison;
 use crate::checks::sources::etcds::recorded_comparison;
@@ -19,23 +21,22 @@ const START_MONITOR: &str = "start `etcd-sync-monitor` with the same configurati
                              able to write to the standby, and its --check-interval must be below 10 minutes";
 const AWAIT_MONITOR: &str = "check that `etcd-sync-monitor` is running, and wait for its next comparison";
 
-#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailoverFact {
     /// The comparison that a failover would use: the monitor's, or the recorded one.
     pub last: LastComparison,
     /// Whether the standby still has the history that a failover must search for deletions by other clients.
-    pub has_history: Result<bool, FactError>,
+    pub has_history: Observed<bool>,
     /// The URL of the proxy through which the primary is reached.
     pub proxy: Option<String>,
 }
 
-/// Reads the state that a later failover would rely on. Returns `None` during a switch or a drill.
-pub async fn gather(context: &SwitchContext<'_>) -> Option<FailoverFact> {
+/// Reads the state that a later failover would rely on.
+pub async fn read(context: &SwitchContext<'_>) -> Result<FailoverFact, ReadError> {
     let SwitchContext { options, pair, purpose, .. } = context;
     let etcds = context.etcds().await;
-    let standby = etcds.standby.as_ref().ok()?;
+    let standby = etcds.standby.as_ref().map_err(|_| ReadError::Unreachable(Side::Standby))?;
     if options.is_emergency || matches!(purpose, Purpose::Switchover | Purpose::Drill) {
-        return None;
+        return Err(ReadError::Skipped("not needed during a switch or a drill"));
     }
     let SwitchOptions { config, encryption, .. } = options;
     let history = History { standby: &pair.standby, keys: &pair.keys, scope: &config.scope, encryption };
@@ -46,60 +47,50 @@ pub async fn gather(context: &SwitchContext<'_>) -> Option<FailoverFact> {
         let record = read_snapshot(&pair.standby, &pair.keys).await?;
         anyhow::Ok((is_complete, recorded_comparison(&record)))
     };
-    let (has_history, on_record) = match read_fact(options.check_timeout(), read).await {
+    let (has_history, on_record) = match read_within(options.check_timeout(), read).await {
         Ok((is_complete, on_record)) => (Ok(is_complete), on_record),
-        Err(error) => (Err(error), standby.compared.clone()),
+        Err(error) => (Err(error), recorded_comparison(&standby.record)),
     };
     let last = last_comparison(options, pair, etcds, on_record).await;
-    Some(FailoverFact { last, has_history, proxy: config.primary.proxy().map(|proxy| proxy.url.to_string()) })
+    let proxy = config.primary.proxy().map(|proxy| proxy.url.to_string());
+    Ok(FailoverFact { last, has_history: has_history.into(), proxy })
 }
 
-pub fn decide(facts: &Facts, failover: Option<FailoverFact>) -> Vec<Finding> {
-    let (Some(fact), Ok(standby)) = (&failover, &facts.standby) else { return Vec::new() };
-    let mut findings = Vec::from_iter(comparison_warning(facts, &fact.last));
-    match &fact.has_history {
-        Ok(true) => {}
-        Ok(false) => findings.push(Finding::warn(
-            Check::Failover,
+pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
+    let fact = report.require(&seen.failover)?;
+    report.add(comparison_warning(seen, &fact.last));
+    let what = "whether a failover could read the standby's history";
+    if let Ok(false) = report.require_known(&fact.has_history, WarningId::HistoryUnknown, what, RETRY) {
+        report.warn(
             WarningId::HistoryCompacted.about(&[]),
             "a failover would need --accept-unchecked: the standby compacted history that was not checked for \
              deletions",
             "keep a synchronizer streaming. It checks the standby's keys again",
-        )),
-        Err(why) => findings.push(Finding::warn(
-            Check::Failover,
-            WarningId::HistoryUnknown.about(&[&why]),
-            format!("it is not known whether a failover could read the standby's history ({why})"),
-            "fix the cause, then run the command again",
-        )),
+        );
     }
-    if let Some(run) = &standby.open_run {
-        let warning = WarningId::UnfinishedRun.about(&[&run]);
+    if let Some(run) = report.require(&seen.standby)?.open_run() {
         let evidence = format!("run {run} is not finished, and no new failover can start until it is");
         let fix = "finish or cancel it. `etcd-sync status` shows the steps";
-        findings.push(Finding::warn(Check::Failover, warning, evidence, fix));
+        report.warn(WarningId::UnfinishedRun.about(&[&run]), evidence, fix);
     }
     if let Some(proxy) = &fact.proxy {
-        findings.push(Finding::warn(
-            Check::Failover,
+        report.warn(
             WarningId::Proxy.about(&[&proxy]),
             format!(
                 "a failover would need your confirmation: it cannot tell a failed primary from a failed proxy ({proxy})"
             ),
             "plan how to verify that the primary is down, then add failover:proxy to --reviewed. With --yes, the \
              failover needs --despite-live-primary",
-        ));
+        );
     }
-    if findings.is_empty() {
-        findings.push(Finding::pass(Check::Failover, "a recent result of the monitor shows that no key is missed"));
-    }
-    findings
+    report.otherwise_pass("a recent result of the monitor shows that no key is missed");
+    Ok(())
 }
 
 /// Warns if a failover started now would reject the last comparison.
-fn comparison_warning(facts: &Facts, last: &LastComparison) -> Option<Finding> {
-    let is_up = facts.primary.is_ok();
-    let contact_ms = facts.contact_ms().max(is_up.then_some(facts.now_ms));
+fn comparison_warning(seen: &SwitchObservation, last: &LastComparison) -> Option<Finding> {
+    let is_up = !seen.is_primary_down;
+    let contact_ms = seen.contact_ms.max(is_up.then_some(seen.now_ms));
     let no_result = "no monitor has recorded whether keys are missed";
     let (cause, fix) = match last {
         LastComparison::NoMonitor => (no_result.to_owned(), START_MONITOR),
@@ -115,7 +106,7 @@ fn comparison_warning(facts: &Facts, last: &LastComparison) -> Option<Finding> {
         ),
         LastComparison::Available(result) if result.missed > 0 => {
             let keys = count(result.missed, "missed key");
-            let is_repaired = matches!(&facts.compared, Compared::Now(now) if now.missed == 0);
+            let is_repaired = matches!(&seen.comparison.compared, Compared::Now(now) if now.missed == 0);
             let fix = if is_repaired { AWAIT_MONITOR } else { "see the check `check`" };
             let warning = WarningId::MissingKeys.about(&[]);
             let evidence = format!("a failover would stop: the monitor's last result lists {keys}");

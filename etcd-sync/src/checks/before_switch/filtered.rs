@@ -13,19 +13,19 @@ use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::scope::{Decision, Reason, STATE_ROOT, Scope};
 use etcd_sync_model::findings::filtered::{Cause, FilteredFact};
-use etcd_sync_model::findings::{Check, Finding, Level, WarningId};
+use etcd_sync_model::findings::{Checked, Report, WarningId};
+use etcd_sync_model::read_error::ReadError;
 use etcd_sync_pair::cluster::directories::{directory_end, first_keys};
 use etcd_sync_pair::cluster::distribution;
 use etcd_sync_pair::cluster::prefixes::COMPACTOR;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::preflight::reads::{FactError, read_fact};
 use etcd_sync_pair::record::links::{from_same_primary, is_streaming, other_ranges};
 use futures_util::TryStreamExt;
 
 use self::by_content::Candidates;
 use self::left_behind::Unexplained;
+use super::SwitchObservation;
 use super::context::SwitchContext;
-use super::facts::Facts;
 use crate::checks::options::SwitchOptions;
 
 /// Keys read at once.
@@ -42,12 +42,10 @@ const DIRECTORIES_MAX: usize = 10;
 /// The maximum number of directories to search for. Keys in later directories are still counted.
 const DIRECTORIES_SEARCHED: usize = 200;
 
-pub async fn gather(context: &SwitchContext<'_>) -> Result<FilteredFact, FactError> {
-    let etcds = context.etcds().await;
-    let pair = &context.pair;
-    let SwitchOptions { config, encryption, readiness, .. } = context.options;
-    etcds.primary.as_ref().map_err(|_| FactError::Unreachable(Side::Primary))?;
-    etcds.standby.as_ref().map_err(|_| FactError::Unreachable(Side::Standby))?;
+pub async fn read(
+    context @ SwitchContext { options, pair, .. }: &SwitchContext<'_>,
+) -> Result<FilteredFact, ReadError> {
+    let SwitchOptions { config, encryption, readiness, .. } = options;
     let count = async {
         let other_link_ranges = other_ranges(&pair.standby, &pair.keys).await?;
         let mut fact = count_filtered_keys(pair, &config.scope, encryption, &other_link_ranges).await?;
@@ -56,41 +54,26 @@ pub async fn gather(context: &SwitchContext<'_>) -> Result<FilteredFact, FactErr
         }
         Ok::<_, Error>(fact)
     };
-    read_fact(readiness.timeout, count).await
+    context.read(&Side::BOTH, readiness.timeout, count).await
 }
 
-pub fn decide(facts: &Facts) -> Vec<Finding> {
-    default_objects(facts).into_iter().chain(counted_keys(facts)).collect()
-}
-
-/// Names the applications in `default` from the standby's record, which does not need the primary.
-fn default_objects(facts: &Facts) -> Option<Finding> {
-    let record = Some(&facts.standby.as_ref().ok()?.default_objects).filter(|record| record.exists())?;
-    let names = record.known().map(|objects| format!(": {}", first(&objects.first, objects.count, NAMED_MAX)));
-    Some(Finding::warn(
-        Check::Filtered,
-        WarningId::DefaultObjects.about(&[]),
-        format!("a switch loses the applications in the namespace default{}", names.unwrap_or_default()),
-        "give the synchronizer --include-namespace default, or accept the loss with --exclude-namespace default",
-    ))
-}
-
-fn counted_keys(facts: &Facts) -> Vec<Finding> {
-    let check = Check::Filtered;
-    let findings = |fact: &FilteredFact| {
-        Vec::from_iter(fact.findings().into_iter().chain(left_behind::findings(&fact.left_behind)))
-    };
-    match facts.filtered.as_ref().map(findings) {
-        Ok(findings) if findings.is_empty() => {
-            vec![Finding::pass(check, "no user data is filtered by its key, its lease or your rules")]
-        }
-        Ok(findings) => findings,
-        Err(why) => {
-            let evidence = format!("it is not known which user data is not synchronized ({why})");
-            let warning = WarningId::NotCounted.about(&[&why]);
-            vec![facts.expected_in_failover(check, warning, Level::Warn, evidence, "run `etcd-sync plan --verbose`")]
-        }
+pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
+    // The standby's record names the applications in `default`, also if the primary is down.
+    let record = &report.require(&seen.standby)?.record.default_objects;
+    if record.exists() {
+        let names = record.known().map(|objects| format!(": {}", first(&objects.first, objects.count, NAMED_MAX)));
+        report.warn(
+            WarningId::DefaultObjects.about(&[]),
+            format!("a switch loses the applications in the namespace default{}", names.unwrap_or_default()),
+            "give the synchronizer --include-namespace default, or accept the loss with --exclude-namespace default",
+        );
     }
+    let what = "which user data is not synchronized";
+    let fact = report.require_known(&seen.filtered, WarningId::NotCounted, what, "run `etcd-sync plan --verbose`")?;
+    report.add(fact.findings());
+    report.add(left_behind::findings(&fact.left_behind));
+    report.otherwise_pass("no user data is filtered by its key, its lease or your rules");
+    Ok(())
 }
 
 /// Reads all keys in scope, and the values of the objects that a `label=` or `owner=` rule can match. `elsewhere` holds

@@ -2,16 +2,20 @@
 
 use std::time::{Duration, Instant};
 
+use anyhow::Context;
 use common_text::{age, count};
+use etcd_sync_core::link::side::Side;
 use etcd_sync_core::revision::PrimaryRevision;
-use etcd_sync_model::findings::{Check, Finding, Level, WarningId};
+use etcd_sync_model::findings::{Checked, Level, Report, WarningId};
+use etcd_sync_model::read_error::ReadError;
 use etcd_sync_pair::cluster::headroom;
 use etcd_sync_pair::lag::Lag;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::snapshot::read_checkpoint;
 
+use super::SwitchObservation;
 use super::context::SwitchContext;
-use super::facts::Facts;
+use super::wording::RETRY;
 
 /// The timeout for finding the compaction revision, which takes up to ten round trips.
 const HISTORY_LIMIT: Duration = Duration::from_secs(8);
@@ -30,84 +34,59 @@ pub struct HistoryFact {
     pub time: Option<Duration>,
 }
 
-pub async fn gather(context: &SwitchContext<'_>) -> Option<HistoryFact> {
-    let etcds = context.etcds().await;
-    let pair = &context.pair;
-    let scope = &context.options.config.scope;
-    etcds.primary.as_ref().ok()?;
-    let mut checkpoint = etcds.streaming()?.revision;
-    let key = scope.covering_range().start;
+pub async fn read(context @ SwitchContext { options, pair, .. }: &SwitchContext<'_>) -> Result<HistoryFact, ReadError> {
+    let find_compacted = async |known, checkpoint: PrimaryRevision| {
+        let key = options.config.scope.covering_range().start;
+        let found = headroom::find_compact_revision(&pair.primary, key, known, checkpoint.get()).await;
+        found.context("the primary did not answer")
+    };
     let measure = async {
-        let (write_rate, compacted) = tokio::join!(
-            measure_write_rate(pair),
-            headroom::find_compact_revision(&pair.primary, key.clone(), 0, checkpoint.get())
-        );
-        let mut compacted = compacted?;
+        let mut checkpoint = context.etcds().await.streaming().context("the pair is not streaming")?.revision;
+        let (write_rate, mut compacted) = tokio::try_join!(measure_write_rate(pair), find_compacted(0, checkpoint))?;
         if PrimaryRevision(compacted) > checkpoint {
             // Read the checkpoint again, because it may have advanced between the first read and the compaction.
-            checkpoint = read_checkpoint(&pair.standby, &pair.keys).await.ok()?.known()?.revision;
-            compacted = headroom::find_compact_revision(&pair.primary, key, compacted, checkpoint.get()).await?;
+            let again = read_checkpoint(&pair.standby, &pair.keys).await?.get()?;
+            checkpoint = again.context("the pair is not streaming")?.revision;
+            compacted = find_compacted(compacted, checkpoint).await?;
         }
         let (revisions, time) = write_rate.headroom(PrimaryRevision(compacted), checkpoint);
-        Some(HistoryFact { is_compacted: PrimaryRevision(compacted) > checkpoint, revisions, time })
+        anyhow::Ok(HistoryFact { is_compacted: PrimaryRevision(compacted) > checkpoint, revisions, time })
     };
-    tokio::time::timeout(HISTORY_LIMIT, measure).await.ok()?
+    context.read(&[Side::Standby, Side::Primary], HISTORY_LIMIT, measure).await
 }
 
-pub fn decide(facts: &Facts, history: Option<HistoryFact>) -> Vec<Finding> {
-    let check = Check::Headroom;
-    let Some(history) = history else {
-        let reason_text = match (&facts.standby, &facts.primary) {
-            (Err(_), _) => "the standby does not answer",
-            (_, Err(_)) => "the primary does not answer",
-            _ => "the primary did not answer in time, or the pair is not streaming",
-        };
-        let warning = WarningId::HeadroomUnknown.about(&[&reason_text]);
-        let evidence = format!("the primary's remaining history cannot be measured: {reason_text}");
-        let fix = "fix the cause, then run the command again";
-        return vec![facts.expected_in_failover(check, warning, Level::Warn, evidence, fix)];
-    };
+pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
+    let history = report.require_or(&seen.history, |report, cause| {
+        let evidence = format!("the primary's remaining history cannot be measured: {cause}");
+        report.expected_in_failover(Level::Warn, WarningId::HeadroomUnknown.about(&[cause]), evidence, RETRY);
+    })?;
+    let revisions = count(history.revisions, "revision");
     if history.is_compacted {
-        let warning = WarningId::CheckpointCompacted.about(&[]);
         let evidence = "the primary has compacted past the checkpoint, so a resync is needed";
         let fix = "wait until the resync has ended and `etcd-sync status` says streaming";
-        return vec![facts.fail_unless_failover(check, warning, evidence, fix)];
-    }
-    let revisions = count(history.revisions, "revision");
-    match history.time {
-        Some(time) if time < facts.limits.min_headroom => vec![Finding::warn(
-            check,
-            WarningId::LowHeadroom.about(&[&age(time), &revisions]),
-            format!(
-                "at the current write rate, the primary compacts past the checkpoint in {} ({revisions})",
-                age(time)
-            ),
+        report.fail_unless_failover(WarningId::CheckpointCompacted.about(&[]), evidence, fix);
+    } else if let Some(time) = history.time.filter(|time| *time < seen.limits.min_headroom).map(age) {
+        report.warn(
+            WarningId::LowHeadroom.about(&[&time, &revisions]),
+            format!("at the current write rate, the primary compacts past the checkpoint in {time} ({revisions})"),
             "see the check `lag`. A resync during a switch would delay the switch",
-        )],
-        Some(time) => {
-            vec![Finding::pass(
-                check,
-                format!(
-                    "the primary keeps {revisions} before the checkpoint ({} at the current write rate)",
-                    age(time)
-                ),
-            )]
-        }
-        None => vec![Finding::pass(check, format!("the primary keeps {revisions} before the checkpoint"))],
+        );
     }
+    let time = history.time.map(|time| format!(" ({} at the current write rate)", age(time)));
+    report.otherwise_pass(format!("the primary keeps {revisions} before the checkpoint{}", time.unwrap_or_default()));
+    Ok(())
 }
 
 /// Samples the primary's revision to estimate its write rate.
-async fn measure_write_rate(pair: &Pair) -> Lag {
+async fn measure_write_rate(pair: &Pair) -> anyhow::Result<Lag> {
     let mut lag = Lag::default();
     let began = Instant::now();
     for reading in 0..WRITE_RATE_SAMPLES {
         if reading > 0 {
             tokio::time::sleep(WRITE_RATE_INTERVAL).await;
         }
-        if let Ok(identity) = pair.primary.identity().await {
-            lag.record_head(began.elapsed(), PrimaryRevision(identity.revision));
-        }
+        let head = PrimaryRevision(pair.primary.identity().await?.revision);
+        lag.record_head(began.elapsed(), head);
     }
-    lag
+    Ok(lag)
 }

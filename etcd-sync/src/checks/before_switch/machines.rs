@@ -9,12 +9,12 @@ use common_text::{count, first};
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::findings::{Check, Finding, WarningId};
-use etcd_sync_pair::preflight::reads::read_fact;
-use etcd_sync_pair::preflight::sources::api_servers::{AccessSettings, ClientResult, address_flags};
+use etcd_sync_model::findings::{Checked, Observed, Report, Unreadable, WarningId};
+use etcd_sync_pair::preflight::sources::api_servers::{AccessSettings, ClientResult, unusable};
+use etcd_sync_pair::read::read_within;
 
+use super::SwitchObservation;
 use super::context::SwitchContext;
-use super::facts::Facts;
 use crate::kubernetes::machines::{Machine, machines as list};
 
 const LIMIT: Duration = Duration::from_secs(8);
@@ -25,122 +25,78 @@ const MACHINES_DIRECTORY: &str = "platform.tkestack.io/machines/";
 const NAMED_MAX: usize = 5;
 
 /// The Machine objects of one cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MachinesFact {
-    /// The cluster does not serve the Machine resource.
-    None,
-    /// No API server is configured.
-    NoApiServer {
-        /// The flag that sets its address.
-        flag: &'static str,
-        /// The number of Machines in etcd. `None` if the count failed.
-        stored: Option<u64>,
-    },
-    Failed {
-        why: String,
-        /// The flag for the token, if no token is configured.
-        without_token: Option<&'static str>,
-    },
-    Found(Vec<Machine>),
+    /// The list from the API server. Empty if it does not serve the resource.
+    Listed(Vec<Machine>),
+    /// The number of Machines in etcd, because no API server is configured.
+    Stored(Observed<u64>),
 }
 
-pub async fn gather(context: &SwitchContext<'_>) -> Sides<MachinesFact> {
-    let clusters = &context.clusters;
-    let pair = &context.pair;
-    let config = context.options.config;
-    let flags = |side| address_flags(config.direction, side);
-    let (primary, standby) = tokio::join!(
-        read_machines(&clusters.primary, flags(Side::Primary), &pair.primary, &config.scope),
-        read_machines(&clusters.standby, flags(Side::Standby), &pair.standby, &config.scope),
-    );
-    Sides { primary, standby }
+pub async fn read(SwitchContext { options, pair, clusters, .. }: &SwitchContext<'_>) -> Sides<Observed<MachinesFact>> {
+    let read = |side| read_machines(clusters.get(side), pair.etcd(side), &options.config.scope);
+    let (primary, standby) = tokio::join!(read(Side::Primary), read(Side::Standby));
+    Sides { primary, standby }.map(Observed::from)
 }
 
-pub fn decide(facts: &Facts, machines: Sides<MachinesFact>) -> Vec<Finding> {
-    let check = Check::Machines;
-    let mut findings = Vec::new();
+pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
     let mut running = 0;
-    for (side, fact) in machines.each() {
+    for (side, fact) in seen.machines.each() {
+        let not_checked = |report: &mut Report, many: &str| {
+            let evidence = format!("the {side}'s {many} cannot be checked: the address of its API server is not set");
+            report.warn(WarningId::MachinesNotChecked.about(&[&side, &many]), evidence, seen.address_remedy(side));
+        };
+        let fact = report.require_or(fact, |report, cause| {
+            let evidence = format!("the {side}'s Machines cannot be read ({cause})");
+            let fix = cause.fix_or("check that the configured token may run kubectl get machines.platform.tkestack.io");
+            report.warn(WarningId::UnreadableMachines.about(&[&side, cause]), evidence, fix);
+        });
         match fact {
-            MachinesFact::None | MachinesFact::NoApiServer { stored: Some(0), .. } => {}
-            MachinesFact::NoApiServer { flag, stored } => {
-                let kubernetes = *facts.kubernetes.get(side);
-                if stored.is_none() && !kubernetes {
-                    continue;
-                }
-                let many = stored.map_or_else(|| "Machines (if any)".into(), |number| count(number, "Machine"));
-                findings.push(Finding::warn(
-                    check,
-                    WarningId::MachinesNotChecked.about(&[&side, &many]),
-                    format!("the {side}'s {many} cannot be checked: the address of its API server is not set"),
-                    format!("set {flag}, with the token and the CA certificate for that server"),
-                ));
+            Ok(MachinesFact::Listed(machines)) => {
+                running += machines.len();
+                report_not_running(report, side, machines);
             }
-            MachinesFact::Failed { why, without_token } => findings.push(Finding::warn(
-                check,
-                WarningId::UnreadableMachines.about(&[&side, &why]),
-                format!("the {side}'s Machines cannot be read ({why})"),
-                match without_token {
-                    Some(flag) => format!("set {flag}: no token is configured"),
-                    None => {
-                        "check that the configured token may run kubectl get machines.platform.tkestack.io".to_owned()
-                    }
-                },
-            )),
-            MachinesFact::Found(machines) => {
-                let not_running = machines.iter().filter(|machine| !machine.is_running());
-                let not_running: Vec<String> = not_running
-                    .map(|machine| {
-                        let phase = if machine.phase.is_empty() { "no phase" } else { &machine.phase };
-                        format!("{} ({phase})", machine.name)
-                    })
-                    .collect();
-                running += machines.len() - not_running.len();
-                if !not_running.is_empty() {
-                    let count = not_running.len() as u64;
-                    findings.push(Finding::fail(
-                        check,
-                        format!(
-                            "{} not running on the {side}: {}",
-                            if count == 1 { "1 Machine is".to_owned() } else { format!("{count} Machines are") },
-                            first(&not_running, count, NAMED_MAX)
-                        ),
-                        "wait until every Machine is running, or repair it. Check with kubectl get \
-                         machines.platform.tkestack.io",
-                    ));
+            Ok(MachinesFact::Stored(stored)) => {
+                let stored = report.require_or(stored, |report, _| not_checked(report, "Machines (if any)"));
+                if let Ok(stored @ 1..) = stored.copied() {
+                    not_checked(report, &count(stored, "Machine"));
                 }
             }
+            Err(_) => {}
         }
     }
-    if findings.is_empty() {
-        let evidence = match running {
-            0 => "there are no Machines".to_owned(),
-            _ => format!("all Machines are running ({running} on both clusters together)"),
-        };
-        findings.push(Finding::pass(check, evidence));
-    }
-    findings
+    report.otherwise_pass(match running {
+        0 => "there are no Machines".to_owned(),
+        _ => format!("all Machines are running ({running} on both clusters together)"),
+    });
+    Ok(())
 }
 
-async fn read_machines(cluster: &ClientResult, flag: &'static str, etcd: &Etcd, scope: &Scope) -> MachinesFact {
-    let cluster = match cluster {
-        Err(error) => return MachinesFact::Failed { why: format!("{error:#}"), without_token: None },
-        Ok(Some(cluster)) => cluster,
-        Ok(None) => {
-            let stored = read_fact(COUNT_LIMIT, count_machines_in_etcd(etcd, scope)).await.ok();
-            return MachinesFact::NoApiServer { flag, stored };
-        }
+fn report_not_running(report: &mut Report, side: Side, machines: &[Machine]) {
+    let describe =
+        |Machine { name, phase }: &Machine| format!("{name} ({})", if phase.is_empty() { "no phase" } else { phase });
+    let names = Vec::from_iter(machines.iter().filter(|machine| !machine.is_running()).map(describe));
+    let subject = match names.len() {
+        0 => return,
+        1 => "1 Machine is".to_owned(),
+        many => format!("{many} Machines are"),
     };
-    match read_fact(LIMIT, list(cluster)).await {
-        Ok(None) => MachinesFact::None,
-        Ok(Some(machines)) => MachinesFact::Found(machines),
-        Err(why) => {
-            let access = cluster.access();
-            let lacks_token = matches!(access, Access::Server(server) if server.token_file.is_none());
-            let without_token = lacks_token.then(|| AccessSettings::of(access).token);
-            MachinesFact::Failed { why: why.to_string(), without_token }
+    report.fail(
+        format!("{subject} not running on the {side}: {}", first(&names, names.len() as u64, NAMED_MAX)),
+        "wait until every Machine is running, or repair it. Check with kubectl get machines.platform.tkestack.io",
+    );
+}
+
+async fn read_machines(cluster: &ClientResult, etcd: &Etcd, scope: &Scope) -> Result<MachinesFact, Unreadable> {
+    let Some(cluster) = cluster.as_ref().map_err(unusable)? else {
+        return Ok(MachinesFact::Stored(read_within(COUNT_LIMIT, count_machines_in_etcd(etcd, scope)).await.into()));
+    };
+    let machines = read_within(LIMIT, list(cluster)).await.map_err(|why| match cluster.access() {
+        access @ Access::Server(server) if server.token_file.is_none() => {
+            Unreadable::with_fix(why, format!("set {}: no token is configured", AccessSettings::of(access).token))
         }
-    }
+        _ => why.into(),
+    })?;
+    Ok(MachinesFact::Listed(machines.unwrap_or_default()))
 }
 
 async fn count_machines_in_etcd(etcd: &Etcd, scope: &Scope) -> Result<u64, Error> {

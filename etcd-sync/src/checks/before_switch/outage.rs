@@ -1,10 +1,9 @@
 //! Predicts a failover for a preflight that finds the primary down.
 
-use anyhow::Result;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_model::findings::{Check, Purpose};
 use etcd_sync_pair::damage::{History, Scanner};
-use etcd_sync_pair::preflight::reads::read_fact;
+use etcd_sync_pair::read::read_within;
 
 use super::context::SwitchContext;
 use super::readiness::Readiness;
@@ -22,35 +21,34 @@ pub struct OutageFact {
 }
 
 /// Returns `None` unless the operator's next step may be a failover.
-pub async fn gather(context: &SwitchContext<'_>) -> Result<Option<OutageFact>> {
+pub async fn read(context: &SwitchContext<'_>) -> Option<OutageFact> {
     let SwitchContext { options, pair, purpose, .. } = context;
     if options.is_emergency || !matches!(purpose, Purpose::Standalone | Purpose::Failover) {
-        return Ok(None);
+        return None;
     }
     let etcds = context.etcds().await;
-    let (Err(error), Ok(standby)) = (&etcds.primary, &etcds.standby) else { return Ok(None) };
-    if standby.role != Role::Standby || standby.open_run.is_some() {
-        return Ok(None);
+    let (Err(error), Ok(standby)) = (&etcds.primary, &etcds.standby) else { return None };
+    if standby.record.role() != Role::Standby || standby.record.open_run.is_some() {
+        return None;
     }
     let checks = async {
         if *purpose == Purpose::Failover {
-            return anyhow::Ok(None);
+            return None;
         }
-        let options = SwitchOptions { standby: Some(&pair.standby), is_emergency: true, ..**options };
-        let failover = SwitchContext::new(&options, Purpose::Failover).await?.with_etcds(etcds.clone());
-        let (findings, facts) = Box::pin(run_checks(&failover)).await;
-        Ok(Some(Box::new(Readiness::new(failover, findings, facts))))
+        let options = SwitchOptions { is_emergency: true, ..**options };
+        let failover = SwitchContext::new(&options, pair, Purpose::Failover, Some(etcds.clone())).await;
+        Some(Box::new(Box::pin(run_checks(&failover)).await))
     };
     let SwitchOptions { config, encryption, .. } = options;
     let mut scanner =
         Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope: &config.scope, encryption });
-    let (checks, scan) = tokio::join!(checks, read_fact(options.check_timeout(), Box::pin(scanner.scan_if_short())));
+    let (checks, scan) = tokio::join!(checks, read_within(options.check_timeout(), Box::pin(scanner.scan_if_short())));
     let history = match scan {
         Ok(Some(scan)) => HistoryCheck::of(&scan),
         Ok(None) => HistoryCheck::Unread("no synchronizer has examined it, and it is too long for a preflight".into()),
         Err(why) => HistoryCheck::Unread(why.to_string()),
     };
-    Ok(Some(OutageFact { error: error.to_string(), checks: checks?, history }))
+    Some(OutageFact { error: error.to_string(), checks, history })
 }
 
 pub fn decide(preflight: &Readiness, fact: OutageFact) -> Outage {

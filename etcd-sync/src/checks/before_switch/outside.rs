@@ -7,21 +7,21 @@ use common_kms::Encryption;
 use common_text::first;
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::side::Side;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::compare::conflicts::{ExternalResources, may_act_outside, needs_value};
 use etcd_sync_model::compare::profiled::without_profile;
-use etcd_sync_model::findings::{Check, Finding, Level, Purpose, WarningId};
+use etcd_sync_model::findings::{Checked, Report, WarningId};
+use etcd_sync_model::read_error::ReadError;
 use etcd_sync_pair::guards::hiding::read_access;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::preflight::FactError;
-use etcd_sync_pair::preflight::reads::read_fact;
 use etcd_sync_pair::preflight::sources::samples::Sample;
 use etcd_sync_pair::record::snapshot::{RecordError, applied_scope};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
+use super::SwitchObservation;
 use super::context::SwitchContext;
-use super::facts::Facts;
 
 /// The page size, in keys.
 const PAGE: i64 = 1_000;
@@ -39,46 +39,31 @@ pub struct OutsideFact {
     pub without_profile: Vec<String>,
 }
 
-pub async fn gather(context: &SwitchContext<'_>) -> Result<OutsideFact, FactError> {
-    let SwitchContext { options, pair, .. } = context;
-    if context.purpose == Purpose::Failover && context.etcds().await.standby.is_ok() {
-        return Err(FactError::NotRead("not checked before a failover"));
-    }
-    let samples = context.compatibility().await.samples.as_ref().map_err(Clone::clone)?;
-    read_fact(options.check_timeout(), count_objects(pair, &options.config.scope, options.encryption, samples)).await
+pub async fn read(context @ SwitchContext { options, pair, .. }: &SwitchContext<'_>) -> Result<OutsideFact, ReadError> {
+    context.skip_in_failover()?;
+    let samples = &context.copy().await.samples().await?.primary;
+    let count = count_objects(pair, &options.config.scope, options.encryption, samples);
+    context.read(&Side::BOTH, options.check_timeout(), count).await
 }
 
-pub fn decide(facts: &Facts, outside: Result<OutsideFact, FactError>) -> Vec<Finding> {
-    let check = Check::Outside;
-    let fact = match &outside {
-        Ok(fact) => fact,
-        Err(why) => {
-            let evidence = format!("it is not known which objects have effects outside the clusters ({why})");
-            let warning = WarningId::EffectsUnknown.about(&[&why]);
-            return vec![facts.expected_in_failover(check, warning, Level::Warn, evidence, "run `etcd-sync plan`")];
-        }
-    };
-    let mut findings = Vec::new();
+pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
+    let what = "which objects have effects outside the clusters";
+    let fact = report.require_known(&seen.outside, WarningId::EffectsUnknown, what, "run `etcd-sync plan`")?;
     if !fact.acting.is_empty() {
-        let evidence = format!(
+        report.pass(format!(
             "{} are live, so a controller that runs and is not held can act on them. Hold it with --hold-controller, \
              or do not let its namespace run",
             listed(&fact.acting)
-        );
-        findings.push(Finding::pass(check, evidence));
+        ));
     }
     // One finding per resource, so that reviewing one does not hide a new one.
-    findings.extend(fact.without_profile.iter().map(|resource| {
-        let warning = WarningId::NoProfile.about(&[&resource]);
+    for resource in &fact.without_profile {
         let evidence =
             format!("{resource} have no profile and are live, so an operator of theirs that is not held can act");
-        let fix = "add a resource profile (see docs/scope.md)";
-        Finding::warn(check, warning, evidence, fix)
-    }));
-    if findings.is_empty() {
-        findings.push(Finding::pass(check, "no live object is known to have effects outside the clusters"));
+        report.warn(WarningId::NoProfile.about(&[resource]), evidence, "add a resource profile (see docs/scope.md)");
     }
-    findings
+    report.otherwise_pass("no live object is known to have effects outside the clusters");
+    Ok(())
 }
 
 fn listed(counts: &[(String, u64)]) -> String {

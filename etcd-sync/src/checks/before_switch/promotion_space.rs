@@ -1,43 +1,43 @@
 //! Checks that the standby's etcd has enough space for the activation of the waiting objects.
 
-use etcd_sync_model::findings::{Check, Finding, WarningId};
-use etcd_sync_pair::cluster::space::{ASSUMED_QUOTA_HINT, SpaceBudget, SpaceEstimate};
-use etcd_sync_pair::preflight::FactError;
-use etcd_sync_pair::preflight::reads::read_fact;
+use etcd_sync_model::findings::{Checked, Level, Report, WarningId};
+use etcd_sync_model::read_error::ReadError;
+use etcd_sync_pair::cluster::space::{ASSUMED_QUOTA_HINT, STANDBY_SPACE_REMEDY, SpaceBudget, SpaceEstimate};
+use etcd_sync_pair::read::read_within;
 use etcd_sync_pair::record::waiting::activation_growth;
 
+use super::SwitchObservation;
 use super::context::SwitchContext;
-use super::facts::Facts;
 
-const FIX: &str = "raise --quota-backend-bytes of the standby's etcd, or free space there (etcdctl compact, then \
-                   etcdctl defrag)";
-
-/// Returns `None` if the growth is negligible, and the reason if the waiting objects cannot be read.
-pub async fn gather(context: &SwitchContext<'_>) -> Result<Option<SpaceEstimate>, FactError> {
-    let standby = &context.pair.standby;
-    let read = Box::pin(activation_growth(standby, &context.pair.keys));
-    let growth = read_fact(context.options.check_timeout(), read).await?;
-    Ok(SpaceBudget::for_promotion(standby).estimate_unless_negligible(growth).await)
+/// Returns `None` if the growth is negligible.
+pub async fn read(SwitchContext { options, pair, .. }: &SwitchContext<'_>) -> Result<Option<SpaceEstimate>, ReadError> {
+    let growth = read_within(options.check_timeout(), Box::pin(activation_growth(&pair.standby, &pair.keys))).await?;
+    Ok(SpaceBudget::for_promotion(&pair.standby).estimate_unless_negligible(growth).await)
 }
 
-/// Returns nothing about a standby that does not answer, because other checks report that.
-pub fn decide(facts: &Facts, estimate: Result<Option<SpaceEstimate>, FactError>) -> Vec<Finding> {
-    let estimate = match estimate {
-        _ if facts.standby.is_err() => return Vec::new(),
-        Ok(None) => return Vec::new(),
-        Ok(Some(estimate)) => estimate,
-        Err(why) => {
-            let evidence = format!("the space that the promotion needs is not known: {why}");
-            let warning = WarningId::NoSpaceForPromotion.about(&[]);
-            return vec![Finding::warn(Check::Quota, warning, evidence, "run the check again")];
-        }
-    };
+/// Fails only at a known quota, because a guess must not stop a failover.
+pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
+    report.require(&seen.standby)?;
+    let warning = || WarningId::NoSpaceForPromotion.about(&[]);
+    let estimate = report.require_or(&seen.promotion_space, |report, cause| {
+        report.warn(
+            warning(),
+            format!("the space that the promotion needs is not known: {cause}"),
+            "run the check again",
+        );
+    })?;
+    let Some(estimate) = estimate else { return Ok(()) };
     let usage = format!("the promotion {}", estimate.summary());
-    if estimate.check().is_ok() {
-        return vec![Finding::pass(Check::Quota, usage)];
+    if !estimate.fits() {
+        let level = if estimate.check().is_ok() { Level::Warn } else { Level::Fail };
+        let hint = match estimate.database {
+            Some(database) if database.is_quota_assumed => ASSUMED_QUOTA_HINT,
+            Some(_) => "",
+            None => ". If it has enough, give etcd-sync the same --quota-backend-bytes",
+        };
+        let evidence = format!("{usage}. At the quota, etcd refuses all writes");
+        report.raise(level, warning(), evidence, format!("{STANDBY_SPACE_REMEDY}{hint}"));
     }
-    let evidence = format!("{usage}. At the quota, etcd refuses all writes");
-    let is_assumed = estimate.database.is_some_and(|database| database.is_quota_assumed);
-    let hint = if is_assumed { ASSUMED_QUOTA_HINT } else { "" };
-    vec![Finding::fail(Check::Quota, evidence, format!("{FIX}{hint}"))]
+    report.otherwise_pass(usage);
+    Ok(())
 }

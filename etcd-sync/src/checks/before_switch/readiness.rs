@@ -3,18 +3,24 @@
 use std::time::Duration;
 
 use common_text::UnixMs;
+use etcd_sync_core::link::site_names::SiteNames;
+use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::compare::check::CheckReport;
 use etcd_sync_model::findings::comparison::{Compared, Comparison, LastComparison};
+use etcd_sync_model::findings::filtered::FilteredFact;
 use etcd_sync_model::findings::{Finding, Level, worst};
 use etcd_sync_model::journal::{Run, VolumePods};
+use etcd_sync_model::read_error::ReadError;
 use etcd_sync_pair::compare::exact::Baseline;
 use etcd_sync_pair::compare::follow::FollowError;
 use serde::Serialize;
 
-use super::context::SwitchContext;
-use super::facts::Facts;
+use super::SwitchObservation;
+use super::lag::LagFact;
 use crate::checks::outage::Outage;
+use crate::checks::sources::comparison::ComparisonOutcome;
+use crate::checks::sources::etcds::{PrimaryFact, StandbyFact};
 use crate::checks::verdict::{HistoryCheck, add_failover_findings};
 
 pub struct Readiness {
@@ -24,18 +30,64 @@ pub struct Readiness {
     pub report: Option<CheckReport>,
     /// The baseline for updating the comparison incrementally.
     pub base: Result<Baseline, FollowError>,
-    pub facts: Facts,
+    pub facts: SwitchFacts,
     /// Set if `etcd-sync preflight` finds the primary down, and the standby may be promoted.
     pub outage: Option<Outage>,
     /// The primary's pods that use waiting volumes.
     volume_pods: VolumePods,
 }
 
+/// The part of the observation that a switch needs after its preflight.
+pub struct SwitchFacts {
+    /// The time at which the last read finished.
+    pub now_ms: UnixMs,
+    pub link: String,
+    pub sites: SiteNames,
+    pub compared: Compared,
+    pub standby: Result<StandbyFact, ReadError>,
+    pub primary: Result<PrimaryFact, ReadError>,
+    /// `None` if the lag could not be measured.
+    pub lag: Option<LagFact>,
+    pub filtered: Result<FilteredFact, ReadError>,
+    /// The scope has plain prefixes, and the standby holds no Kubernetes data.
+    pub is_plain: bool,
+    has_watchers: bool,
+}
+
+impl SwitchFacts {
+    /// The synchronizer's last contact with the primary.
+    pub fn contact_ms(&self) -> Option<UnixMs> {
+        self.standby.as_ref().ok()?.contact_ms()
+    }
+
+    /// Whether clients that hold watches must be restarted after the switch.
+    pub fn stale_clients(&self) -> bool {
+        let revisions = self.standby.as_ref().ok().and_then(|standby| standby.revisions(self.primary.as_ref().ok()));
+        self.has_watchers && revisions.is_some_and(|revisions| !revisions.watches_can_resume())
+    }
+
+    pub fn checkpoint(&self) -> Option<&Checkpoint> {
+        self.standby.as_ref().ok()?.checkpoint()
+    }
+}
+
 impl Readiness {
-    pub(super) fn new(context: SwitchContext<'_>, findings: Vec<Finding>, facts: Facts) -> Readiness {
-        let volume_pods = context.primary_volume_pods();
-        let comparison = context.into_comparison().expect("the facts include the comparison");
-        Readiness { findings, report: comparison.report, base: comparison.base, facts, outage: None, volume_pods }
+    pub(super) fn new(seen: SwitchObservation, findings: Vec<Finding>) -> Readiness {
+        let ComparisonOutcome { compared, report, base, .. } = seen.comparison;
+        let facts = SwitchFacts {
+            now_ms: seen.now_ms,
+            link: seen.link,
+            sites: seen.sites,
+            compared,
+            standby: seen.standby.into_result(),
+            primary: seen.primary.into_result(),
+            lag: seen.lag,
+            filtered: seen.filtered.into_result(),
+            is_plain: seen.is_plain,
+            has_watchers: seen.kubernetes.standby || seen.is_plain,
+        };
+        let volume_pods = seen.volumes.pods.primary.into_result().unwrap_or_else(|_| VolumePods::unknown());
+        Readiness { findings, report, base, facts, outage: None, volume_pods }
     }
 
     /// The findings, and every other reason why a failover would refuse because keys may be missing.

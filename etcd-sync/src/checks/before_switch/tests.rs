@@ -1,226 +1,56 @@
-use std::collections::BTreeSet;
+mod copy;
+mod fixture;
+mod unreadable;
+
 use std::time::Duration;
 
 use common_text::UnixMs;
 use common_text::style::Palette;
-use etcd_sync_config::certificates::{Certificate, CertificateError};
-use etcd_sync_core::etcd::accounts::Accounts;
+use etcd_sync_config::certificates::CertificateError;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::members::Agreement;
-use etcd_sync_core::link::band::BAND;
-use etcd_sync_core::link::fixture;
+use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::side::{Direction, Side, Sides};
-use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
+use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_core::link::state::{Condition, Phase};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_dns::plan::{Answer, QueryResult, Records, ServerKind, Target};
+use etcd_sync_dns::plan::{Answer, QueryResult, Records, ServerKind};
 use etcd_sync_model::findings::comparison::{Compared, Comparison, LastComparison};
-use etcd_sync_model::findings::filtered::{Cause, FilteredFact};
-use etcd_sync_model::findings::{Check, Finding, Level, Purpose, worst};
-use etcd_sync_model::situation::Situation;
-use etcd_sync_pair::preflight::reads::{FactError, ReadFailure};
+use etcd_sync_model::findings::filtered::Cause;
+use etcd_sync_model::findings::{Check, Finding, Level, Observed, Purpose, Unreadable, worst};
+use etcd_sync_model::read_error::ReadError;
 use etcd_sync_pair::preflight::reviewed::apply_reviews;
 
-use super::api_servers::{self, ApiServerFact};
-use super::dns::{self, DnsFact};
-use super::facts::{Facts, LagFact};
-use super::failover::{self, FailoverFact};
-use super::headroom::{self, HistoryFact};
-use super::machines::{self, MachinesFact};
-use super::outside::{self, OutsideFact};
-use super::{
-    certificates, client_port, clocks, comparison, conflicts, filtered, lag, members, paused_kinds, revisions, role,
-    synchronizer, users,
-};
-use crate::checks::flags::Limits;
-use crate::checks::sources::conflicts::ConflictsFact;
-use crate::checks::sources::connections::{CertificateFact, CertificateUse, ClockFact, PortFact};
+use self::fixture::{NOW_S, answer, certificate, checkpoint, contact_ago, entry, healthy};
+use super::api_servers::ApiServerFact;
+use super::failover::FailoverFact;
+use super::headroom::HistoryFact;
+use super::lag::LagFact;
+use super::machines::MachinesFact;
+use super::outside::OutsideFact;
+use super::reverse::{ApiRights, ReverseFact};
+use super::{SwitchObservation, check_all};
+use crate::checks::sources::connections::{CertificateFact, CertificateUse, ClockFact};
 use crate::checks::sources::etcds::{PrimaryFact, StandbyFact};
 use crate::kubernetes::machines::Machine;
 use crate::output::findings::text;
 
-const NOW_S: i64 = 1_800_000_000;
-
-/// The shared facts, and the input of each check that gathers its own.
-#[derive(Clone)]
-struct Scenario {
-    facts: Facts,
-    history: Option<HistoryFact>,
-    failover: Option<FailoverFact>,
-    members: Sides<Agreement>,
-    api_servers: Sides<ApiServerFact>,
-    certificates: Vec<CertificateFact>,
-    clocks: Vec<ClockFact>,
-    machines: Sides<MachinesFact>,
-    outside: Result<OutsideFact, FactError>,
-    conflicts: Result<ConflictsFact, ReadFailure>,
-    users: Sides<Result<Accounts, FactError>>,
-    dns: Option<DnsFact>,
-    ports: Vec<PortFact>,
+fn known<T>(value: T) -> Observed<T> {
+    Ok::<_, ReadError>(value).into()
 }
 
-fn decide_all(case: &Scenario) -> Vec<Finding> {
-    let facts = &case.facts;
-    let case = case.clone();
-    [
-        comparison::decide(facts),
-        synchronizer::decide(facts),
-        lag::decide(facts),
-        headroom::decide(facts, case.history),
-        role::decide(facts),
-        failover::decide(facts, case.failover),
-        revisions::decide(facts),
-        paused_kinds::decide(facts),
-        members::decide(facts, case.members),
-        api_servers::decide(facts, case.api_servers),
-        certificates::decide(facts, case.certificates),
-        clocks::decide(facts, case.clocks),
-        machines::decide(facts, case.machines),
-        outside::decide(facts, case.outside),
-        conflicts::decide(facts, case.conflicts),
-        filtered::decide(facts),
-        users::decide(facts, case.users),
-        dns::decide(facts, case.dns),
-        client_port::decide(facts, case.ports),
-    ]
-    .concat()
+fn unreadable<T>(why: &str) -> Observed<T> {
+    Err(ReadError::Failed(why.into())).into()
 }
 
-fn checkpoint(phase: Phase) -> Checkpoint {
-    Checkpoint {
-        primary: ClusterId(0xa1),
-        phase,
-        revision: PrimaryRevision(48_211),
-        epoch: StandbyRevision(7),
-        base: StandbyRevision(1),
-        at_ms: UnixMs(NOW_S as u64 * 1_000 - 1_500),
-        writes: 1,
-        ..fixture::checkpoint()
-    }
-}
-
-fn contact_ago(revision: i64, age_ms: u64) -> PrimaryContact {
-    PrimaryContact { revision: PrimaryRevision(revision), at_ms: UnixMs(NOW_S as u64 * 1_000 - age_ms), stalled: false }
-}
-
-fn certificate(place: &str, days: i64) -> CertificateFact {
-    CertificateFact {
-        origin: place.into(),
-        usage: CertificateUse::Identity,
-        found: Ok(Certificate { subject: "CN=etcd".into(), not_before_s: 0, not_after_s: NOW_S + days * 86_400 }),
-    }
-}
-
-fn answer(kind: ServerKind, address: &str, ttl_s: u32) -> Answer {
-    let addresses = BTreeSet::from([address.parse().unwrap()]);
-    // There is no IPv6 record, and that negative answer may be cached for a day.
-    let records = Records { addresses, ttls_s: [ttl_s, 86_400], ..Records::default() };
-    let server = if kind == ServerKind::Authoritative { "10.0.0.53:53" } else { "10.0.9.53:53" };
-    Answer { server: server.into(), kind, result: QueryResult::Records(records), is_optional: false }
-}
-
-/// A pair that passes every check.
-fn healthy_scenario() -> Scenario {
-    let ready = |url: &str| ApiServerFact::Answered { url: url.into(), unready: None };
-    let running = |name: &str| Machine { name: name.into(), phase: "Running".into() };
-    let port = |side, address: &str| PortFact { side, address: address.into(), connect_error: None };
-    let facts = Facts {
-        purpose: Purpose::Standalone,
-        limits: Limits {
-            max_lag: Duration::from_secs(10),
-            max_lag_revisions: 1_000,
-            min_headroom: Duration::from_secs(60),
-            certificate_warning: Duration::from_secs(30 * 86_400),
-        },
-        now_ms: UnixMs(NOW_S as u64 * 1_000),
-        link: "default".into(),
-        direction: Direction::Configured,
-        situation: Situation::Replicating,
-        compared: Compared::Now(Comparison {
-            keys: 18_204,
-            revision: PrimaryRevision(48_211),
-            synchronizer: true,
-            ..Comparison::default()
-        }),
-        standby: Ok(StandbyFact {
-            cluster: ClusterId(0xb2),
-            revision: StandbyRevision(BAND + 51_940),
-            role: Role::Standby,
-            checkpoint: Ok(Some(checkpoint(Phase::Streaming))),
-            leader: Some(("etcd-sync-7d9f-x2k8p".into(), StandbyRevision(51_002))),
-            followers: vec!["etcd-sync-7d9f-m4q1z".into()],
-            paused: None,
-            unreadable: None,
-            unasked_servers: None,
-            paused_kinds: Default::default(),
-            needs_api_server: true,
-            hold_fault: None,
-            default_objects: Default::default(),
-            primary_contact: None,
-            compared: None,
-            open_run: None,
-            receiving_links: vec![],
-            saved: 0,
-        }),
-        primary: Ok(PrimaryFact {
-            cluster: ClusterId(0xa1),
-            revision: PrimaryRevision(48_214),
-            role: Role::None,
-            standby_of: Vec::new(),
-            watch_denial: None,
-        }),
-        lag: Some(LagFact {
-            revisions: 3,
-            caught_up_in: Some(Duration::from_millis(420)),
-            waited: Duration::from_millis(420),
-        }),
-        kubernetes: Sides { primary: true, standby: true },
-        filtered: Ok(FilteredFact::default()),
-        is_plain: false,
-        has_api_server: Ok(true),
-        sites: Sides::default(),
-    };
-    Scenario {
-        facts,
-        history: Some(HistoryFact { is_compacted: false, revisions: 6_120, time: Some(Duration::from_secs(512)) }),
-        members: Sides { primary: Agreement::SingleMember, standby: Agreement::SingleMember },
-        api_servers: Sides { primary: ready("https://10.0.0.10:6443"), standby: ready("https://10.1.0.10:6443") },
-        certificates: vec![
-            certificate("--primary-cert /certs/client.crt", 200),
-            certificate("etcd https://e:2379", 90),
-        ],
-        clocks: vec![
-            ClockFact { server: "https://10.0.0.10:6443".into(), ahead_ms: 900, accuracy_ms: 520 },
-            ClockFact { server: "https://10.1.0.10:6443".into(), ahead_ms: -300, accuracy_ms: 520 },
-        ],
-        machines: Sides {
-            primary: MachinesFact::Found(vec![running("m1"), running("m2")]),
-            standby: MachinesFact::None,
-        },
-        outside: Ok(OutsideFact::default()),
-        conflicts: Ok(ConflictsFact::default()),
-        failover: None,
-        users: Sides { primary: Ok(Default::default()), standby: Ok(Default::default()) },
-        dns: Some(DnsFact {
-            target: Target {
-                name: "acp.example.com".into(),
-                addresses: BTreeSet::from(["10.1.0.10".parse().unwrap()]),
-                ttl_s: 60,
-            },
-            from: BTreeSet::from(["10.0.0.10".parse().unwrap()]),
-            answers: vec![
-                answer(ServerKind::Authoritative, "10.0.0.10", 60),
-                answer(ServerKind::Resolver, "10.0.0.10", 41),
-            ],
-            obstacles: Vec::new(),
-        }),
-        ports: vec![port(Side::Primary, "10.0.0.10:2379"), port(Side::Standby, "10.1.0.1:2379")],
-    }
+fn stop_primary(case: &mut SwitchObservation, why: &str) {
+    case.primary = Err(Unreadable::reported(ReadError::Failed(why.into()))).into();
+    case.is_primary_down = true;
 }
 
 /// The worst level of one check, and the texts of its findings at that level.
-fn worst_finding(case: &Scenario, check: Check) -> (Level, String) {
-    let findings: Vec<Finding> = decide_all(case).into_iter().filter(|finding| finding.check == check).collect();
+fn worst_finding(case: &SwitchObservation, check: Check) -> (Level, String) {
+    let findings: Vec<Finding> = check_all(case).into_iter().filter(|finding| finding.check == check).collect();
     assert!(!findings.is_empty(), "{check:?} has no finding");
     let lacks_fix = |finding: &&Finding| finding.fix.is_none() != (finding.level == Level::Pass);
     assert_eq!(findings.iter().find(lacks_fix), None, "exactly the warnings and failures have a remedy");
@@ -230,7 +60,7 @@ fn worst_finding(case: &Scenario, check: Check) -> (Level, String) {
 }
 
 #[track_caller]
-fn assert_found(case: &Scenario, check: Check, level: Level, parts: &[&str]) {
+fn assert_found(case: &SwitchObservation, check: Check, level: Level, parts: &[&str]) {
     let (got, text) = worst_finding(case, check);
     assert_eq!(got, level, "{text}");
     for part in parts {
@@ -238,8 +68,8 @@ fn assert_found(case: &Scenario, check: Check, level: Level, parts: &[&str]) {
     }
 }
 
-fn with(change: impl FnOnce(&mut Scenario)) -> Scenario {
-    let mut case = healthy_scenario();
+fn with(change: impl FnOnce(&mut SwitchObservation)) -> SwitchObservation {
+    let mut case = healthy();
     change(&mut case);
     case
 }
@@ -258,8 +88,13 @@ fn comparison_with_missing_keys(keys: &[&str], ended_ms: Option<u64>) -> Compari
 
 #[test]
 fn healthy_pair_passes_every_check() {
-    let findings = decide_all(&healthy_scenario());
+    let findings = check_all(&healthy());
     assert_eq!(worst(&findings), Level::Pass, "{findings:#?}");
+    // The integration test `healthy_pair_passes_all_checks` has the text of the other checks.
+    let names = "check values synchronizer lag headroom role revisions members api-servers certificates clocks machines \
+                 outside conflicts filtered users dns client-port";
+    let named = |name| findings.iter().filter(move |finding| finding.check.name() == name).cloned();
+    let findings = Vec::from_iter(names.split(' ').flat_map(named));
     let expected = "\
 pass  check          no key is missed (18204 keys compared at the primary's
                      revision 48211)
@@ -298,7 +133,7 @@ Everything passed.
 #[test]
 fn comparison_check_fails_on_missing_keys_and_points_out_machine_objects() {
     let case = with(|case| {
-        case.facts.compared = Compared::Now(comparison_with_missing_keys(&["/registry/configmaps/apps/c7"], None))
+        case.comparison.compared = Compared::Now(comparison_with_missing_keys(&["/registry/configmaps/apps/c7"], None))
     });
     assert_found(
         &case,
@@ -309,7 +144,7 @@ fn comparison_check_fails_on_missing_keys_and_points_out_machine_objects() {
     assert!(!worst_finding(&case, Check::Comparison).1.contains("MACHINES"));
     let machine = "/registry/platform.tkestack.io/machines/m1";
     let case = with(|case| {
-        case.facts.compared =
+        case.comparison.compared =
             Compared::Now(comparison_with_missing_keys(&["/a", "/b", "/c", "/d", "/e", machine], None))
     });
     assert_found(&case, Check::Comparison, Level::Fail, &["6 keys of", "/e and 1 more", "MACHINES ARE AMONG THEM"]);
@@ -318,10 +153,10 @@ fn comparison_check_fails_on_missing_keys_and_points_out_machine_objects() {
 #[test]
 fn comparison_check_warns_on_standby_only_keys_and_fails_on_unverified_differences() {
     let surplus = Comparison { surplus: 1, surplus_keys: vec!["/x".into()], ..comparison_with_missing_keys(&[], None) };
-    let case = with(|case| case.facts.compared = Compared::Now(surplus));
+    let case = with(|case| case.comparison.compared = Compared::Now(surplus));
     assert_found(&case, Check::Comparison, Level::Warn, &["only the standby has 1 key: /x", "prune"]);
     let case = with(|case| {
-        case.facts.compared = Compared::Now(Comparison { unproved: 3, ..comparison_with_missing_keys(&[], None) })
+        case.comparison.compared = Compared::Now(Comparison { unproved: 3, ..comparison_with_missing_keys(&[], None) })
     });
     assert_found(&case, Check::Comparison, Level::Fail, &["3 differences were not examined"]);
 }
@@ -334,9 +169,9 @@ fn failed_comparison_falls_back_to_the_monitors_result() {
         let contact = contact_ago(9, 165_000);
         let case = |last| {
             with(|case| {
-                case.facts.compared = failed_comparison(last);
-                case.facts.purpose = purpose;
-                case.facts.standby.as_mut().unwrap().primary_contact = Some(contact.clone());
+                case.comparison.compared = failed_comparison(last);
+                case.purpose = purpose;
+                case.contact_ms = Some(contact.at_ms);
             })
         };
         assert_found(
@@ -361,15 +196,24 @@ fn failed_comparison_falls_back_to_the_monitors_result() {
 
 #[test]
 fn synchronizer_check_fails_unless_a_leader_streams() {
-    let standby = |change: fn(&mut StandbyFact)| with(|case| change(case.facts.standby.as_mut().unwrap()));
+    let standby = |change: fn(&mut StandbyFact)| with(|case| change(case.standby.get_mut().unwrap()));
     let check = Check::Synchronizer;
-    assert_found(&standby(|fact| fact.leader = None), check, Level::Fail, &["no synchronizer is running"]);
-    let paused = standby(|fact| fact.paused = Some("the primary is empty".into()));
+    assert_found(&standby(|fact| fact.record.candidates.clear()), check, Level::Fail, &["no synchronizer is running"]);
+    let paused = standby(|fact| {
+        let paused = "the primary is empty".into();
+        fact.record.condition =
+            Some(Condition { reason: Default::default(), paused, since_ms: UnixMs::ZERO, holder: "a".into() });
+    });
     assert_found(&paused, check, Level::Fail, &["replication is paused: the primary is empty", "etcd-sync status"]);
-    let copying = standby(|fact| fact.checkpoint = Ok(Some(checkpoint(Phase::Resync))));
+    let copying = standby(|fact| fact.record.checkpoint = checkpoint(Phase::Resync));
     assert_found(&copying, check, Level::Fail, &["resync is in progress"]);
-    assert_found(&standby(|fact| fact.checkpoint = Ok(None)), check, Level::Fail, &["the pair default has never"]);
-    let without_followers = standby(|fact| fact.followers.clear());
+    assert_found(
+        &standby(|fact| fact.record.checkpoint = Fact::No),
+        check,
+        Level::Fail,
+        &["the pair default has never"],
+    );
+    let without_followers = standby(|fact| fact.record.candidates.truncate(1));
     assert_found(&without_followers, check, Level::Pass, &["no other replica"]);
 }
 
@@ -381,7 +225,7 @@ fn lag_check_fails_unless_the_standby_catches_up_in_time() {
             caught_up_in: reached.map(Duration::from_millis),
             waited: Duration::from_millis(waited),
         };
-        with(|case| case.facts.lag = Some(fact))
+        with(|case| case.lag = Some(fact))
     };
     let check = Check::Lag;
     let stuck = lag(5, None, 10_000);
@@ -395,19 +239,19 @@ fn lag_check_fails_unless_the_standby_catches_up_in_time() {
     assert_found(&lag(5, Some(11_000), 11_000), check, Level::Fail, &["within 11.0 s"]);
     assert_found(&lag(2_000, Some(900), 900), check, Level::Warn, &["2000 revisions", "many writes"]);
     assert_found(&lag(0, Some(0), 0), check, Level::Pass, &["is caught up"]);
-    assert_found(&with(|case| case.facts.lag = None), check, Level::Fail, &["cannot be measured"]);
+    assert_found(&with(|case| case.lag = None), check, Level::Fail, &["cannot be measured"]);
 }
 
 #[test]
 fn unreachable_primary_fails_except_before_a_failover() {
     let silent = |purpose| {
         with(|case| {
-            case.facts.purpose = purpose;
-            case.facts.primary = Err(FactError::Failed("no answer within 5s".into()));
-            case.facts.lag = None;
-            case.history = None;
+            case.purpose = purpose;
+            stop_primary(case, "no answer within 5s");
+            case.lag = None;
+            case.history = Err(ReadError::Unreachable(Side::Primary)).into();
             let seen = contact_ago(48_220, 60_000);
-            case.facts.standby.as_mut().unwrap().primary_contact = Some(seen);
+            case.standby.get_mut().unwrap().record.primary_contact = Some(seen);
         })
     };
     for check in [Check::Lag, Check::Role] {
@@ -423,8 +267,7 @@ fn unreachable_primary_fails_except_before_a_failover() {
 #[test]
 fn unreachable_standby_fails_even_before_a_failover() {
     for purpose in [Purpose::Standalone, Purpose::Failover] {
-        let case =
-            with(|case| (case.facts.standby, case.facts.purpose) = (Err(FactError::Failed("refused".into())), purpose));
+        let case = with(|case| (case.standby, case.purpose) = (unreadable("refused"), purpose));
         for check in [Check::Synchronizer, Check::Lag, Check::Role] {
             assert_found(&case, check, Level::Fail, &["refused", "--standby-endpoints"]);
         }
@@ -435,7 +278,7 @@ fn unreachable_standby_fails_even_before_a_failover() {
 fn low_headroom_warns_and_a_compacted_checkpoint_fails() {
     let history = |gone, time: u64| {
         let fact = HistoryFact { is_compacted: gone, revisions: 40, time: Some(Duration::from_secs(time)) };
-        with(|case| case.history = Some(fact))
+        with(|case| case.history = known(fact))
     };
     assert_found(&history(false, 59), Check::Headroom, Level::Warn, &["in 59.0 s (40 revisions)"]);
     assert_found(&history(false, 60), Check::Headroom, Level::Pass, &["40 revisions"]);
@@ -445,16 +288,16 @@ fn low_headroom_warns_and_a_compacted_checkpoint_fails() {
 #[test]
 fn wrong_role_or_cluster_id_fails() {
     let check = Check::Role;
-    let standby = |role: Role| with(|case| case.facts.standby.as_mut().unwrap().role = role);
+    let standby = |role: Option<&str>| with(|case| case.standby.get_mut().unwrap().record.role_entry = role.map(entry));
     for (role, part) in [
-        (Role::None, "has no role"),
-        (Role::Primary, "already promoted"),
-        (Role::Demoted { token: "r1".into() }, "marked as a demoted primary by run r1"),
-        (Role::Other("odd".into()), "\"odd\""),
+        (None, "has no role"),
+        (Some("primary"), "already promoted"),
+        (Some("demoted:r1"), "marked as a demoted primary by run r1"),
+        (Some("odd"), "\"odd\""),
     ] {
         assert_found(&standby(role), check, Level::Fail, &[part]);
     }
-    let primary = |change: fn(&mut PrimaryFact)| with(|case| change(case.facts.primary.as_mut().unwrap()));
+    let primary = |change: fn(&mut PrimaryFact)| with(|case| change(case.primary.get_mut().unwrap()));
     assert_found(&primary(|fact| fact.cluster = ClusterId(0xb2)), check, Level::Fail, &["the same etcd cluster"]);
     assert_found(
         &primary(|fact| fact.cluster = ClusterId(0xc3)),
@@ -477,16 +320,14 @@ fn wrong_role_or_cluster_id_fails() {
     );
     let mut demoted = primary(|fact| fact.role = Role::Demoted { token: "r1".into() });
     assert_found(&demoted, check, Level::Fail, &["marked as demoted by another run (r1)"]);
-    if let Ok(standby) = &mut demoted.facts.standby {
-        standby.open_run = Some("r1".into());
-    }
+    demoted.standby.get_mut().unwrap().record.open_run = Some(entry("r1"));
     assert_eq!(worst_finding(&demoted, check).0, Level::Pass);
     assert_eq!(worst_finding(&primary(|fact| fact.role = Role::Primary), check).0, Level::Pass);
 }
 
 #[test]
 fn broken_api_server_fails_on_the_standby_and_warns_on_the_primary() {
-    let failed = || ApiServerFact::Failed { why: "https://x: refused".into(), fix: "fix it".into() };
+    let failed = || ApiServerFact::Down(Unreadable::with_fix(ReadError::Failed("https://x: refused".into()), "fix it"));
     let check = Check::ApiServers;
     assert_found(&with(|case| case.api_servers.standby = failed()), check, Level::Fail, &["the standby's", "refused"]);
     assert_found(&with(|case| case.api_servers.primary = failed()), check, Level::Warn, &["the primary's", "Fix it"]);
@@ -494,9 +335,9 @@ fn broken_api_server_fails_on_the_standby_and_warns_on_the_primary() {
     assert_found(&with(|case| case.api_servers.standby = unready), check, Level::Fail, &["not ready: 500", "/readyz"]);
     let unconfigured = |kubernetes| {
         with(|case| {
-            case.facts.kubernetes = Sides { primary: kubernetes, standby: kubernetes };
-            case.api_servers.primary = ApiServerFact::NotConfigured("--primary-api-server");
-            case.api_servers.standby = ApiServerFact::NotConfigured("--standby-api-server");
+            case.kubernetes = Sides { primary: kubernetes, standby: kubernetes };
+            case.api_servers.primary = ApiServerFact::NotConfigured;
+            case.api_servers.standby = ApiServerFact::NotConfigured;
         })
     };
     assert_found(&unconfigured(true), check, Level::Warn, &["--primary-api-server", "--standby-api-server"]);
@@ -530,38 +371,38 @@ fn expired_certificates_fail_and_expiring_ones_warn() {
 #[test]
 fn clock_skew_counts_only_beyond_the_measurement_error() {
     let clock = |ahead_ms, accuracy_ms| {
-        with(|case| case.clocks = vec![ClockFact { server: "etcd e".into(), ahead_ms, accuracy_ms }])
+        with(|case| case.connections.clocks = vec![ClockFact { server: "etcd e".into(), ahead_ms, accuracy_ms }])
     };
     let check = Check::Clocks;
     assert_found(&clock(2_400, 520), check, Level::Pass, &["the clock of etcd e agrees"]);
     assert_found(&clock(2_600, 520), check, Level::Warn, &["etcd e is 2.6 s ahead of"]);
     assert_found(&clock(-61_000, 500), check, Level::Fail, &["1m 1s behind", "NTP"]);
-    assert_found(&with(|case| case.clocks.clear()), check, Level::Pass, &["no other machine"]);
+    assert_found(&with(|case| case.connections.clocks.clear()), check, Level::Pass, &["no other machine"]);
 }
 
 #[test]
 fn inconsistent_etcd_members_block_switchover_but_not_failover() {
     let disagreement = || Agreement::Disagree { majority: vec!["a".into(), "b".into()], outliers: vec!["c".into()] };
-    let case = with(|case| case.members.standby = disagreement());
+    let case = with(|case| case.agreements.standby = known(disagreement()));
     let (level, text) = worst_finding(&case, Check::Members);
     assert_eq!(level, Level::Fail);
     assert!(
         text.contains("the standby's etcd") && text.contains("c differs") && text.contains("member remove"),
         "{text}"
     );
-    let case = with(|case| (case.members.standby, case.facts.purpose) = (disagreement(), Purpose::Failover));
+    let case = with(|case| (case.agreements.standby, case.purpose) = (known(disagreement()), Purpose::Failover));
     assert_eq!(worst_finding(&case, Check::Members).0, Level::Warn);
-    // Members that cannot be queried cause no warning.
-    let case = with(|case| case.members.primary = Agreement::NotCompared("no right".into()));
-    assert_eq!(worst(&decide_all(&case)), Level::Pass);
+    // Members behind a load balancer cause no warning.
+    let case = with(|case| case.agreements.primary = known(Agreement::NotCompared("load balancer".into())));
+    assert_eq!(worst(&check_all(&case)), Level::Pass);
 }
 
 #[test]
 fn preflight_lists_resources_with_external_effects_and_warns_about_unclassified_ones() {
-    let text_of = |outside: Result<OutsideFact, FactError>| {
+    let text_of = |outside: Result<OutsideFact, ReadError>| {
         let is_known = outside.as_ref().is_ok_and(|fact| fact.without_profile.is_empty());
-        let case = with(|case| case.outside = outside);
-        assert_eq!(worst(&decide_all(&case)), if is_known { Level::Pass } else { Level::Warn });
+        let case = with(|case| case.outside = outside.into());
+        assert_eq!(worst(&check_all(&case)), if is_known { Level::Pass } else { Level::Warn });
         worst_finding(&case, Check::Outside).1
     };
     let counts = ["cronjobs.batch", "services of type LoadBalancer"].map(|name| (name.to_owned(), 3));
@@ -571,7 +412,7 @@ fn preflight_lists_resources_with_external_effects_and_warns_about_unclassified_
     assert!(text_of(Ok(OutsideFact::default())).starts_with("no live object"));
     let unknown = OutsideFact { without_profile: vec!["widgets.example.com".into()], ..OutsideFact::default() };
     assert!(text_of(Ok(unknown)).starts_with("widgets.example.com have no profile"));
-    assert!(text_of(Err(FactError::Failed("no answer".into()))).contains("not known"));
+    assert!(text_of(Err(ReadError::Failed("no answer".into()))).contains("not known"));
 }
 
 #[test]
@@ -579,27 +420,30 @@ fn machine_that_is_not_running_fails_the_check() {
     let primary = |fact| with(|case| case.machines.primary = fact);
     let check = Check::Machines;
     let machine = |name: &str, phase: &str| Machine { name: name.into(), phase: phase.into() };
-    let with_unready_machine =
-        primary(MachinesFact::Found(vec![machine("m1", "Running"), machine("m2", "Initializing"), machine("m3", "")]));
+    let with_unready_machine = primary(known(MachinesFact::Listed(vec![
+        machine("m1", "Running"),
+        machine("m2", "Initializing"),
+        machine("m3", ""),
+    ])));
     assert_found(
         &with_unready_machine,
         check,
         Level::Fail,
         &["2 Machines are not running on the primary: m2 (Initializing), m3 (no phase)"],
     );
-    let failed = |without_token| primary(MachinesFact::Failed { why: "403".into(), without_token });
+    let failed = |fix| primary(Err(Unreadable { fix, ..ReadError::Failed("403".into()).into() }).into());
     assert_found(&failed(None), check, Level::Warn, &["cannot be read (403)", "the configured token"]);
-    let flag = "--primary-api-token-file";
+    let flag = "set --primary-api-token-file: no token is configured".to_owned();
     assert_found(&failed(Some(flag)), check, Level::Warn, &["cannot be read (403)", "Set --primary-api-token-file:"]);
-    let unconfigured = |stored| primary(MachinesFact::NoApiServer { flag: "--primary-api-server", stored });
-    assert_found(&unconfigured(Some(2)), check, Level::Warn, &["the primary's 2 Machines", "--primary-api-server"]);
-    assert_found(&unconfigured(None), check, Level::Warn, &["Machines (if any) cannot be checked"]);
-    assert_found(&unconfigured(Some(0)), check, Level::Pass, &["there are no Machines"]);
+    let unconfigured = |stored| primary(known(MachinesFact::Stored(stored)));
+    assert_found(&unconfigured(known(2)), check, Level::Warn, &["the primary's 2 Machines", "--primary-api-server"]);
+    assert_found(&unconfigured(unreadable("refused")), check, Level::Warn, &["Machines (if any) cannot be checked"]);
+    assert_found(&unconfigured(known(0)), check, Level::Pass, &["there are no Machines"]);
 }
 
 #[test]
 fn domain_that_points_at_neither_cluster_fails() {
-    let answers = |answers: Vec<Answer>| with(|case| case.dns.as_mut().unwrap().answers = answers);
+    let answers = |answers: Vec<Answer>| with(|case| case.dns.get_mut().unwrap().as_mut().unwrap().answers = answers);
     let check = Check::Dns;
     let owner = ServerKind::Authoritative;
     let resolver = ServerKind::Resolver;
@@ -634,17 +478,17 @@ fn domain_that_points_at_neither_cluster_fails() {
     assert_found(&with_alias, check, Level::Pass, &["points at 10.0.0.10"]);
     assert_found(&answers(vec![alias]), check, Level::Warn, &["no name server"]);
     assert_found(&answers(vec![]), check, Level::Warn, &["no name server"]);
-    assert_found(&with(|case| case.dns = None), check, Level::Pass, &["--domain"]);
+    assert_found(&with(|case| case.dns = known(None)), check, Level::Pass, &["--domain"]);
     let mut unconfigured = answers(vec![answer(owner, "10.9.9.9", 60)]);
-    unconfigured.dns.as_mut().unwrap().from.clear();
+    unconfigured.dns.get_mut().unwrap().as_mut().unwrap().from.clear();
     assert_eq!(worst_finding(&unconfigured, check).0, Level::Pass);
 }
 
 #[test]
 fn closed_client_port_fails_only_while_streaming() {
-    let closed = |change: fn(&mut Scenario)| {
+    let closed = |change: fn(&mut SwitchObservation)| {
         with(|case| {
-            case.ports[0].connect_error = Some("refused".into());
+            case.connections.ports[0].connect_error = Some("refused".into());
             change(case);
         })
     };
@@ -655,7 +499,7 @@ fn closed_client_port_fails_only_while_streaming() {
         Level::Fail,
         &["primary 10.0.0.10:2379: closed", "a synchronizer streams from the primary, but"],
     );
-    let stopped = closed(|case| case.facts.standby.as_mut().unwrap().leader = None);
+    let stopped = closed(|case| case.standby.get_mut().unwrap().record.candidates.clear());
     assert_found(&stopped, check, Level::Pass, &["primary 10.0.0.10:2379: closed, standby 10.1.0.1:2379: open"]);
 }
 
@@ -663,17 +507,17 @@ fn closed_client_port_fails_only_while_streaming() {
 fn low_standby_revision_fails_only_a_switchover() {
     let at = |purpose| {
         with(|case| {
-            case.facts.purpose = purpose;
-            case.facts.standby.as_mut().unwrap().revision = StandbyRevision(51_940);
+            case.purpose = purpose;
+            case.standby.get_mut().unwrap().record.revision = StandbyRevision(51_940);
         })
     };
     assert_found(&at(Purpose::Switchover), Check::Revisions, Level::Fail, &["must be restarted", "--accept revisions"]);
     assert_found(&at(Purpose::Standalone), Check::Revisions, Level::Warn, &["`etcd-sync revisions`"]);
     let mut gone = at(Purpose::Failover);
-    gone.facts.primary = Err(FactError::Failed("refused".into()));
+    stop_primary(&mut gone, "refused");
     assert_found(&gone, Check::Revisions, Level::Warn, &["primary 48211", "after the failover"]);
     let mut plain = at(Purpose::Switchover);
-    plain.facts.kubernetes = Sides { primary: false, standby: false };
+    plain.kubernetes = Sides { primary: false, standby: false };
     assert_eq!(worst_finding(&plain, Check::Revisions).0, Level::Pass);
 }
 
@@ -681,9 +525,9 @@ fn low_standby_revision_fails_only_a_switchover() {
 fn preflight_warns_about_conditions_that_would_block_a_later_failover() {
     let now_ms = NOW_S as u64 * 1_000;
     let fresh = || comparison_with_missing_keys(&[], Some(now_ms - 60_000));
-    let ready = || FailoverFact { last: LastComparison::Available(fresh()), has_history: Ok(true), proxy: None };
+    let ready = || FailoverFact { last: LastComparison::Available(fresh()), has_history: known(true), proxy: None };
     let last = |last| FailoverFact { last, ..ready() };
-    let case = |fact| with(|case| case.failover = Some(fact));
+    let case = |fact| with(|case| case.failover = known(fact));
     assert_found(&case(ready()), Check::Failover, Level::Pass, &["no key is missed"]);
     for (fact, parts) in [
         (last(LastComparison::NoMonitor), ["no monitor has recorded", "etcd-sync-monitor"]),
@@ -697,34 +541,34 @@ fn preflight_warns_about_conditions_that_would_block_a_later_failover() {
             last(LastComparison::Available(Comparison { missed: 1, ..fresh() })),
             ["lists 1 missed key", "next comparison"],
         ),
-        (FailoverFact { has_history: Ok(false), ..ready() }, ["compacted history", "--accept-unchecked"]),
-        (FailoverFact { has_history: Err(FactError::Failed("denied".into())), ..ready() }, ["not known", "denied"]),
+        (FailoverFact { has_history: known(false), ..ready() }, ["compacted history", "--accept-unchecked"]),
+        (FailoverFact { has_history: unreadable("denied"), ..ready() }, ["not known", "denied"]),
         (FailoverFact { proxy: Some("http://hub".into()), ..ready() }, ["http://hub", "--despite-live-primary"]),
     ] {
         assert_found(&case(fact), Check::Failover, Level::Warn, &parts);
     }
     let mut open = case(ready());
-    open.facts.standby.as_mut().unwrap().open_run = Some("r1".into());
+    open.standby.get_mut().unwrap().record.open_run = Some(entry("r1"));
     assert_found(&open, Check::Failover, Level::Warn, &["run r1 is not finished", "`etcd-sync status`"]);
 }
 
 #[test]
 fn reviewed_flag_suppresses_warnings_by_id() {
     let case = with(|case| {
-        case.facts.compared = Compared::Now(Comparison {
+        case.comparison.compared = Compared::Now(Comparison {
             surplus: 1,
             surplus_keys: vec!["/x".into()],
             ..comparison_with_missing_keys(&[], None)
         });
-        case.facts.standby.as_mut().unwrap().saved = 2;
-        case.facts.filtered.as_mut().unwrap().counts = [(Cause::Lease, 20), (Cause::DefaultNamespace, 1)].into();
-        case.outside.as_mut().unwrap().without_profile = vec!["widgets.example.com".into()];
-        case.clocks = vec![ClockFact { server: "etcd e".into(), ahead_ms: 2_600, accuracy_ms: 0 }];
+        case.standby.get_mut().unwrap().saved = 2;
+        case.filtered.get_mut().unwrap().counts = [(Cause::Lease, 20), (Cause::DefaultNamespace, 1)].into();
+        case.outside.get_mut().unwrap().without_profile = vec!["widgets.example.com".into()];
+        case.connections.clocks = vec![ClockFact { server: "etcd e".into(), ahead_ms: 2_600, accuracy_ms: 0 }];
         case.certificates = vec![certificate("--x f", 29)];
-        case.dns.as_mut().unwrap().answers = vec![answer(ServerKind::Resolver, "10.0.0.10", 301)];
+        case.dns.get_mut().unwrap().as_mut().unwrap().answers = vec![answer(ServerKind::Resolver, "10.0.0.10", 301)];
     });
     let open_warnings = |entries: &[String]| {
-        let mut findings = decide_all(&case);
+        let mut findings = check_all(&case);
         // Matching must not depend on the current wording.
         findings.iter_mut().for_each(|finding| finding.evidence.clear());
         apply_reviews(&mut findings, entries);
@@ -744,4 +588,28 @@ fn reviewed_flag_suppresses_warnings_by_id() {
         others.remove(others.iter().position(|open| *open == id).expect(id));
         assert_eq!(open_warnings(&[format!("{check}:{id}")]), others, "{id}");
     }
+}
+
+#[test]
+fn each_lack_in_the_opposite_direction_has_one_warning() {
+    let reverse = |change: fn(&mut ReverseFact)| with(|case| change(case.reverse.get_mut().unwrap()));
+    let without_key = with(|case| {
+        case.copy.signers.get_mut().unwrap().as_mut().unwrap().standby.keys.insert("new".into());
+    });
+    let without_rights = reverse(|fact| {
+        fact.api_rights = known(Some(ApiRights { missing: vec!["list all resources", "run commands"], user: "--x" }));
+    });
+    for (case, expected) in [
+        (reverse(|fact| fact.may_write = known(false)), "etcd-sync-writer"),
+        (without_rights, "list all resources, run commands"),
+        (without_key, "sa.pub"),
+        (reverse(|fact| fact.lacks_dns_addresses = true), "dns-from"),
+    ] {
+        let (level, text) = worst_finding(&case, Check::Reverse);
+        assert!(level == Level::Warn && text.contains(expected) && !text.contains(" | "), "{text}");
+    }
+    let mut unconfigured = reverse(|fact| fact.api_rights = known(None));
+    assert_found(&unconfigured, Check::Reverse, Level::Pass, &["not checked"]);
+    unconfigured.kubernetes.primary = false;
+    assert_found(&unconfigured, Check::Reverse, Level::Pass, &["also suffice"]);
 }

@@ -1,40 +1,40 @@
 //! Warns about keys of etcd's v2 API, which are in a store of their own and are not synchronized.
 
-use etcd_sync_model::findings::{Check, Finding, WarningId};
-use etcd_sync_pair::preflight::FactError;
-use etcd_sync_pair::preflight::reads::read_fact;
+use etcd_sync_core::link::side::Side;
+use etcd_sync_model::findings::{Checked, Report, WarningId};
+use etcd_sync_model::read_error::ReadError;
+use etcd_sync_pair::preflight::sources::members::Member;
+use etcd_sync_pair::read::read_within;
 
+use super::SwitchObservation;
 use super::context::SwitchContext;
-use super::facts::Facts;
 use crate::checks::options::CHECK_TIMEOUT;
 
 /// The releases that can serve the v2 API.
 const RELEASES_WITH_V2: [&str; 2] = ["3.4.", "3.5."];
 
-/// Returns whether the primary has such keys. Kubernetes has none, so only a scope with plain keys is examined.
-pub async fn gather(context: &SwitchContext<'_>) -> Result<bool, FactError> {
-    if context.options.config.scope.plain_prefixes().next().is_none() || context.etcds().await.primary.is_err() {
-        return Ok(false);
+/// Reads whether the primary has such keys.
+pub async fn read(context: &SwitchContext<'_>) -> Result<bool, ReadError> {
+    if context.options.config.scope.plain_prefixes().next().is_none() {
+        return Err(ReadError::Skipped("Kubernetes does not use the v2 API"));
     }
-    let primary = &context.pair.primary;
-    let members = primary.answering_members(CHECK_TIMEOUT).await;
-    let may_serve_v2 = |version: &str| RELEASES_WITH_V2.iter().any(|release| version.starts_with(release));
-    match members.iter().find(|(_, member)| may_serve_v2(&member.version)) {
-        Some((endpoint, _)) => read_fact(CHECK_TIMEOUT, primary.has_v2_keys(endpoint)).await,
+    let members = context.copy().await.members(Side::Primary).await.map_err(|cause| cause.why)?;
+    let may_serve_v2 = |member: &&Member| RELEASES_WITH_V2.iter().any(|release| member.version.starts_with(release));
+    match members.list.iter().find(may_serve_v2) {
+        Some(member) => read_within(CHECK_TIMEOUT, context.pair.primary.has_v2_keys(&member.endpoint)).await,
         None => Ok(false),
     }
 }
 
-pub fn decide(_: &Facts, has_keys: Result<bool, FactError>) -> Vec<Finding> {
-    let check = Check::Filtered;
-    match has_keys {
-        Ok(false) => Vec::new(),
-        Ok(true) => vec![Finding::warn(
-            check,
+pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
+    let what = "whether the primary has keys of the v2 API";
+    let fix = "on a member, run ETCDCTL_API=2 etcdctl ls --recursive. Without --enable-v2, no application uses them";
+    if *report.require_known(&seen.has_v2_keys, WarningId::V2KeysUnknown, what, fix)? {
+        report.warn(
             WarningId::V2Keys.about(&[]),
             "not synchronized: the primary's keys of the v2 API",
             "move their applications to the v3 API. To list the keys, run ETCDCTL_API=2 etcdctl ls --recursive",
-        )],
-        Err(why) => vec![Finding::pass(check, format!("keys of the v2 API were not looked for ({why})"))],
+        );
     }
+    Ok(())
 }

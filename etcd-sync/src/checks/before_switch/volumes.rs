@@ -1,59 +1,90 @@
 //! Checks that each volume has one writer, and that the standby can run pods.
 
-use etcd_sync_model::findings::{Check, Finding, WarningId};
+use std::time::Duration;
+
+use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_model::findings::{Checked, Observed, Report, WarningId};
 use etcd_sync_model::journal::VolumePods;
+use etcd_sync_pair::cluster::reconnect::retry_broken;
 
+use super::SwitchObservation;
 use super::context::SwitchContext;
-use super::facts::Facts;
-use crate::checks::sources::volumes::VolumesFact;
 use crate::kubernetes::volumes::plan::{Cordons, primary_summary, standby_remedy, standby_summary};
+use crate::kubernetes::volumes::reader::VolumeReader;
 
-pub async fn gather(context: &SwitchContext<'_>) -> VolumesFact {
-    context.volumes().await.clone()
+/// The time limit of each read while a failover waits for the result.
+const EMERGENCY_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub struct VolumesFact {
+    /// The pods that use waiting volumes.
+    pub pods: Sides<Observed<VolumePods>>,
+    pub standby_cordons: Observed<Cordons>,
 }
 
-/// Returns nothing about a cluster that does not answer, because other checks report that.
-pub fn decide(facts: &Facts, volumes: VolumesFact) -> Vec<Finding> {
-    if facts.standby.is_err() {
-        return Vec::new();
-    }
-    let mut findings = Vec::new();
-    if facts.primary.is_ok() {
-        findings.extend(primary_pods(&volumes.pods.primary));
-    }
-    findings.extend(standby_pods(&volumes.pods.standby));
-    findings.extend(cordons(&volumes.standby_cordons, facts.kubernetes.standby));
-    findings
+pub async fn read(context @ SwitchContext { options, pair, .. }: &SwitchContext<'_>) -> VolumesFact {
+    let reader = VolumeReader { scope: &options.config.scope, encryption: options.encryption };
+    let limit = if options.is_emergency { EMERGENCY_TIMEOUT } else { options.check_timeout() };
+    let pods = async {
+        let claims = context.read(&[Side::Standby], limit, retry_broken(|| reader.waiting_claims(pair))).await;
+        let read = async |side: Side| {
+            let claims = claims.as_ref().map_err(Clone::clone)?;
+            if claims.pod_directories().is_empty() {
+                return Ok(VolumePods::default());
+            }
+            context.read(&[side], limit, retry_broken(|| reader.pods(pair.etcd(side), claims))).await
+        };
+        let (primary, standby) = tokio::join!(read(Side::Primary), read(Side::Standby));
+        Sides { primary, standby: standby.map(VolumePods::started) }.map(Observed::from)
+    };
+    let cordons = context.read(&[Side::Standby], limit, retry_broken(|| reader.cordons(&pair.standby)));
+    let (pods, cordons) = tokio::join!(pods, cordons);
+    VolumesFact { pods, standby_cordons: cordons.into() }
 }
 
-fn primary_pods(pods: &VolumePods) -> Option<Finding> {
+pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
+    let VolumesFact { pods, standby_cordons } = &seen.volumes;
+    report.require(&seen.standby)?;
+    if !seen.is_primary_down
+        && let Ok(pods) = report.require_or(&pods.primary, |report, _| primary_pods(report, &VolumePods::unknown()))
+    {
+        primary_pods(report, pods);
+    }
+    if let Ok(pods) = report.require_or(&pods.standby, |report, _| standby_pods(report, &VolumePods::unknown())) {
+        standby_pods(report, pods);
+    }
+    let nodes = report.require_or(standby_cordons, |report, _| cordons(report, &Cordons::unknown()))?;
+    if seen.kubernetes.standby || !nodes.incomplete {
+        cordons(report, nodes);
+    }
+    Ok(())
+}
+
+fn primary_pods(report: &mut Report, pods: &VolumePods) {
     if pods.incomplete {
         let fix = "check --encryption-config, and that the primary's etcd user may read pods";
-        let warning = WarningId::PodsUnknown.about(&[&"primary"]);
-        return Some(Finding::warn(Check::Volumes, warning, primary_summary(pods), fix));
+        report.warn(WarningId::PodsUnknown.about(&[&"primary"]), primary_summary(pods), fix);
+    } else if !pods.is_empty() {
+        report.pass(format!("{}. A switchover shows how to stop them", primary_summary(pods)));
     }
-    let evidence = format!("{}. A switchover shows how to stop them", primary_summary(pods));
-    (!pods.is_empty()).then(|| Finding::pass(Check::Volumes, evidence))
 }
 
-fn standby_pods(pods: &VolumePods) -> Option<Finding> {
+fn standby_pods(report: &mut Report, pods: &VolumePods) {
     let id = if pods.pods.is_empty() { WarningId::PodsUnknown } else { WarningId::StandbyPods };
-    let warning = id.about(&[&"standby"]);
-    (!pods.is_empty()).then(|| Finding::warn(Check::Volumes, warning, standby_summary(pods), standby_remedy(pods)))
+    if !pods.is_empty() {
+        report.warn(id.about(&[&"standby"]), standby_summary(pods), standby_remedy(pods));
+    }
 }
 
-fn cordons(nodes: &Cordons, has_kubernetes: bool) -> Option<Finding> {
+fn cordons(report: &mut Report, nodes: &Cordons) {
     if nodes.has_schedulable_node {
-        return None;
+        return;
     }
     if nodes.incomplete {
         let evidence = "the standby's nodes could not be read, so they may all be cordoned";
-        let fix = "check them with kubectl get nodes";
-        return has_kubernetes
-            .then(|| Finding::warn(Check::Volumes, WarningId::CordonsUnknown.about(&[]), evidence, fix));
+        report.warn(WarningId::CordonsUnknown.about(&[]), evidence, "check them with kubectl get nodes");
+    } else if !nodes.cordoned.is_empty() {
+        let evidence = "all nodes of the standby are cordoned, so it cannot start pods after a switch";
+        let fix = format!("on the standby, run: {}", nodes.uncordon_command());
+        report.warn(WarningId::StandbyCordoned.about(&[]), evidence, fix);
     }
-    let evidence = "all nodes of the standby are cordoned, so it cannot start pods after a switch";
-    let fix = format!("on the standby, run: {}", nodes.uncordon_command());
-    let warning = WarningId::StandbyCordoned.about(&[]);
-    (!nodes.cordoned.is_empty()).then(|| Finding::warn(Check::Volumes, warning, evidence, fix))
 }

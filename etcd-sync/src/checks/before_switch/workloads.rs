@@ -6,17 +6,17 @@ use common_etcd::Error;
 use common_text::first;
 use etcd_sync_core::link::holds::name as namespaced_name;
 use etcd_sync_core::link::pods::is_exempt;
+use etcd_sync_core::link::side::Side;
 use etcd_sync_core::object::pod::Pod as StoredPod;
 use etcd_sync_core::scope::pods::PODS;
-use etcd_sync_model::findings::{Check, Finding, Purpose, WarningId};
+use etcd_sync_model::findings::{Checked, Report, WarningId};
+use etcd_sync_model::read_error::ReadError;
 use etcd_sync_model::workloads::Pod;
 use etcd_sync_pair::cluster::read::Scan;
-use etcd_sync_pair::preflight::FactError;
-use etcd_sync_pair::preflight::reads::read_fact;
 use k8s_openapi::api::core::v1::Node;
 
+use super::SwitchObservation;
 use super::context::SwitchContext;
-use super::facts::Facts;
 use crate::kubernetes::placement::nodes::{accepts, allocatable, requests};
 use crate::kubernetes::placement::{Objects, Template};
 
@@ -40,57 +40,36 @@ pub struct WorkloadsFact {
     revisions: HashMap<String, Vec<(String, bool)>>,
 }
 
-/// Returns `None` if there is nothing to compare. A failover reports the real result.
-pub async fn gather(context: &SwitchContext<'_>) -> Option<Result<WorkloadsFact, FactError>> {
-    let SwitchContext { options, pair, .. } = context;
-    let scope = &options.config.scope;
-    let etcds = context.etcds().await;
-    if context.purpose == Purpose::Failover || etcds.primary.is_err() || etcds.standby.is_err() {
-        return None;
-    }
-    let primary = Objects { etcd: &pair.primary, scope, encryption: options.encryption };
-    Some(read_fact(options.check_timeout(), Box::pin(read(primary, Objects { etcd: &pair.standby, ..primary }))).await)
+/// A failover reports the real result instead.
+pub async fn read(
+    context @ SwitchContext { options, pair, .. }: &SwitchContext<'_>,
+) -> Result<WorkloadsFact, ReadError> {
+    context.skip_in_failover()?;
+    let primary = Objects { etcd: &pair.primary, scope: &options.config.scope, encryption: options.encryption };
+    let read = Box::pin(read_objects(primary, Objects { etcd: &pair.standby, ..primary }));
+    context.read(&Side::BOTH, options.check_timeout(), read).await
 }
 
-pub fn decide(_: &Facts, found: Option<Result<WorkloadsFact, FactError>>) -> Vec<Finding> {
-    let fact = match found {
-        Some(Ok(fact)) => fact,
-        Some(Err(why)) => {
-            let evidence = format!("it is not known whether the workloads fit on the standby ({why})");
-            let warning = WarningId::WorkloadsUnknown.about(&[]);
-            return vec![Finding::warn(Check::Workloads, warning, evidence, "run `etcd-sync drill`")];
-        }
-        None => return Vec::new(),
-    };
+pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
+    let what = "whether the workloads fit on the standby";
+    let fact = report.require_known(&seen.workloads, WarningId::WorkloadsUnknown, what, "run `etcd-sync drill`")?;
     // The preflight cannot tell on which of the standby's nodes a DaemonSet should run.
     let placed = || fact.templates.iter().filter(|one| one.workload.kind != "DaemonSet" && !fact.nodes.is_empty());
     let has_node = |template: &&Template| fact.nodes.iter().any(|node| accepts(node, &template.spec));
-    let titles = |templates: &mut dyn Iterator<Item = &Template>| templates.map(|one| one.workload.title()).collect();
-    let lists: [(WarningId, Vec<String>, &str, &str); 3] = [
-        (
-            WarningId::NoNode,
-            titles(&mut placed().filter(|template| !has_node(template))),
-            "no node of the standby has the labels, the taints and the size for",
-            "add or label nodes there",
-        ),
-        (
-            WarningId::HaltedRollout,
-            titles(&mut fact.templates.iter().filter(|template| fact.is_halted(template))),
-            "after a switch, all pods get a revision that is not ready on the primary in",
-            "finish the rollout, or roll it back",
-        ),
-        (
-            WarningId::UnownedPods,
-            fact.unowned.clone(),
-            "pods are not copied, and no controller would create these again:",
-            "give them a Deployment or another controller",
-        ),
-    ];
-    let mut findings = Vec::new();
-    for (id, names, problem, fix) in lists.into_iter().filter(|(_, names, ..)| !names.is_empty()) {
-        let evidence = format!("{problem} {}", first(&names, names.len() as u64, NAMED_MAX));
-        findings.push(Finding::warn(Check::Workloads, id.about(&[&names.join(",")]), evidence, fix));
-    }
+    let mut warn = |id: WarningId, names: Vec<String>, problem: &str, fix: &str| {
+        if !names.is_empty() {
+            let evidence = format!("{problem} {}", first(&names, names.len() as u64, NAMED_MAX));
+            report.warn(id.about(&[&names.join(",")]), evidence, fix);
+        }
+    };
+    let names = placed().filter(|one| !has_node(one)).map(|one| one.workload.title()).collect();
+    let problem = "no node of the standby has the labels, the taints and the size for";
+    warn(WarningId::NoNode, names, problem, "add or label nodes there");
+    let names = fact.templates.iter().filter(|one| fact.is_halted(one)).map(|one| one.workload.title()).collect();
+    let problem = "after a switch, all pods get a revision that is not ready on the primary in";
+    warn(WarningId::HaltedRollout, names, problem, "finish the rollout, or roll it back");
+    let problem = "pods are not copied, and no controller would create these again:";
+    warn(WarningId::UnownedPods, fact.unowned.clone(), problem, "give them a Deployment or another controller");
     for (resource, size, unit) in RESOURCES {
         let of_workload =
             |one: &Template| requests(&one.spec).get(resource).unwrap_or(&0.0) * one.workload.wanted as f64;
@@ -100,10 +79,10 @@ pub fn decide(_: &Facts, found: Option<Result<WorkloadsFact, FactError>>) -> Vec
             let evidence =
                 format!("the workloads request {requested:.1} {unit}, and the standby's nodes have {available:.1}");
             let warning = WarningId::TooFewResources.about(&[&resource]);
-            findings.push(Finding::warn(Check::Workloads, warning, evidence, "add nodes to the standby"));
+            report.warn(warning, evidence, "add nodes to the standby");
         }
     }
-    findings
+    Ok(())
 }
 
 impl WorkloadsFact {
@@ -115,7 +94,7 @@ impl WorkloadsFact {
     }
 }
 
-async fn read(primary: Objects<'_>, standby: Objects<'_>) -> Result<WorkloadsFact, Error> {
+async fn read_objects(primary: Objects<'_>, standby: Objects<'_>) -> Result<WorkloadsFact, Error> {
     let (mut templates, nodes, has_autoscaler) =
         tokio::try_join!(primary.templates(), standby.nodes(), standby.has_autoscaler())?;
     templates.retain(|template| template.workload.reported_ready > 0);

@@ -8,25 +8,28 @@ use axum::http::{Request, StatusCode};
 use common_kms::Encryption;
 use common_kube::ApiServer;
 use common_text::UnixMs;
+use etcd_sync_core::link::side::Side;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::Chunk;
 use etcd_sync_model::compare::check::CheckReport;
 use etcd_sync_model::compare::conflicts::ServedVersions;
+use etcd_sync_model::findings::Observed;
 use etcd_sync_model::findings::comparison::{Compared, Comparison, LastComparison};
+use etcd_sync_model::read_error::ReadError;
 use etcd_sync_pair::compare::exact::{Baseline, CheckError, CompareOptions};
 use etcd_sync_pair::compare::follow::FollowError;
 use etcd_sync_pair::compare::page_boundaries::PageBoundaries;
 use etcd_sync_pair::compare::verdict::remove_arrived;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::preflight::reads::{FactError, ReadFailure, read_fact};
+use etcd_sync_pair::read::read_within;
 use futures_util::future::maybe_done;
 use kube::client::Body;
 use serde_json::Value;
 use tracing::warn;
 
 use super::conflicts::{self, ConflictsFact, Search};
-use super::etcds::Etcds;
+use super::etcds::{Etcds, recorded_comparison};
 use crate::checks::options::{Monitor, SwitchOptions};
 
 /// The timeout for querying the monitor, which answers from memory.
@@ -48,7 +51,7 @@ pub struct ComparisonOutcome {
     pub compared: Compared,
     pub report: Option<CheckReport>,
     pub base: Result<Baseline, FollowError>,
-    pub conflicts: Result<ConflictsFact, ReadFailure>,
+    pub conflicts: Observed<ConflictsFact>,
 }
 
 /// Compares all keys. Falls back to the monitor's last comparison if that fails.
@@ -58,7 +61,7 @@ pub async fn read(
     context: &SwitchOptions<'_>,
     pair: &Pair,
     etcds: impl Future<Output = &Etcds>,
-    served: impl Future<Output = Option<&ServedVersions>>,
+    served: impl Future<Output = Option<ServedVersions>>,
 ) -> ComparisonOutcome {
     let mut on_standby = Box::pin(maybe_done(conflicts::on_standby(context, pair)));
     // A failover expects no answer from the primary, so it searches the standby while it waits for one.
@@ -82,7 +85,7 @@ pub async fn read(
             match compare(pair, &context.config.scope, context.encryption, limit, &inspect).await {
                 Ok((report, base)) => {
                     let compared = Compared::Now(Comparison::of(&report));
-                    let conflicts = conflicts::build_conflict_report(search.end(), served.await);
+                    let conflicts = conflicts::build_conflict_report(search.end(), served.await.as_ref()).into();
                     return ComparisonOutcome { compared, report: Some(report), base, conflicts };
                 }
                 Err(error) => error.to_string(),
@@ -95,12 +98,12 @@ pub async fn read(
                 on_standby.as_mut().await;
                 on_standby.as_mut().take_output().expect("the search has ended")
             }
-            Err(_) => Err(ReadFailure::Failed("the standby does not answer".to_owned())),
+            Err(_) => Err(ReadError::Unreachable(Side::Standby)),
         }
     };
-    let on_record = etcds.standby.as_ref().ok().and_then(|standby| standby.compared.clone());
+    let on_record = etcds.standby.as_ref().ok().and_then(|standby| recorded_comparison(&standby.record));
     let (last, conflicts) = tokio::join!(last_comparison(context, pair, etcds, on_record), conflicts);
-    let conflicts = conflicts::build_conflict_report(conflicts, served.await);
+    let conflicts = conflicts::build_conflict_report(conflicts, served.await.as_ref()).into();
     let base = Err(FollowError::Inconclusive("the preflight could not compare the clusters"));
     ComparisonOutcome { compared: Compared::Failed { why: reason_text, last }, report: None, base, conflicts }
 }
@@ -127,7 +130,7 @@ pub async fn last_comparison(
     };
     if let (LastComparison::Available(comparison), Ok(_)) = (&mut last, &etcds.standby)
         && let Err(error) =
-            read_fact(context.check_timeout(), remove_arrived(&pair.standby, &pair.keys, comparison)).await
+            read_within(context.check_timeout(), remove_arrived(&pair.standby, &pair.keys, comparison)).await
     {
         warn!(%error, "cannot check whether the missed keys have arrived since the last comparison");
     }
@@ -169,8 +172,8 @@ async fn compare(
 }
 
 /// Asks the monitor for its last comparison.
-pub async fn fetch_last_comparison(monitor: &Monitor) -> Result<Comparison, FactError> {
-    read_fact(MONITOR_TIMEOUT, query_monitor(monitor)).await
+pub async fn fetch_last_comparison(monitor: &Monitor) -> Result<Comparison, ReadError> {
+    read_within(MONITOR_TIMEOUT, query_monitor(monitor)).await
 }
 
 /// Requests `/check?last=1`.

@@ -11,11 +11,12 @@ use etcd_sync_core::link::waiting::VOLUMES;
 use etcd_sync_core::scope::content::CRDS;
 use etcd_sync_core::walk::Chunk;
 use etcd_sync_model::compare::conflicts::{ConflictReport, ServedVersions};
+use etcd_sync_model::read_error::ReadError;
 use etcd_sync_pair::SampleTarget;
 use etcd_sync_pair::cluster::sample::read_sample;
 use etcd_sync_pair::copy::plan::Planning;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::preflight::reads::ReadFailure;
+use etcd_sync_pair::read::read_within;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 
 use crate::checks::options::SwitchOptions;
@@ -62,12 +63,12 @@ enum Extent {
 }
 
 /// The result of a conflict search. `Ok(None)` if the scope has no Kubernetes objects.
-pub type SearchOutcome<'a> = Result<Option<FinishedSearch<'a>>, ReadFailure>;
+pub type SearchOutcome<'a> = Result<Option<FinishedSearch<'a>>, ReadError>;
 
 /// A conflict search over the keys that the comparison reads.
 pub struct Search<'a> {
     /// The plan, and the last key that it has seen.
-    state: Result<Option<Mutex<(Planning<'a>, Bytes)>>, ReadFailure>,
+    state: Result<Option<Mutex<(Planning<'a>, Bytes)>>, ReadError>,
 }
 
 impl<'a> Search<'a> {
@@ -84,7 +85,7 @@ impl<'a> Search<'a> {
                 encryption.unwrap_keys(&[primary, standby].concat()).await;
             }
             let record = read_snapshot(&pair.standby, &pair.keys).await?;
-            let planning = Planning::start(config, pair, encryption, &record, ConflictsFact::EXAMPLES).await?;
+            let planning = Planning::start(config, pair, encryption, &record, ConflictsFact::EXAMPLES, None).await?;
             Ok(Mutex::new((planning, Bytes::new())))
         };
         Search { state: run(context, Box::pin(start)).await }
@@ -137,7 +138,7 @@ pub async fn on_standby<'a>(context: &SwitchOptions<'a>, pair: &Pair) -> SearchO
 pub fn build_conflict_report(
     outcome: SearchOutcome<'_>,
     served: Option<&ServedVersions>,
-) -> Result<ConflictsFact, ReadFailure> {
+) -> Result<ConflictsFact, ReadError> {
     let Some(FinishedSearch { mut planning, extent }) = outcome? else { return Ok(ConflictsFact::default()) };
     let mut report = planning.plan.take_conflicts(&planning.scope, served);
     if extent == Extent::EmergencyDirectories {
@@ -150,14 +151,10 @@ pub fn build_conflict_report(
 async fn run<T>(
     context: &SwitchOptions<'_>,
     reads: impl Future<Output = Result<T, Error>>,
-) -> Result<Option<T>, ReadFailure> {
+) -> Result<Option<T>, ReadError> {
     if context.config.scope.kubernetes_prefixes().next().is_none() {
         return Ok(None);
     }
     let limit = if context.is_emergency { EMERGENCY_LIMIT } else { context.check_timeout() };
-    match tokio::time::timeout(limit, reads).await {
-        Ok(Ok(found)) => Ok(Some(found)),
-        Ok(Err(error)) => Err(etcd_sync_pair::preflight::reads::classify_error(&error)),
-        Err(_) => Err(ReadFailure::TimedOut(limit)),
-    }
+    read_within(limit, reads).await.map(Some)
 }

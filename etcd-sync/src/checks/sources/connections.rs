@@ -11,10 +11,10 @@ use common_runtime::pem;
 use etcd_sync_config::Config;
 use etcd_sync_config::certificates::{Certificate, CertificateError, parse};
 use etcd_sync_core::link::side::Side;
+use etcd_sync_model::read_error::ReadError;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::preflight::FactError;
-use etcd_sync_pair::preflight::reads::read_fact;
 use etcd_sync_pair::preflight::sources::api_servers::ApiClients;
+use etcd_sync_pair::read::read_within;
 use futures_util::future::join_all;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
@@ -94,7 +94,7 @@ struct Server {
 pub async fn inspect_all(config: &Config, clusters: &ApiClients, pair: &Pair) -> Inspection {
     // The first connection lists the standby's members. Another check reports a standby that does not answer.
     if !pair.standby.has_answered() {
-        let _ = read_fact(ANSWER_LIMIT, pair.standby.identity()).await;
+        let _ = read_within(ANSWER_LIMIT, pair.standby.identity()).await;
     }
     let mut inspection = Inspection::default();
     for one in join_all(servers(config, clusters, pair).iter().map(inspect)).await {
@@ -198,7 +198,7 @@ fn api_server(side: Side, url: &str, proxy: Option<&Proxy>) -> Option<Server> {
 async fn inspect(server: &Server) -> Inspection {
     let mut inspection = Inspection::default();
     let connected =
-        read_fact(CONNECT_LIMIT, common_net::connect(server.proxy.as_ref(), &server.host, server.port)).await;
+        read_within(CONNECT_LIMIT, common_net::connect(server.proxy.as_ref(), &server.host, server.port)).await;
     if server.is_etcd {
         let host = if server.host.contains(':') { format!("[{}]", server.host) } else { server.host.clone() };
         let address = format!("{host}:{}", server.port);
@@ -215,7 +215,7 @@ async fn inspect(server: &Server) -> Inspection {
     }
     let recorder = Arc::new(CertificateRecorder::new());
     let handshake = match connector(server, &recorder) {
-        Ok((connector, name)) => read_fact(HANDSHAKE_LIMIT, connector.connect(name, stream)).await,
+        Ok((connector, name)) => read_within(HANDSHAKE_LIMIT, connector.connect(name, stream)).await,
         Err(why) => Err(why),
     };
     let presented = std::mem::take(&mut *recorder.presented.lock().unwrap_or_else(PoisonError::into_inner));
@@ -249,7 +249,7 @@ async fn measure_clock_offset(server: &Server, mut stream: impl AsyncRead + Asyn
         }
         std::io::Result::Ok(head)
     };
-    let head = read_fact(ANSWER_LIMIT, query).await.ok()?;
+    let head = read_within(ANSWER_LIMIT, query).await.ok()?;
     let round_trip = began.elapsed();
     let server_time = date(&head)?.duration_since(UNIX_EPOCH).ok()?;
     let local_time = sent_at.duration_since(UNIX_EPOCH).ok()? + round_trip / 2;
@@ -271,8 +271,8 @@ fn date(head: &[u8]) -> Option<SystemTime> {
 fn connector(
     server: &Server,
     recorder: &Arc<CertificateRecorder>,
-) -> Result<(TlsConnector, ServerName<'static>), FactError> {
-    let text = |error: rustls::Error| FactError::Failed(error.to_string());
+) -> Result<(TlsConnector, ServerName<'static>), ReadError> {
+    let text = |error: rustls::Error| ReadError::Failed(error.to_string());
     let builder = ClientConfig::builder_with_provider(Arc::clone(&recorder.provider))
         .with_safe_default_protocol_versions()
         .map_err(text)?
@@ -287,7 +287,7 @@ fn connector(
     };
     let name = server.name.as_deref().unwrap_or(&server.host).to_owned();
     let name = ServerName::try_from(name)
-        .map_err(|_| FactError::Failed("its host is not a valid TLS server name".to_owned()))?;
+        .map_err(|_| ReadError::Failed("its host is not a valid TLS server name".to_owned()))?;
     Ok((TlsConnector::from(Arc::new(config)), name))
 }
 

@@ -3,26 +3,27 @@
 use std::time::Duration;
 
 use common_etcd::{Error, WatchError};
+use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::printable;
-use etcd_sync_core::link::default_namespace::DefaultObjects;
 use etcd_sync_core::link::fact::Fact;
-use etcd_sync_core::link::holds::HoldFault;
-use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::{BadRecord, Checkpoint, Phase, PrimaryContact};
-use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
+use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_model::findings::Purpose;
 use etcd_sync_model::findings::comparison::Comparison;
-use etcd_sync_model::findings::{Purpose, read_back};
+use etcd_sync_model::read_error::ReadError;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::cluster::reconnect::retry_broken;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::preflight::reads::{FactError, read_fact};
+use etcd_sync_pair::read::{read_unless_silent, read_within};
 use etcd_sync_pair::record::links::{other_receiving_links, ranges_of_all_links, standby_links};
 use etcd_sync_pair::record::role::role;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_pair::saved::reverted::saved_data_keys;
+
+use crate::checks::revisions::Revisions;
 
 /// The read timeout, after which the primary counts as down.
 const PRIMARY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,38 +37,15 @@ const STANDBY_TIMEOUT: Duration = Duration::from_secs(120);
 /// The state of both etcd clusters, or the errors from reading it.
 #[derive(Clone)]
 pub struct Etcds {
-    pub standby: Result<StandbyFact, FactError>,
-    pub primary: Result<PrimaryFact, FactError>,
+    pub standby: Result<StandbyFact, ReadError>,
+    pub primary: Result<PrimaryFact, ReadError>,
 }
 
 /// The state of the link in the standby's etcd.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct StandbyFact {
     pub cluster: ClusterId,
-    pub revision: StandbyRevision,
-    pub role: Role,
-    /// `Err` if the stored checkpoint cannot be decoded.
-    pub checkpoint: Result<Option<Checkpoint>, BadRecord>,
-    /// The leader's name and epoch.
-    pub leader: Option<(String, StandbyRevision)>,
-    /// The replicas that wait to become the leader.
-    pub followers: Vec<String>,
-    /// The reason, if replication is paused.
-    pub paused: Option<String>,
-    /// The copied resources that the standby's API server cannot read, with the errors.
-    pub unreadable: Option<String>,
-    /// The API servers that could not be asked to read them.
-    pub unasked_servers: Option<String>,
-    pub paused_kinds: Paused,
-    /// The primary has had an API server.
-    pub needs_api_server: bool,
-    pub hold_fault: Option<HoldFault>,
-    pub default_objects: Fact<DefaultObjects>,
-    pub primary_contact: Option<PrimaryContact>,
-    /// The monitor's last comparison, if it is recorded and still valid.
-    pub compared: Option<Comparison>,
-    /// The ID of an unfinished run. A demotion mark with this ID is expected.
-    pub open_run: Option<String>,
+    pub record: ClusterSnapshot,
     /// The standby's links from other primaries that are still running.
     pub receiving_links: Vec<String>,
     /// The number of values that were saved before they were deleted or overwritten.
@@ -87,33 +65,45 @@ pub struct PrimaryFact {
 
 impl Etcds {
     pub async fn read(pair: &Pair, scope: &Scope, purpose: Purpose) -> Etcds {
-        let give_up = async {
-            tokio::time::sleep(PRIMARY_TIMEOUT).await;
-            if pair.primary.has_answered() && purpose != Purpose::Failover {
-                std::future::pending::<()>().await;
-            }
-        };
-        let primary = async {
-            tokio::select! {
-                biased;
-                read = read_fact(SLOW_PRIMARY_TIMEOUT, retry_broken(|| primary(pair, scope, purpose))) => read,
-                () = give_up => Err(FactError::TimedOut(PRIMARY_TIMEOUT)),
-            }
-        };
-        let (standby, primary) = tokio::join!(read_fact(STANDBY_TIMEOUT, retry_broken(|| standby(pair))), primary);
+        let limit = if purpose == Purpose::Failover { PRIMARY_TIMEOUT } else { SLOW_PRIMARY_TIMEOUT };
+        let read = retry_broken(|| primary(pair, scope, purpose));
+        let primary = read_unless_silent(&pair.primary, PRIMARY_TIMEOUT, limit, read);
+        let (standby, primary) = tokio::join!(read_within(STANDBY_TIMEOUT, retry_broken(|| standby(pair))), primary);
         Etcds { standby, primary }
     }
 
     /// Reads only the standby, because the caller has other evidence that the primary is down.
     pub async fn read_without_primary(pair: &Pair) -> Etcds {
-        let standby = read_fact(STANDBY_TIMEOUT, retry_broken(|| standby(pair))).await;
-        Etcds { standby, primary: Err(FactError::Failed("none of its addresses responds".to_owned())) }
+        let standby = read_within(STANDBY_TIMEOUT, retry_broken(|| standby(pair))).await;
+        Etcds { standby, primary: Err(ReadError::Failed("none of its addresses responds".to_owned())) }
     }
 
     /// The checkpoint, if the link is streaming.
     pub fn streaming(&self) -> Option<&Checkpoint> {
-        let checkpoint = self.standby.as_ref().ok()?.checkpoint.as_ref().ok()?.as_ref()?;
-        (checkpoint.phase == Phase::Streaming).then_some(checkpoint)
+        self.standby.as_ref().ok()?.checkpoint().filter(|checkpoint| checkpoint.phase == Phase::Streaming)
+    }
+}
+
+impl StandbyFact {
+    /// The checkpoint, unless it is absent or cannot be decoded. The check `synchronizer` fails in both cases.
+    pub fn checkpoint(&self) -> Option<&Checkpoint> {
+        if let Fact::Yes { value, .. } = &self.record.checkpoint { Some(value) } else { None }
+    }
+
+    /// The synchronizer's last contact with the primary.
+    pub fn contact_ms(&self) -> Option<UnixMs> {
+        Some(self.record.primary_contact.as_ref()?.at_ms)
+    }
+
+    /// The ID of an unfinished run.
+    pub fn open_run(&self) -> Option<String> {
+        self.record.open_run.as_ref().map(|run| printable(&run.value))
+    }
+
+    /// The revisions of both clusters. If the primary is down, the checkpoint supplies its revision.
+    pub fn revisions(&self, primary: Option<&PrimaryFact>) -> Option<Revisions> {
+        let primary = primary.map(|primary| primary.revision).or_else(|| Some(self.checkpoint()?.revision))?;
+        Some(Revisions { primary, standby: self.record.revision })
     }
 }
 
@@ -125,37 +115,12 @@ async fn standby(pair: &Pair) -> Result<StandbyFact, Error> {
         other_receiving_links(standby, keys),
         saved_data_keys(standby, keys)
     )?;
-    let checkpoint = record.checkpoint.get();
-    let at = checkpoint.as_ref().ok().and_then(Option::as_ref);
-    let compared = recorded_comparison(&record);
+    let at = record.checkpoint.known();
     // Links from the same primary switch together, so only links from other primaries are listed.
-    let is_other_primary = |primary: &ClusterId| at.is_some_and(|at| at.primary != *primary);
+    let is_other_primary = |primary: &ClusterId| at.as_ref().is_some_and(|at| at.primary != *primary);
     let receiving_links =
         receiving.into_iter().filter(|(_, primary)| is_other_primary(primary)).map(|(name, _)| name).collect();
-    let role = record.role();
-    let needs_api_server = record.needs_api_server();
-    let hold_fault = record.current_hold_fault();
-    let mut candidates = record.candidates.into_iter();
-    Ok(StandbyFact {
-        cluster: identity.cluster_id,
-        revision: record.revision,
-        role,
-        checkpoint,
-        leader: candidates.next().map(|leader| (leader.holder, leader.epoch)),
-        followers: candidates.map(|other| other.holder).collect(),
-        paused: record.condition.map(|condition| condition.paused),
-        paused_kinds: record.paused_kinds.clone(),
-        needs_api_server,
-        hold_fault,
-        default_objects: record.default_objects,
-        unreadable: record.read_back.as_ref().and_then(read_back::unreadable),
-        unasked_servers: record.read_back.as_ref().and_then(read_back::unasked),
-        primary_contact: record.primary_contact,
-        compared,
-        open_run: record.open_run.map(|run| printable(&run.value)),
-        receiving_links,
-        saved: saved.len() as u64,
-    })
+    Ok(StandbyFact { cluster: identity.cluster_id, record, receiving_links, saved: saved.len() as u64 })
 }
 
 /// The monitor's last comparison, if it is recorded and still valid.

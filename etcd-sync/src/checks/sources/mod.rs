@@ -4,4 +4,3 @@ pub mod comparison;
 pub mod conflicts;
 pub mod connections;
 pub mod etcds;
-pub mod volumes;

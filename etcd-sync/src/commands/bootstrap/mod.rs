@@ -21,13 +21,14 @@ use etcd_sync_model::findings::refusal;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::copy::start;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::preflight::{Clients, before_copy};
+use etcd_sync_pair::preflight::Clients;
 use etcd_sync_pair::record::links;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_session::SessionRefusal;
 
 use self::flags::BootstrapArgs;
 use self::plan::{BootstrapRefusal, Link, PreflightDecision, evaluate_preflight};
+use crate::checks::before_copy;
 use crate::checks::liveness::evidence::{Liveness, Server};
 use crate::checks::liveness::{PRIMARY_TIMEOUT, probe_addresses, read_addresses};
 use crate::output::findings::text;

@@ -18,13 +18,14 @@ use etcd_sync_pair::copy::{overwrites, start};
 use etcd_sync_pair::guards::pods::namespaces_of_both;
 use etcd_sync_pair::guards::{Guards, holds};
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::preflight::{Clients, CopyReport, apply_reviews, before_copy};
+use etcd_sync_pair::preflight::{Clients, apply_reviews};
 use etcd_sync_pair::record::identity;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_session::{DeletionLimits, Overwrites, SessionRefusal, decide_start};
 
 use self::flags::PlanArgs;
 use self::report::{FirstSync, PlanReport};
+use crate::checks::{CopyReport, before_copy};
 use crate::output::guards::controllers::Controllers;
 use crate::output::{CommandOutcome, CommandReport, Ending, link_status, palette, show, to_json};
 
@@ -77,12 +78,13 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
     }
     let paused = pause_text(Palette::PLAIN);
     let clients = Clients::new(&config, &pair, &encryption, checkpoint.is_none());
-    let CopyReport { mut findings, served, .. } =
+    let CopyReport { mut findings, served } =
         before_copy(clients, false).await.context("the preflight is incomplete")?;
     apply_reviews(&mut findings, &config.reviewed);
     let limit = options.limit;
-    let mut planning =
-        Planning::start(&config, &pair, &encryption, &record, limit).await.context("the plan is incomplete")?;
+    let mut planning = Planning::start(&config, &pair, &encryption, &record, limit, Some(start.own_claims.clone()))
+        .await
+        .context("the plan is incomplete")?;
     planning.scope = Arc::new(Arc::unwrap_or_clone(planning.scope).with_definitions(start.guards.definitions.clone()));
     let mut walk = Walk::new(planning.scope.ranges(), walk_options());
     // The preflight has already unwrapped the KMS data keys of its samples.

@@ -52,7 +52,7 @@ impl Synchronizer {
         settings.checkpoint_interval = settings.checkpoint_interval.min(CHECKPOINT_INTERVAL_MAX);
         let run = RunConfig::embedded(holder, settings, allow_unproved_encryption);
         let (shutdown_guard, stop) = stop.child();
-        let task = tokio::spawn(etcd_sync_daemon::run_embedded(rejoin.config, run, stop)?);
+        let task = tokio::spawn(etcd_sync_daemon::run_embedded(rejoin.config, run, check_copy, stop)?);
         Ok(Synchronizer { task, shutdown_guard })
     }
 

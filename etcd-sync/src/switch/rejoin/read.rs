@@ -14,13 +14,14 @@ use etcd_sync_model::saved::Location;
 use etcd_sync_pair::cluster::read::link_names;
 use etcd_sync_pair::cluster::space::SpaceBudget;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::preflight::{Clients, before_copy};
+use etcd_sync_pair::preflight::Clients;
 use etcd_sync_pair::record::ledgers::{read_recorded_keys, verify_witness};
 use etcd_sync_pair::record::snapshot::read_snapshot;
 
 use super::Rejoin;
 use super::decide::{Changes, PairState};
 use super::plan::{Cluster, Clusters, Differences, History};
+use crate::checks::before_copy;
 use crate::output::site::Site;
 use crate::switch::PreparedRun;
 use crate::switch::journal::Journal;

@@ -63,6 +63,12 @@ async fn quota_of_etcd_3_5_is_read_from_its_metrics_or_given_or_assumed() -> Res
         let plan = run_command(&Vec::from_iter(args)).await?;
         ensure!(plan.contains_text(expected), "{expected}: {plan:?}");
     }
+
+    // Behind such a proxy, the keys of the v2 API cannot be read.
+    let primary = primary.replace("--primary-", "--standby-");
+    let standby = standby.replace("--standby-", "--primary-");
+    let output = run_command(&["preflight", "--all-keys", &primary, &standby].map(String::from)).await?;
+    ensure!(output.contains_text("warn filtered it is not known whether the primary has keys of the v2"), "{output:?}");
     Ok(())
 }
 

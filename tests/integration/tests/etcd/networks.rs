@@ -60,6 +60,9 @@ async fn added_service_cidr_is_a_warning_while_a_copied_service_needs_it() -> Re
 
     standby.put("/registry/servicecidrs/wider", "k8s:enc:aescbc:v1:unknown:value").await?;
     let plan = link.run("plan", &["--verbose"]).await?;
-    ensure!(plan.contains_text("not checked: a ServiceCIDR cannot be decoded"), "{plan:?}");
+    ensure!(
+        plan.contains_text("warn networks the networks check could not run: a ServiceCIDR cannot be decoded"),
+        "{plan:?}"
+    );
     Ok(())
 }

@@ -77,8 +77,12 @@ impl FilteredFact {
         };
         let mut findings: Vec<Finding> = self.counts.iter().map(finding).collect();
         if self.is_outside_denied {
-            findings
-                .push(Finding::pass(check, "keys outside the prefixes were not counted: this user may not read them"));
+            findings.push(Finding::warn(
+                check,
+                WarningId::NotCounted.about(&[]),
+                "keys outside the prefixes were not counted: this user may not read them",
+                "list them as root, or let this user read all keys",
+            ));
         }
         findings.extend(self.other_links.iter().map(|(link, streams)| {
             if *streams {

@@ -146,6 +146,7 @@ named_enum! {
         NotCounted = "not-counted",
         LeasedKeys = "leased-keys",
         V2Keys = "v2-keys",
+        V2KeysUnknown = "v2-keys-unknown",
         DefaultNamespace = "default-namespace",
         DefaultObjects = "default-objects",
         OutsidePrefixes = "outside-prefixes",

@@ -1,10 +1,11 @@
-//! The results of the preflight. Its checks are in `etcd_sync_pair::preflight` and in the program's `checks/`.
+//! The results of the preflight. The list of its checks is in the program's `checks/before_switch/mod.rs`.
 
 pub mod comparison;
 pub mod filtered;
 mod ids;
 pub mod members;
 pub mod read_back;
+mod report;
 mod risks;
 
 use std::fmt::Display;
@@ -14,6 +15,7 @@ use etcd_sync_core::named_enum;
 use serde::{Serialize, Serializer};
 
 pub use self::ids::{Check, WarningId};
+pub use self::report::{Checked, Observed, Report, Unread, Unreadable};
 
 /// Names the safety checks that are skipped if etcd denies Status requests.
 pub const WITHOUT_STATUS: &str = "Its version, size and alarms are not checked, and its Raft log cannot be used to \

@@ -47,23 +47,27 @@ pub fn walk_options() -> WalkOptions {
 
 impl<'a> Planning<'a> {
     /// Reads what the plan must know before its first chunk: the ledger, the primary's CRDs and the primary's names. The plan
-    /// keeps `keys_max` keys of each group.
+    /// keeps `keys_max` keys of each group. The standby's own claims are searched unless `own_claims` has them.
     pub async fn start(
         config: &Config,
         pair: &Pair,
         encryption: &'a Encryption,
         record: &ClusterSnapshot,
         keys_max: usize,
+        own_claims: Option<HashSet<Bytes>>,
     ) -> Result<Planning<'a>, Error> {
         let (mut planning, names) = tokio::try_join!(
-            Planning::without_primary(config, pair, encryption, record, keys_max),
+            Planning::new(config, pair, encryption, record, keys_max),
             names::of_primary(config, pair)
         )?;
         planning.plan.set_primary_names(names);
         let claims =
             OwnClaims { standby: &pair.standby, scope: &config.scope, encryption, record, local: &planning.local };
-        let waiting = Box::pin(claims.waiting(&pair.keys)).await?;
-        planning.plan.set_own_claims(Box::pin(claims.find(&pair.primary, &waiting)).await?);
+        let own_claims = match own_claims {
+            Some(known) => known,
+            None => Box::pin(claims.find(&pair.primary, &Box::pin(claims.waiting(&pair.keys)).await?)).await?,
+        };
+        planning.plan.set_own_claims(own_claims);
         planning.plan.set_platform(workload_clusters::read_pair(pair, &config.scope, encryption).await?);
         let skew =
             SkewReader { pair: pair.clone(), scope: Arc::clone(&planning.scope), encryption: encryption.clone() };
@@ -85,6 +89,21 @@ impl<'a> Planning<'a> {
         record: &ClusterSnapshot,
         keys_max: usize,
     ) -> Result<Planning<'a>, Error> {
+        let mut planning = Planning::new(config, pair, encryption, record, keys_max).await?;
+        let local = &planning.local;
+        let claims = OwnClaims { standby: &pair.standby, scope: &config.scope, encryption, record, local };
+        let waiting = Box::pin(claims.waiting(&pair.keys)).await?;
+        planning.plan.set_own_claims(waiting.intersection(local).cloned().collect());
+        Ok(planning)
+    }
+
+    async fn new(
+        config: &Config,
+        pair: &Pair,
+        encryption: &'a Encryption,
+        record: &ClusterSnapshot,
+        keys_max: usize,
+    ) -> Result<Planning<'a>, Error> {
         let checkpoint = record.checkpoint.known();
         let bounds = checkpoint.as_ref().map(|checkpoint| record.origin_bounds(Some(checkpoint), &config.scope));
         let mut plan = CopyPlan::new(keys_max);
@@ -93,8 +112,6 @@ impl<'a> Planning<'a> {
             plan.set_filtered_owners(filtered_owners(&pair.standby, &pair.keys).await?);
         }
         let local = local_keys(&pair.standby, &pair.keys).await?;
-        let claims = OwnClaims { standby: &pair.standby, scope: &config.scope, encryption, record, local: &local };
-        plan.set_own_claims(Box::pin(claims.waiting(&pair.keys)).await?.intersection(&local).cloned().collect());
         let scope = PodRules::wanted(&config.scope, checkpoint.as_ref()).apply(&config.scope);
         Ok(Planning { plan, scope: Arc::new(scope), encryption, origin_bounds: bounds, local })
     }

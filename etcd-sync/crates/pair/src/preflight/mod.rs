@@ -1,16 +1,36 @@
-//! The checks that run before a copy. The program's checks before a switch share the [reads] and [sources].
-//!
-//! A check is one file in `copy/`, and is registered in that folder's `mod.rs`. Its `gather` function reads the
-//! clusters, and its pure `decide` function turns the result into [findings](etcd_sync_model::findings).
+//! The observation before a copy, and the checks that need no more. The program lists them with all other checks.
 
 pub mod copy;
 mod options;
-pub mod reads;
 pub mod reviewed;
 pub mod sources;
 
-pub use self::copy::{CopyReport, Prober, before_copy, overlap_failure};
+pub use self::copy::links::overlap_failure;
+pub use self::copy::{CopyChecks, CopyObservation, Prober, observe_before_copy};
 pub use self::options::Clients;
-pub use self::reads::FactError;
 pub use self::reviewed::{apply_reviews, is_reviewed};
 pub use self::sources::prefixes::is_plain_pair;
+
+/// Declares a struct of facts, each with the expression that reads it. Its function `read` runs them concurrently.
+#[macro_export]
+macro_rules! observation {
+    (
+        $(#[$meta:meta])*
+        pub struct $name:ident($context:ident: $source:ty) {
+            $($(#[$doc:meta])* $field:ident: $fact:ty = $read:expr,)*
+        }
+    ) => {
+        $(#[$meta])*
+        pub struct $name {
+            $($(#[$doc])* pub $field: $fact,)*
+        }
+
+        impl $name {
+            pub async fn read($context: &$source) -> $name {
+                // Boxed, because an unoptimized build copies futures on the stack.
+                let ($($field,)*) = tokio::join!($(Box::pin(async { $read })),*);
+                $name { $($field: $field.into(),)* }
+            }
+        }
+    };
+}

@@ -2,51 +2,44 @@
 
 use std::collections::BTreeSet;
 
-use etcd_sync_core::link::side::Side;
-use etcd_sync_model::findings::{Check, Finding, WarningId};
+use etcd_sync_model::findings::{Checked, Report, WarningId};
+use etcd_sync_model::read_error::ReadError;
 
-use crate::preflight::sources::members::{Member, Members};
+use super::CopyObservation;
+use crate::preflight::sources::members::Members;
 
-/// Fails if the standby has an alarm. On the primary it is only a warning: reads still work, and the alarm may be the
-/// reason for the switch.
-pub fn decide(members: &Members) -> Vec<Finding> {
-    let alarms = active_alarms(&members.standby);
-    let of_primary = active_alarms(&members.primary);
-    let mut findings = Vec::new();
-    if !of_primary.is_empty() {
-        let evidence = format!("the primary's etcd has raised alarms ({})", of_primary.join(", "));
-        let warning = WarningId::PrimaryAlarm.about(&[&of_primary.join(", ")]);
+/// An alarm on the primary is only a warning: reads still work, and the alarm may be the reason for the switch.
+pub fn check_primary(seen: &CopyObservation, report: &mut Report) -> Checked {
+    let alarms = active_alarms(report.require(&seen.primary_members)?);
+    if !alarms.is_empty() {
+        let evidence = format!("the primary's etcd has raised alarms ({alarms})");
         let fix = "run etcdctl alarm list on the primary. With NOSPACE, it refuses writes";
-        findings.push(Finding::warn(Check::Alarms, warning, evidence, fix));
+        report.warn(WarningId::PrimaryAlarm.about(&[&alarms]), evidence, fix);
     }
-    if alarms.is_empty() {
-        if members.status_denied.contains(&Side::Standby) {
-            let evidence = "it is not known whether the standby's etcd has raised an alarm";
-            let warning = WarningId::AlarmsUnknown.about(&[]);
-            let fix = "run etcdctl alarm list on the standby as root";
-            findings.push(Finding::warn(Check::Alarms, warning, evidence, fix));
-        }
-        if findings.is_empty() {
-            findings.push(Finding::pass(Check::Alarms, "the standby's etcd has raised no alarm"));
-        }
-        return findings;
-    }
-    let is_full = alarms.iter().any(|alarm| alarm.contains("NOSPACE"));
-    let fix = if is_full {
-        "compact it, run etcdctl defrag on every member, then etcdctl alarm disarm; or raise --quota-backend-bytes"
-    } else {
-        "run etcdctl alarm list, read etcd's log, and repair that cluster first"
-    };
-    let evidence = if is_full {
-        "the standby etcd is out of space (alarm NOSPACE) and refuses writes".to_owned()
-    } else {
-        format!("the standby's etcd has raised alarms ({})", alarms.join(", "))
-    };
-    findings.push(Finding::fail(Check::Alarms, evidence, fix));
-    findings
+    Ok(())
 }
 
-fn active_alarms(members: &[Member]) -> Vec<&str> {
-    let alarms: BTreeSet<&str> = members.iter().flat_map(|member| &member.alarms).map(String::as_str).collect();
-    alarms.into_iter().collect()
+pub fn check_standby(seen: &CopyObservation, report: &mut Report) -> Checked {
+    let alarms = active_alarms(report.require_or(&seen.standby_members, |report, cause| {
+        if matches!(cause.why, ReadError::Denied(_)) {
+            let evidence = "it is not known whether the standby's etcd has raised an alarm";
+            report.warn(WarningId::AlarmsUnknown.about(&[]), evidence, "run etcdctl alarm list on the standby as root");
+        }
+    })?);
+    if alarms.contains("NOSPACE") {
+        report.fail(
+            "the standby etcd is out of space (alarm NOSPACE) and refuses writes",
+            "compact it, run etcdctl defrag on every member, then etcdctl alarm disarm; or raise --quota-backend-bytes",
+        );
+    } else if !alarms.is_empty() {
+        let fix = "run etcdctl alarm list, read etcd's log, and repair that cluster first";
+        report.fail(format!("the standby's etcd has raised alarms ({alarms})"), fix);
+    }
+    report.otherwise_pass("the standby's etcd has raised no alarm");
+    Ok(())
+}
+
+fn active_alarms(members: &Members) -> String {
+    let alarms: BTreeSet<&str> = members.list.iter().flat_map(|member| &member.alarms).map(String::as_str).collect();
+    Vec::from_iter(alarms).join(", ")
 }

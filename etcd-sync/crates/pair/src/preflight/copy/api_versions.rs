@@ -2,73 +2,62 @@
 
 use std::collections::BTreeMap;
 
+use etcd_sync_core::link::side::Side;
 use etcd_sync_model::compare::conflicts::CRD_STORAGE_VERSION;
-use etcd_sync_model::findings::{Check, Finding, WarningId};
+use etcd_sync_model::findings::{Checked, Report, WarningId};
 
-use super::context::CopyContext;
-use crate::preflight::sources::api_servers::{self, ApiFact};
+use super::CopyObservation;
+use crate::preflight::sources::api_servers::Discovery;
 use crate::preflight::sources::samples::Sample;
 
 /// Maximum number of resources listed in one finding.
 const NAMED_MAX: usize = 5;
 
-#[derive(Clone, Debug, Default)]
-pub struct Input {
-    pub primary_api: ApiFact,
-    pub standby_api: ApiFact,
-    pub primary_samples: Vec<Sample>,
-}
-
-pub async fn gather(context: &CopyContext<'_>) -> Input {
-    let primary = if context.has_primary { context.clients.api_servers.primary_cluster().await } else { Ok(None) };
-    let (primary_api, standby_api, samples) =
-        tokio::join!(api_servers::read(primary), context.standby_api(), context.samples());
-    Input { primary_api, standby_api: standby_api.clone(), primary_samples: samples.primary.clone() }
-}
-
-pub fn decide(input: &Input) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    for (side, api) in [("primary", &input.primary_api), ("standby", &input.standby_api)] {
-        if let ApiFact::Failed { why, fix } = api {
-            let warning = WarningId::DiscoveryFailed.about(&[&side, &why]);
-            let evidence = format!("the {side}'s API versions cannot be read ({why})");
-            findings.push(Finding::warn(Check::ApiVersions, warning, evidence, fix));
-        }
+pub fn check(seen: &CopyObservation, report: &mut Report) -> Checked {
+    let [primary, standby] =
+        [(Side::Primary, &seen.primary_api), (Side::Standby, &seen.standby_api)].map(|(side, api)| {
+            report.require_or(api, |report, cause| {
+                if let Some(fix) = &cause.fix {
+                    let evidence = format!("the {side}'s API versions cannot be read ({cause})");
+                    report.warn(WarningId::DiscoveryFailed.about(&[&side, cause]), evidence, fix);
+                }
+            })
+        });
+    let standby = standby?;
+    if let Some(standby) = standby {
+        let samples = &report.require(&seen.encryption)?.primary_samples;
+        warn_about_unserved_versions(report, samples, standby);
     }
-    findings.extend(unserved_version_warnings(input));
-    match (version(&input.primary_api), version(&input.standby_api)) {
-        (Some(primary), Some(standby))
-            if parse_major_minor(primary).is_some() && parse_major_minor(primary) == parse_major_minor(standby) =>
-        {
-            findings.push(Finding::pass(Check::ApiVersions, format!("Kubernetes {primary} and {standby}")));
+    match (primary?, standby) {
+        (Some(Discovery { version: primary, .. }), Some(Discovery { version: standby, .. })) => {
+            if parse_major_minor(primary).is_some() && parse_major_minor(primary) == parse_major_minor(standby) {
+                report.pass(format!("Kubernetes {primary} and {standby}"));
+            } else {
+                report.warn(
+                    WarningId::VersionSkew.about(&[primary, standby]),
+                    format!("the primary runs Kubernetes {primary}, but the standby runs {standby}"),
+                    "run the same minor version on both when you can. One version may not be able to read the objects \
+                     that the other stores",
+                );
+            }
         }
-        (Some(primary), Some(standby)) => findings.push(Finding::warn(
-            Check::ApiVersions,
-            WarningId::VersionSkew.about(&[&primary, &standby]),
-            format!("the primary runs Kubernetes {primary}, but the standby runs {standby}"),
-            "run the same minor version on both when you can. One version may not be able to read the objects that \
-             the other stores",
-        )),
-        _ if findings.is_empty() => findings.push(Finding::pass(Check::ApiVersions, "not checked")),
-        _ => {}
+        _ => report.otherwise_pass("not checked"),
     }
-    findings
+    Ok(())
 }
 
 /// Warns about built-in objects that the primary stores in versions that the standby does not serve.
-fn unserved_version_warnings(input: &Input) -> Vec<Finding> {
-    let ApiFact::Answered { version: standby, serves: Some(served) } = &input.standby_api else { return Vec::new() };
+fn warn_about_unserved_versions(report: &mut Report, samples: &[Sample], standby: &Discovery) {
+    let Discovery { version: standby, served } = standby;
     let mut by_version: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for sample in &input.primary_samples {
+    for sample in samples {
         let unknown = |version: &&str| !served.contains(*version) && *version != CRD_STORAGE_VERSION;
         if let Some(version) = sample.api_version.as_deref().filter(unknown) {
-            let resources = by_version.entry(version).or_default();
-            if resources.last() != Some(&sample.resource.as_str()) {
-                resources.push(&sample.resource);
-            }
+            by_version.entry(version).or_default().push(&sample.resource);
         }
     }
-    let warnings = by_version.into_iter().map(|(version, resources)| {
+    for (version, mut resources) in by_version {
+        resources.dedup();
         let more = if resources.len() > NAMED_MAX { ", …" } else { "" };
         let listed_names = resources[..resources.len().min(NAMED_MAX)].join(", ");
         let evidence = format!(
@@ -80,16 +69,7 @@ fn unserved_version_warnings(input: &Input) -> Vec<Finding> {
              Kubernetes, enable that version there, or exclude them with {}",
             rules.join(" ")
         );
-        let warning = WarningId::VersionNotServed.about(&[&listed_names, &more, &version, &standby]);
-        Finding::warn(Check::ApiVersions, warning, evidence, fix)
-    });
-    warnings.collect()
-}
-
-fn version(api: &ApiFact) -> Option<&str> {
-    match api {
-        ApiFact::Answered { version, .. } => Some(version),
-        _ => None,
+        report.warn(WarningId::VersionNotServed.about(&[&listed_names, &more, &version, &standby]), evidence, fix);
     }
 }
 

@@ -10,9 +10,9 @@ use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::platform::{CLUSTERS, Membership, NAMESPACE, PlatformObject, PlatformObjects};
 use etcd_sync_core::scope::rules::Rule;
 use etcd_sync_core::scope::{Decision, Reason, Scope};
-use etcd_sync_model::findings::{Check, Finding, WarningId};
+use etcd_sync_model::findings::{Checked, Report, WarningId};
 
-use super::context::CopyContext;
+use super::CopyObservation;
 use crate::cluster::workload_clusters::{read_cluster, read_ranges};
 use crate::preflight::options::Clients;
 
@@ -35,19 +35,15 @@ pub struct Input {
     needed_on_standby: Vec<Bytes>,
 }
 
-pub async fn gather(context: &CopyContext<'_>) -> Input {
-    context.read(Check::Rules, Box::pin(read(context.clients))).await
-}
-
-pub fn decide(input: &Input) -> Vec<Finding> {
-    let mut findings = Vec::new();
+pub fn check(seen: &CopyObservation, report: &mut Report) -> Checked {
+    let input = report.require(&seen.cluster_api)?;
     if !input.copied_global.is_empty() {
         let evidence = format!(
             "objects of the cluster global would be copied, and would act on the standby's own hosts: {}",
             listed(&input.copied_global)
         );
         let fix = format!("remove the setting that includes them, and use --workload-clusters ({MANUAL})");
-        findings.push(Finding::fail(Check::Rules, evidence, fix));
+        report.fail(evidence, fix);
     }
     for cluster in &input.uncopied_clusters {
         let evidence =
@@ -57,22 +53,22 @@ pub fn decide(input: &Input) -> Vec<Finding> {
         } else {
             format!("set --workload-clusters (with the chart: workload_clusters=true; see {MANUAL})")
         };
-        findings.push(Finding::warn(Check::Rules, WarningId::WorkloadCluster.about(&[&cluster]), evidence, fix));
+        report.warn(WarningId::WorkloadCluster.about(&[&cluster]), evidence, fix);
     }
     // One finding for each object, so that reviewing one does not hide a new one.
     for key in input.without_cluster.iter().map(|key| printable(key)) {
         let evidence = format!("{key} is not copied, because its cluster cannot be determined");
         let fix = "label it with cluster.x-k8s.io/cluster-name, or include or exclude it with a rule";
-        findings.push(Finding::warn(Check::Rules, WarningId::UnknownCluster.about(&[&key]), evidence, fix));
+        report.warn(WarningId::UnknownCluster.about(&[&key]), evidence, fix);
     }
     for key in input.needed_on_standby.iter().map(|key| printable(key)) {
         let evidence = format!(
             "a workload cluster needs {key}, which is not copied because global uses it too or its owner is local"
         );
         let fix = "create it on the standby";
-        findings.push(Finding::warn(Check::Rules, WarningId::SharedObject.about(&[&key]), evidence, fix));
+        report.warn(WarningId::SharedObject.about(&[&key]), evidence, fix);
     }
-    findings
+    Ok(())
 }
 
 fn listed(keys: &[Bytes]) -> String {
@@ -80,7 +76,7 @@ fn listed(keys: &[Bytes]) -> String {
     first(&names, keys.len() as u64, NAMED_MAX)
 }
 
-async fn read(Clients { primary, standby, scope, encryption, .. }: Clients<'_>) -> Result<Input, Error> {
+pub async fn read(Clients { primary, standby, scope, encryption, .. }: Clients<'_>) -> Result<Input, Error> {
     let is_excluded = scope.excluded_namespaces().iter().any(|name| name == NAMESPACE);
     let may_copy = scope.copies_workload_clusters() || !is_excluded || scope.rules().iter().any(Rule::includes);
     let ranges = if may_copy { scope.cluster_api_ranges() } else { scope.ranges_below(CLUSTERS) };

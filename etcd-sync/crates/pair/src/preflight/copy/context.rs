@@ -1,87 +1,108 @@
 //! The clients and shared reads of the checks before a copy.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use common_etcd::Error;
-use etcd_sync_core::link::side::Sides;
-use etcd_sync_model::compare::conflicts::ServedVersions;
-use etcd_sync_model::findings::Check;
-use futures_util::future::BoxFuture;
+use common_kube::Cluster;
+use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_model::findings::Unreadable;
+use etcd_sync_model::read_error::ReadError;
 use tokio::sync::OnceCell;
 
 use crate::preflight::options::Clients;
-use crate::preflight::reads::Reads;
-use crate::preflight::sources::api_servers::{self, ApiFact};
+use crate::preflight::sources::api_servers::{self, Discovery};
 use crate::preflight::sources::members::{self, Members};
 use crate::preflight::sources::prefixes::{self, PrefixFact};
 use crate::preflight::sources::samples::{self, Sample};
+use crate::read::read_within;
 
-/// The checks that need the sampled values.
-const CHECKS_USING_SAMPLES: [Check; 2] = [Check::Encryption, Check::ApiVersions];
+type Shared<T> = OnceCell<Result<T, ReadError>>;
 
-/// Runs each shared read once, when a check first needs it. The futures are boxed to save stack space, because an
-/// unoptimized build copies them on the stack.
+/// Runs each shared read once, when it is first needed.
 pub struct CopyContext<'a> {
     pub clients: Clients<'a>,
     pub allow_unproved_encryption: bool,
-    /// False if the primary is down. No request is sent to it then.
-    pub has_primary: bool,
-    pub reads: Reads,
-    samples: OnceCell<Sides<Vec<Sample>>>,
-    prefixes: OnceCell<(Vec<PrefixFact>, Vec<String>)>,
-    standby_api: OnceCell<ApiFact>,
-    members: OnceCell<Members>,
+    /// No request is sent to a cluster that does not answer.
+    pub answers: Sides<bool>,
+    /// The time limit of each read from etcd.
+    limit: Duration,
+    pub(super) first_error: OnceLock<Error>,
+    samples: Shared<Sides<Vec<Sample>>>,
+    prefixes: Shared<(Vec<PrefixFact>, Vec<String>)>,
+    apis: Sides<OnceCell<Result<Option<Discovery>, Unreadable>>>,
 }
 
 impl<'a> CopyContext<'a> {
-    pub fn new(clients: Clients<'a>, allow_unproved_encryption: bool, has_primary: bool, limit: Duration) -> Self {
+    pub fn new(clients: Clients<'a>, allow_unproved_encryption: bool, answers: Sides<bool>, limit: Duration) -> Self {
         CopyContext {
-            clients: Clients { is_first_sync: clients.is_first_sync && has_primary, ..clients },
+            clients: Clients { is_first_sync: clients.is_first_sync && answers.primary, ..clients },
             allow_unproved_encryption,
-            has_primary,
-            reads: Reads::within(limit),
+            answers,
+            limit,
+            first_error: OnceLock::new(),
             samples: OnceCell::new(),
             prefixes: OnceCell::new(),
-            standby_api: OnceCell::new(),
-            members: OnceCell::new(),
+            apis: Sides::default(),
         }
     }
 
-    /// Runs a read for `check`. Returns the default if the read fails or the primary is down.
-    pub async fn read<T: Default>(&self, check: Check, read: BoxFuture<'_, Result<T, Error>>) -> T {
-        if self.has_primary { self.reads.run(&[check], read).await } else { T::default() }
+    pub fn reach(&self, side: Side) -> Result<(), ReadError> {
+        self.answers.get(side).then_some(()).ok_or(ReadError::Unreachable(side))
     }
 
-    pub async fn samples(&self) -> &Sides<Vec<Sample>> {
-        let read = async {
-            if self.has_primary {
-                Box::pin(samples::read(self.clients)).await
-            } else {
-                Box::pin(samples::read_without_primary(self.clients)).await
-            }
+    /// Runs a read that needs both clusters.
+    pub async fn read<T>(&self, read: impl Future<Output = Result<T, Error>>) -> Result<T, ReadError> {
+        self.reach(Side::Primary)?;
+        self.read_standby(Box::pin(read)).await
+    }
+
+    /// Without the primary, the standby's copies take the place of its values.
+    pub async fn samples(&self) -> Result<&Sides<Vec<Sample>>, ReadError> {
+        let read = || self.read_standby(Box::pin(samples::read(self.clients, self.answers.primary)));
+        self.samples.get_or_init(read).await.as_ref().map_err(Clone::clone)
+    }
+
+    pub async fn prefixes(&self) -> Result<&(Vec<PrefixFact>, Vec<String>), ReadError> {
+        let read = || self.read_standby(Box::pin(prefixes::read(self.clients, self.answers.primary)));
+        self.prefixes.get_or_init(read).await.as_ref().map_err(Clone::clone)
+    }
+
+    /// Whether each etcd may hold Kubernetes data.
+    pub async fn kubernetes(&self) -> Sides<bool> {
+        let Ok((prefixes, _)) = self.prefixes().await else { return Sides { primary: true, standby: true } };
+        Sides {
+            primary: !self.answers.primary || prefixes.iter().any(|prefix| prefix.primary),
+            standby: prefixes.iter().any(|prefix| prefix.standby),
+        }
+    }
+
+    /// The client of an API server. `None` if its address is not set.
+    pub async fn cluster(&self, side: Side) -> Result<Option<Cluster>, Unreadable> {
+        self.reach(side)?;
+        let cluster = match side {
+            Side::Primary => self.clients.api_servers.primary_cluster().await,
+            Side::Standby => self.clients.api_servers.standby_cluster().await,
         };
-        self.samples.get_or_init(|| self.reads.run(&CHECKS_USING_SAMPLES, read)).await
+        cluster.map_err(|error| api_servers::unusable(&error))
     }
 
-    pub async fn prefixes(&self) -> &(Vec<PrefixFact>, Vec<String>) {
-        let read = || Box::pin(prefixes::read(self.clients, self.has_primary));
-        self.prefixes.get_or_init(|| self.reads.run(&[Check::Prefix], read())).await
+    pub async fn api(&self, side: Side) -> Result<Option<Discovery>, Unreadable> {
+        let read = async {
+            let Some(cluster) = self.cluster(side).await? else { return Ok(None) };
+            api_servers::discover(&cluster, side).await.map(Some)
+        };
+        self.apis.get(side).get_or_init(|| Box::pin(read)).await.clone()
     }
 
-    pub async fn standby_api(&self) -> &ApiFact {
-        let read = || Box::pin(async { api_servers::read(self.clients.api_servers.standby_cluster().await).await });
-        self.standby_api.get_or_init(read).await
+    pub async fn members(&self, side: Side) -> Result<Members, Unreadable> {
+        self.reach(side)?;
+        members::read(if side == Side::Primary { self.clients.primary } else { self.clients.standby }, side).await
     }
 
-    pub async fn served(&self) -> Option<ServedVersions> {
-        match self.standby_api().await {
-            ApiFact::Answered { serves, .. } => serves.clone(),
-            ApiFact::NotConfigured | ApiFact::Failed { .. } => None,
-        }
-    }
-
-    pub async fn members(&self) -> Members {
-        let primary = self.has_primary.then_some(self.clients.primary);
-        self.members.get_or_init(|| Box::pin(members::read(primary, self.clients.standby))).await.clone()
+    async fn read_standby<T>(&self, read: impl Future<Output = Result<T, Error>>) -> Result<T, ReadError> {
+        self.reach(Side::Standby)?;
+        let remember = |error: &Error| _ = self.first_error.set(error.clone());
+        read_within(self.limit, async { read.await.inspect_err(remember) }).await
     }
 }

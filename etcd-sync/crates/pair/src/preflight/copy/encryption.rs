@@ -4,11 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common_text::count;
+use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::object::encryption::{EncryptedBy, KeyUse};
-use etcd_sync_model::findings::{Check, Finding, Warning, WarningId};
+use etcd_sync_model::findings::{Check, Checked, Finding, Report, Warning, WarningId};
+use etcd_sync_model::read_error::ReadError;
 
+use super::CopyObservation;
 use super::context::CopyContext;
-use crate::preflight::sources::api_servers::ApiFact;
 use crate::preflight::sources::samples::{Decrypts, Sample};
 
 const SAME_CONFIG: &str = "set --encryption-config to the file that BOTH API servers use. It must hold every key \
@@ -38,20 +40,25 @@ pub enum Probe {
     Created,
 }
 
-pub async fn gather(context: &CopyContext<'_>) -> Input {
-    let (samples, standby_api) = tokio::join!(context.samples(), context.standby_api());
-    let can_probe = context.has_primary && matches!(standby_api, ApiFact::Answered { .. });
-    Input {
+pub async fn read(context: &CopyContext<'_>) -> Result<Input, ReadError> {
+    let (samples, standby_api) = tokio::join!(context.samples(), context.api(Side::Standby));
+    let Sides { primary: primary_samples, standby: standby_samples } = samples?.clone();
+    let can_probe = context.answers.primary && matches!(standby_api, Ok(Some(_)));
+    Ok(Input {
         is_first_sync: context.clients.is_first_sync,
         encryption_config: context.clients.encryption.config.is_some(),
         allow_unproved_encryption: context.allow_unproved_encryption,
-        primary_samples: samples.primary.clone(),
-        standby_samples: samples.standby.clone(),
+        primary_samples,
+        standby_samples,
         probe: if can_probe { Probe::Pending } else { Probe::Impossible },
-    }
+    })
 }
 
-pub fn decide(input: &Input) -> Vec<Finding> {
+pub fn check(seen: &CopyObservation, report: &mut Report) -> Checked {
+    report.require(&seen.encryption).map(|input| report.add(decide(input)))
+}
+
+pub(super) fn decide(input: &Input) -> Vec<Finding> {
     let sampled = count(input.primary_samples.len() as u64, "sampled value");
     let encrypted = |samples: &[Sample]| samples.iter().any(|sample| sample.encrypted_by.is_some());
     let mut findings = if input.encryption_config {

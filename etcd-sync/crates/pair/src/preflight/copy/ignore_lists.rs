@@ -9,9 +9,9 @@ use common_text::{count, encoding, first};
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::object::{config_map, header};
 use etcd_sync_core::scope::platform::{CONFIG_MAPS, NAMESPACE};
-use etcd_sync_model::findings::{Check, Finding, WarningId};
+use etcd_sync_model::findings::{Checked, Report, WarningId};
 
-use super::context::CopyContext;
+use super::CopyObservation;
 use crate::cluster::read::Scan;
 use crate::cluster::workload_clusters::read_both;
 use crate::preflight::options::Clients;
@@ -37,40 +37,33 @@ pub struct IgnoreList {
 /// The lists, by the name of their ConfigMap.
 pub type IgnoreLists = BTreeMap<String, IgnoreList>;
 
-pub async fn gather(context: &CopyContext<'_>) -> IgnoreLists {
-    context.read(Check::Rules, Box::pin(read(context.clients))).await
-}
-
-pub fn decide(lists: &IgnoreLists) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    for (name, IgnoreList { copied, other_entries }) in lists {
+pub fn check(seen: &CopyObservation, report: &mut Report) -> Checked {
+    for (name, IgnoreList { copied, other_entries }) in report.require(&seen.ignore_lists)? {
         let unread = format!("the ConfigMap {NAMESPACE}/{name} is for the vendor's synchronizer, and has no effect");
         if !copied.is_empty() {
             let keys = count(copied.len() as u64, "key");
             let rules = Vec::from_iter(copied.iter().take(RULES_MAX).map(|key| format!("`exclude key={key}`")));
-            findings.push(Finding::warn(
-                Check::Rules,
+            report.warn(
                 WarningId::IgnoreList.about(&[name, &keys]),
                 format!("{unread}. The scope includes {keys} of its list"),
                 format!("add these rules on both clusters: {}", first(&rules, copied.len() as u64, RULES_MAX)),
-            ));
+            );
         }
         for entry in other_entries {
-            findings.push(Finding::warn(
-                Check::Rules,
+            report.warn(
                 WarningId::IgnoreList.about(&[name, entry]),
                 format!("{unread}. It has the entry {entry}"),
                 "write that entry as rules (docs/scope.md#rules)",
-            ));
+            );
         }
         if copied.is_empty() && other_entries.is_empty() {
-            findings.push(Finding::pass(Check::Rules, format!("{unread}. None of its keys is copied")));
+            report.pass(format!("{unread}. None of its keys is copied"));
         }
     }
-    findings
+    Ok(())
 }
 
-async fn read(clients: Clients<'_>) -> Result<IgnoreLists, Error> {
+pub async fn read(clients: Clients<'_>) -> Result<IgnoreLists, Error> {
     let Clients { primary, standby, scope, encryption, .. } = clients;
     let found = tokio::try_join!(read_cluster(clients, primary), read_cluster(clients, standby))?;
     let mut lists = IgnoreLists::new();

@@ -1,9 +1,10 @@
 //! Checks that no other link of the standby writes the same keys.
 
+use common_etcd::Error;
 use etcd_sync_core::link::overlap::Overlap;
-use etcd_sync_model::findings::{Check, Finding};
+use etcd_sync_model::findings::{Check, Checked, Finding, Report};
 
-use super::context::CopyContext;
+use super::CopyObservation;
 use crate::preflight::options::Clients;
 use crate::record::links::{Link, others, overlap};
 
@@ -15,23 +16,19 @@ pub struct Input {
     pub overlap: Option<Overlap>,
 }
 
-pub async fn gather(context: &CopyContext<'_>) -> Input {
-    let Clients { standby, keys, scope, .. } = context.clients;
-    let read = async {
-        let others = others(standby, keys).await?;
-        let overlap = overlap(standby, keys, scope, &others).await?;
-        Ok(Input { links: others.iter().map(Link::text).collect(), overlap })
-    };
-    context.read(Check::Prefix, Box::pin(read)).await
+pub async fn read(Clients { standby, keys, scope, .. }: Clients<'_>) -> Result<Input, Error> {
+    let others = others(standby, keys).await?;
+    let overlap = overlap(standby, keys, scope, &others).await?;
+    Ok(Input { links: others.iter().map(Link::text).collect(), overlap })
 }
 
-pub fn decide(input: &Input) -> Vec<Finding> {
-    let names = input.links.join(", ");
-    match &input.overlap {
-        Some(overlap) => vec![overlap_failure(overlap)],
-        None if names.is_empty() => Vec::new(),
-        None => vec![Finding::pass(Check::Prefix, format!("the standby has other pairs, for other keys: {names}"))],
+pub fn check(seen: &CopyObservation, report: &mut Report) -> Checked {
+    let Input { links, overlap } = report.require(&seen.links)?;
+    report.add(overlap.as_ref().map(overlap_failure));
+    if !links.is_empty() {
+        report.otherwise_pass(format!("the standby has other pairs, for other keys: {}", links.join(", ")));
     }
+    Ok(())
 }
 
 pub fn overlap_failure(Overlap { link, prefix }: &Overlap) -> Finding {

@@ -1,90 +1,73 @@
 //! The checks before a copy, which test whether the two clusters are compatible. They also run before a switch.
 
-mod alarms;
-mod api_versions;
-mod cluster_api;
+pub mod alarms;
+pub mod api_versions;
+pub mod cluster_api;
 mod context;
-mod encryption;
-mod etcd_versions;
-mod ignore_lists;
-mod installers;
-mod links;
-mod networks;
-mod plugins;
-mod prefix;
+pub mod encryption;
+pub mod etcd_versions;
+pub mod ignore_lists;
+pub mod installers;
+pub mod links;
+pub mod networks;
+pub mod plugins;
+pub mod prefix;
 mod probe;
-mod quota;
-mod rules;
+pub mod quota;
+pub mod rules;
 #[cfg(test)]
 mod tests;
-mod tokens;
+pub mod tokens;
 
 use std::time::Duration;
 
 use common_etcd::Error;
-use etcd_sync_model::compare::conflicts::ServedVersions;
-use etcd_sync_model::findings::Finding;
+use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_model::findings::{Finding, Observed};
+use etcd_sync_model::recovery::installers::Installer;
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, join_all};
 
 use super::options::Clients;
+use super::sources::api_servers::Discovery;
+use super::sources::members::Members;
+use super::sources::signer::Signer;
 
 pub use self::context::CopyContext;
-pub use self::links::overlap_failure;
-pub use self::prefix::without_primary as prefix_without_primary;
 pub use self::probe::Prober;
 
-/// Runs all checks concurrently. Register a new check here.
-pub async fn run_checks(context: &CopyContext<'_>) -> Vec<Finding> {
-    let checks = [
-        check(encryption::gather(context), encryption::decide),
-        check(prefix::gather(context), prefix::decide),
-        check(links::gather(context), links::decide),
-        check(rules::gather(context), rules::decide),
-        check(cluster_api::gather(context), cluster_api::decide),
-        check(plugins::gather(context), plugins::decide),
-        check(ignore_lists::gather(context), ignore_lists::decide),
-        check(installers::gather(context), installers::decide),
-        check(api_versions::gather(context), api_versions::decide),
-        check(networks::gather(context), networks::decide),
-        check(tokens::gather(context), tokens::decide),
-        check(context.members(), etcd_versions::decide),
-        check(quota::gather(context), quota::decide),
-        check(context.members(), alarms::decide),
-    ];
-    join_all(checks).await.concat()
-}
-
-fn check<'a, T: 'a>(
-    gather: impl Future<Output = T> + Send + 'a,
-    decide: fn(&T) -> Vec<Finding>,
-) -> BoxFuture<'a, Vec<Finding>> {
-    gather.map(move |input| decide(&input)).boxed()
-}
-
-/// The result of the preflight before a copy.
-pub struct CopyReport {
-    pub findings: Vec<Finding>,
-    /// The versions that the standby's API server serves, if it answered.
-    pub served: Option<ServedVersions>,
-    encryption: encryption::Input,
-}
-
-impl CopyReport {
-    /// Whether the checks ran for a first sync.
-    pub fn is_for_first_sync(&self) -> bool {
-        self.encryption.is_first_sync
+crate::observation! {
+    /// The facts that the checks before a copy use.
+    pub struct CopyObservation(context: CopyContext<'_>) {
+        is_first_sync: bool = context.clients.is_first_sync,
+        encryption: Observed<encryption::Input> = encryption::read(context).await,
+        prefixes: Observed<prefix::Input> = prefix::read(context).await,
+        links: Observed<links::Input> = context.read(links::read(context.clients)).await,
+        rules: Observed<rules::Input> = context.read(rules::read(context.clients)).await,
+        cluster_api: Observed<cluster_api::Input> = context.read(cluster_api::read(context.clients)).await,
+        plugins: Observed<plugins::Plugins> = context.read(plugins::read(context.clients)).await,
+        ignore_lists: Observed<ignore_lists::IgnoreLists> = context.read(ignore_lists::read(context.clients)).await,
+        installers: Observed<Vec<Installer>> = context.read(installers::read(context.clients)).await,
+        /// `None` for an API server whose address is not set.
+        primary_api: Observed<Option<Discovery>> = context.api(Side::Primary).await,
+        standby_api: Observed<Option<Discovery>> = context.api(Side::Standby).await,
+        networks: Observed<networks::Input> = networks::read(context).await,
+        signers: Observed<Option<Sides<Signer>>> = tokens::read(context).await,
+        primary_members: Observed<Members> = context.members(Side::Primary).await,
+        standby_members: Observed<Members> = context.members(Side::Standby).await,
     }
 }
 
-/// Checks both clusters, without an overall timeout. Fails if an etcd cluster cannot be read, but not if a single
-/// member or an API server is unreachable.
-pub async fn before_copy(clients: Clients<'_>, allow_unproved_encryption: bool) -> Result<CopyReport, Error> {
-    let context = CopyContext::new(clients, allow_unproved_encryption, true, Duration::MAX);
-    let report = CopyReport {
-        findings: run_checks(&context).await,
-        served: context.served().await,
-        encryption: encryption::gather(&context).await,
-    };
-    context.reads.failures().first_error.map_or(Ok(report), Err)
+/// Runs those checks of the program's list that apply before a copy.
+pub type CopyChecks = fn(&CopyObservation) -> Vec<Finding>;
+
+/// Reads both clusters, without an overall timeout. Fails if an etcd cluster cannot be read, but not if a single member
+/// or an API server is unreachable.
+pub async fn observe_before_copy(
+    clients: Clients<'_>,
+    allow_unproved_encryption: bool,
+) -> Result<CopyObservation, Error> {
+    let answers = Sides { primary: true, standby: true };
+    let context = CopyContext::new(clients, allow_unproved_encryption, answers, Duration::MAX);
+    let observation = CopyObservation::read(&context).boxed().await;
+    context.first_error.into_inner().map_or(Ok(observation), Err)
 }

@@ -7,10 +7,10 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::scope::content;
 use etcd_sync_core::scope::platform::is_global_plugin;
-use etcd_sync_model::findings::{Check, Finding, WarningId};
+use etcd_sync_model::findings::{Checked, Report, WarningId};
 use futures_util::future::try_join;
 
-use super::context::CopyContext;
+use super::CopyObservation;
 use crate::cluster::read::Scan;
 use crate::preflight::options::Clients;
 
@@ -25,26 +25,28 @@ const PAGE: i64 = 200;
 /// The names of the plugins of each cluster.
 pub type Plugins = Sides<BTreeSet<String>>;
 
-pub async fn gather(context: &CopyContext<'_>) -> Plugins {
-    let clients = context.clients;
-    let read_both = async move {
-        let (primary, standby) = try_join(read(clients, clients.primary), read(clients, clients.standby)).await?;
-        Ok(Sides { primary, standby })
-    };
-    context.read(Check::Rules, Box::pin(read_both)).await
+pub async fn read(clients: Clients<'_>) -> Result<Plugins, Error> {
+    let (primary, standby) = try_join(list(clients, clients.primary), list(clients, clients.standby)).await?;
+    Ok(Sides { primary, standby })
 }
 
-pub fn decide(Sides { primary, standby }: &Plugins) -> Vec<Finding> {
-    let finding = |plugin: &String, has: &str, lacks: &str| {
-        let evidence = format!("only the {has}'s cluster global has the plugin {plugin}, and plugins are not copied");
-        let fix = format!("install it on the {lacks} too");
-        Finding::warn(Check::Rules, WarningId::Plugin.about(&[plugin]), evidence, fix)
-    };
-    let only_primary = primary.difference(standby).map(|plugin| finding(plugin, "primary", "standby"));
-    only_primary.chain(standby.difference(primary).map(|plugin| finding(plugin, "standby", "primary"))).collect()
+pub fn check(seen: &CopyObservation, report: &mut Report) -> Checked {
+    let plugins = report.require(&seen.plugins)?;
+    for (side, own) in plugins.each() {
+        for plugin in own.difference(plugins.get(side.other())) {
+            let evidence =
+                format!("only the {side}'s cluster global has the plugin {plugin}, and plugins are not copied");
+            report.warn(
+                WarningId::Plugin.about(&[plugin]),
+                evidence,
+                format!("install it on the {} too", side.other()),
+            );
+        }
+    }
+    Ok(())
 }
 
-async fn read(Clients { scope, encryption, .. }: Clients<'_>, etcd: &Etcd) -> Result<BTreeSet<String>, Error> {
+async fn list(Clients { scope, encryption, .. }: Clients<'_>, etcd: &Etcd) -> Result<BTreeSet<String>, Error> {
     let name = |stored| {
         let header = content::header(&encryption.keyring, &stored).filter(is_global_plugin)?;
         Some(printable(header.label(MODULE_LABEL).unwrap_or(&header.name).as_bytes()))

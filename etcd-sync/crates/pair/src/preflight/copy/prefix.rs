@@ -6,8 +6,10 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::findings::{Check, Finding, WarningId};
+use etcd_sync_model::findings::{Checked, Level, Report, WarningId};
+use etcd_sync_model::read_error::ReadError;
 
+use super::CopyObservation;
 use super::context::CopyContext;
 use crate::cluster::distribution;
 use crate::cluster::prefixes::{holds_usual_kubernetes, other_prefixes};
@@ -28,75 +30,65 @@ pub struct Input {
     pub distribution_key: Option<String>,
 }
 
-pub async fn gather(context: &CopyContext<'_>) -> Input {
+pub async fn read(context: &CopyContext<'_>) -> Result<Input, ReadError> {
     let Clients { primary, standby, scope, .. } = context.clients;
-    let plain_key_scan =
-        context.read(Check::Prefix, Box::pin(find_kubernetes_as_plain_keys(Sides { primary, standby }, scope)));
-    let own_key_scan = context.read(Check::Prefix, Box::pin(find_distribution_key(standby, scope)));
-    let ((prefixes, others), kubernetes_as_plain_keys, distribution_key) =
-        tokio::join!(context.prefixes(), plain_key_scan, own_key_scan);
-    Input { prefixes: prefixes.clone(), other_prefixes: others.clone(), kubernetes_as_plain_keys, distribution_key }
+    let (prefixes, as_plain_keys, distribution_key) = tokio::join!(
+        context.prefixes(),
+        context.read(Box::pin(find_kubernetes_as_plain_keys(Sides { primary, standby }, scope))),
+        context.read(Box::pin(find_distribution_key(standby, scope)))
+    );
+    let (prefixes, other_prefixes) = prefixes?.clone();
+    Ok(Input {
+        prefixes,
+        other_prefixes,
+        kubernetes_as_plain_keys: as_plain_keys?,
+        distribution_key: distribution_key?,
+    })
 }
 
-pub fn decide(input: &Input) -> Vec<Finding> {
-    let mut findings = Vec::new();
+pub fn check(seen: &CopyObservation, report: &mut Report) -> Checked {
+    let input = report.require_or(&seen.prefixes, |report, cause| {
+        if cause.why == ReadError::Unreachable(Side::Primary) {
+            let evidence = format!("the primary's prefixes are not known: {cause}");
+            let fix = "the synchronizer checked them before its first sync. See its log for the result";
+            report.expected_in_failover(Level::Warn, WarningId::PrefixesUnknown.about(&[cause]), evidence, fix);
+        }
+    })?;
     for side in &input.kubernetes_as_plain_keys {
-        findings.push(Finding::fail(
-            Check::Prefix,
+        report.fail(
             format!(
                 "the {side}'s etcd holds Kubernetes data, which --all-keys and --plain-prefix / would treat as \
                  plain keys"
             ),
             "use --prefix for Kubernetes, and --plain-prefix for each other program",
-        ));
+        );
     }
     if let Some(key) = &input.distribution_key {
-        findings.push(Finding::fail(
-            Check::Prefix,
-            format!("{key} is in scope, but the standby's servers keep their own CAs or addresses there"),
-            "remove the --plain-prefix that includes this key",
-        ));
+        let evidence = format!("{key} is in scope, but the standby's servers keep their own CAs or addresses there");
+        report.fail(evidence, "remove the --plain-prefix that includes this key");
     }
-    for fact in input.prefixes.iter().filter(|fact| fact.primary && !fact.standby) {
-        let prefix = &fact.prefix;
-        findings.push(if input.other_prefixes.is_empty() {
-            Finding::warn(
-                Check::Prefix,
-                WarningId::NoKubernetesData.about(&[&prefix]),
+    let others = input.other_prefixes.join(", ");
+    for PrefixFact { prefix, .. } in input.prefixes.iter().filter(|fact| fact.primary && !fact.standby) {
+        if others.is_empty() {
+            report.warn(
+                WarningId::NoKubernetesData.about(&[prefix]),
                 format!("the standby's etcd holds no Kubernetes data, but the primary's does (below {prefix})"),
                 "start the standby's API server first, or check --standby-endpoints",
-            )
+            );
         } else {
-            Finding::fail(
-                Check::Prefix,
-                format!(
-                    "the primary stores its Kubernetes data below {prefix}, but the standby below {}",
-                    input.other_prefixes.join(", ")
-                ),
+            report.fail(
+                format!("the primary stores its Kubernetes data below {prefix}, but the standby below {others}"),
                 "the standby's API server would not see the copied objects. Rebuild the standby with the primary's \
                  --etcd-prefix, or check --standby-endpoints",
-            )
-        });
+            );
+        }
     }
-    if findings.is_empty() {
-        let both = input.prefixes.iter().filter(|fact| fact.primary).map(|fact| fact.prefix.as_str());
-        let both: Vec<&str> = both.collect();
-        findings.push(Finding::pass(
-            Check::Prefix,
-            if both.is_empty() {
-                "the primary holds no Kubernetes data below the configured prefixes".to_owned()
-            } else {
-                format!("both clusters store Kubernetes data below {}", both.join(", "))
-            },
-        ));
+    let both = Vec::from_iter(input.prefixes.iter().filter(|fact| fact.primary).map(|fact| fact.prefix.as_str()));
+    if both.is_empty() {
+        report.otherwise_pass("the primary holds no Kubernetes data below the configured prefixes");
     }
-    findings
-}
-
-pub fn without_primary(reason: &str) -> Finding {
-    let evidence = format!("the primary's prefixes are not known: the primary does not answer ({reason})");
-    let fix = "the synchronizer checked them before its first sync. See its log for the result";
-    Finding::warn(Check::Prefix, WarningId::PrefixesUnknown.about(&[&reason]), evidence, fix)
+    report.otherwise_pass(format!("both clusters store Kubernetes data below {}", both.join(", ")));
+    Ok(())
 }
 
 /// The sides that hold Kubernetes data, if the scope would treat that as plain keys.

@@ -3,21 +3,20 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use common_kube::{Cluster, Error};
 use etcd_sync_config::ApiServers;
-use etcd_sync_model::findings::Check;
+use etcd_sync_model::read_error::ReadError;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use kube::api::{DeleteParams, ObjectMeta, PostParams};
 use tokio::time::Instant;
 
-use super::CopyReport;
-use super::encryption::{Probe, decide, lacks_proof};
+use super::CopyObservation;
+use super::encryption::{Probe, lacks_proof};
 use crate::preflight::options::Clients;
-use crate::preflight::reads::{FactError, read_fact};
 use crate::preflight::sources::samples::{Sample, sample};
+use crate::read::read_within;
 
 /// The API request timeout, so that a hung server cannot block replication.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -31,19 +30,29 @@ const PROBE: &str = "etcd-sync-encryption-probe";
 /// Creates the test Secret, and caches the result.
 #[derive(Debug, Default)]
 pub struct Prober {
-    last: Option<(Instant, Result<Sample, FactError>)>,
+    last: Option<(Instant, Result<Sample, ReadError>)>,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum ProbeError {
+    #[error(transparent)]
+    Api(#[from] Error),
+    #[error(transparent)]
+    Etcd(#[from] common_etcd::Error),
+    #[error("the address of the standby's API server is not set")]
+    NoAddress,
+    #[error("the test Secret did not appear in the standby's etcd, so this API server belongs to another cluster")]
+    NotStored,
 }
 
 impl Prober {
-    /// Repeats the encryption check with a test Secret, if the samples gave no proof.
-    pub async fn recheck_with_test_secret(&mut self, clients: Clients<'_>, report: &mut CopyReport) {
-        let input = &mut report.encryption;
-        if input.probe != Probe::Pending || !lacks_proof(input) {
-            return;
-        }
+    /// Adds a test Secret to the standby's samples, if they give no proof.
+    pub async fn add_test_secret(&mut self, clients: Clients<'_>, seen: &mut CopyObservation) {
+        let input = seen.encryption.get_mut().filter(|input| input.probe == Probe::Pending && lacks_proof(input));
+        let Some(input) = input else { return };
         let result = match self.last.take().filter(|(at, _)| at.elapsed() < INTERVAL) {
             Some(last) => last,
-            None => (Instant::now(), read_fact(TIMEOUT, probe(clients, &namespace(clients.api_servers))).await),
+            None => (Instant::now(), read_within(TIMEOUT, probe(clients, &namespace(clients.api_servers))).await),
         };
         match self.last.insert(result).1.clone() {
             Ok(sample) => {
@@ -52,8 +61,6 @@ impl Prober {
             }
             Err(why) => input.probe = Probe::Failed(why.to_string()),
         }
-        report.findings.retain(|finding| finding.check != Check::Encryption);
-        report.findings.splice(..0, decide(input));
     }
 }
 
@@ -67,24 +74,21 @@ fn namespace(servers: &ApiServers) -> String {
         .unwrap_or_else(|| "kube-system".to_owned())
 }
 
-async fn probe(clients: Clients<'_>, namespace: &str) -> Result<Sample> {
-    let cluster = clients.api_servers.standby_cluster().await?;
-    let cluster = cluster.context("the address of the standby's API server is not set")?;
-    let stored = with_probe(&cluster, namespace, read_stored(clients, namespace)).await;
-    stored?
+async fn probe(clients: Clients<'_>, namespace: &str) -> Result<Sample, ProbeError> {
+    let cluster = clients.api_servers.standby_cluster().await?.ok_or(ProbeError::NoAddress)?;
+    with_probe(&cluster, namespace, read_stored(clients, namespace)).await?
 }
 
 /// Reads the test Secret from the standby's etcd.
-async fn read_stored(clients: Clients<'_>, namespace: &str) -> Result<Sample> {
+async fn read_stored(clients: Clients<'_>, namespace: &str) -> Result<Sample, ProbeError> {
     for prefix in clients.scope.kubernetes_prefixes() {
-        let key = Bytes::from(format!("{prefix}secrets/{namespace}/{}", PROBE));
+        let key = Bytes::from(format!("{prefix}secrets/{namespace}/{PROBE}"));
         if let Some(kv) = clients.standby.get(&key).await?.0 {
             clients.encryption.unwrap_keys(std::slice::from_ref(&kv)).await;
-            return sample(prefix, &kv, true, clients.encryption)
-                .context("the test Secret's key is not that of a Kubernetes object");
+            return sample(prefix, &kv, true, clients.encryption).ok_or(ProbeError::NotStored);
         }
     }
-    bail!("the test Secret did not appear in the standby's etcd, so this API server belongs to another cluster")
+    Err(ProbeError::NotStored)
 }
 
 /// Creates an empty Secret, awaits `inspect`, and deletes the Secret.

@@ -4,17 +4,17 @@ use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, NAMESPACES};
-use etcd_sync_model::findings::{Check, Finding, WarningId};
+use etcd_sync_model::findings::{Check, Checked, Finding, Report, WarningId};
 use futures_util::future::try_join_all;
 
-use super::context::CopyContext;
+use super::CopyObservation;
 use crate::cluster::read::has_any;
 use crate::copy::rules::unmatched_rules;
 use crate::preflight::options::Clients;
 
 #[derive(Clone, Debug, Default)]
 pub struct Input {
-    /// The rules that match nothing on the primary. `None` if there are no rules, or they were not checked.
+    /// The rules that match nothing on the primary. `None` if there are no rules.
     pub ineffective_rules: Option<Vec<String>>,
     /// The other settings that have no effect, with their values.
     pub ineffective_settings: Vec<(Setting, String)>,
@@ -28,32 +28,27 @@ pub enum Setting {
     Defer,
 }
 
-pub async fn gather(context: &CopyContext<'_>) -> Input {
-    let clients = context.clients;
-    let (ineffective_rules, ineffective_settings) = tokio::join!(
-        context.read(Check::Rules, Box::pin(find_ineffective_rules(clients))),
-        context.read(Check::Rules, Box::pin(find_ineffective_settings(clients.primary, clients.scope)))
-    );
-    Input { ineffective_rules, ineffective_settings }
+pub async fn read(Clients { primary, scope, .. }: Clients<'_>) -> Result<Input, Error> {
+    let rules =
+        async { if scope.rules().is_empty() { Ok(None) } else { unmatched_rules(primary, scope).await.map(Some) } };
+    let (ineffective_rules, ineffective_settings) = tokio::try_join!(rules, find_ineffective_settings(primary, scope))?;
+    Ok(Input { ineffective_rules, ineffective_settings })
 }
 
-pub fn decide(input: &Input) -> Vec<Finding> {
-    let rules = input.ineffective_rules.iter().flat_map(|idle| rule_findings(idle));
-    rules.chain(input.ineffective_settings.iter().map(setting_warning)).collect()
-}
-
-fn rule_findings(idle: &[String]) -> Vec<Finding> {
-    if idle.is_empty() {
-        return vec![Finding::pass(Check::Rules, "each --rule matches keys of the primary")];
-    }
-    let finding = |rule: &String| {
+pub fn check(seen: &CopyObservation, report: &mut Report) -> Checked {
+    let input = report.require(&seen.rules)?;
+    for rule in input.ineffective_rules.iter().flatten() {
         let fix = "check its names with kubectl get, and check whether an earlier rule matches first. If a key is \
                    cluster-local, `etcd-sync plan --explain KEY` names the rule that includes it. Remove the rule if \
                    you do not need it";
-        let warning = WarningId::UnusedRule.about(&[&rule]);
-        Finding::warn(Check::Rules, warning, format!("this rule matches nothing on the primary: {rule}"), fix)
-    };
-    idle.iter().map(finding).collect()
+        let evidence = format!("this rule matches nothing on the primary: {rule}");
+        report.warn(WarningId::UnusedRule.about(&[rule]), evidence, fix);
+    }
+    if input.ineffective_rules.is_some() {
+        report.otherwise_pass("each --rule matches keys of the primary");
+    }
+    report.add(input.ineffective_settings.iter().map(setting_warning));
+    Ok(())
 }
 
 fn setting_warning((setting, value): &(Setting, String)) -> Finding {
@@ -67,13 +62,6 @@ fn setting_warning((setting, value): &(Setting, String)) -> Finding {
     };
     let evidence = format!("{flag} {value} has no effect: {reason}");
     Finding::warn(Check::Rules, id.about(&[value]), evidence, "correct the setting, or remove it")
-}
-
-async fn find_ineffective_rules(clients: Clients<'_>) -> Result<Option<Vec<String>>, Error> {
-    if clients.scope.rules().is_empty() {
-        return Ok(None);
-    }
-    unmatched_rules(clients.primary, clients.scope).await.map(Some)
 }
 
 async fn find_ineffective_settings(primary: &Etcd, scope: &Scope) -> Result<Vec<(Setting, String)>, Error> {
@@ -106,23 +94,4 @@ async fn find_ineffective_settings(primary: &Etcd, scope: &Scope) -> Result<Vec<
     let found = try_join_all(searches).await?;
     let idle = settings.into_iter().zip(found).filter(|(_, found)| !found).map(|(setting, _)| setting);
     Ok(absent.into_iter().chain(idle).collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use etcd_sync_model::findings::Level;
-
-    use super::*;
-
-    #[test]
-    fn warns_only_about_scope_rules_that_match_no_keys() {
-        let levels = |idle: Option<&[&str]>| {
-            let ineffective_rules = idle.map(|rules| rules.iter().map(|rule| (*rule).to_owned()).collect());
-            let findings = decide(&Input { ineffective_rules, ..Input::default() });
-            findings.iter().map(|finding| finding.level).collect::<Vec<_>>()
-        };
-        assert_eq!(levels(None), []);
-        assert_eq!(levels(Some(&[])), [Level::Pass]);
-        assert_eq!(levels(Some(&["exclude a", "exclude b"])), [Level::Warn, Level::Warn]);
-    }
 }

@@ -1,14 +1,9 @@
 use std::collections::BTreeSet;
 
-use common_etcd::Quota;
 use etcd_sync_core::object::encryption::{EncryptedBy, KeyUse};
 use etcd_sync_model::findings::{Check, Finding, Level, refusal};
 
 use super::encryption::{self, Probe, lacks_proof};
-use super::{alarms, api_versions, etcd_versions, links, networks, prefix, quota, rules, tokens};
-use crate::preflight::sources::api_servers::ApiFact;
-use crate::preflight::sources::members::{Member, Members};
-use crate::preflight::sources::prefixes::PrefixFact;
 use crate::preflight::sources::samples::{Decrypts, Sample};
 
 fn sample(resource: &str, name: &str, encrypted_by: Option<(&str, &str)>) -> Sample {
@@ -71,27 +66,6 @@ fn encryption(config: bool, primary: &[Sample], standby: &[Sample]) -> (Level, S
         ..Default::default()
     };
     worst(encryption::decide(&facts), Check::Encryption)
-}
-
-#[test]
-fn empty_inputs_pass_every_check() {
-    let findings = [
-        encryption::decide(&Default::default()),
-        prefix::decide(&Default::default()),
-        links::decide(&Default::default()),
-        rules::decide(&Default::default()),
-        api_versions::decide(&Default::default()),
-        networks::decide(&Default::default()),
-        tokens::decide(&Default::default()),
-        etcd_versions::decide(&Default::default()),
-        quota::decide(&Default::default()),
-        alarms::decide(&Default::default()),
-    ]
-    .concat();
-    assert!(findings.iter().all(|finding| finding.level == Level::Pass), "{findings:?}");
-    assert_eq!(refusal(&findings), None);
-    let names: BTreeSet<&str> = findings.iter().map(|finding| finding.check.name()).collect();
-    assert_eq!(names.len(), 6);
 }
 
 #[test]
@@ -239,123 +213,4 @@ fn undecryptable_values_give_one_finding_per_resource() {
     assert!(failed[1].evidence.contains("secrets/a/1") && failed[1].evidence.contains("and 1 more of secrets"));
     let refusal = refusal(&findings).unwrap();
     assert!(refusal.contains("configmaps/a/1") && refusal.contains(". Also: "), "{refusal}");
-}
-
-#[test]
-fn different_prefixes_fail_and_an_empty_standby_warns() {
-    let decide = |primary, standby, others: &[&str]| {
-        let facts = prefix::Input {
-            prefixes: vec![PrefixFact { prefix: "/registry/".into(), primary, standby }],
-            other_prefixes: others.iter().map(|&other| other.to_owned()).collect(),
-            ..Default::default()
-        };
-        worst(prefix::decide(&facts), Check::Prefix)
-    };
-    assert_eq!(decide(true, true, &["/other/"]).0, Level::Pass);
-    assert_eq!(decide(false, false, &["/other/"]).0, Level::Pass);
-    assert_eq!(decide(true, false, &[]).0, Level::Warn);
-    let (level, text) = decide(true, false, &["/kubernetes.io/"]);
-    assert!(level == Level::Fail && text.contains("/kubernetes.io/") && text.contains("--etcd-prefix"), "{text}");
-}
-
-fn api(version: &str, serves: Option<&[&str]>) -> ApiFact {
-    let serves = serves.map(|serves| serves.iter().map(|&version| version.to_owned()).collect());
-    ApiFact::Answered { version: version.into(), serves }
-}
-
-fn versions(primary: ApiFact, standby: ApiFact, stored: &[(&str, &str)]) -> (Level, String) {
-    let samples = stored.iter().map(|(resource, version)| {
-        let version = Some((*version).to_owned());
-        Sample { api_version: version, ..sample(resource, "a", None) }
-    });
-    let samples = samples.collect();
-    worst(
-        api_versions::decide(&api_versions::Input {
-            primary_api: primary,
-            standby_api: standby,
-            primary_samples: samples,
-        }),
-        Check::ApiVersions,
-    )
-}
-
-#[test]
-fn service_networks_are_reported_only_if_they_differ() {
-    let found = |primary: &[&str], standby: &[&str]| {
-        let to_strings = |addresses: &[&str]| addresses.iter().map(|&address| address.to_owned()).collect();
-        let first_addresses = [to_strings(primary), to_strings(standby)];
-        networks::decide(&networks::Input::Read { first_addresses, missing: Vec::new() })
-            .into_iter()
-            .find(|finding| finding.check == Check::Networks)
-            .map(|finding| finding.evidence)
-    };
-    assert_eq!(found(&["10.96.0.1"], &["10.96.0.1"]), None);
-    assert_eq!(found(&["10.96.0.1"], &[]), None, "it is not known");
-    let evidence = found(&["10.96.0.1", "fd00::1"], &["10.4.0.1"]).unwrap();
-    assert!(evidence.contains("10.96.0.1 and fd00::1") && evidence.contains("10.4.0.1"), "{evidence}");
-}
-
-#[test]
-fn version_skew_and_unserved_versions_warn() {
-    let old = Some(&["v1", "apps/v1"][..]);
-    let new = Some(&["v1", "apps/v1", "apps/v2"][..]);
-    let failed = || ApiFact::Failed { why: "refused".into(), fix: "check the token".into() };
-    let stored = [("secrets", "v1"), ("deployments", "apps/v2")];
-    assert_eq!(versions(ApiFact::NotConfigured, ApiFact::NotConfigured, &stored).1, "not checked");
-    assert_eq!(versions(failed(), ApiFact::NotConfigured, &stored).0, Level::Warn);
-    assert_eq!(versions(api("v1.34.4", old), api("v1.34.1+k3s1", old), &stored[..1]).0, Level::Pass);
-    assert_eq!(versions(api("v1.34.4", old), api("v1.36.3", new), &stored[..1]).0, Level::Warn);
-    let (level, text) = versions(api("v1.34.4", new), api("v1.34.4", old), &stored);
-    assert!(level == Level::Warn && text.contains("deployments as apps/v2") && text.contains("are paused"), "{text}");
-    assert!(text.contains("--rule 'exclude deployments'") && !text.contains("secrets"), "{text}");
-    assert_eq!(versions(api("v1.34.4", old), api("v1.34.4", old), &stored).0, Level::Warn);
-    // Every API server stores CRDs in this version, and none serves it.
-    let crds = [("apiextensions.k8s.io/customresourcedefinitions", "apiextensions.k8s.io/v1beta1")];
-    assert_eq!(versions(ApiFact::NotConfigured, api("v1.34.4", old), &crds).0, Level::Pass);
-    assert_eq!(versions(ApiFact::NotConfigured, api("v1.34.4", None), &stored).1, "not checked");
-    assert_eq!(versions(api("nonsense", None), api("nonsense", None), &[]).0, Level::Warn);
-}
-
-fn member(in_use: i64) -> Member {
-    Member { endpoint: "http://a:1".into(), version_warning: None, in_use_bytes: in_use << 20, alarms: Vec::new() }
-}
-
-#[test]
-fn quota_fails_only_if_the_data_cannot_fit() {
-    let known = |mebibytes: i64| Some(Quota { bytes: mebibytes << 20, is_assumed: false });
-    let quota = |is_first_sync, primary, standby, standby_quota| {
-        let (primary, standby) = (vec![member(primary)], vec![member(standby)]);
-        let members = Members { primary, standby, standby_quota, ..Members::default() };
-        worst(quota::decide(&quota::Input { is_first_sync, members }), Check::Quota)
-    };
-    assert_eq!(quota(true, 100, 100, known(2048)).0, Level::Pass);
-    assert_eq!(quota(true, 1900, 200, known(2048)).0, Level::Warn);
-    assert_eq!(quota(true, 1900, 200, known(8192)).0, Level::Pass);
-    let (level, text) = quota(true, 3000, 200, known(2048));
-    assert!(level == Level::Fail && text.contains("3000 MiB") && text.contains("--quota-backend-bytes"), "{text}");
-    assert_eq!(quota(false, 3000, 200, known(2048)).0, Level::Warn);
-    let (level, text) = quota(true, 3000, 200, Some(Quota { bytes: 2 << 30, is_assumed: true }));
-    assert!(level == Level::Fail && text.contains("(assumed) 2048 MiB") && text.contains("give etcd-sync"), "{text}");
-    assert_eq!(quota(true, 3000, 200, None).0, Level::Pass);
-}
-
-#[test]
-fn standby_alarms_fail_while_primary_alarms_and_version_bugs_warn() {
-    let check_with_member = |change: fn(&mut Member)| {
-        let mut bad = member(1);
-        change(&mut bad);
-        Members { primary: vec![member(1)], standby: vec![member(1), bad], ..Default::default() }
-    };
-    let nospace_result = check_with_member(|member| member.alarms = vec!["memberID:1 alarm:NOSPACE ".into()]);
-    let (level, text) = worst(alarms::decide(&nospace_result), Check::Alarms);
-    assert!(level == Level::Fail && text.contains("etcdctl alarm disarm"), "{text}");
-    let corrupt = check_with_member(|member| member.alarms = vec!["memberID:1 alarm:CORRUPT ".into()]);
-    let (level, text) = worst(alarms::decide(&corrupt), Check::Alarms);
-    assert!(level == Level::Fail && text.contains("CORRUPT"), "{text}");
-    let left = Members { primary: nospace_result.standby.clone(), ..Default::default() };
-    let (level, text) = worst(alarms::decide(&left), Check::Alarms);
-    assert!(level == Level::Warn && text.contains("the primary's etcd has raised alarms"), "{text}");
-    let old = check_with_member(|member| member.version_warning = Some("has bugs".into()));
-    let (level, text) = worst(etcd_versions::decide(&old), Check::EtcdVersions);
-    assert!(level == Level::Warn && text.contains("standby member http://a:1: has bugs"), "{text}");
 }

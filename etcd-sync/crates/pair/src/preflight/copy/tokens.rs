@@ -1,26 +1,30 @@
 //! Checks that the standby accepts the service account tokens that the primary issued.
 
-use etcd_sync_model::findings::{Check, Finding, WarningId};
+use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_model::findings::{Checked, Report, Unreadable, WarningId};
 
+use super::CopyObservation;
 use super::context::CopyContext;
-use crate::preflight::sources::api_servers::ClientResult;
 use crate::preflight::sources::signer::{self, Signer};
 
-/// Reads the OpenID documents of both API servers.
-pub async fn gather(context: &CopyContext<'_>) -> [Option<Signer>; 2] {
-    if !context.has_primary {
-        return [None, None];
-    }
-    let servers = context.clients.api_servers;
-    let ask = async |cluster: ClientResult| signer::read(&cluster.ok()??).await;
-    let primary = async { ask(servers.primary_cluster().await).await };
-    let standby = async { ask(servers.standby_cluster().await).await };
-    tokio::join!(primary, standby).into()
+/// Reads the OpenID documents. Returns `None` unless both API servers are configured, and publish them.
+pub async fn read(context: &CopyContext<'_>) -> Result<Option<Sides<Signer>>, Unreadable> {
+    let (signers, primary, standby) =
+        tokio::join!(Box::pin(read_signers(context)), context.api(Side::Primary), context.api(Side::Standby));
+    // The check `api-versions` reports an API server that does not answer.
+    primary.and(standby).map_err(Unreadable::reported)?;
+    signers
 }
 
-/// Returns no finding unless both API servers publish their signing keys.
-pub fn decide(signers: &[Option<Signer>; 2]) -> Vec<Finding> {
-    let [Some(primary), Some(standby)] = signers else { return Vec::new() };
+async fn read_signers(context: &CopyContext<'_>) -> Result<Option<Sides<Signer>>, Unreadable> {
+    let Some(primary) = context.cluster(Side::Primary).await? else { return Ok(None) };
+    let Some(standby) = context.cluster(Side::Standby).await? else { return Ok(None) };
+    let (primary, standby) = tokio::try_join!(signer::read(&primary), signer::read(&standby))?;
+    Ok(primary.zip(standby).map(|(primary, standby)| Sides { primary, standby }))
+}
+
+pub fn check(seen: &CopyObservation, report: &mut Report) -> Checked {
+    let Some(Sides { primary, standby }) = report.require(&seen.signers)? else { return Ok(()) };
     let (id, problem, fix) = if !primary.keys.is_subset(&standby.keys) {
         (
             WarningId::MissingSigningKey,
@@ -38,9 +42,10 @@ pub fn decide(signers: &[Option<Signer>; 2]) -> Vec<Finding> {
             ),
         )
     } else {
-        return vec![Finding::pass(Check::Tokens, "the standby has the primary's signing keys and its issuer")];
+        report.pass("the standby has the primary's signing keys and its issuer");
+        return Ok(());
     };
-    let warning = id.about(&[]);
     let evidence = format!("service account tokens will get 401 after a switch, because the standby {problem}");
-    vec![Finding::warn(Check::Tokens, warning, evidence, fix)]
+    report.warn(id.about(&[]), evidence, fix);
+    Ok(())
 }

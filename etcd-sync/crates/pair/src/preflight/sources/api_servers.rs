@@ -1,19 +1,18 @@
 //! Reads the version and discovery data of an API server.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use anyhow::Result;
 use common_kube::{Access, Cluster, Error as ClusterError};
 use common_net::tls_error;
 use common_text::causes;
 use etcd_sync_core::link::side::{Direction, Side, Sides};
+use etcd_sync_model::findings::Unreadable;
+use etcd_sync_model::read_error::ReadError;
 use kube::Client;
 
 use crate::api_server::TIMEOUT;
-
-/// The remedy if no client can be built from the flags and files.
-pub const UNUSABLE_REMEDY: &str = "fix the named file, or use another one. If no CA file is set, the system's CA \
-                            certificates are used";
+use crate::read::read_within;
 
 /// The API server clients, which all checks share.
 pub type ApiClients = Sides<ClientResult>;
@@ -23,48 +22,42 @@ pub type ClientResult = Result<Option<Cluster>, ClusterError>;
 
 /// The version and discovery data of an API server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum ApiFact {
-    /// No address is configured.
-    #[default]
-    NotConfigured,
-    Failed {
-        why: String,
-        fix: String,
-    },
-    Answered {
-        /// Such as `v1.34.4`.
-        version: String,
-        /// Every served `apiVersion`. `None` if discovery failed.
-        serves: Option<BTreeSet<String>>,
-    },
+pub struct Discovery {
+    /// Such as `v1.34.4`.
+    pub version: String,
+    /// Every served `apiVersion`. Only the standby's are read.
+    pub served: BTreeSet<String>,
 }
 
-/// Reads the Kubernetes version and the served API versions.
-pub async fn read(cluster: ClientResult) -> ApiFact {
-    let cluster = match cluster {
-        Ok(Some(cluster)) => cluster,
-        Ok(None) => return ApiFact::NotConfigured,
-        Err(error) => return ApiFact::Failed { why: error.to_string(), fix: UNUSABLE_REMEDY.to_owned() },
-    };
-    let result = tokio::time::timeout(TIMEOUT, discover(&cluster)).await;
-    match result.unwrap_or_else(|_| Err(anyhow::anyhow!("no answer within {TIMEOUT:?}"))) {
-        Ok(fact) => fact,
-        Err(error) => {
-            let access = cluster.access();
-            ApiFact::Failed {
-                why: format!("{}: {}", access.url(), causes(error.as_ref())),
-                fix: remedy(access, &error),
-            }
-        }
-    }
-}
-
-async fn discover(cluster: &Cluster) -> Result<ApiFact> {
+pub async fn discover(cluster: &Cluster, side: Side) -> Result<Discovery, Unreadable> {
     let client = cluster.client();
-    let version = client.apiserver_version().await?.git_version;
-    // `/version` is public, but discovery needs authentication.
-    let served_versions = served(&client).await.ok();
-    Ok(ApiFact::Answered { version, serves: served_versions })
+    let read = async {
+        let version = client.apiserver_version().await?.git_version;
+        let served = if side == Side::Standby { served(&client).await? } else { BTreeSet::new() };
+        Ok(Discovery { version, served })
+    };
+    query(cluster, TIMEOUT, read).await
+}
+
+/// Sends requests to an API server. A failure has the server's address and a remedy.
+pub async fn query<T>(
+    cluster: &Cluster,
+    limit: Duration,
+    requests: impl Future<Output = Result<T, kube::Error>>,
+) -> Result<T, Unreadable> {
+    let access = cluster.access();
+    let (why, fix) = match read_within(limit, async { Ok::<_, ReadError>(requests.await) }).await {
+        Ok(Ok(answer)) => return Ok(answer),
+        Ok(Err(error)) => (causes(&error), remedy(access, Some(&error))),
+        Err(timeout) => (timeout.to_string(), remedy(access, None)),
+    };
+    Err(Unreadable::with_fix(ReadError::Failed(format!("{}: {why}", access.url())), fix))
+}
+
+/// Describes a client that cannot be built from the flags and files.
+pub fn unusable(error: &ClusterError) -> Unreadable {
+    let fix = "fix the named file, or use another one. If no CA file is set, the system's CA certificates are used";
+    Unreadable::with_fix(ReadError::Failed(error.to_string()), fix)
 }
 
 async fn served(client: &Client) -> Result<BTreeSet<String>, kube::Error> {
@@ -110,12 +103,11 @@ pub fn address_flags(direction: Direction, role: Side) -> &'static str {
 }
 
 /// The remedy for a failed request to an API server.
-pub fn remedy(access: &Access, error: &anyhow::Error) -> String {
+fn remedy(access: &Access, error: Option<&kube::Error>) -> String {
     let AccessSettings { address, token, cacert } = AccessSettings::of(access);
-    let refused = matches!(error.downcast_ref::<kube::Error>(), Some(kube::Error::Api(status)) if matches!(status.code, 401 | 403));
-    if refused {
+    if matches!(error, Some(kube::Error::Api(status)) if matches!(status.code, 401 | 403)) {
         format!("check {token}: the API server rejects the credentials")
-    } else if tls_error::is_server_certificate_refused(error.as_ref()) {
+    } else if error.is_some_and(|error| tls_error::is_server_certificate_refused(error)) {
         format!(
             "check {cacert}. The CA must have signed the server's certificate, and that certificate must be valid \
              for this address"

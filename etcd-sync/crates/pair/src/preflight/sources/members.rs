@@ -2,58 +2,55 @@
 
 use std::time::Duration;
 
-use common_etcd::{Etcd, MemberStatus, Quota, version_warning};
-use etcd_sync_core::link::side::{Side, Sides};
+use common_etcd::{Etcd, MemberStatus, Quota};
+use etcd_sync_core::link::side::Side;
+use etcd_sync_model::findings::Unreadable;
+use etcd_sync_model::read_error::ReadError;
 
-/// The timeout of a member's Status request.
-const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
-/// The timeout of a second attempt, if no member answered the first.
-const STATUS_RETRY_TIMEOUT: Duration = Duration::from_secs(4);
+use crate::cluster::space::statuses_and_quotas;
 
-/// The members that answered.
+/// The timeouts of a member's Status request, and of a second attempt if no member answered the first.
+const STATUS_TIMEOUTS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(4)];
+
+/// The members of one cluster that answered. There is at least one.
 #[derive(Clone, Debug, Default)]
 pub struct Members {
-    pub primary: Vec<Member>,
-    pub standby: Vec<Member>,
-    /// The standby's smallest quota, because one full member stops writes in the whole cluster.
-    pub standby_quota: Option<Quota>,
-    /// The clusters that deny Status requests to this user.
-    pub status_denied: Vec<Side>,
+    pub list: Vec<Member>,
+    /// The smallest quota, because one full member stops writes in the whole cluster. Only the standby's is read.
+    pub quota: Option<Quota>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     pub endpoint: String,
-    /// Known problems of the member's etcd version.
-    pub version_warning: Option<String>,
+    pub version: String,
     pub in_use_bytes: i64,
     pub alarms: Vec<String>,
 }
 
-pub async fn read(primary: Option<&Etcd>, standby: &Etcd) -> Members {
-    let (of_primary, of_standby) = tokio::join!(async { Some(statuses(primary?).await) }, statuses(standby));
-    let denied = Sides { primary: primary.is_some_and(Etcd::denies_status), standby: standby.denies_status() };
-    let quotas = standby.quotas(of_standby.clone()).await;
-    Members {
-        primary: of_primary.into_iter().flatten().map(member).collect(),
-        standby: of_standby.into_iter().map(member).collect(),
-        standby_quota: quotas.iter().map(|member| member.quota).min_by_key(|quota| quota.bytes),
-        status_denied: Side::BOTH.into_iter().filter(|side| *denied.get(*side)).collect(),
+pub async fn read(etcd: &Etcd, side: Side) -> Result<Members, Unreadable> {
+    for timeout in STATUS_TIMEOUTS {
+        let (statuses, quotas) = match side {
+            Side::Primary => (etcd.answering_members(timeout).await, Vec::new()),
+            Side::Standby => statuses_and_quotas(etcd, timeout).await,
+        };
+        if !statuses.is_empty() {
+            let quota = quotas.iter().map(|member| member.quota).min_by_key(|quota| quota.bytes);
+            return Ok(Members { list: statuses.into_iter().map(member).collect(), quota });
+        }
+        if etcd.denies_status() {
+            // The check `etcd-versions` reports this.
+            let denial = format!("the {side}'s etcd denies its status to this user");
+            return Err(Unreadable::reported(ReadError::Denied(denial)));
+        }
     }
-}
-
-async fn statuses(etcd: &Etcd) -> Vec<(String, MemberStatus)> {
-    let answers = etcd.answering_members(STATUS_TIMEOUT).await;
-    if answers.is_empty() && !etcd.denies_status() {
-        return etcd.answering_members(STATUS_RETRY_TIMEOUT).await;
-    }
-    answers
+    Err(ReadError::Failed(format!("no member of the {side} has answered the request for its status")).into())
 }
 
 fn member((endpoint, status): (String, MemberStatus)) -> Member {
     Member {
         endpoint,
-        version_warning: version_warning(&status.version),
+        version: status.version,
         in_use_bytes: status.db_size_in_use_bytes,
         // Keep only alarms, which stay until they are disarmed. Other errors, such as "no leader", are transient.
         alarms: status.errors.into_iter().filter(|error| error.contains("alarm:")).collect(),

@@ -43,43 +43,27 @@ pub enum Decrypts {
     Unknown(String),
 }
 
-/// Samples the primary's values in scope, and the standby's own values.
-pub async fn read(clients: Clients<'_>) -> Result<Sides<Vec<Sample>>, Error> {
+/// Samples the primary's values in scope, and the standby's own values. Without `has_primary`, the standby's copies take
+/// the place of the primary's values.
+pub async fn read(clients: Clients<'_>, has_primary: bool) -> Result<Sides<Vec<Sample>>, Error> {
     let Clients { primary, standby, scope, encryption, .. } = clients;
+    let source = if has_primary { primary } else { standby };
     let mut samples = Sides::<Vec<Sample>>::default();
     // Copied values are no evidence of the standby's own configuration.
     let own = |kv: &KeyValue| clients.is_first_sync || !scope.in_scope(&kv.key);
     let wanted = if clients.is_first_sync { SampleTarget::Any } else { SampleTarget::OutOfScope };
     for prefix in scope.kubernetes_prefixes() {
         let (of_primary, of_standby) = tokio::try_join!(
-            read_sample(primary, prefix, scope, SampleTarget::InScope),
+            read_sample(source, prefix, scope, SampleTarget::InScope),
             read_sample(standby, prefix, scope, wanted)
         )?;
         tokio::join!(encryption.unwrap_keys(&of_primary), encryption.unwrap_keys(&of_standby));
         let in_scope = of_primary.iter().filter(|kv| scope.in_scope(&kv.key) && kv.lease == 0);
         samples.primary.extend(in_scope.filter_map(|kv| sample(prefix, kv, true, encryption)));
-        samples.standby.extend(of_standby.iter().filter_map(|kv| sample(prefix, kv, own(kv), encryption)));
+        let of_standby = of_standby.iter().filter(|kv| has_primary || own(kv));
+        samples.standby.extend(of_standby.filter_map(|kv| sample(prefix, kv, own(kv), encryption)));
     }
     Ok(samples)
-}
-
-/// Like [`read`], but uses the standby's copies instead of the primary's values.
-pub async fn read_without_primary(clients: Clients<'_>) -> Result<Sides<Vec<Sample>>, Error> {
-    let Clients { standby, scope, encryption, .. } = clients;
-    let mut copies = Vec::new();
-    let mut own = Vec::new();
-    for prefix in scope.kubernetes_prefixes() {
-        let (in_scope, out_of_scope) = tokio::try_join!(
-            read_sample(standby, prefix, scope, SampleTarget::InScope),
-            read_sample(standby, prefix, scope, SampleTarget::OutOfScope)
-        )?;
-        tokio::join!(encryption.unwrap_keys(&in_scope), encryption.unwrap_keys(&out_of_scope));
-        let copied = in_scope.iter().filter(|kv| scope.in_scope(&kv.key));
-        copies.extend(copied.filter_map(|kv| sample(prefix, kv, true, encryption)));
-        let others = out_of_scope.iter().filter(|kv| !scope.in_scope(&kv.key));
-        own.extend(others.filter_map(|kv| sample(prefix, kv, true, encryption)));
-    }
-    Ok(Sides { primary: copies, standby: own })
 }
 
 pub fn sample(prefix: &str, kv: &KeyValue, own: bool, encryption: &Encryption) -> Option<Sample> {
