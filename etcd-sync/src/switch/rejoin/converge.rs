@@ -20,6 +20,7 @@ use tracing::info;
 use super::Rejoin;
 use super::flags::RejoinOptions;
 use super::plan::FinalComparison;
+use crate::checks::check_copy;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
