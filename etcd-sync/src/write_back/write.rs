@@ -1,6 +1,7 @@
 //! The fence of a restore: a key is written only if it and the cluster's role are unchanged since the plan.
 
 use std::cell::RefCell;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use common_etcd::{Error, WriteError};
@@ -10,11 +11,15 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::families::Item;
 use etcd_sync_pair::cluster::space::SpaceBudget;
 use etcd_sync_pair::write_back::{
-    Collected, Fence, Sent, Write, WriteBackError, WriteOutcome, Writer, put_if_unchanged,
+    Fence, ROUNDS_MAX, SETTLE_TIME, Sent, Write, WriteBackError, WriteOutcome, Writer, put_if_unchanged,
 };
+use futures_util::TryStreamExt;
 
 use super::destination::Destination;
 use super::plan::{State, WriteBackPlan};
+
+/// The time between two readings of the restored dependents.
+const SETTLE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Writes the planned items, and records the result in their states.
 pub async fn write(
@@ -31,7 +36,7 @@ pub async fn write(
     let writer = Writer { etcd, scope, items: &items, fence: &fence, space: Some(space) };
     let written = async {
         writer.write(&planned).await?;
-        writer.settle().await
+        settle(&writer).await
     };
     written.await.map_err(|error| match (destination, error.downcast_ref()) {
         (
@@ -41,6 +46,41 @@ pub async fn write(
             .context("the primary's etcd user may not write. Pass --primary-user or --primary-cert of one that may"),
         _ => error.context("the restore did not finish; run the command again to restore the remaining objects"),
     })
+}
+
+/// Watches the restored dependents for a while, and writes those again that disappear. The garbage collector may still
+/// treat their owner as deleted, and on a standby the synchronizer does not repair local keys.
+async fn settle(writer: &Writer<'_, Restore<'_>>) -> Result<()> {
+    let Restore { scope, keyring, plan, .. } = writer.fence;
+    let mut stable_since = Instant::now();
+    let mut rounds = 0;
+    loop {
+        let is_watched = |index: &usize| plan.borrow().items[*index].may_be_collected();
+        let dependents = Vec::from_iter((0..writer.items.len()).filter(is_watched));
+        if dependents.is_empty() || stable_since.elapsed() > SETTLE_TIME {
+            return Ok(());
+        }
+        tokio::time::sleep(SETTLE_INTERVAL).await;
+        let mut values = writer.etcd.get_many(dependents.iter().map(|&index| writer.items[index].key.clone()), 0);
+        let mut collected = Vec::new();
+        for &index in &dependents {
+            let found = values.try_next().await?.flatten();
+            let item = &mut plan.borrow_mut().items[index];
+            item.state = match found {
+                Some(found) => item.state_if_found(scope, keyring, &found),
+                None if rounds == ROUNDS_MAX => State::Vanished,
+                None => State::ToRestore,
+            };
+            collected.extend(item.is_planned().then_some(index));
+        }
+        if !collected.is_empty() {
+            let keys = collected.len();
+            tracing::warn!(keys, "restored keys were deleted, probably by the garbage collector: restoring them again");
+            writer.write(&collected).await?;
+            stable_since = Instant::now();
+            rounds += 1;
+        }
+    }
 }
 
 struct Restore<'a> {
@@ -78,28 +118,11 @@ impl Fence for Restore<'_> {
     fn record(&self, index: usize, outcome: WriteOutcome) {
         let item = &mut self.plan.borrow_mut().items[index];
         match outcome {
-            WriteOutcome::Written => item.state = item.written_state(),
+            WriteOutcome::Written if item.current.is_none() => item.state = State::Restored,
+            WriteOutcome::Written => item.state = State::Reverted,
             // Controllers may have written the object's status since the plan.
             WriteOutcome::Changed(Some(found)) if item.is_reverted_to(self.scope, &found) => item.current = Some(found),
             WriteOutcome::Changed(_) => self.changed.borrow_mut().push(index),
         }
-    }
-}
-
-impl Collected for Restore<'_> {
-    fn dependents(&self) -> Vec<usize> {
-        let items = &self.plan.borrow().items;
-        (0..items.len())
-            .filter(|&index| items[index].state == State::Restored && items[index].may_have_owners())
-            .collect()
-    }
-
-    fn on_found(&self, index: usize, found: &KeyValue) {
-        let item = &mut self.plan.borrow_mut().items[index];
-        item.state = item.state_if_found(self.scope, self.keyring, found);
-    }
-
-    fn on_collected(&self, index: usize, is_final: bool) {
-        self.plan.borrow_mut().items[index].state = if is_final { State::Vanished } else { State::ToRestore };
     }
 }

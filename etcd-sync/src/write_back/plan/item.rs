@@ -186,9 +186,9 @@ impl Item {
         self.snapshot?.adjustment
     }
 
-    /// Whether the garbage collector could delete the object again.
-    pub fn may_have_owners(&self) -> bool {
-        self.has_owners() || self.is_undecryptable
+    /// Whether the garbage collector could delete the restored object again.
+    pub fn may_be_collected(&self) -> bool {
+        self.state == State::Restored && (self.has_owners() || self.is_undecryptable)
     }
 
     /// Whether the item is a reverted edit, and `found` is the value of the repair apart from its status.
@@ -211,11 +211,6 @@ impl Item {
             Some((now, _)) if now.deleting => State::Vanished,
             _ => State::Restored,
         }
-    }
-
-    /// The state after the earlier value was written.
-    pub fn written_state(&self) -> State {
-        if self.current.is_none() { State::Restored } else { State::Reverted }
     }
 }
 

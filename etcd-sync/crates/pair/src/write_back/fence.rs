@@ -64,18 +64,6 @@ pub trait Fence {
     }
 }
 
-/// A fence whose command does not read the cluster's history, and so must watch its own keys for the garbage collector.
-pub trait Collected: Fence {
-    /// The written items that have owners.
-    fn dependents(&self) -> Vec<usize>;
-
-    /// Records the present value of a dependent.
-    fn on_found(&self, _index: usize, _found: &KeyValue) {}
-
-    /// Records that a dependent was deleted again. Unless `is_final`, the item is wanted once more.
-    fn on_collected(&self, index: usize, is_final: bool);
-}
-
 /// The transaction that writes values if their keys are as expected.
 pub fn put_if_unchanged(writes: &[Write]) -> Txn {
     let unchanged = |write: &Write| Some(Compare::ModRevision { key: write.key.clone(), revision: write.expected? });

@@ -6,5 +6,5 @@
 mod fence;
 mod writer;
 
-pub use fence::{Collected, Fence, Sent, Write, WriteBackError, WriteOutcome, put_if_unchanged};
+pub use fence::{Fence, Sent, Write, WriteBackError, WriteOutcome, put_if_unchanged};
 pub use writer::{ROUNDS_MAX, SETTLE_TIME, Writer};

@@ -1,6 +1,6 @@
 //! Sends writes in order, resolves failed transactions, and waits for the garbage collector.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, WriteError};
@@ -10,9 +10,8 @@ use etcd_sync_model::recovery::families::{GENERATION_DELAY, Item};
 use etcd_sync_model::recovery::order::{Stage, stages};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use tokio::time::sleep;
-use tracing::warn;
 
-use super::fence::{Collected, Fence, Write, WriteBackError, WriteOutcome};
+use super::fence::{Fence, Write, WriteBackError, WriteOutcome};
 use crate::cluster::space::{SpaceBudget, growth};
 
 /// The time that controllers get to finish deletions that they have begun. The garbage collector acts within two seconds.
@@ -121,39 +120,5 @@ impl<F: Fence> Writer<'_, F> {
             unwritten.push(write.index);
         }
         Ok(unwritten)
-    }
-}
-
-impl<F: Collected> Writer<'_, F> {
-    /// Watches the written dependents for a while, and writes those again that disappear. The garbage collector may
-    /// still treat their owner as deleted.
-    pub async fn settle(&self) -> Result<(), F::Error> {
-        let mut stable_since = Instant::now();
-        let mut rounds = 0;
-        loop {
-            let dependents = self.fence.dependents();
-            if dependents.is_empty() || stable_since.elapsed() > SETTLE_TIME {
-                return Ok(());
-            }
-            sleep(PAUSE).await;
-            let mut values = self.etcd.get_many(dependents.iter().map(|&index| self.items[index].key.clone()), 0);
-            let mut collected = Vec::new();
-            for &index in &dependents {
-                match values.try_next().await.map_err(WriteBackError::Read)?.flatten() {
-                    Some(found) => self.fence.on_found(index, &found),
-                    None => collected.push(index),
-                }
-            }
-            collected.iter().for_each(|&index| self.fence.on_collected(index, rounds == ROUNDS_MAX));
-            if !collected.is_empty() && rounds < ROUNDS_MAX {
-                warn!(
-                    keys = collected.len(),
-                    "restored keys were deleted, probably by the garbage collector: restoring them again"
-                );
-                self.write(&collected).await?;
-                stable_since = Instant::now();
-                rounds += 1;
-            }
-        }
     }
 }
