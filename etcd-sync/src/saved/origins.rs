@@ -6,31 +6,26 @@ use common_text::{count, wrap};
 use etcd_sync_core::link::saved::{Origin, Reason};
 use serde::Serialize;
 
-/// The number of saved values for each run and reason.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Origins(BTreeMap<Origin, u64>);
+use super::entries::Store;
 
-impl<'a> FromIterator<&'a Origin> for Origins {
-    fn from_iter<I: IntoIterator<Item = &'a Origin>>(origins: I) -> Origins {
-        let mut counts = BTreeMap::new();
-        origins.into_iter().for_each(|origin| *counts.entry(origin.clone()).or_default() += 1);
-        Origins(counts)
-    }
+/// The values that one run has saved for one reason.
+#[derive(Serialize)]
+pub struct SavedByRun<'a> {
+    run: &'a str,
+    reason: Reason,
+    count: u64,
 }
 
-impl Origins {
-    pub fn text(&self) -> String {
-        let line = |(Origin { run, reason }, values): (&Origin, &u64)| {
-            wrap(&format!("{run}: {}, {}", count(*values, "value"), reason_text(*reason)), "  ", "    ")
-        };
-        self.0.iter().map(line).collect()
+impl SavedByRun<'_> {
+    pub fn all(stores: &[Store]) -> Vec<SavedByRun<'_>> {
+        let mut counts: BTreeMap<&Origin, u64> = BTreeMap::new();
+        let origins = stores.iter().flat_map(|store| &store.values).filter_map(|saved| saved.origin.as_ref());
+        origins.for_each(|origin| *counts.entry(origin).or_default() += 1);
+        counts.into_iter().map(|(Origin { run, reason }, count)| SavedByRun { run, reason: *reason, count }).collect()
     }
 
-    pub fn json(&self) -> Vec<OriginJson<'_>> {
-        self.0
-            .iter()
-            .map(|(origin, count)| OriginJson { run: &origin.run, reason: origin.reason.name(), count: *count })
-            .collect()
+    pub fn text(&self) -> String {
+        wrap(&format!("{}: {}, {}", self.run, count(self.count, "value"), reason_text(self.reason)), "  ", "    ")
     }
 }
 
@@ -51,12 +46,4 @@ fn reason_text(reason: Reason) -> &'static str {
         Reason::Omitted => "omitted in favour of the standby's own object",
         Reason::Unknown => "saved by a newer release",
     }
-}
-
-/// The values of one [`Origin`] in a JSON document.
-#[derive(Serialize)]
-pub struct OriginJson<'a> {
-    run: &'a str,
-    reason: &'a str,
-    count: u64,
 }

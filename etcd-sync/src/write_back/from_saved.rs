@@ -78,8 +78,7 @@ impl Offer {
                 choice.add(saved.kv.clone(), precedence(number, saved), marker);
             }
         }
-        let origins = stores.iter().flat_map(|store| &store.values).filter_map(|saved| saved.origin.as_ref()).collect();
-        Ok(Offer { origins, stores, ..choice.finish("in etcd")? })
+        Ok(Offer { stores, ..choice.finish("in etcd")? })
     }
 }
 

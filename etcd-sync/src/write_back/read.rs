@@ -11,6 +11,7 @@ use etcd_sync_core::link::waiting::volume_of;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, header};
 use etcd_sync_model::recovery::object::key_value;
+use etcd_sync_pair::cluster::read::get_existing;
 use futures_util::TryStreamExt;
 
 use super::plan::{Candidate, PrimaryFacts, WriteBackPlan};
@@ -67,8 +68,7 @@ impl ObjectReader<'_> {
     }
 
     async fn read_keys(self, keys: BTreeSet<Bytes>) -> Result<HashMap<Bytes, KeyValue>, Error> {
-        let found: Vec<Option<KeyValue>> = self.etcd.get_many(keys, 0).try_collect().await?;
-        let found: Vec<KeyValue> = found.into_iter().flatten().collect();
+        let found = get_existing(self.etcd, Vec::from_iter(keys), 0).await?;
         self.encryption.unwrap_keys(&found).await;
         Ok(found.into_iter().map(|kv| (kv.key.clone(), kv)).collect())
     }

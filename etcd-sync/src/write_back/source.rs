@@ -18,7 +18,6 @@ use super::Selection;
 use super::plan::Candidate;
 use super::read::read_values;
 use crate::saved::entries::Store;
-use crate::saved::origins::Origins;
 
 #[derive(Default)]
 pub struct Offer {
@@ -42,7 +41,6 @@ pub struct Offer {
     pub is_foreign_file: bool,
     /// The places of the values, if they are saved in etcd.
     pub stores: Vec<Store>,
-    pub origins: Origins,
 }
 
 /// The facts about a snapshot that reports include.

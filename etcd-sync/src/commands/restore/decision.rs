@@ -20,6 +20,7 @@ use super::flags::{SectionAction, WriteBackArgs};
 use super::report::{Command, RestoreReport, TargetName};
 use crate::output::text::{labelled, paragraph};
 use crate::output::{Answer, Answers, Decision, Next, Question, Stop, Unconfirmed, refuse};
+use crate::saved::origins::SavedByRun;
 use crate::write_back::plan::{NO_ADMISSION, PrimaryFacts, Section, State, WriteBackPlan, WriteBackRefusal};
 use crate::write_back::source::Offer;
 
@@ -122,7 +123,7 @@ pub(super) fn decide(request: &Request<'_>, facts: &RestoreFacts, answers: &Answ
         cleared: 0,
     };
     let mut title = paragraph(&format!("RESTORE on the {} {}, {}.", target.role, target.label, offer.description));
-    title += &offer.origins.text();
+    title.extend(SavedByRun::all(&offer.stores).iter().map(SavedByRun::text));
     title.extend(offer.notes.iter().map(|note| labelled("NOTE: ", note)));
     Decision::new(report, title, |report, text| Rules { request, facts, answers, report, text }.apply())
 }

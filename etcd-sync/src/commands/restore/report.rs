@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::flags::SectionAction;
 use crate::output::text::section_heading;
 use crate::output::{CommandReport, SetOnFailure, to_json};
-use crate::saved::origins::OriginJson;
+use crate::saved::origins::SavedByRun;
 use crate::write_back::plan::{State, WriteBackPlan};
 use crate::write_back::source::{Offer, SnapshotFacts};
 
@@ -103,7 +103,7 @@ impl CommandReport for RestoreReport {
             moment: offer.moment,
             snapshot: offer.snapshot.as_ref(),
             file: offer.file.as_ref(),
-            saved_by: offer.origins.json(),
+            saved_by: SavedByRun::all(&offer.stores),
             notes: offer.notes.iter().chain(&self.notes).collect(),
             paused_kinds: &chosen.paused_kinds,
             protect_disks: chosen.protecting_commands(),
@@ -127,7 +127,7 @@ struct RestoreJson<'a> {
     moment: Option<Moment>,
     snapshot: Option<&'a SnapshotFacts>,
     file: Option<&'a FileHeader>,
-    saved_by: Vec<OriginJson<'a>>,
+    saved_by: Vec<SavedByRun<'a>>,
     notes: Vec<&'a String>,
     paused_kinds: &'a [String],
     /// The commands that keep the disks of terminating claims.
