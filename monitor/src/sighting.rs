@@ -6,13 +6,12 @@
 use std::time::{Duration, Instant};
 
 use common_etcd::Error;
-use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::sighting::{SIGHTING_INTERVAL_MS, Sighting};
+use etcd_sync_core::link::sighting::SIGHTING_INTERVAL_MS;
 use etcd_sync_model::read_error::ReadError;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_model::status::Head;
@@ -75,6 +74,9 @@ async fn last_write_of_leader(Pair { standby, keys, .. }: &Pair) -> Result<Revis
 
 async fn look(pair: &Pair) -> Result<(), ReadError> {
     let record = read_within(INTERVAL, read_snapshot(&pair.standby, &pair.keys)).await?;
+    if matches!(record.role(), Role::Primary | Role::Demoted { .. }) {
+        return read_within(INTERVAL, Box::pin(sighting::record_rival(pair))).await;
+    }
     let is_in_reserve = record.condition.as_ref().is_some_and(|pause| pause.reason == PauseReason::QuotaReserve);
     if record.role() != Role::Standby || is_in_reserve {
         return Ok(());
@@ -87,14 +89,7 @@ async fn look(pair: &Pair) -> Result<(), ReadError> {
 }
 
 async fn store(pair: &Pair, record: &ClusterSnapshot, head: Head) -> Result<(), Error> {
-    let seen = Sighting {
-        format: Sighting::FORMAT,
-        primary: head.cluster,
-        revision: Some(head.revision),
-        at_ms: now_ms(),
-        is_repeated: true,
-    };
-    match (sighting::store(pair, &seen).await, record.current_verdict()) {
+    match (sighting::store(pair, &sighting::repeated(head)).await, record.current_verdict()) {
         // The monitor's user may be limited to the key of its result. A write of that key shows the contact too.
         // A result can be large, so this needs a leader that watches the quota.
         (Err(Error::PermissionDenied { .. }), Some(verdict)) if !record.candidates.is_empty() => {

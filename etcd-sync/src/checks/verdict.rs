@@ -5,10 +5,10 @@ use std::collections::HashSet;
 use common_text::style::{Palette, Tone};
 use common_text::{UnixMs, count};
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_model::damage::DamageScan;
 use etcd_sync_model::findings::comparison::Compared;
 use etcd_sync_model::findings::{Check, Finding, Level, WarningId};
 use etcd_sync_model::promotion::{Risks, UncheckedReason};
-use etcd_sync_pair::damage::DamageScan;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {

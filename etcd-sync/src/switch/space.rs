@@ -2,7 +2,8 @@
 
 use anyhow::{Context, Result};
 use etcd_sync_model::findings::Check;
-use etcd_sync_pair::cluster::space::{SpaceBudget, SpaceEstimate};
+use etcd_sync_pair::cluster::space::SpaceBudget;
+pub use etcd_sync_pair::cluster::space::SpaceEstimate;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::waiting::activation_growth;
 

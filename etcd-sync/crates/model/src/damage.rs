@@ -268,6 +268,24 @@ impl Damaged {
     }
 }
 
+/// The result of a scan for damaged keys.
+pub struct DamageScan {
+    /// In key order.
+    pub damaged: Vec<Damaged>,
+    /// False if unexamined history was compacted, so that more keys may be damaged.
+    pub is_complete: bool,
+}
+
+impl DamageScan {
+    /// The result of a scan that failed.
+    pub const UNKNOWN: DamageScan = DamageScan { damaged: Vec::new(), is_complete: false };
+
+    /// The keys that were deleted, replaced or marked for deletion, in printable form.
+    pub fn lost_keys(&self) -> HashSet<String> {
+        self.damaged.iter().filter(|one| one.is_lost()).map(Damaged::name).collect()
+    }
+}
+
 /// Lists at most `limit` damaged keys.
 pub fn text(damaged: &[Damaged], limit: usize) -> String {
     let mut text =

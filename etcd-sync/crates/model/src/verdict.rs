@@ -14,7 +14,6 @@ use etcd_sync_core::versioned_record;
 use serde::{Deserialize, Serialize};
 
 use crate::compare::check::{Basis, CappedList, CheckReport, ComparedAt, Difference, Finding, SurplusReason};
-use crate::findings::comparison::Comparison;
 pub use crate::promotion::is_old;
 use crate::situation;
 
@@ -134,11 +133,6 @@ impl CheckRecord {
             waiting: CappedList::default(),
             resources: Vec::new(),
         }
-    }
-
-    /// The result as a promotion uses it.
-    pub fn comparison(&self) -> Comparison {
-        Comparison { ended_ms: Some(self.ended_ms), ..Comparison::of(&self.report()) }
     }
 
     /// Whether the result is about the primary in `checkpoint`, and the cluster has been its standby ever since.

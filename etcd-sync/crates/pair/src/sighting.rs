@@ -1,4 +1,4 @@
-//! Tells a later failover that a program other than the leader has reached the primary.
+//! Tells a later promotion that a program other than the leader has reached the primary.
 
 use std::time::Duration;
 
@@ -6,8 +6,10 @@ use common_etcd::Error;
 use common_runtime::clock::now_ms;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::request::{Op, Txn};
+use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::is_standby;
+use etcd_sync_core::link::rejoining::role_unchanged;
+use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::sighting::Sighting;
 use etcd_sync_core::link::silence::PrimarySilence;
 use etcd_sync_core::revision::PrimaryRevision;
@@ -15,6 +17,7 @@ use etcd_sync_model::observation::Observation;
 use etcd_sync_model::status::Head;
 use tracing::debug;
 
+use crate::observe::read_cluster;
 use crate::pair::Pair;
 use crate::read::read_within;
 use crate::record::addresses::add_members;
@@ -63,9 +66,38 @@ pub async fn contradict_silence(pair: &Pair, primary: ClusterId, revision: Optio
     }
 }
 
+/// Records the monitor's contact after a switch, until the rejoin. A demoted cluster gets the sightings of its successor,
+/// for `undo --reclaim`. A promoted standby gets those of a primary that has kept its role, for `activate`.
+pub async fn record_rival(pair: &Pair) -> Result<(), Error> {
+    let Pair { primary, standby, keys } = pair;
+    let (primary, standby) = tokio::try_join!(read_cluster(primary, keys), read_cluster(standby, keys))?;
+    let (pair, this, rival) = match (primary.role(), standby.role()) {
+        (Role::Demoted { .. }, Role::Primary) => (&pair.reversed(), primary, standby),
+        (Role::Primary, Role::Demoted { .. }) => (pair, standby, primary),
+        (Role::None | Role::Primary, Role::Primary) if standby.follows(&primary) => (pair, standby, primary),
+        _ => return Ok(()),
+    };
+    store_if(pair, role_unchanged(keys, this.record.role_entry.as_ref()), &repeated(rival.head())).await
+}
+
+/// A sighting of the monitor.
+pub fn repeated(Head { cluster, revision }: Head) -> Sighting {
+    Sighting {
+        format: Sighting::FORMAT,
+        primary: cluster,
+        revision: Some(revision),
+        at_ms: now_ms(),
+        is_repeated: true,
+    }
+}
+
 /// Stores a sighting, unless the standby has been promoted.
-pub async fn store(Pair { standby, keys, .. }: &Pair, sighting: &Sighting) -> Result<(), Error> {
+pub async fn store(pair: &Pair, sighting: &Sighting) -> Result<(), Error> {
+    store_if(pair, is_standby(&pair.keys), sighting).await
+}
+
+async fn store_if(Pair { standby, keys, .. }: &Pair, fence: Compare, sighting: &Sighting) -> Result<(), Error> {
     let put = Op::Put { key: keys.primary_sighting.clone(), value: sighting.encode(), lease: 0 };
-    let written = standby.txn(Txn { compares: vec![is_standby(keys)], success: vec![put], failure: vec![] }).await;
+    let written = standby.txn(Txn { compares: vec![fence], success: vec![put], failure: vec![] }).await;
     written.map(drop).map_err(|failure| failure.error().clone())
 }

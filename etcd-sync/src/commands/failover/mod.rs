@@ -92,8 +92,9 @@ impl<'a> Operation for Failover<'a> {
     }
 
     /// The steps read the role, the primary and the history again, with the run lock taken.
-    async fn execute(&self, (mut switch, _): Self::Facts, report: &mut SwitchReport) -> Result<CommandOutcome> {
+    async fn execute(&self, (mut switch, facts): Self::Facts, report: &mut SwitchReport) -> Result<CommandOutcome> {
         switch.prepared.run = report.run.clone();
+        switch.steps.repair = facts.standby.map(|standby| standby.repair).unwrap_or_default();
         switch.execute(report).await
     }
 

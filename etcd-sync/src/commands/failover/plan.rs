@@ -6,7 +6,6 @@ use etcd_sync_model::findings::{Check, Finding};
 use etcd_sync_model::journal::account::Account;
 use etcd_sync_model::journal::{Command, loss_report};
 use etcd_sync_model::promotion::{Alive, Consent, Objection, Risks};
-use etcd_sync_pair::cluster::space::SpaceEstimate;
 
 use super::flags::FailoverFlags;
 use crate::checks::text::readiness_text;
@@ -16,6 +15,7 @@ use crate::output::{Answers, Stop, palette};
 use crate::switch::plan::promotion::{Unaccepted, obtain_consent};
 use crate::switch::plan::{MissingKeys, SwitchRefusal, WorkloadReachability, decide};
 use crate::switch::running_writers::WritersRefusal;
+use crate::switch::steps::RepairStep;
 use crate::switch::{SwitchReport, space};
 
 /// The maximum number of damaged keys that are listed.
@@ -29,7 +29,7 @@ pub struct FailoverFacts {
     pub standby: Option<StandbyFacts>,
     pub rewind: Option<RewindFacts>,
     /// The space that the writes need, unless it is negligible.
-    pub space: Option<SpaceEstimate>,
+    pub space: Option<space::SpaceEstimate>,
 }
 
 pub struct StandbyFacts {
@@ -39,8 +39,7 @@ pub struct StandbyFacts {
     /// `None` unless the primary is expected to be down.
     pub workloads: Option<WorkloadReachability>,
     pub missing: MissingKeys,
-    /// The keys that other clients deleted or replaced. The plan repairs them.
-    pub lost: Vec<Damaged>,
+    pub repair: RepairStep,
     /// The keys that other clients edited. They stay.
     pub edited: Vec<Damaged>,
     /// The reason why the standby's history could not be read.
@@ -164,7 +163,7 @@ impl<'a> FailoverRules<'a> {
         accepted.missed_keys = standby.missing.missed_keys.clone();
         if risks.may_lose_repairable(consent) {
             accepted.missed += risks.repairable;
-            accepted.missed_keys.extend(standby.lost.iter().map(Damaged::name));
+            accepted.missed_keys.extend(standby.repair.lost.iter().map(Damaged::name));
         }
         Ok(())
     }
@@ -179,7 +178,7 @@ impl StandbyFacts {
         let mut text = self.workloads.map(|workloads| paragraph(&workloads.text(palette()))).unwrap_or_default();
         text += &readiness_text(Command::Failover, &self.findings, accepted, palette());
         for (damaged, remedy) in [
-            (&self.lost, "The failover repairs them from the standby's own history."),
+            (&self.repair.lost, "The failover repairs them from the standby's own history."),
             (&self.edited, "Run `etcd-sync repair` to recover them from the standby's own history."),
         ] {
             if !damaged.is_empty() {

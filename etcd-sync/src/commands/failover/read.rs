@@ -27,6 +27,7 @@ use crate::switch::account::{add_preflight, add_repairs, link_state};
 use crate::switch::partition::probe_workloads;
 use crate::switch::plan::{MissingKeys, WorkloadReachability};
 use crate::switch::preflight::{run_preflight, run_preflight_without_primary};
+use crate::switch::steps::RepairStep;
 use crate::switch::{Context, facts};
 
 /// A preflight that began longer ago is repeated.
@@ -129,7 +130,7 @@ impl Reader<'_> {
         scanner: &mut Scanner<'_>,
         rewound: Option<Rewound<'_>>,
     ) -> Result<(Risks, StandbyFacts)> {
-        let mut settled = rewound.map(|rewound| rewound.settled_keys.clone()).unwrap_or_default();
+        let settled = rewound.map(|rewound| rewound.settled_keys.clone()).unwrap_or_default();
         let mut account = run.account();
         let mut state = link_state(&self.context.pair, &self.context.config.link, &mut account).await;
         // Scan the history last, because etcd blocks the standby's writes while it loads the history.
@@ -160,7 +161,7 @@ impl Reader<'_> {
         };
         account.add_history(&history.damaged, history.is_complete);
         add_preflight(&mut account, &state, &preflight);
-        settled.extend(repaired);
+        account.remove_differences(&repaired);
         account.remove_differences(&settled);
         run.set_account(account);
 
@@ -172,7 +173,8 @@ impl Reader<'_> {
         }
         let mismatched = comparison.map(|comparison| comparison.mismatched);
         let findings = preflight.findings;
-        Ok((risks, StandbyFacts { findings, mismatched, workloads: None, missing, lost, edited, history_error }))
+        let repair = RepairStep { lost, settled };
+        Ok((risks, StandbyFacts { findings, mismatched, workloads: None, missing, repair, edited, history_error }))
     }
 
     /// Runs the preflight while the primary is probed, if the leader has already seen it down for long enough. The probe

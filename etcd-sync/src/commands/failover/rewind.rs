@@ -23,9 +23,9 @@ pub(super) async fn read<'a>(
     flags: &'a RewindFlags,
     resumed: Option<RewindTarget>,
 ) -> Result<(CheckedSwitch<'a>, FailoverFacts)> {
-    let (mut prepared, mut steps, log) = prepare(reader, flags, resumed).await?;
+    let (mut prepared, steps, log) = prepare(reader, flags, resumed).await?;
     let effect = refusal_effect(&prepared.run);
-    let facts = read_facts(reader, &mut steps, log, &mut prepared.run).await.on_refusal(effect)?;
+    let facts = read_facts(reader, &steps, log, &mut prepared.run).await.on_refusal(effect)?;
     let steps = SwitchSteps::new(reader.context, facts.findings(), SwitchKind::Rewind(Box::new(steps)));
     Ok((CheckedSwitch { prepared, steps }, facts))
 }
@@ -67,7 +67,7 @@ async fn is_primary_up(context: &Context<'_>) -> Result<bool> {
 /// Reads only the primary if an earlier attempt has already stopped replication.
 async fn read_facts(
     reader: &Reader<'_>,
-    steps: &mut RewindSteps<'_>,
+    steps: &RewindSteps<'_>,
     log: Option<LoadedLog>,
     run: &mut Run,
 ) -> Result<FailoverFacts> {
@@ -96,7 +96,7 @@ async fn read_facts(
     if accepted > 0 && accepted != plan.real.len() as u64 {
         return refuse(SwitchRefusal::OtherDestroyed { accepted, real: plan.real.len() as u64 });
     }
-    let settled_keys = steps.settled_keys.insert(RewindPlan::settled_keys(&earlier, &plan));
+    let settled_keys = &RewindPlan::settled_keys(&earlier, &plan);
     let rewound = Rewound { target, stops_primary, settled_keys };
     let facts = Box::pin(reader.read(run, &mut context.scanner(), Some(rewound))).await?;
     if facts.standby.is_none() {

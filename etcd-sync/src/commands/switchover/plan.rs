@@ -1,11 +1,11 @@
 //! Decides whether a switchover may start.
 
 use etcd_sync_model::findings::{Check, Finding};
-use etcd_sync_pair::cluster::space::SpaceEstimate;
 
 use crate::output::Stop;
 use crate::switch::plan::{SwitchRefusal, decide};
 use crate::switch::running_writers::WritersRefusal;
+use crate::switch::space::SpaceEstimate;
 
 /// The state on which a switchover decides. The fields after `stopped_links` are read only if the checks pass.
 #[derive(Default)]

@@ -59,16 +59,12 @@ pub enum SwitchRefusal {
     )]
     AliveAgain { objection: Objection, primary: Site },
     #[error(
-        "another client deleted {} on this standby after the plan was shown, or the repair failed ({}). Run this \
-         command again to repair the standby. To continue even if that fails, pass --accept-missing {missed}",
+        "another client deleted {} on this standby after the plan was shown ({}). Run this command again, so that it \
+         repairs the standby",
         count(keys.len() as u64, "key"),
         first(keys, keys.len() as u64, 5)
     )]
-    DeletedAfterPlan {
-        keys: Vec<String>,
-        /// The number of these keys and of those that were accepted as missed.
-        missed: u64,
-    },
+    DeletedAfterPlan { keys: Vec<String> },
     #[error("--accept names an unknown check, {name}. The checks are {known}")]
     UnknownCheck { name: String, known: String },
     #[error(

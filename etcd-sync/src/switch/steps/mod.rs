@@ -18,7 +18,6 @@ mod takeover;
 mod volume_pods;
 mod writers;
 
-use std::collections::HashSet;
 use std::mem;
 
 use anyhow::{Result, bail};
@@ -39,6 +38,7 @@ use super::{Context, Steps};
 pub use demote::{clear_demoted, clear_without_waking, demoted_by, guard_demoted};
 pub use dns::await_lookup_in_pod;
 pub use promote::is_promoted;
+pub use repair::RepairStep;
 pub use rewind::{Planned, Released, RewindSteps, release_rewind};
 pub use writers::lasting_writers;
 
@@ -48,6 +48,7 @@ pub struct SwitchSteps<'a> {
     /// The preflight's findings. `None` if an earlier attempt has promoted the standby.
     findings: Option<Vec<Finding>>,
     kind: SwitchKind<'a>,
+    pub repair: RepairStep,
     start: StartStep<'a>,
 }
 
@@ -99,6 +100,13 @@ impl Steps for SwitchSteps<'_> {
         if step == Step::Start {
             return Box::pin(self.start.finish(self.context, journal.run())).await;
         }
+        if step == Step::Repair {
+            let accepted = &journal.run().accepted;
+            return Ok(match &mut self.kind {
+                SwitchKind::Failover { scanner } => self.repair.execute(scanner, accepted).await,
+                _ => self.repair.execute(&mut self.context.scanner(), accepted).await,
+            });
+        }
         let findings = self.findings.as_deref();
         self.start.beside(Box::pin(self.kind.execute(self.context, findings, step, journal))).await
     }
@@ -111,7 +119,7 @@ impl Steps for SwitchSteps<'_> {
 
 impl<'a> SwitchSteps<'a> {
     pub fn new(context: &'a Context<'a>, findings: Option<Vec<Finding>>, kind: SwitchKind<'a>) -> Self {
-        SwitchSteps { context, findings, kind, start: StartStep::default() }
+        SwitchSteps { context, findings, kind, repair: RepairStep::default(), start: StartStep::default() }
     }
 
     /// The result of the step `start`, if this attempt has one.
@@ -131,8 +139,6 @@ impl SwitchKind<'_> {
         use SwitchKind::{Failover, Rewind, Switchover};
         let outcome = match (step, &mut *self) {
             (Step::Preflight, _) => decide::preflight_outcome(findings),
-            (Step::Repair, Failover { scanner }) => repair::repair_lost_keys(scanner, &HashSet::new()).await,
-            (Step::Repair, Rewind(rewind)) => rewind.repair(context).await,
             (Step::RestartFirst | Step::RestartServices, _) => {
                 restart::restart_services(context, step, journal).await?
             }
@@ -165,10 +171,11 @@ impl SwitchKind<'_> {
                 None => dns::dns_inside(context).await?,
             },
             (Step::MarkPrimaryDemoted | Step::StopWriters | Step::Drain | Step::Compare, Failover { .. })
-            | (Step::Repair, Switchover { .. })
             | (Step::Drain | Step::Compare, Rewind(_))
             | (Step::StopReplication | Step::SaveNewer | Step::Rewind, Switchover { .. } | Failover { .. })
-            | (Step::Start | standby_steps!(), _) => bail!("{} is not a step of this command", step.name()),
+            | (Step::Repair | Step::Start | standby_steps!(), _) => {
+                bail!("{} is not a step of this command", step.name())
+            }
         };
         // The confirmation and the restart can take minutes, during which the incremental comparison may fail.
         if let (Step::Preflight | Step::RestartFirst, Switchover { flags, incremental, .. }) = (step, self) {

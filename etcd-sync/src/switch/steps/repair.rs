@@ -2,37 +2,61 @@
 
 use std::collections::HashSet;
 
-use anyhow::Result;
 use common_text::count;
-use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_model::damage::Damaged;
-use etcd_sync_model::journal::{Details, StepOutcome};
+use etcd_sync_model::journal::{AcceptedRisks, Details, StepOutcome};
 use etcd_sync_pair::damage::Scanner;
 
 use crate::switch::repair::repair;
 
-/// Repairs the lost keys, except the `settled` ones, which a rewind gives their values. Edits stay, because users may
-/// already work on the standby.
-///
-/// It never stops the run. The promotion refuses if a key is still lost and the operator has not accepted that.
-pub async fn repair_lost_keys(scanner: &mut Scanner<'_>, settled: &HashSet<String>) -> StepOutcome {
-    let is_wanted = |one: &Damaged| one.is_lost() && !settled.contains(&printable(&one.before.key));
-    let repaired: Result<(u64, u64)> = async {
-        let mut lost = scanner.scan().await?.damaged;
-        lost.retain(is_wanted);
-        let keys = lost.len() as u64;
-        let left = if keys == 0 { lost } else { Box::pin(repair(scanner, lost, is_wanted)).await? };
-        Ok((keys, left.len() as u64))
+/// The repair that one attempt has planned.
+#[derive(Default)]
+pub struct RepairStep {
+    /// The lost keys with their values, which a compaction may remove from the history before the step runs.
+    pub lost: Vec<Damaged>,
+    /// The keys that a rewind gives their values.
+    pub settled: HashSet<String>,
+}
+
+impl RepairStep {
+    /// Repairs the lost keys, and those that are lost meanwhile. Edits stay, because users may already work on the standby.
+    pub(super) async fn execute(&self, scanner: &mut Scanner<'_>, accepted: &AcceptedRisks) -> StepOutcome {
+        if self.lost.is_empty() {
+            return StepOutcome::skipped(Details::EarlierAttempt, "nothing is left to repair");
+        }
+        let is_wanted = |one: &Damaged| one.is_lost() && !self.settled.contains(&one.name());
+        let (left, cause) = match Box::pin(repair(scanner, self.lost.clone(), is_wanted)).await {
+            Ok(left) => (left, String::new()),
+            Err(error) => (self.lost.clone(), format!(" ({error:#})")),
+        };
+        outcome(self.lost.len() as u64, Vec::from_iter(left.iter().map(Damaged::name)), &cause, accepted)
     }
-    .await;
-    match repaired {
-        Ok((0, _)) => StepOutcome::skipped(Details::Repaired { keys: 0, left: 0 }, "nothing is left to repair"),
-        Ok((keys, 0)) => {
-            StepOutcome::done(Details::Repaired { keys, left: 0 }, format!("{} repaired", count(keys, "key")))
-        }
-        Ok((keys, left)) => {
-            StepOutcome::warned(Details::Repaired { keys, left }, format!("{} not repaired", count(left, "key")))
-        }
-        Err(error) => StepOutcome::warned(Details::MessageOnly, format!("the repair did not finish: {error:#}")),
+}
+
+/// A key that is `left` stops the run, unless the operator has accepted its loss.
+fn outcome(keys: u64, mut left: Vec<String>, cause: &str, accepted: &AcceptedRisks) -> StepOutcome {
+    let details = Details::Repaired { keys, left: left.len() as u64 };
+    if left.is_empty() {
+        return StepOutcome::done(details, format!("{} repaired", count(keys, "key")));
+    }
+    let message = format!("{} not repaired{cause}", count(left.len() as u64, "key"));
+    left.retain(|key| !accepted.missed_keys.contains(key));
+    if left.is_empty() {
+        return StepOutcome::warned(details, message);
+    }
+    let missed = accepted.missed + left.len() as u64;
+    StepOutcome::failed(details, format!("{message}. To accept the loss, pass --accept-missing {missed}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_repair_stops_the_run_unless_its_keys_are_accepted() {
+        let accepted = AcceptedRisks { missed: 1, missed_keys: vec!["/a".into()], ..AcceptedRisks::default() };
+        let after = |left: &[&str]| outcome(2, left.iter().map(|key| (*key).to_owned()).collect(), "", &accepted);
+        assert_eq!([after(&[]).name(), after(&["/a"]).name(), after(&["/b"]).name()], ["done", "warned", "FAILED"]);
+        assert!(after(&["/a", "/b"]).message.ends_with("--accept-missing 2"));
     }
 }

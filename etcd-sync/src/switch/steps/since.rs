@@ -77,7 +77,7 @@ pub async fn check_no_new_deletions(
     lost.retain(|key| !run.accepted.missed_keys.contains(key));
     lost.sort();
     if !lost.is_empty() {
-        return refuse(SwitchRefusal::DeletedAfterPlan { missed: run.accepted.missed + lost.len() as u64, keys: lost });
+        return refuse(SwitchRefusal::DeletedAfterPlan { keys: lost });
     }
     let mut account = run.account();
     let mut ledgers = ledgers(&context.pair, &mut account).await;

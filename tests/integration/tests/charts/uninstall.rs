@@ -60,6 +60,13 @@ async fn uninstall_with_waiting_volume(sites: &Sites, helm: &Helm) -> Result<()>
     let (_, job) = uninstall(sites, helm).await?;
     follow_rollback_advice(sites, helm, &output_text(&job)).await?;
 
+    // The hook promotes only a standby that is known to have every key.
+    let _monitor = release.monitor("etcd-sync-monitor-5d4c7-aaaaa").await?;
+    await_until("the monitor has stored its result", WAIT_TIMEOUT, || async {
+        Ok(pair.link.standby.get(&pair.link.keys.verdict).await?.is_none().then(|| "no result".to_owned()))
+    })
+    .await?;
+
     // If the API server still answered, the promotion would need a confirmation.
     pair.primary.kill_controllers()?;
     pair.primary.kill_apiserver()?;

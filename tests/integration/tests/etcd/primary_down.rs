@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::{Daemon, Output, run_command};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
@@ -33,6 +34,10 @@ impl Fixture {
         let daemon = Daemon::start(&link.flags_over(&[(Side::Primary, &route)], &[]), &[])?;
         daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
         daemon.terminate(WAIT_TIMEOUT).await?;
+        // The hook promotes only with a result of the monitor.
+        let _monitor = Daemon::start_monitor("127.0.0.1", &link.flags_over(&[(Side::Primary, &route)], &[]), &[])?;
+        let has_result = || async { Ok(link.standby.get(&link.keys.verdict).await?.is_some()) };
+        await_true("a result is stored", WAIT_TIMEOUT, has_result).await?;
         Ok(Fixture { link, route, mistyped: format!("http://127.0.0.1:{}", ports::free(1)?[0]) })
     }
 
@@ -80,6 +85,29 @@ async fn silence_at_a_mistyped_address_proves_nothing() -> Result<()> {
     assert_eq!(fixture.hook_result().await?, json!(["activated", true]));
     let status = fixture.run_mistyped(&["status"]).await?;
     ensure!(status.contains_text("It PROMOTED this cluster"), "{status:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_hook_promotes_no_standby_that_may_lack_keys() -> Result<()> {
+    let fixture = Fixture::start().await?;
+    let link = &fixture.link;
+    for key in ["/registry/configmaps/apps/one", "/registry/configmaps/apps/two", "/registry/configmaps/apps/three"] {
+        link.primary.put(key, "not copied").await?;
+    }
+    link.record_check_result(&[]).await?;
+    link.primary.kill_all()?;
+    for reason in ["keys missed: 3", "it is not known whether keys are missed"] {
+        let refused = fixture.run_mistyped(HOOK).await?;
+        ensure!(refused.code == Some(1) && refused.contains_text(reason), "{refused:?}");
+        ensure!(refused.contains_text("Run `etcd-sync failover`") && !fixture.is_promoted().await?, "{refused:?}");
+        link.standby.delete(&link.keys.verdict).await?;
+    }
+    assert_eq!(fixture.hook_result().await?, json!(["refused", false]));
+
+    let failover = fixture.run_mistyped(FAILOVER).await?;
+    let allowed = fixture.run_mistyped(HOOK).await?;
+    ensure!(allowed.code == Some(0) && fixture.is_promoted().await?, "{failover:?}\n{allowed:?}");
     Ok(())
 }
 

@@ -301,6 +301,7 @@ async fn uninstall_hook_leaves_no_deferred_objects() -> Result<()> {
     ensure!(objects().await? == before, "it changed something");
     ensure!(role(&link).await? == "standby");
 
+    link.record_check_result(&[]).await?;
     // This cluster has another volume under that name.
     let (taken, own) = volume("pv-free", "disk-9", None);
     link.standby.put(&taken, own.clone()).await?;
@@ -342,6 +343,7 @@ async fn uninstalling_one_link_does_not_stop_another() -> Result<()> {
     let second = Daemon::start(&flags, &[])?;
     second.wait_line(SYNCED, WAIT_TIMEOUT).await?;
 
+    link.record_check_result(&[]).await?;
     link.primary.kill_all()?;
     let refused = link.run("before-uninstall", &[]).await?;
     ensure!(refused.code == Some(1) && refused.stderr.contains("also end the pair second"), "{refused:?}");

@@ -7,6 +7,7 @@ use etcd_sync_core::link::state::Phase;
 
 use super::comparison::{Compared, Comparison, LastComparison};
 use crate::promotion::{Risks, UncheckedReason, is_old};
+use crate::verdict::CheckRecord;
 
 impl Risks {
     /// The risks of promoting a standby whose primary is down. `contact_ms` is the last contact with the primary.
@@ -23,6 +24,13 @@ impl Risks {
             Some(_) => (!is_history_complete).then_some(UncheckedReason::HistoryIncomplete),
         };
         Risks { alive: None, phase, unchecked, missed: comparison.map_or(0, |known| known.missed), repairable: 0 }
+    }
+}
+
+impl CheckRecord {
+    /// The result as a promotion uses it.
+    pub fn comparison(&self) -> Comparison {
+        Comparison { ended_ms: Some(self.ended_ms), ..Comparison::of(&self.report()) }
     }
 }
 

@@ -9,10 +9,10 @@ use etcd_sync_core::revision::StandbyRevision;
 
 use super::{Demotion, Observation, ObservedCluster};
 use crate::findings::read_back;
+use crate::promotion::{Consent, Objection, Risks};
 use crate::read_error::ReadError;
 use crate::situation::{ClusterRole, ClusterState, Defect, LastCheck, PairState, Pause, Promoted, Source};
 use crate::snapshot::ClusterSnapshot;
-use crate::verdict::is_old;
 
 impl Observation {
     /// The state that the records show. The facts that need more reads have their defaults.
@@ -128,14 +128,19 @@ fn is_overridden(record: &ClusterSnapshot, rival: &ClusterSnapshot) -> bool {
     is_open || may_be_overridden && record.promotion.known().is_some_and(|promotion| stored.overrides(&promotion))
 }
 
+/// The failover's decision for a primary that is assumed to be down. The standby's history needs more reads, so a gap in
+/// it is a [`Defect`].
 fn last_check(record: &ClusterSnapshot) -> LastCheck {
+    let Some((verdict, checkpoint)) = record.current_verdict().zip(record.known_checkpoint()) else {
+        return LastCheck::Unusable;
+    };
     let contact_ms = record.primary_contact.as_ref().map(|contact| contact.at_ms);
-    match record.current_verdict() {
-        Some(verdict) if verdict.unproved > 0 || is_old(verdict.ended_ms, contact_ms) => LastCheck::Unusable,
-        Some(verdict) if verdict.missed.count > 0 => LastCheck::KeysMissing,
-        Some(verdict) if verdict.mismatched.count > 0 => LastCheck::ValuesDiffer,
-        Some(_) => LastCheck::Complete,
-        None => LastCheck::Unusable,
+    match Risks::of_standby(checkpoint.phase, Some(&verdict.comparison()), contact_ms, true).decide(Consent::default())
+    {
+        Err(Objection::Missed(_)) => LastCheck::KeysMissing,
+        Err(_) => LastCheck::Unusable,
+        Ok(()) if verdict.mismatched.count > 0 => LastCheck::ValuesDiffer,
+        Ok(()) => LastCheck::Complete,
     }
 }
 

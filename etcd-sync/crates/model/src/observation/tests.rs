@@ -5,12 +5,15 @@ use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::fixture::checkpoint;
 use etcd_sync_core::link::reclaim::Reclaim;
 use etcd_sync_core::link::role::{Promotion, PromotionKind};
-use etcd_sync_core::link::state::{Checkpoint, PrimaryContact};
+use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
 use super::*;
+use crate::compare::check::Basis;
+use crate::promotion::{Consent, Risks};
 use crate::situation::{Action, Situation, advise};
 use crate::snapshot::Candidate;
+use crate::verdict::{CheckRecord, Keys};
 
 fn entry(value: &str, mod_revision: Revision) -> Option<KeyValue> {
     Some(KeyValue { key: "key".into(), value: value.to_owned().into(), create_revision: 1, mod_revision, lease: 0 })
@@ -138,4 +141,46 @@ fn reclaim_overrides_the_promotion_that_it_names() {
     reclaimed.record.reclaim = fact(Reclaim::new("run", "ada", UnixMs(2)), 95);
     let state = observation(reclaimed, cluster("b", "primary").copied("a", 90).promoted(50, 1)).state();
     assert_eq!(state.clusters.map(|cluster| cluster.unwrap().is_overridden), Sides { primary: false, standby: true });
+}
+
+#[test]
+fn pair_is_protected_only_if_a_failover_needs_no_flag() {
+    let keys = |count| Keys { count, first: Vec::new() };
+    let mut protected = 0;
+    for phase in [Phase::FirstSync, Phase::Resync, Phase::Streaming] {
+        for case in 0..32 {
+            let [has_result, is_old, unproved, missed, mismatched] = [0, 1, 2, 3, 4].map(|bit| case >> bit & 1);
+            let now_ms = UnixMs(1_000 + is_old * 3_600_000);
+            let mut cluster = standby();
+            let last = Checkpoint { phase, ..cluster.record.checkpoint.known().unwrap() };
+            let result = CheckRecord {
+                format: CheckRecord::FORMAT,
+                primary: last.primary,
+                ended_ms: UnixMs(1_000),
+                took_ms: 1,
+                basis: Basis::Checkpoint,
+                synchronizer: true,
+                primary_revision: last.revision,
+                primary_head: last.revision,
+                standby_revision: StandbyRevision(50),
+                keys: 5,
+                unproved,
+                undecryptable: 0,
+                missed: keys(missed),
+                surplus: keys(0),
+                mismatched: keys(mismatched),
+            };
+            let comparison = (has_result == 1).then(|| result.comparison());
+            cluster.record.checkpoint = fact(last, 1);
+            cluster.record.verdict = if has_result == 1 { fact(result, 60) } else { Fact::No };
+            cluster.record.primary_contact.as_mut().unwrap().at_ms = now_ms;
+
+            let observed = Observation { now_ms, ..observation(self::cluster("a", ""), cluster) };
+            let failover = Risks::of_standby(phase, comparison.as_ref(), Some(now_ms), true).decide(Consent::default());
+            let is_protected = advise(&observed.state()).is_protected;
+            assert_eq!(is_protected, failover.is_ok() && mismatched == 0, "{phase:?} {case:05b}: {failover:?}");
+            protected += u32::from(is_protected);
+        }
+    }
+    assert_eq!(protected, 1);
 }

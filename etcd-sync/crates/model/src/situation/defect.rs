@@ -21,6 +21,8 @@ pub enum Defect {
     TooManyHolds,
     /// The primary has applications in the namespace `default`, which the operator has neither included nor excluded.
     DefaultNamespace,
+    /// The standby has compacted history that no synchronizer has checked for deletions by other clients.
+    HistoryGap,
 }
 
 impl Defect {
@@ -36,6 +38,7 @@ impl Defect {
             Defect::HoldsFailing => "the standby's controllers cannot be held",
             Defect::TooManyHolds => "some of the standby's controllers are not held",
             Defect::DefaultNamespace => "applications in the namespace default are not copied",
+            Defect::HistoryGap => "a failover would need --accept-unchecked",
         }
     }
 
@@ -63,6 +66,7 @@ impl Defect {
             Defect::DefaultNamespace => {
                 format!("{standby} gets no workloads, claims or custom resources of the namespace default")
             }
+            Defect::HistoryGap => format!("it is not known whether other clients have deleted keys on {standby}"),
         }
     }
 
@@ -89,6 +93,7 @@ impl Defect {
                 "Give the synchronizer that writes to {standby} --include-namespace default, or accept the loss with \
                  --exclude-namespace default. `etcd-sync preflight` names the objects"
             ),
+            Defect::HistoryGap => format!("Wait until the synchronizer has checked the keys of {standby} again"),
         }
     }
 }

@@ -9,13 +9,15 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::link::foreign::DamageKind;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use tokio::time::{Instant, sleep};
 
-use super::History;
+use super::{History, REVISIONS_MAX};
+use crate::record::ledgers::damaged_keys;
 use crate::record::snapshot::read_snapshot;
 use crate::undo_log;
 
@@ -55,6 +57,21 @@ pub(super) async fn is_compacted(standby: &Etcd, keys: &StateKeys, revision: Sta
 }
 
 impl History<'_> {
+    /// Whether a failover could rely on the monitor's result in `record`, because a scan would be complete. Usually that
+    /// takes one round trip.
+    pub async fn supports_result(&self, record: &ClusterSnapshot) -> Result<bool> {
+        let Some(checkpoint) = record.known_checkpoint() else { return Ok(false) };
+        let next = (examined_revision(record, checkpoint) + 1).min(record.revision);
+        let (is_compacted, damaged) =
+            tokio::try_join!(is_compacted(self.standby, self.keys, next), damaged_keys(self.standby, self.keys))?;
+        let has_lost_keys = damaged.values().any(|damage| damage.touch != DamageKind::Edited);
+        if !is_compacted && !has_lost_keys && record.revision - next <= REVISIONS_MAX {
+            return Ok(true);
+        }
+        // A resync completes the history, but deletes the result.
+        Ok(self.is_complete().await? && read_snapshot(self.standby, self.keys).await?.current_verdict().is_some())
+    }
+
     /// Waits until the record is up to date. Returns false if no leader renews it.
     pub(super) async fn await_leader(&self) -> Result<bool> {
         let read_record = async || read_snapshot(self.standby, self.keys).await.context("the standby cannot be read");

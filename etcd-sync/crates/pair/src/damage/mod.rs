@@ -29,6 +29,8 @@ use crate::cluster::history_size;
 use crate::record::ledgers::{damaged_keys, is_link_write};
 use crate::record::snapshot::read_snapshot;
 
+pub use etcd_sync_model::damage::DamageScan;
+
 pub use self::leader::is_record_outdated;
 
 /// Time limit for reading the standby's history.
@@ -41,24 +43,6 @@ const REVISIONS_MAX: Revision = 100_000;
 /// The maximum number of revisions that [`Scanner::scan_if_short`] reads.
 const SHORT_REVISIONS_MAX: Revision = 1_000;
 const READS_AT_ONCE: usize = 128;
-
-/// The result of a scan for damaged keys.
-pub struct DamageScan {
-    /// In key order.
-    pub damaged: Vec<Damaged>,
-    /// False if unexamined history was compacted, so that more keys may be damaged.
-    pub is_complete: bool,
-}
-
-impl DamageScan {
-    /// The result of a scan that failed.
-    pub const UNKNOWN: DamageScan = DamageScan { damaged: Vec::new(), is_complete: false };
-
-    /// The keys that were deleted, replaced or marked for deletion, in printable form.
-    pub fn lost_keys(&self) -> HashSet<String> {
-        self.damaged.iter().filter(|one| one.is_lost()).map(Damaged::name).collect()
-    }
-}
 
 /// Scans once for unrepaired changes by other clients.
 pub async fn damaged(standby: &Etcd, keys: &StateKeys, scope: &Scope, encryption: &Encryption) -> Result<DamageScan> {

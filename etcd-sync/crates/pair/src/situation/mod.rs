@@ -26,7 +26,8 @@ use self::activity::WriteCountCache;
 use self::brake::BrakeMomentCache;
 use self::pods::UnwantedPodsCache;
 use crate::cluster::api_servers::{self, GRACE_SECONDS};
-use crate::observe::{RECORD_TIMEOUT, observe};
+use crate::damage::History;
+use crate::observe::{ANSWER_TIMEOUT, RECORD_TIMEOUT, observe};
 use crate::pair::Pair;
 use crate::read::read_within;
 use crate::record::links::others;
@@ -158,7 +159,16 @@ impl Observer {
         {
             return Ok(Some(Defect::NoApiServer));
         }
-        self.unwanted_pods.read(standby, &self.pair.keys, record, &self.scope, encryption).await
+        let keys = &self.pair.keys;
+        // This read decrypts nothing. If it fails, a failover needs `--accept-unchecked` too.
+        let history = History { standby, keys, scope: &self.scope, encryption: &Encryption::none() };
+        let has_gap = async {
+            let is_supported = read_within(ANSWER_TIMEOUT, Box::pin(history.supports_result(record)));
+            record.current_verdict().is_some() && is_supported.await != Ok(true)
+        };
+        let (of_pods, has_gap) =
+            tokio::join!(self.unwanted_pods.read(standby, keys, record, &self.scope, encryption), has_gap);
+        Ok(of_pods?.or(has_gap.then_some(Defect::HistoryGap)))
     }
 
     /// Whether a promoted cluster has the history since its promotion and no other link, as `undo` requires.

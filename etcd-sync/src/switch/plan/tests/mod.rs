@@ -400,6 +400,26 @@ fn orphans_include_transitive_dependents_of_missing_owners() {
 }
 
 #[test]
+fn later_attempt_of_a_failover_can_gain_the_repair_and_repeats_it_until_the_promotion() {
+    let plan =
+        Vec::from_iter([Step::Preflight, Step::Promote].map(|step| PlannedStep { step, action: Action::Compare }));
+    let mut run = Run::new("r1".into(), Command::Failover, "default", plan.clone());
+    for (lost, expected) in [(0, Step::Promote), (2, Step::Repair), (1, Step::Repair), (0, Step::Repair)] {
+        run = Run::decode(&run.encode()).unwrap();
+        assert_eq!(run.replan(&plan), Ok(()));
+        run.plan_repair(lost);
+        run.attempt("ada", UnixMs(1));
+        for step in [Step::Preflight, expected] {
+            assert_eq!(run.next(), Some(step), "{lost}");
+            run.begin(step, UnixMs(1));
+            let outcome = if step == Step::Promote { StepOutcome::failed } else { StepOutcome::done };
+            run.end(outcome(Details::MessageOnly, ""), UnixMs(2));
+        }
+        assert_eq!(run.next(), Some(Step::Promote));
+    }
+}
+
+#[test]
 fn missing_keys_report_warns_about_orphaned_machines() {
     let machine = "/registry/platform.tkestack.io/machines/m-1";
     let missing = MissingKeys {

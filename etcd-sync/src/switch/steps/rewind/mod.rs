@@ -3,7 +3,7 @@
 mod record;
 mod write;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
@@ -32,7 +32,7 @@ use futures_util::TryStreamExt;
 use serde_json::json;
 
 use self::write::StoppedStandby;
-use super::{demote, promote, repair, writers};
+use super::{demote, promote, writers};
 use crate::flags::output::FileOrStdout;
 use crate::output::site::Site;
 use crate::output::{refuse, show};
@@ -49,8 +49,6 @@ pub use self::record::{Released, release_rewind};
 /// The state of one attempt of a rewind.
 pub struct RewindSteps<'a> {
     pub target: RewindTarget,
-    /// The keys that the rewind gives their values. `None` if an earlier attempt has stopped replication.
-    pub settled_keys: Option<HashSet<String>>,
     /// `None` if the primary is not stopped, because it is down.
     pub writers: Option<&'a WriterFlags>,
     backup: Option<FileOrStdout>,
@@ -77,7 +75,7 @@ impl<'a> RewindSteps<'a> {
         backup: Option<FileOrStdout>,
         in_pod: bool,
     ) -> Self {
-        RewindSteps { target, settled_keys: None, writers, backup, in_pod, saved: None }
+        RewindSteps { target, writers, backup, in_pod, saved: None }
     }
 
     pub fn stops_primary(&self) -> bool {
@@ -176,14 +174,6 @@ impl<'a> RewindSteps<'a> {
 
     fn backup(&self, context: &Context<'_>) -> Backup {
         Backup::new(SavedBy::Rewind, &context.config.link, self.backup.clone(), self.in_pod)
-    }
-
-    /// Repairs the lost keys that the rewind does not write, unless the standby may be partly rewound.
-    pub(super) async fn repair(&self, context: &Context<'_>) -> StepOutcome {
-        match &self.settled_keys {
-            Some(settled) => repair::repair_lost_keys(&mut context.scanner(), settled).await,
-            None => StepOutcome::skipped(Details::EarlierAttempt, "replication is already stopped"),
-        }
     }
 
     /// Demotes the primary or stops its writers, if it is up.

@@ -15,9 +15,9 @@ fn object(kind: &str, uid: &str, more: &str) -> String {
     )
 }
 
-/// A deletion mark, a deleted owner and an edit are detected and repaired from the standby alone.
+/// A failover repairs a deletion mark and a deleted owner from the standby alone. It reports an edit, and keeps it.
 #[tokio::test]
-async fn standby_deletions_are_reported_and_repairable() -> Result<()> {
+async fn failover_repairs_deletions_from_the_history_of_the_standby() -> Result<()> {
     let (link, daemon) = start_caught_up_link().await?;
     let folder = tempfile::tempdir()?;
     let owned = r#","ownerReferences":[{"apiVersion":"example.com/v1","kind":"Widget","name":"x","uid":"u-1"}]"#;
@@ -51,28 +51,26 @@ async fn standby_deletions_are_reported_and_repairable() -> Result<()> {
     link.standby.delete(owner).await?;
     link.standby.delete("/registry/configmaps/apps/mine").await?;
     link.standby.put(edited, object("Widget", "u-2", "").replace("\"size\":1", "\"size\":2")).await?;
-    let refused = run(&link, "failover", folder.path(), &["--yes", "--accept-unchecked"]).await?;
-    ensure!(refused.code == Some(1) && refused.stderr.contains("keys missed: 2"), "{refused:?}");
+    let before = link.synchronized_state().await?;
+    let plan = run(&link, "failover", folder.path(), &["--dry-run", "--accept-unchecked"]).await?;
     for part in [
         format!("{namespace}: marked for deletion"),
         format!("{owner}: deleted"),
         format!("{edited}: edited"),
-        format!("  {inside}\n"),
-        format!("  {dependent}\n"),
-        "etcd-sync repair".to_owned(),
+        "repair 2 keys from the standby's history".to_owned(),
     ] {
-        ensure!(refused.stdout.contains(&part), "{part}: {refused:?}");
+        ensure!(plan.code == Some(0) && plan.contains_text(&part), "{part}: {plan:?}");
     }
-    ensure!(!refused.stdout.contains("apps/mine"), "the standby's own key is missed: {refused:?}");
-    ensure!(role(&link.standby, &link).await? == "standby");
+    ensure!(!plan.stdout.contains("apps/mine"), "the standby's own key is missed: {plan:?}");
+    ensure!(link.synchronized_state().await? == before, "the dry run has written");
 
-    let repaired = repair(&["--yes"]).await?;
-    ensure!(repaired.is_complete() && repaired.stdout.contains("All keys were repaired"), "{repaired:?}");
-    for (key, value) in &objects {
-        ensure!(link.standby.get(key).await?.is_some_and(|kv| kv.value == value.as_bytes()), "{key} is not back");
-    }
     let done = run(&link, "failover", folder.path(), &["--yes", "--accept-unchecked"]).await?;
-    ensure!(done.is_complete(), "{done:?}");
+    ensure!(done.is_complete() && done.contains_text("2 keys repaired"), "{done:?}");
+    ensure!(!done.contains_text("deleted or marked for deletion on the standby"), "a repaired key is a loss: {done:?}");
+    for (key, value) in &objects {
+        let is_back = link.standby.get(key).await?.is_some_and(|kv| kv.value == value.as_bytes());
+        ensure!(is_back == (*key != edited), "{key} is wrong: {done:?}");
+    }
     let late = repair(&["--yes"]).await?;
     ensure!(late.code == Some(1), "a promoted cluster is no standby: {late:?}");
     Ok(())
@@ -136,9 +134,10 @@ async fn key_deleted_on_standby_during_confirmation_prompt_blocks_promotion() ->
         "{printed}"
     );
     ensure!(role(&link.standby, &link).await? == "standby", "{printed}");
-    // A second attempt reports the deletion.
-    let refused = run(&link, "failover", folder.path(), &["--yes", "--accept-unchecked"]).await?;
-    ensure!(refused.code == Some(1) && refused.stderr.contains("keys missed: 1"), "{refused:?}");
+    // The second attempt adds the repair to the run.
+    let done = run(&link, "failover", folder.path(), &["--yes", "--accept-unchecked"]).await?;
+    ensure!(done.is_complete() && link.standby.get(&key).await?.is_some(), "{done:?}");
+    ensure!(journal(&link).await?.len() == 1, "{done:?}");
     Ok(())
 }
 

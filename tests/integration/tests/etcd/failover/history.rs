@@ -85,6 +85,26 @@ async fn failover_refuses_if_a_deletion_is_compacted_before_the_leader_examines_
     Ok(())
 }
 
+/// A restarted synchronizer is a candidate before it has noticed the compaction, and has begun its resync.
+#[tokio::test]
+async fn pair_is_not_protected_while_the_history_has_a_gap() -> Result<()> {
+    let (link, daemon) = start_quiet_pair().await?;
+    let status = link.run("status", &["--fail"]).await?;
+    ensure!(status.code == Some(0), "{status:?}");
+    let leader = link.candidates().await?.pop().context("there is no leader")?;
+    kill_leader(&link, &daemon).await?;
+    compact(&link.standby).await?;
+    link.standby.put(leader.key, leader.value).await?;
+
+    let status = link.run("status", &["--fail"]).await?;
+    let reason = "NOT PROTECTED: a failover would need --accept-unchecked";
+    ensure!(status.code == Some(1) && status.contains_text(reason), "{status:?}");
+    link.primary.kill_all()?;
+    let output = fail_over(&link).await?;
+    ensure!(output.code == Some(1) && output.stderr.contains("--accept-unchecked"), "{output:?}");
+    Ok(())
+}
+
 #[tokio::test]
 async fn failover_refuses_if_a_recorded_deletion_is_compacted() -> Result<()> {
     let (link, daemon) = start_quiet_pair().await?;
@@ -96,9 +116,8 @@ async fn failover_refuses_if_a_recorded_deletion_is_compacted() -> Result<()> {
     let entry = r#"{"touch":"deleted","sinceMs":1,"times":0,"contested":false}"#;
     let recorded = link.standby.put(link.keys.edited_entry(key), entry).await?;
     link.standby.put(&link.keys.repaired, recorded.to_string()).await?;
-    let output = fail_over(&link).await?;
-    ensure!(output.code == Some(1) && output.contains_text("NOT READY"), "{output:?}");
-    ensure!(output.contains_text("--accept-missing 1"), "{output:?}");
+    let output = run(&link, "failover", tempfile::tempdir()?.path(), &["--yes", "--dry-run"]).await?;
+    ensure!(output.code == Some(0) && output.contains_text("repair 1 key from the standby's history"), "{output:?}");
 
     link.standby.compact(recorded).await?;
     let output = fail_over(&link).await?;
@@ -107,7 +126,7 @@ async fn failover_refuses_if_a_recorded_deletion_is_compacted() -> Result<()> {
 }
 
 #[tokio::test]
-async fn failover_finds_the_deletion_of_the_last_replicated_key() -> Result<()> {
+async fn failover_repairs_the_deletion_of_the_last_replicated_key() -> Result<()> {
     const LAST: &str = "/registry/configmaps/team-a/last";
     let (link, daemon) = start_quiet_pair().await?;
     link.primary.put(LAST, "1").await?;
@@ -117,8 +136,8 @@ async fn failover_finds_the_deletion_of_the_last_replicated_key() -> Result<()> 
     kill_leader(&link, &daemon).await?;
     link.standby.delete(LAST).await?;
     let output = fail_over(&link).await?;
-    ensure!(output.code == Some(1) && output.contains_text(&format!("{LAST}: deleted")), "{output:?}");
-    ensure!(output.contains_text("NOT READY"), "{output:?}");
+    ensure!(output.is_complete() && output.contains_text(&format!("{LAST}: deleted")), "{output:?}");
+    ensure!(!output.contains_text("NOT READY") && link.standby.get(LAST).await?.is_some(), "{output:?}");
     Ok(())
 }
 

@@ -76,13 +76,12 @@ async fn missed_keys_block_failover_and_dependents_are_listed() -> Result<()> {
         )
     };
     let owner = r#"{"apiVersion":"platform.tkestack.io/v1","kind":"Machine","name":"m-1","uid":"u-1"}"#;
-    link.primary.put(machine, object("Machine", "u-1", "")).await?;
     link.primary.put(dependent, object("ConfigMap", "u-2", owner)).await?;
     link.await_caught_up(WAIT_TIMEOUT).await?;
-    // Kill the leader, so that the deletion is not repaired.
+    // Kill the leader, so that the owner never arrives.
     kill_leader(&link, &daemon).await?;
-    link.standby.delete(machine).await?;
-    for content in ["1", "2", "3"] {
+    link.primary.put(machine, object("Machine", "u-1", "")).await?;
+    for content in ["1", "2"] {
         link.primary.put("/registry/configmaps/kube-system/unheard", content).await?;
     }
     let monitor = link.monitor(&["--check-interval=1s"])?;

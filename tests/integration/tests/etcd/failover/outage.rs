@@ -34,7 +34,8 @@ async fn preflight_first_says_that_the_primary_is_down_and_whether_a_failover_is
     ensure!(rehearsal.is_complete(), "{rehearsal:?}");
 
     link.standby.delete(&config_keys(1)[0]).await?;
-    ensure_headline(&link, "THE PRIMARY IS DOWN. A failover is NOT READY. FAILED: check.").await?;
+    // The failover repairs that key.
+    ensure_headline(&link, "THE PRIMARY IS DOWN. A failover is READY.").await?;
 
     link.standby.compact(link.standby.put("compact_rev_key", "1").await?).await?;
     ensure_headline(&link, "THE PRIMARY IS DOWN. A failover is READY, BUT UNCHECKED.").await

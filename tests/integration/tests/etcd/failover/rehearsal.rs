@@ -68,8 +68,10 @@ async fn value_that_the_standby_lacked_at_the_promotion_is_saved() -> Result<()>
         kill_leader(&link, &daemon).await?;
         link.primary.kill_all()?;
         link.standby.delete(&config_keys(1)[0]).await?;
-        let output =
-            run(&link, "failover", folder.path(), &["--yes", "--accept-unchecked", "--accept-missing=1"]).await?;
+        // The failover would repair the key from the history.
+        link.standby.put("compact_rev_key", "1").await?;
+        compact(&link.standby).await?;
+        let output = run(&link, "failover", folder.path(), &["--yes", "--accept-unchecked"]).await?;
         ensure!(output.is_complete(), "{output:?}");
         if is_compacted {
             link.standby.put(LATE, "1").await?;

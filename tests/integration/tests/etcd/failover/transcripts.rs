@@ -148,11 +148,10 @@ async fn runbook_matches_failover_output() -> Result<()> {
         )
     };
     let owner = r#"{"apiVersion":"platform.tkestack.io/v1","kind":"Machine","name":"m-1","uid":"u-1"}"#;
-    fixture.link.primary.put(machine, object("Machine", "u-1", "")).await?;
     fixture.link.primary.put("/registry/secrets/team-a/m-1-bootstrap", object("Secret", "u-2", owner)).await?;
     fixture.link.await_caught_up(WAIT_TIMEOUT).await?;
     kill_leader(&fixture.link, &fixture.daemon).await?;
-    fixture.link.standby.delete(machine).await?;
+    fixture.link.primary.put(machine, object("Machine", "u-1", "")).await?;
     let monitor = fixture.link.monitor(&["--check-interval=1s"])?;
     await_until("the monitor has seen it", WAIT_TIMEOUT, || async {
         let (status, body) = monitor.http("/check?last=1&format=json").await?;

@@ -69,8 +69,7 @@ async fn failover_without_monitor_uses_stored_result() -> Result<()> {
     let folder = tempfile::tempdir()?;
     link.await_contact(WAIT_TIMEOUT).await?;
     kill_leader(&link, &daemon).await?;
-    let lost = config_keys(1).remove(0);
-    link.standby.delete(&lost).await?;
+    link.primary.put("/registry/secrets/team-a/late", "x").await?;
     store_check_result(&link, 1).await?;
     link.primary.kill_all()?;
     let status = link.run("status", &["-o", "json"]).await?;

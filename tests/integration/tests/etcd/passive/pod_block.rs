@@ -197,6 +197,7 @@ async fn uninstallation_starts_no_workload_without_a_promotion() -> Result<()> {
     let refused = link.run("before-uninstall", &[]).await?;
     ensure!(refused.code == Some(1) && refused.contains_text("the pods of copied workloads wait"), "{refused:?}");
     ensure!(is_blocked(&link.standby, "shop").await?);
+    link.record_check_result(&[]).await?;
     link.primary.kill_all()?;
     let hook = link.run("before-uninstall", &["--silent-for=1s"]).await?;
     ensure!(hook.code == Some(0) && exempt_namespaces(&link.standby).await?.is_none(), "{hook:?}");

@@ -132,6 +132,7 @@ async fn uninstallation_releases_the_holds_only_with_a_promotion() -> Result<()>
     ensure!(refused.code == Some(1) && refused.contains_text("1 controller (shop/operator)"), "{refused:?}");
     ensure!(is_passive(&link, &link.standby).await?);
 
+    link.record_check_result(&[]).await?;
     link.primary.kill_all()?;
     let hook = link.run("before-uninstall", &["--silent-for=1s"]).await?;
     ensure!(hook.code == Some(0), "{hook:?}");

@@ -146,6 +146,7 @@ async fn hook_removes_the_gate_only_with_a_promotion() -> Result<()> {
     daemon.terminate(WAIT_TIMEOUT).await?;
     assert_eq!(gates(&link.standby).await?, [true; 2]);
 
+    link.record_check_result(&[]).await?;
     link.primary.kill_all()?;
     let hook = link.run("before-uninstall", &["--silent-for=1s"]).await?;
     ensure!(hook.code == Some(0) && hook.contains_text("gate kube-public/etcd-sync is removed"), "{hook:?}");

@@ -202,6 +202,7 @@ impl Scenario {
                 words(&["journal", "--abandon"])
             }
             Scenario::BeforeUninstall => {
+                pair.link.record_check_result(&[]).await?;
                 pair.stop(A)?;
                 words(&["before-uninstall"])
             }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::{Daemon, Output, run_command};
-use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::firewall::Firewall;
 use etcd_sync_harness::ports;
@@ -146,6 +146,61 @@ async fn monitor_that_may_write_only_its_result_ends_the_silence() -> Result<()>
     pair.cut_off_synchronizer().await?;
     pair.ensure_restart_is_no_outage().await?;
     pair.ensure_lost_write_is_known().await
+}
+
+/// Waits until the monitor has told `cluster` that the other one is up.
+async fn await_sighting(sites: &Sites, cluster: &Cluster) -> Result<()> {
+    let is_recorded = || async { Ok(cluster.get(&sites.link.keys.primary_sighting).await?.is_some()) };
+    await_true("the monitor records a sighting", WAIT_TIMEOUT, is_recorded).await
+}
+
+#[tokio::test]
+async fn contact_of_the_monitor_stops_an_activation() -> Result<()> {
+    let mut pair = ObservedPair::start(ClusterOptions::default()).await?;
+    pair.synchronizer.terminate(WAIT_TIMEOUT).await?;
+    pair.sites.link.standby.put(&pair.sites.link.keys.role, "primary").await?;
+    let monitor = Daemon::start_monitor("127.0.0.1", &pair.sites.flags, &[])?;
+    pair.filter(Firewall::AllowsOnly(vec![monitor.id()])).await?;
+    let sites = &pair.sites;
+    await_sighting(sites, &sites.link.standby).await?;
+    for output in try_join_all([sites.run(&["activate"]), sites.run(&["before-uninstall"])]).await? {
+        ensure!(output.code == Some(1) && output.contains_text("the monitor still reaches it"), "{output:?}");
+    }
+    ensure!(sites.link.standby.get("/registry/persistentvolumes/data").await?.is_none());
+    Ok(())
+}
+
+#[tokio::test]
+async fn contact_of_the_monitor_stops_a_reclaim() -> Result<()> {
+    let mut sites = Sites::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    let mut address = VirtualIp::new();
+    let port = ports::free(1)?[0];
+    let new_primary = sites.link.standby.endpoint(0).replace("http://", "").parse()?;
+    address.open(port, new_primary).await?;
+    sites.reach_at(Side::Standby, &format!("http://{}:{port}", address.address()));
+    let synchronizer = sites.synchronize().await?;
+    let switched = sites.run(&["switchover", "--yes", "--stop-writers-command=true"]).await?;
+    ensure!(switched.is_complete(), "{switched:?}");
+    synchronizer.terminate(WAIT_TIMEOUT).await?;
+    // The new primary's own address is private to its site.
+    let key = &sites.link.keys.primary_addresses;
+    let mut record: Value = serde_json::from_slice(&sites.link.primary.get(key).await?.context("no record")?.value)?;
+    record["members"] = Value::Array(Vec::new());
+    sites.link.primary.put(key, record.to_string()).await?;
+
+    let monitor = Daemon::start_monitor("127.0.0.1", &sites.flags, &[])?;
+    address.close(port).await;
+    address.firewall = Firewall::AllowsOnly(vec![monitor.id()]);
+    address.open(port, new_primary).await?;
+    await_sighting(&sites, &sites.link.primary).await?;
+    let refused = sites.run(&["undo", "--reclaim", "--yes"]).await?;
+    ensure!(refused.code == Some(1) && refused.contains_text("the monitor still reaches it"), "{refused:?}");
+    ensure!(sites.role(&sites.link.primary).await?.starts_with("demoted:"), "{refused:?}");
+
+    sites.link.standby.kill_all()?;
+    let reclaimed = sites.run(&["undo", "--reclaim", "--yes"]).await?;
+    ensure!(reclaimed.code == Some(3), "{reclaimed:?}");
+    Ok(())
 }
 
 #[tokio::test]
