@@ -14,7 +14,6 @@ use etcd_sync_core::versioned_record;
 use serde::{Deserialize, Serialize};
 
 use crate::compare::check::{Basis, CappedList, CheckReport, ComparedAt, Difference, Finding, SurplusReason};
-pub use crate::promotion::is_old;
 use crate::situation;
 
 /// Fallback advice, shown until the monitor has determined why checks fail.
@@ -290,6 +289,7 @@ mod tests {
     use etcd_sync_core::link::fixture::checkpoint;
 
     use super::*;
+    use crate::promotion::is_old;
 
     fn verdict(missed: &[&str]) -> CheckRecord {
         let first = missed.iter().map(|key| Key { key: (*key).to_owned(), reason: None, too_large: None }).collect();

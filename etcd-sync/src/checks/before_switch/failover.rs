@@ -2,10 +2,11 @@
 
 use common_text::count;
 use etcd_sync_core::link::side::Side;
+use etcd_sync_core::link::state::Phase;
 use etcd_sync_model::findings::comparison::{Compared, LastComparison};
 use etcd_sync_model::findings::{Check, Checked, Finding, Observed, Purpose, Report, WarningId};
+use etcd_sync_model::promotion::{Consent, Objection, Risks, UncheckedReason};
 use etcd_sync_model::read_error::ReadError;
-use etcd_sync_model::verdict::is_old;
 use etcd_sync_pair::damage::History;
 use etcd_sync_pair::read::read_within;
 use etcd_sync_pair::record::snapshot::read_snapshot;
@@ -92,27 +93,28 @@ fn comparison_warning(seen: &SwitchObservation, last: &LastComparison) -> Option
     let is_up = !seen.is_primary_down;
     let contact_ms = seen.contact_ms.max(is_up.then_some(seen.now_ms));
     let no_result = "no monitor has recorded whether keys are missed";
-    let (cause, fix) = match last {
-        LastComparison::NoMonitor => (no_result.to_owned(), START_MONITOR),
-        LastComparison::Unavailable(why) => {
-            (format!("{no_result}, and --monitor gave no result ({why})"), START_MONITOR)
-        }
-        LastComparison::Available(result) if result.ended_ms.is_some_and(|ended| is_old(ended, contact_ms)) => {
+    let result = if let LastComparison::Available(result) = last { Some(result) } else { None };
+    let objection = Risks::of_standby(Phase::Streaming, result, contact_ms, true).decide(Consent::default()).err()?;
+    let (cause, fix) = match (objection, last) {
+        (Objection::Unchecked(UncheckedReason::TooOld), _) => {
             ("the monitor's last result is too old".to_owned(), START_MONITOR)
         }
-        LastComparison::Available(result) if result.unproved > 0 => (
-            format!("the monitor's last comparison left {} unexamined", count(result.unproved, "difference")),
+        (Objection::Unchecked(UncheckedReason::Unexamined(differences)), _) => (
+            format!("the monitor's last comparison left {} unexamined", count(differences, "difference")),
             "give `etcd-sync-monitor` a longer --check-timeout, and wait for its next comparison",
         ),
-        LastComparison::Available(result) if result.missed > 0 => {
-            let keys = count(result.missed, "missed key");
+        (Objection::Missed(missed), _) => {
+            let keys = count(missed, "missed key");
             let is_repaired = matches!(&seen.comparison.compared, Compared::Now(now) if now.missed == 0);
             let fix = if is_repaired { AWAIT_MONITOR } else { "see the check `check`" };
             let warning = WarningId::MissingKeys.about(&[]);
             let evidence = format!("a failover would stop: the monitor's last result lists {keys}");
             return Some(Finding::warn(Check::Failover, warning, evidence, fix));
         }
-        LastComparison::Available(_) => return None,
+        (_, LastComparison::Unavailable(why)) => {
+            (format!("{no_result}, and --monitor gave no result ({why})"), START_MONITOR)
+        }
+        _ => (no_result.to_owned(), START_MONITOR),
     };
     let fix = if is_up { fix } else { "recover the primary if you can. Otherwise, accept the risk" };
     let warning = WarningId::NoUsableComparison.about(&[]);

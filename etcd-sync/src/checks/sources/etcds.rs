@@ -125,8 +125,7 @@ async fn standby(pair: &Pair) -> Result<StandbyFact, Error> {
 
 /// The monitor's last comparison, if it is recorded and still valid.
 pub fn recorded_comparison(record: &ClusterSnapshot) -> Option<Comparison> {
-    let result = record.current_verdict()?;
-    Some(Comparison { ended_ms: Some(result.ended_ms), ..Comparison::of(&result.report()) })
+    Some(record.current_verdict()?.comparison())
 }
 
 async fn primary(pair: &Pair, scope: &Scope, purpose: Purpose) -> Result<PrimaryFact, Error> {
