@@ -158,17 +158,34 @@ pub fn successor(key: &[u8]) -> Bytes {
     next.into()
 }
 
-/// Escapes a key for display. Bytes other than printable ASCII become `\xNN`, and backslashes are doubled.
+/// Escapes a key for display. Visible UTF-8 text stays, other bytes become `\xNN`, and backslashes are doubled.
 pub fn printable(key: &[u8]) -> String {
     let mut text = String::with_capacity(key.len());
-    for &byte in key {
-        match byte {
-            b'\\' => text.push_str("\\\\"),
-            0x20..=0x7e => text.push(byte as char),
-            _ => text.push_str(&format!("\\x{byte:02x}")),
+    let escaped = |byte: &u8| format!("\\x{byte:02x}");
+    for chunk in key.utf8_chunks() {
+        for character in chunk.valid().chars() {
+            match character {
+                '\\' => text.push_str("\\\\"),
+                _ if is_visible(character) => text.push(character),
+                _ => text.extend(character.encode_utf8(&mut [0; 4]).as_bytes().iter().map(escaped)),
+            }
         }
+        text.extend(chunk.invalid().iter().map(escaped));
     }
     text
+}
+
+/// Whether a reader can see the character. Control and format characters, and all spaces but the usual one, could make
+/// one key look like another.
+fn is_visible(character: char) -> bool {
+    match character {
+        '\0'..='\x7f' => !character.is_ascii_control(),
+        // Fillers and variation selectors, which Unicode counts as letters and marks.
+        '\u{34f}' | '\u{115f}' | '\u{1160}' | '\u{3164}' | '\u{ffa0}' => false,
+        '\u{fe00}'..='\u{fe0f}' | '\u{e0100}'..='\u{e01ef}' => false,
+        // After a letter, `escape_debug` keeps combining marks too.
+        _ => format!("a{character}").escape_debug().count() == 2,
+    }
 }
 
 /// Reverses [`printable`]. Returns `None` for invalid input.
@@ -186,7 +203,7 @@ pub fn from_printable(text: &str) -> Option<Bytes> {
                 key.push((digit(high)? << 4 | digit(low)?) as u8);
                 tail
             }
-            (0x20..=0x7e, tail) if *first != b'\\' => {
+            (0x20..=0x7e | 0x80.., tail) if *first != b'\\' => {
                 key.push(*first);
                 tail
             }
@@ -220,8 +237,28 @@ mod tests {
         let key = Bytes::from_static(b"/a b\\\x00\xfe");
         assert_eq!(printable(&key), "/a b\\\\\\x00\\xfe");
         assert_eq!(from_printable(&printable(&key)), Some(key));
-        for none in ["\\", "\\x0", "\\xg0", "\\y", "a\nb", "ü"] {
+        for none in ["\\", "\\x0", "\\xg0", "\\y", "a\nb"] {
             assert_eq!(from_printable(none), None, "{none}");
+        }
+    }
+
+    #[test]
+    fn printable_keeps_visible_text_and_escapes_invisible_characters() {
+        for key in ["/odd/日本語", "/größe", "/हिन्दी", "/😀"] {
+            assert_eq!(printable(key.as_bytes()), key);
+        }
+        for invisible in ['\n', '\u{9b}', '\u{a0}', '\u{200b}', '\u{202e}', '\u{2028}', '\u{3164}', '\u{feff}'] {
+            assert!(printable(invisible.to_string().as_bytes()).starts_with("\\x"), "{invisible:?}");
+        }
+        assert_eq!(printable(&"日本".as_bytes()[..4]), "日\\xe6");
+        assert_eq!(from_printable("\\xe6\\x97\\xa5本"), Some("日本".into()), "earlier releases have stored escapes");
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn every_key_is_read_back_from_its_printable_form(text in ".*", bytes: Vec<u8>) {
+            let key = [text.as_bytes(), &bytes].concat();
+            assert_eq!(from_printable(&printable(&key)), Some(key.into()));
         }
     }
 

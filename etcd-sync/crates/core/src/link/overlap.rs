@@ -26,7 +26,9 @@ pub fn kubernetes_prefixes(recorded: &[String]) -> impl Iterator<Item = &String>
 
 impl ScopeRecord {
     pub fn of(scope: &Scope) -> ScopeRecord {
-        let prefixes = scope.prefixes().map(|prefix| printable(prefix.as_bytes())).collect();
+        // Escape each byte by itself. Records of all releases are compared as text, so they must stay ASCII.
+        let escaped = |prefix: &str| prefix.bytes().map(|byte| printable(&[byte])).collect::<String>();
+        let prefixes = scope.prefixes().map(escaped).collect();
         ScopeRecord { format: Self::FORMAT, prefixes }
     }
 
@@ -98,7 +100,7 @@ mod tests {
     fn a_scope_survives_the_round_trip() {
         let config = ScopeConfig { plain_prefixes: vec!["/a/\u{e9}/".into()], ..ScopeConfig::default() };
         let scope_record = ScopeRecord::of(&Scope::new(&config).unwrap());
-        assert_eq!(scope_record.prefixes.len(), 2);
+        assert_eq!(scope_record.prefixes, ["/a/\\xc3\\xa9/", "/registry/"]);
         assert_eq!(ScopeRecord::decode(&scope_record.encode()), Ok(scope_record));
         assert!(ScopeRecord::decode(b"{\"format\":9}").is_err());
     }
