@@ -187,10 +187,10 @@ pub enum SessionRefusal {
     )]
     Unproved { losses: Box<Losses> },
     #[error(
-        "the brake is on: {evidence}. The changes received so far would delete {} ({}). These deletions were \
+        "the brake is on: {evidence}. The changes received so far would delete {}. These deletions were \
          not applied. If they are intended, run `etcd-sync accept` to see and approve what this standby would lose. If \
          they are a mistake, this standby still has the keys, and `etcd-sync status` shows how to keep them",
-        count(losses.deletions, "more key"), losses.summary()
+        stopped_deletions(evidence, losses)
     )]
     Brake { evidence: Evidence, losses: Box<Losses> },
     #[error(
@@ -298,6 +298,13 @@ impl SessionRefusal {
             holder,
         })
     }
+}
+
+/// The deletions that the brake has stopped. They are "more" only if others had passed it.
+fn stopped_deletions(evidence: &Evidence, losses: &Losses) -> String {
+    let have_passed = matches!(evidence, Evidence::Brake { applied: Some(_), .. });
+    let keys = count(losses.deletions, if have_passed { "more key" } else { "key" });
+    if losses.first.is_empty() { keys } else { format!("{keys} ({})", losses.summary()) }
 }
 
 fn describe(losses: &Losses) -> String {

@@ -132,19 +132,23 @@ impl Losses {
         *self.groups.entry(group).or_default() += keys;
     }
 
-    /// Describes the largest groups and the first keys.
+    /// Describes the largest groups and the first keys. It follows the total, so it omits a group of all keys that has no
+    /// name.
     pub fn summary(&self) -> String {
         const GROUPS_SHOWN: usize = 5;
         const KEYS_SHOWN: usize = 5;
+        let first = format!("first keys: {}", self.first[..KEYS_SHOWN.min(self.first.len())].join(", "));
+        if self.groups.keys().all(|group| group.resource.is_empty()) {
+            return first;
+        }
         let mut groups: Vec<(&Group, &u64)> = self.groups.iter().collect();
-        groups.sort_by_key(|(_, keys)| std::cmp::Reverse(**keys));
+        groups.sort_by_key(|(group, keys)| (group.resource.is_empty(), std::cmp::Reverse(**keys)));
         let shown = groups.iter().take(GROUPS_SHOWN).map(|(group, keys)| format!("{keys} {group}"));
         let mut text = shown.collect::<Vec<_>>().join(", ");
         if groups.len() > GROUPS_SHOWN {
             text += &format!(" and {}", common_text::count((groups.len() - GROUPS_SHOWN) as u64, "more group"));
         }
-        let first: Vec<&str> = self.first.iter().take(KEYS_SHOWN).map(String::as_str).collect();
-        if first.is_empty() { text } else { format!("{text}; first keys: {}", first.join(", ")) }
+        format!("{text}; {first}")
     }
 }
 
@@ -387,5 +391,15 @@ mod tests {
         assert_eq!(approval.evidence_on(Topic::OtherHistory).count(), 0);
         approval.earlier.clear();
         assert!(!String::from_utf8_lossy(&approval.encode()).contains("earlier"));
+    }
+
+    #[test]
+    fn summary_has_other_keys_only_after_named_groups() {
+        let mut losses = Losses::default();
+        losses.add_deletion(&scope(), b"/app/a");
+        losses.add_deletion(&scope(), b"/app/b");
+        assert_eq!(losses.summary(), "first keys: /app/a, /app/b");
+        losses.add_deletion(&scope(), b"/registry/secrets/shop/c");
+        assert!(losses.summary().starts_with("1 secrets in shop, 2 other keys; first keys: /app/a, "));
     }
 }
