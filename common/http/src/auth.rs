@@ -8,7 +8,7 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest::{SHA256, digest};
 use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::http::header::{AUTHORIZATION, COOKIE, SET_COOKIE, WWW_AUTHENTICATE};
-use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::middleware::{Next, from_fn};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::post;
@@ -34,7 +34,7 @@ pub struct Realm {
     pub title: &'static str,
     /// The program in a sentence, as in "This monitor requires a token".
     pub name: &'static str,
-    /// The name of the cookie.
+    /// The beginning of the name of the cookie.
     pub cookie: &'static str,
 }
 
@@ -59,6 +59,9 @@ pub enum Authentication {
 #[derive(Deserialize)]
 struct LoginForm {
     token: String,
+    /// The address that the browser had asked for.
+    #[serde(default)]
+    next: String,
 }
 
 impl TokenAuth {
@@ -84,10 +87,10 @@ impl TokenAuth {
         Ok(Authentication::Authenticated)
     }
 
-    /// The 401 response: the login page for a browser, and a hint for other clients.
-    pub fn challenge(&self, headers: &HeaderMap) -> Response {
+    /// The 401 response: for a browser the login page, which leads back to `uri`, and a hint for other clients.
+    pub fn challenge(&self, uri: &Uri, headers: &HeaderMap) -> Response {
         if crate::accept::prefers(headers, "text/html", "text/plain") {
-            return self.login_page("");
+            return self.login_page("", uri.path_and_query().map_or("/", |wanted| wanted.as_str()));
         }
         let hint = "a token is required: send the header 'Authorization: Bearer TOKEN'\n";
         let mut response = text(StatusCode::UNAUTHORIZED, hint);
@@ -112,10 +115,11 @@ impl TokenAuth {
         self.file.as_deref().map(read_token).transpose()
     }
 
-    fn login_page(&self, message: &'static str) -> Response {
+    fn login_page(&self, message: &'static str, next: &str) -> Response {
         let Realm { title, name, .. } = self.realm;
         let page = LOGIN_PAGE.replace("{{title}}", title).replace("{{name}}", name).replace("{{message}}", message);
-        (StatusCode::UNAUTHORIZED, Html(page)).into_response()
+        let next = local_address(next).replace('&', "&amp;").replace('"', "&quot;");
+        (StatusCode::UNAUTHORIZED, Html(page.replace("{{next}}", &next))).into_response()
     }
 }
 
@@ -125,17 +129,24 @@ async fn login(
     headers: HeaderMap,
     Form(form): Form<LoginForm>,
 ) -> Response {
+    let back = Redirect::to(local_address(&form.next));
     let token = match auth.token() {
-        Ok(None) => return Redirect::to("/").into_response(),
+        Ok(None) => return back.into_response(),
         Ok(Some(token)) => token,
         Err(error) => return auth.unavailable(&error),
     };
     if !constant_time_eq(form.token.trim(), &token) {
-        return auth.login_page("The token is wrong.");
+        return auth.login_page("The token is wrong.", &form.next);
     }
     let secure = if scheme(peer.as_deref(), &headers) == "https" { "; Secure" } else { "" };
-    let cookie = format!("{}={}; HttpOnly; SameSite=Strict; Path=/{secure}", auth.realm.cookie, cookie_value(&token));
-    ([(SET_COOKIE, cookie)], Redirect::to("/")).into_response()
+    let cookie = format!("{}; HttpOnly; SameSite=Strict; Path=/{secure}", cookie(auth.realm.cookie, &token));
+    ([(SET_COOKIE, cookie)], back).into_response()
+}
+
+/// `address` if it is a path on this server, or else the start page. Browsers take `//` and `/\` for another host.
+fn local_address(address: &str) -> &str {
+    let is_path = address.starts_with('/') && !address[1..].starts_with(['/', '\\']);
+    if is_path && address.bytes().all(|byte| byte.is_ascii_graphic()) { address } else { "/" }
 }
 
 async fn login_timeout(request: Request, next: Next) -> Response {
@@ -147,15 +158,17 @@ fn has_token(headers: &HeaderMap, cookie_name: &str, token: &str) -> bool {
     let values = |name| headers.get_all(name).into_iter().filter_map(|value| value.to_str().ok());
     let credentials = values(AUTHORIZATION).filter_map(|value| value.split_once(' '));
     let mut bearer = credentials.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-    let cookies = values(COOKIE).flat_map(|value| value.split(';')).filter_map(|cookie| cookie.trim().split_once('='));
-    let mut cookies = cookies.filter(|(name, _)| *name == cookie_name);
+    let mut cookies = values(COOKIE).flat_map(|value| value.split(';'));
+    let expected = cookie(cookie_name, token);
     bearer.any(|(_, given)| constant_time_eq(given.trim(), token))
-        || cookies.any(|(_, given)| constant_time_eq(given, &cookie_value(token)))
+        || cookies.any(|given| constant_time_eq(given.trim(), &expected))
 }
 
-/// Hashes the token for the cookie, so that the browser does not store the token itself.
-fn cookie_value(token: &str) -> String {
-    hex::encode(digest(&SHA256, token.as_bytes()))
+/// The cookie as `NAME=VALUE`. It has a hash, so that the browser does not store the token itself. All ports of a host
+/// share their cookies, so each token has its own name.
+fn cookie(name: &str, token: &str) -> String {
+    let hash = hex::encode(digest(&SHA256, token.as_bytes()));
+    format!("{name}-{}={hash}", &hash[..8])
 }
 
 fn constant_time_eq(one: &str, other: &str) -> bool {
@@ -179,14 +192,28 @@ mod tests {
     #[test]
     fn authentication_accepts_only_the_configured_token() {
         assert!(accepts(AUTHORIZATION, "Bearer s3cret") && accepts(AUTHORIZATION, "bearer  s3cret"));
-        assert!(accepts(COOKIE, &format!("a=b; test={}", cookie_value("s3cret"))));
+        assert!(accepts(COOKIE, &format!("{}; {}", cookie("test", "other"), cookie("test", "s3cret"))));
         for value in ["Bearer s3cre", "Bearer ", "Basic s3cret", "s3cret"] {
             assert!(!accepts(AUTHORIZATION, value), "{value}");
         }
-        for value in ["test=s3cret", "test=", &format!("x={}", cookie_value("s3cret"))] {
+        for value in ["test=s3cret", "test=", &cookie("x", "s3cret"), &cookie("test", "other")] {
             assert!(!accepts(COOKIE, value), "{value}");
         }
         assert!(!has_token(&HeaderMap::new(), REALM.cookie, "s3cret"));
+    }
+
+    #[test]
+    fn servers_with_different_tokens_do_not_replace_each_others_cookie() {
+        let name = |token| cookie("test", token).split_once('=').unwrap().0.to_owned();
+        assert_ne!(name("one"), name("two"));
+    }
+
+    #[test]
+    fn login_leads_back_only_to_this_server() {
+        assert_eq!(local_address("/?q=%2Fa&difference=missed"), "/?q=%2Fa&difference=missed");
+        for other in ["", "//example.com", "/\\example.com", "/\t/example.com", "https://example.com", "/ä"] {
+            assert_eq!(local_address(other), "/", "{other}");
+        }
     }
 
     #[test]

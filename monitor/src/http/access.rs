@@ -29,7 +29,7 @@ pub async fn authorize(State(server): State<Arc<Server>>, mut request: Request, 
     };
     let path = request.uri().path();
     if authentication == Authentication::Anonymous && path != CHECK {
-        return server.auth.challenge(request.headers());
+        return server.auth.challenge(request.uri(), request.headers());
     }
     // The host check prevents DNS rebinding. A rebinding page lacks the token, so authenticated requests may use any
     // name.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::extract::State;
 use axum::http::header::HOST;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::Response;
 use common_http::Peer;
 use common_http::auth::Authentication;
@@ -50,6 +50,7 @@ pub async fn check(
     State(server): State<Arc<Server>>,
     Extension(authentication): Extension<Authentication>,
     caller: Option<Extension<Peer>>,
+    uri: Uri,
     headers: HeaderMap,
     parameters: QueryParameters,
 ) -> Response {
@@ -59,7 +60,7 @@ pub async fn check(
     };
     // A deep comparison reads far more data, so it needs the token.
     if request.deep && authentication == Authentication::Anonymous {
-        return server.auth.challenge(&headers);
+        return server.auth.challenge(&uri, &headers);
     }
     let url = url(caller.as_deref(), &headers);
     let (id, ended_ms, report) = if request.last {
@@ -237,7 +238,6 @@ impl UnavailableJson<'_> {
 #[cfg(test)]
 mod tests {
     use axum::extract::Query;
-    use axum::http::Uri;
     use axum::http::header::ACCEPT;
 
     use super::*;

@@ -101,7 +101,7 @@ fn router(server: &Arc<Server>) -> Router {
 async fn authorize(State(server): State<Arc<Server>>, request: Request, next: Next) -> Response {
     match server.auth.authenticate(&request) {
         Err(error) => return server.auth.unavailable(&error),
-        Ok(Authentication::Anonymous) => return server.auth.challenge(request.headers()),
+        Ok(Authentication::Anonymous) => return server.auth.challenge(request.uri(), request.headers()),
         Ok(Authentication::Disabled) if let Err(UnknownHost(name)) = check_host(&request, &server.allowed_hosts) => {
             let advice = format!("unknown host name: start the hub with --token-file or --allowed-host={name}\n");
             return text(StatusCode::FORBIDDEN, advice);
