@@ -13,7 +13,7 @@ use crate::environment::{self, variable};
 /// The configuration of a host: of the packaged services, and of every command that is given no endpoints.
 pub const DEFAULT_FILE: &str = "/etc/etcd-sync/config.yaml";
 
-const CONFIG_VARIABLE: &str = "ETCD_SYNC_CONFIG";
+pub(crate) const CONFIG_VARIABLE: &str = "ETCD_SYNC_CONFIG";
 
 /// The packaged units set this variable.
 const SERVICE_VARIABLE: &str = "ETCD_SYNC_SERVICE";

@@ -1,8 +1,13 @@
 //! Extracts the flags that select the link from a command line, so that suggested commands can include them.
 
+use std::path::Path;
+
 use clap::{Arg, Args, Command};
+use common_runtime::config::Environment;
 
 use crate::args::GlobalArgs;
+use crate::environment::service_host;
+use crate::host::CONFIG_VARIABLE;
 
 const PUBLIC: [&str; 13] = [
     "config",
@@ -29,6 +34,21 @@ pub fn all(command_line: impl IntoIterator<Item = String>) -> Vec<String> {
 /// unauthenticated HTTP clients see the result.
 pub fn public(command_line: impl IntoIterator<Item = String>) -> Vec<String> {
     select(command_line, |flag| flag.get_long().is_some_and(|long| PUBLIC.contains(&long)))
+}
+
+/// Names a server's configuration file by its absolute path, because the reader's shell has neither the server's
+/// directory nor its variables.
+pub fn with_config_path(mut arguments: Vec<String>, environment: &Environment) -> Vec<String> {
+    let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.into()).display().to_string();
+    let flag = arguments.iter().position(|word| word.split('=').next() == Some("--config"));
+    let variable =
+        environment.get(CONFIG_VARIABLE).filter(|path| !path.is_empty() && service_host(environment).is_none());
+    match flag.map_or(&mut [][..], |index| &mut arguments[index..]) {
+        [flag, path, ..] if flag == "--config" => *path = absolute(Path::new(path)),
+        [flag, ..] => *flag = format!("--config={}", absolute(Path::new(flag.trim_start_matches("--config=")))),
+        [] => arguments.extend(variable.map(|path| format!("--config={}", absolute(Path::new(path))))),
+    }
+    arguments
 }
 
 fn select(command_line: impl IntoIterator<Item = String>, is_wanted: impl Fn(&Arg) -> bool) -> Vec<String> {
@@ -66,6 +86,17 @@ mod tests {
             let flag = format!("--{name}=value");
             assert_eq!(public([flag.clone()]), [flag]);
         }
+    }
+
+    #[test]
+    fn configuration_is_named_so_that_any_shell_finds_it() {
+        let file = std::env::current_dir().unwrap().join("a.yaml").display().to_string();
+        let environment = Environment::from([(CONFIG_VARIABLE.to_owned(), "/b.yaml".into())]);
+        let named = |line| with_config_path(words(line), &environment);
+        assert_eq!(named("--link=b --config a.yaml"), ["--link=b", "--config", &file]);
+        assert_eq!(named("--config=a.yaml --link=b"), [&format!("--config={file}"), "--link=b"]);
+        assert_eq!(named("--link=b"), ["--link=b", "--config=/b.yaml"]);
+        assert_eq!(with_config_path(words("--link=b"), &Environment::new()), ["--link=b"]);
     }
 
     #[test]
