@@ -2,8 +2,10 @@
 
 import { chartCard } from "./chart.js";
 import { byId } from "./dom.js";
-import { HEADROOM_WARN_SECONDS, catchingUp, otherwise } from "./notices.js";
-import { NOT_KNOWN, duration, plural, sentence } from "./text.js";
+import { NOT_KNOWN, duration, plural, sentence, unread } from "./text.js";
+
+/** The monitor sends a notice below this headroom. */
+const HEADROOM_WARN_SECONDS = 120;
 
 /** @type {ReturnType<typeof chartCard>} */
 let lag;
@@ -36,9 +38,11 @@ function points(samples, name) {
  * @param {boolean} old whether what is known may be out of date
  */
 export function lagWords(observed, old) {
-  const catching = catchingUp(observed);
-  if (catching) return { value: sentence(NOT_KNOWN), note: catching, tone: old ? "old" : "warn" };
   const known = observed?.lag ?? { revisions: null, seconds: null };
+  if (known.seconds == null && known.revisions > 0) {
+    const note = `catching up: ${plural(known.revisions, "revision")} behind, for an unknown time`;
+    return { value: sentence(NOT_KNOWN), note, tone: old ? "old" : "warn" };
+  }
   const note = known.revisions == null ? why(observed, "replication is interrupted") : plural(known.revisions, "revision");
   const value = known.seconds == null ? sentence(NOT_KNOWN) : duration(known.seconds);
   return { value, note, tone: tone(old) };
@@ -63,8 +67,8 @@ function tone(old) {
 /** Why a figure is missing. */
 function why(observed, fallback) {
   if (!observed) return "not read yet";
-  if (!observed.primary.reachable) return `the primary ${otherwise(observed.primary)}`;
-  if (!observed.standby.reachable) return `the standby ${otherwise(observed.standby)}`;
+  if (!observed.primary.reachable) return `the primary ${unread(observed.primary)}`;
+  if (!observed.standby.reachable) return `the standby ${unread(observed.standby)}`;
   if (observed.standby.role === "primary") return "promoted: the pair has ended";
   return ["first-sync", "resync"].includes(observed.standby.phase) ? "a copy is in progress" : fallback;
 }

@@ -12,7 +12,7 @@ const RETRY_MS = [500, 1000, 2000, 4000, 5000];
 
 /**
  * @typedef {object} Listener
- * @property {(name: string, data: any) => void} onEvent one of state, observed, running, result
+ * @property {(name: string, data: any) => void} onEvent one of state, observed, running, result, verdict
  * @property {(lostMs: number | null) => void} onLost since when the stream is gone, by this machine's clock; null: it is back
  */
 
@@ -34,7 +34,7 @@ export function connect(listener) {
     lastEventMs = Date.now();
     const opened = new EventSource("/api/events");
     source = opened;
-    for (const name of ["state", "observed", "running", "result"]) {
+    for (const name of ["state", "observed", "running", "result", "verdict"]) {
       opened.addEventListener(name, (event) => {
         if (source !== opened) return;
         lastEventMs = Date.now();

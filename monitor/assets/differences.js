@@ -1,10 +1,9 @@
 // The table of differences: reads from the monitor what the filters select, and keeps the place of who reads it.
 
-import { byId, setChildren, setText, time } from "./dom.js";
+import { byId, setChildren, setText } from "./dom.js";
 import { differenceRow, idOf } from "./difference_row.js";
 import { filtered, offer, query, setUpFilters } from "./filters.js";
-import { ago, count, dateTime, plural, stopped } from "./text.js";
-import { endedMs, newestDeep, newestTold, unproved } from "./verdict.js";
+import { count, plural, stopped } from "./text.js";
 
 /** Rows at first, and with each "show more". */
 const PAGE = 100;
@@ -14,8 +13,6 @@ const LIMIT = 1000;
 let wanted = PAGE;
 let asked = new AbortController();
 let known = false;
-/** @type {import("./verdict.js").Result[]} */
-let results = [];
 let clock = () => Date.now();
 
 /**
@@ -24,16 +21,12 @@ let clock = () => Date.now();
  */
 export function setUpDifferences(nowMs) {
   clock = nowMs;
-  setUpFilters(() => { wanted = PAGE; refreshDifferences(results); });
-  byId("differences-more-button").addEventListener("click", () => { wanted += PAGE; refreshDifferences(results); });
+  setUpFilters(() => { wanted = PAGE; refreshDifferences(); });
+  byId("differences-more-button").addEventListener("click", () => { wanted += PAGE; refreshDifferences(); });
 }
 
-/**
- * Reads the differences again.
- * @param {import("./verdict.js").Result[]} next the results of the checks
- */
-export async function refreshDifferences(next) {
-  results = next;
+/** Reads the differences again. */
+export async function refreshDifferences() {
   asked.abort();
   const mine = (asked = new AbortController());
   try {
@@ -81,8 +74,11 @@ function show(answer) {
   byId("differences-table").hidden = shown.length === 0;
   const all = Object.values(answer.counts).reduce((sum, n) => sum + n, 0);
   byId("differences-empty").hidden = shown.length > 0;
-  setText(byId("differences-empty"), emptyWords(results, all));
-  byId("differences-summary").replaceChildren(summary(answer, shown.length, all), ...valuesAge(answer));
+  setText(byId("differences-empty"), emptyWords(answer, all));
+  setText(byId("differences-summary"), summary(answer, shown.length, all));
+  byId("differences-unlisted").hidden = answer.unlisted === 0;
+  setText(byId("differences-unlisted"),
+    `The list is incomplete. It omits ${plural(answer.unlisted, "difference")}, because only their number was kept. The filters cannot find them.`);
   const left = answer.total - shown.length;
   byId("differences-more").hidden = left <= 0 || shown.length === 0;
   setText(byId("differences-more-button"), `Show ${count(Math.min(PAGE, left))} more (${count(left)} left)`);
@@ -103,29 +99,13 @@ function focusInside(rows) {
 
 function summary(answer, shown, all) {
   if (all === 0) return "";
-  const match = filtered() ? `${count(answer.total)} of ${count(all)} match` : plural(all, "difference");
-  return shown < answer.total ? `${match}, the first ${count(shown)} are shown` : match;
+  const match = filtered() ? `${answer.unlisted > 0 ? "At least " : ""}${count(answer.total)} of ${count(all)} match` : plural(all, "difference");
+  return shown > 0 && shown < answer.total + answer.unlisted ? `${match}, the first ${count(shown)} are shown` : match;
 }
 
-/** How old the count of mismatched values is: they are compared more seldom than keys. */
-function valuesAge(answer) {
-  const deep = newestDeep(results);
-  if (!deep || !(answer.counts.mismatched > 0)) return [];
-  const compared = time(endedMs(deep), ago, dateTime(endedMs(deep)), clock());
-  return [`; ${count(answer.counts.mismatched)} mismatched, values compared `, compared];
-}
-
-/**
- * What stands where no row does.
- * @param {import("./verdict.js").Result[]} results
- * @param {number} all differences, whatever the filters are
- */
-export function emptyWords(results, all) {
-  const told = newestTold(results);
+/** The text in place of the rows. `all` ignores the filters. */
+function emptyWords(answer, all) {
+  if (answer.unlisted > 0) return "No listed difference matches these filters, but an omitted one may.";
   if (all > 0) return "No difference matches these filters.";
-  if (!told) return "No check has completed yet, so the differences are not known.";
-  if (unproved(told) || unproved(newestDeep(results))) {
-    return "Not all differences could be checked, and none of them is listed: see the report.";
-  }
-  return "No differences: the last completed check found the same keys on both clusters.";
+  return answer.checkId == null ? "No check has completed yet, so the differences are not known." : "The last completed check lists no differences.";
 }

@@ -74,6 +74,7 @@ export function offer(answer) {
     ...Object.entries(WORDS).map(([name, word]) => [name, `${word} (${count(answer.counts[name] ?? 0)})`])]);
   options(field("namespace"), namespaceChoices(answer.namespaces, field("namespace").value));
   options(field("resource"), [["", "All"], ...answer.resources.map((name) => [name, name])]);
+  byId("filter-names-cut").hidden = !answer.hasMoreNames;
   options(field("reason"), [["", "All"], ...answer.reasons.map((name) => [name, sentence(name)])]);
 }
 

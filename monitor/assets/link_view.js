@@ -1,11 +1,9 @@
 // The link as three cards in the direction of the data: primary, synchronizer, standby.
 
 import { byId, h, setAttribute, setText, time } from "./dom.js";
-import { otherwise } from "./notices.js";
 import { rewindText } from "./rewind.js";
 import { shape } from "./shapes.js";
-import { rolesOf } from "./sites.js";
-import { NOT_KNOWN, ago, count, dateTime, list, percent, plural } from "./text.js";
+import { NOT_KNOWN, ago, count, dateTime, list, percent, plural, unread } from "./text.js";
 
 const PHASES = { "first-sync": "first sync", resync: "resync", streaming: "streaming" };
 
@@ -42,9 +40,9 @@ export function showLink(observed, nowMs, old, { primaryName, standbyName }) {
     ["Candidates", candidates(standby)],
     ["Checkpoint", checkpoint(standby.checkpoint, nowMs)],
   ]);
-  const roles = rolesOf(observed);
-  setText(cards.primary.title, [roles.primary.title, primaryName].filter(Boolean).join(": "));
-  setText(cards.standby.title, [roles.standby.title, standbyName].filter(Boolean).join(": "));
+  const roles = standby.role !== "primary" ? ["Primary", "Standby"] : observed.followed ? ["Standby", "Primary"] : ["Old primary", "Promoted"];
+  setText(cards.primary.title, [roles[0], primaryName].filter(Boolean).join(": "));
+  setText(cards.standby.title, [roles[1], standbyName].filter(Boolean).join(": "));
   const copied = standby.copied?.total > 0 ? `, ${percent(standby.copied.done, standby.copied.total)}` : "";
   fill(cards.standby, ...reached(standby), [
     ["Role", standby.role ?? (standby.reachable ? "none: no synchronizer ever ran here" : NOT_KNOWN)],
@@ -66,7 +64,7 @@ function synchronizer({ primary, standby }) {
 }
 
 function reached(side) {
-  return side.reachable ? ["good", "reachable"] : ["bad", otherwise(side)];
+  return side.reachable ? ["good", "reachable"] : ["bad", unread(side)];
 }
 
 function candidates(standby) {

@@ -12,12 +12,10 @@ let parts = null;
 let resources = [];
 let unfolded = false;
 
-/**
- * @param {any[]} next as /api/state tells them
- * @param {boolean} deep whether they are of a check that compared values
- */
-export function showResources(next, deep) {
-  resources = deep ? next : next.map((one) => ({ ...one, mismatched: null }));
+/** @param {any[]} next as /api/state tells them */
+export function showResources(next) {
+  // A check of the keys finds only some of the different values, so it shows no zero.
+  resources = next.map((one) => ({ ...one, mismatched: one.mismatched || null }));
   show();
 }
 
@@ -43,7 +41,7 @@ function build() {
   const table = h("table", { class: "plain" }, h("caption", { class: "unseen" }, "Keys by resource, as of the last completed check"),
     h("thead", {}, h("tr", {}, ...heads.map((head, index) => h("th", { scope: "col", class: index ? "number" : null }, head)))), body, foot);
   const scroll = h("div", { class: "scroll", tabindex: "0", role: "region", "aria-label": "Table of counts by resource" }, table);
-  const empty = h("p", { class: "empty" }, "No check has completed yet, so there are no counts.");
+  const empty = h("p", { class: "empty" }, "There are no counts until this monitor completes a check that finds keys.");
   const button = h("button", { type: "button", onclick: () => { unfolded = !unfolded; show(); } });
   const more = h("div", { class: "more" }, button);
   byId("resources").append(scroll, empty, more);

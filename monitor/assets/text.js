@@ -88,6 +88,22 @@ export function moment(ms, nowMs) {
 }
 
 /**
+ * The end of a comparison.
+ * @param {{startedMs: number, tookMs: number}} result
+ */
+export function endedMs(result) {
+  return result.startedMs + result.tookMs;
+}
+
+/**
+ * The reason why a cluster is not read.
+ * @param {{unreadBecause?: "unreachable" | "other-cluster" | null}} side
+ */
+export function unread(side) {
+  return side.unreadBecause === "other-cluster" ? "is not the recorded cluster" : "cannot be reached";
+}
+
+/**
  * A share as whole percent, never 100 before all is done: `41 %`.
  * @param {number} done
  * @param {number} total

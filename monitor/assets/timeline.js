@@ -2,8 +2,7 @@
 
 import { byId, h, setChildren, setText } from "./dom.js";
 import { shape } from "./shapes.js";
-import { count, dateTime, duration, moment, plural, stopped } from "./text.js";
-import { differencesOf, endedMs, titleOf, toneOf } from "./verdict.js";
+import { count, dateTime, duration, endedMs, moment } from "./text.js";
 
 /** Room for one mark, in CSS pixels; as in style.css. */
 const MARK_PX = 12;
@@ -73,12 +72,12 @@ function mark(result) {
   const id = idOf(result);
   let button = marks.get(id);
   if (button) return button;
-  const tone = toneOf(result);
+  const tone = result.tone;
   button = /** @type {HTMLButtonElement} */ (h("button", {
     type: "button", class: "mark", "data-tone": tone, "aria-label": `${when(result)}: ${words(result)}`,
     title: `${dateTime(endedMs(result))}: ${words(result)}`,
   }, h("span", { class: "mark-shape" })));
-  const share = Math.min(1, Math.log10(1 + differencesOf(result)) / 4);
+  const share = Math.min(1, Math.log10(1 + result.missed + result.surplus + (result.mismatched ?? 0)) / 4);
   if (tone === "bad" || tone === "notice") button.style.setProperty("--height", `${Math.round(30 + 70 * share)}%`);
   const choose = () => { chosen = id; read(); };
   button.addEventListener("pointerenter", choose);
@@ -110,11 +109,10 @@ function when(result) {
 
 /** A check in one line. */
 function words(result) {
-  if (result.verdict === "unknown") return `cannot tell. ${stopped(result.error ?? "No reason was given")}`;
-  const surplus = result.surplus > 0 ? `, ${plural(result.surplus, "surplus key")}` : "";
+  if (result.verdict === "unknown") return result.title;
   const healed = result.healed > 0 ? `, ${count(result.healed)} resolved` : "";
   const what = result.deep ? "keys and values" : "keys";
-  return `${titleOf(result)}${surplus}${healed}. ${count(result.keysCompared)} ${what} in ${duration(result.tookMs / 1000)}.`;
+  return `${result.title}${healed}. ${count(result.keysCompared)} ${what} in ${duration(result.tookMs / 1000)}.`;
 }
 
 function table() {
@@ -129,10 +127,9 @@ function row(result) {
   const end = endedMs(result);
   const told = result.verdict !== "unknown";
   const number = (text) => h("td", { class: "number" }, text);
-  const verdict = told ? titleOf(result) : `Cannot tell. ${stopped(result.error ?? "No reason was given")}`;
   return h("tr", { "data-id": idOf(result) },
     h("th", { scope: "row" }, h("time", { datetime: new Date(end).toISOString(), title: dateTime(end) }, when(result))),
-    h("td", {}, h("span", { class: "tone", "data-tone": toneOf(result) }, shape(toneOf(result)), verdict)),
+    h("td", {}, h("span", { class: "tone", "data-tone": result.tone }, shape(result.tone), result.title)),
     number(told ? count(result.missed) : "–"), number(told ? count(result.surplus) : "–"),
     number(result.mismatched == null ? "–" : count(result.mismatched)),
     number(told ? count(result.keysCompared) : "–"), number(duration(result.tookMs / 1000)));

@@ -11,8 +11,7 @@ use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::site_names::SiteNames;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_model::compare::check::{CheckReport, ResourceCount, SourceRole, WithSourceRole};
-use etcd_sync_model::situation::{self, WithSituation};
+use etcd_sync_model::compare::check::ResourceCount;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use serde::Serialize;
 use tokio::sync::{broadcast, watch};
@@ -202,26 +201,6 @@ impl StatusBoard {
 
     pub fn history<T>(&self, read: impl FnOnce(&History) -> T) -> T {
         read(&self.lock().history)
-    }
-
-    /// Renders a report as JSON, with its end time and the time at which each difference was first seen.
-    pub fn report_json(
-        &self,
-        report: &CheckReport,
-        scope: &etcd_sync_core::scope::Scope,
-        limit: usize,
-        ended_ms: UnixMs,
-        source_role: Option<&SourceRole>,
-        situation: Option<&situation::AdviceReport>,
-    ) -> serde_json::Result<Vec<u8>> {
-        let mut document = Vec::new();
-        // Lock for each difference separately, so that other requests are not blocked.
-        let since_ms = |finding: &_| self.history(|history| history.first_seen_ms(finding));
-        let more = WithSourceRole { source_role };
-        let more = WithSituation { situation, more };
-        report.write_json(&mut document, scope, limit, Some(ended_ms), since_ms, more)?;
-        document.push(b'\n');
-        Ok(document)
     }
 
     fn publish(&self, name: &'static str, data: &impl Serialize) {

@@ -3,11 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common_text::UnixMs;
-use etcd_sync_core::scope::Scope;
-use etcd_sync_model::compare::check::{Finding, FindingDetails};
+use etcd_sync_model::compare::check::{CappedList, CheckReport, Finding, FindingDetails, Presentation, Replication};
 use serde::Serialize;
-
-use crate::history::CurrentDifferences;
 
 /// Maximum number of namespaces, and of resources, to offer as filters.
 const NAMES_MAX: usize = 500;
@@ -16,7 +13,7 @@ const NAMES_MAX: usize = 500;
 const NO_NAMESPACE: &str = "-";
 
 /// The filter and pagination of a request.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Filter {
     /// `missed`, `surplus`, `mismatched`, `status`; empty: any.
     pub difference: String,
@@ -34,22 +31,24 @@ pub struct Filter {
     pub seen_after_ms: Option<UnixMs>,
     /// Rows to skip.
     pub offset: usize,
-    /// Maximum number of rows to return.
-    pub limit: usize,
 }
 
 /// The response of `/api/differences`.
 #[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Filtered<'a> {
-    check_id: Option<u64>,
-    deep_check_id: Option<u64>,
+    pub check_id: Option<u64>,
+    pub deep_check_id: Option<u64>,
     /// The number of matching differences.
     total: usize,
+    /// The number of differences that may match too. Their keys are not known, so they cannot be listed or searched.
+    unlisted: u64,
     /// The number of differences of each type, ignoring the filter.
     counts: BTreeMap<&'static str, u64>,
     namespaces: BTreeSet<&'a str>,
     resources: BTreeSet<String>,
+    /// The namespaces or the resources have reached their limit.
+    has_more_names: bool,
     reasons: BTreeSet<&'static str>,
     differences: Vec<Row<'a>>,
 }
@@ -62,24 +61,24 @@ struct Row<'a> {
     first_seen_ms: Option<UnixMs>,
 }
 
-/// Applies `filter`; `ids` are the results that the known differences come from.
+/// Applies `filter` to the known differences, and returns as many rows as the presentation allows.
 pub fn apply<'a>(
     filter: &Filter,
-    known: &'a CurrentDifferences,
-    ids: (Option<u64>, Option<u64>),
-    scope: &Scope,
+    known: Option<&'a CheckReport>,
+    presentation: Presentation<'_>,
+    replication: Replication,
     since_ms: impl Fn(&Finding) -> Option<UnixMs>,
 ) -> Filtered<'a> {
-    let mut response = Filtered {
-        check_id: ids.0,
-        deep_check_id: ids.1,
-        counts: BTreeMap::from([("missed", 0), ("surplus", 0), ("mismatched", 0), ("status", 0)]),
-        ..Filtered::default()
-    };
-    for (name, kept, replication) in known.lists() {
+    const NONE: &CappedList = &CappedList { first: Vec::new(), count: 0 };
+    let lists = known.map_or([NONE; 4], |known| [&known.missed, &known.surplus, &known.mismatched, &known.status]);
+    let mut response = Filtered::default();
+    for (name, kept) in ["missed", "surplus", "mismatched", "status"].into_iter().zip(lists) {
         response.counts.insert(name, kept.count);
+        if filter.difference.is_empty() || filter.difference == name {
+            response.unlisted += kept.count - kept.first.len() as u64;
+        }
         for finding in &kept.first {
-            let described = finding.describe(scope, replication);
+            let described = finding.describe(presentation, replication);
             if response.namespaces.len() < NAMES_MAX {
                 response.namespaces.insert(described.namespace.unwrap_or(NO_NAMESPACE));
             }
@@ -93,12 +92,13 @@ pub fn apply<'a>(
             if !filter.matches(&described, first_seen_ms) {
                 continue;
             }
-            if response.total >= filter.offset && response.differences.len() < filter.limit {
+            if response.total >= filter.offset && response.differences.len() < presentation.limit {
                 response.differences.push(Row { described, first_seen_ms });
             }
             response.total += 1;
         }
     }
+    response.has_more_names = response.namespaces.len().max(response.resources.len()) == NAMES_MAX;
     response
 }
 
@@ -112,5 +112,32 @@ impl Filter {
             && described.key.contains(&self.text)
             && self.seen_until_ms.is_none_or(|until| seen_ms.is_some_and(|seen| seen <= until))
             && self.seen_after_ms.is_none_or(|after| seen_ms.is_some_and(|seen| seen > after))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_sync_core::scope::{Scope, ScopeConfig};
+    use etcd_sync_model::compare::check::Difference;
+    use etcd_sync_model::situation::Installation;
+
+    use super::*;
+    use crate::history::tests::report;
+
+    #[test]
+    fn response_counts_the_differences_that_the_filter_cannot_search() {
+        let mut report = CheckReport::clone(&report(false, &[("/odd/日本語", Difference::Missed)]));
+        report.missed.count = 1_500;
+        let scope = &Scope::new(&ScopeConfig::default()).unwrap();
+        let presentation = Presentation { scope, installation: &Installation::default(), limit: 9 };
+        let found = |difference: &str, text: &str| {
+            let filter = Filter { difference: difference.into(), text: text.into(), ..Filter::default() };
+            let found = apply(&filter, Some(&report), presentation, Replication::Running, |_| None);
+            (found.total, found.unlisted)
+        };
+        assert_eq!(
+            [found("", "日本"), found("missed", "other"), found("surplus", "")],
+            [(1, 1_499), (0, 1_499), (0, 0)]
+        );
     }
 }

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use common_text::UnixMs;
+use etcd_sync_core::link::drift::Drift;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_model::compare::check::{CappedList, CheckReport, Finding, Replication};
+use etcd_sync_model::compare::check::{CappedList, CheckReport, Difference, Finding};
 use etcd_sync_model::verdict::CheckRecord as StoredResult;
 
 use crate::view::{CheckOutcome, CheckResult, Consistency};
@@ -15,18 +16,23 @@ use crate::view::{CheckOutcome, CheckResult, Consistency};
 /// Results to keep: one day, at one per minute.
 pub const RESULTS_MAX: usize = 1_440;
 
+/// A comparison that has produced a report.
+pub type Completed = (CheckResult, Arc<CheckReport>);
+
 #[derive(Debug, Default)]
 pub struct History {
     results: VecDeque<CheckResult>,
     next_id: u64,
     first_seen: FirstSeen,
-    /// The newest report, deep or not, and its result's number.
-    latest: Option<(u64, Arc<CheckReport>)>,
+    /// The comparison that began last, even if it has failed.
+    attempt: Option<(Instant, CheckResult)>,
+    /// The newest report, deep or not.
+    latest: Option<Completed>,
     latest_began: Option<Instant>,
-    latest_ended_ms: UnixMs,
     /// The newest deep report.
-    latest_deep: Option<(u64, Arc<CheckReport>)>,
-    latest_deep_ended_ms: UnixMs,
+    latest_deep: Option<Completed>,
+    /// See [`History::current`].
+    current: Option<Arc<CheckReport>>,
     latest_deep_ended: Option<Instant>,
     /// The newest deep comparison found values that differ. Its result says so even after they are equal again.
     has_deep_mismatches: bool,
@@ -41,7 +47,6 @@ pub struct History {
 struct FirstSeen {
     hasher: RandomState,
     by_hash: HashMap<u64, UnixMs>,
-    deep_by_hash: HashMap<u64, UnixMs>,
 }
 
 pub struct FinishedComparison {
@@ -66,20 +71,20 @@ impl History {
             // A slow deep comparison must not replace the result of one that began later.
             let newest = self.latest_began.is_none_or(|latest| latest <= began);
             if newest {
-                result.healed = self.first_seen.update_key_differences(&report, started_ms);
                 self.latest_began = Some(began);
-                self.latest = Some((id, Arc::clone(&report)));
-                self.latest_ended_ms = started_ms + took_ms;
+                self.latest = Some((result.clone(), Arc::clone(&report)));
             }
             if deep {
-                result.healed += self.first_seen.update_value_differences(&report, started_ms);
                 self.has_deep_mismatches = report.mismatched.count > 0;
-                self.latest_deep = Some((id, report));
-                self.latest_deep_ended_ms = started_ms + took_ms;
+                self.latest_deep = Some((result.clone(), report));
                 self.latest_deep_ended = Some(began + Duration::from_millis(took_ms));
             } else if newest && self.latest_deep_ended.is_some_and(|ended| ended < began) {
                 self.forget_equal_values(&report);
             }
+            result.healed = self.update_current(started_ms);
+        }
+        if self.attempt.as_ref().is_none_or(|(last, _)| *last <= began) {
+            self.attempt = Some((began, result.clone()));
         }
         *self.counts.entry((result.verdict, deep)).or_default() += 1;
         if self.results.len() == RESULTS_MAX {
@@ -104,6 +109,22 @@ impl History {
         }
     }
 
+    /// Combines the newest report with the newest deep one, and returns the number of differences that are gone.
+    fn update_current(&mut self, now_ms: UnixMs) -> u64 {
+        let Some((latest, report)) = &self.latest else { return 0 };
+        let report = self.current.insert(Arc::clone(report));
+        if let Some((_, deep)) = self.latest_deep.as_ref().filter(|(deep, _)| deep.id != latest.id) {
+            // An incremental comparison can find mismatches before a deep one does.
+            if deep.mismatched.count >= report.mismatched.count.max(1) {
+                Arc::make_mut(report).mismatched = deep.mismatched.clone();
+            }
+            if deep.status != report.status {
+                Arc::make_mut(report).status = deep.status.clone();
+            }
+        }
+        self.first_seen.update(report, now_ms)
+    }
+
     /// Invalidates the results from before this revision of the standby.
     pub fn invalidate_before(&mut self, revision: StandbyRevision) {
         self.valid_from = self.valid_from.max(revision);
@@ -114,17 +135,19 @@ impl History {
         if self.last(false).is_some() {
             return;
         }
-        let report = Arc::new(verdict.report());
+        let mismatched =
+            verdict.mismatched.first.iter().map(|one| Finding::new(&one.key, Difference::Mismatched(Drift::Content)));
+        let mismatched = CappedList { first: mismatched.collect(), count: verdict.mismatched.count };
+        let report = Arc::new(CheckReport { mismatched, ..verdict.report() });
         let started_ms = verdict.ended_ms - verdict.took_ms;
         // ID 0 is free, because this process counts from 1.
         let result = CheckResult::new(0, started_ms, verdict.took_ms, false, &Ok(Arc::clone(&report)));
         if self.results.iter().all(|known| known.verdict == Consistency::Unknown) {
-            self.results.push_front(result);
+            self.results.push_front(result.clone());
         }
-        self.first_seen.update_key_differences(&report, started_ms);
         self.last_success_ms = self.last_success_ms.max(Some(verdict.ended_ms));
-        self.latest = Some((0, report));
-        self.latest_ended_ms = verdict.ended_ms;
+        self.latest = Some((result, report));
+        self.update_current(started_ms);
     }
 
     /// The retained results, oldest first.
@@ -132,22 +155,26 @@ impl History {
         self.results.iter()
     }
 
-    /// The newest report, with its result's number.
-    pub fn latest(&self) -> Option<&(u64, Arc<CheckReport>)> {
+    /// The newest report.
+    pub fn latest(&self) -> Option<&Completed> {
         self.latest.as_ref()
     }
 
     /// The newest deep report.
-    pub fn latest_deep(&self) -> Option<&(u64, Arc<CheckReport>)> {
+    pub fn latest_deep(&self) -> Option<&Completed> {
         self.latest_deep.as_ref()
     }
 
     /// The ID, end time and report of the newest (or newest deep) comparison, unless it was invalidated.
     pub fn last(&self, deep: bool) -> Option<(u64, UnixMs, Arc<CheckReport>)> {
-        let (latest, ended_ms) =
-            if deep { (self.latest_deep(), self.latest_deep_ended_ms) } else { (self.latest(), self.latest_ended_ms) };
+        let latest = if deep { self.latest_deep() } else { self.latest() };
         let latest = latest.filter(|(_, report)| report.at.standby_revision >= self.valid_from);
-        latest.map(|(id, report)| (*id, ended_ms, Arc::clone(report)))
+        latest.map(|(result, report)| (result.id, result.ended_ms(), Arc::clone(report)))
+    }
+
+    /// The comparison that began last, if it has failed.
+    pub fn failure(&self) -> Option<&CheckResult> {
+        self.attempt.as_ref().map(|(_, result)| result).filter(|result| result.verdict == Consistency::Unknown)
     }
 
     /// Whether the newest comparison, or the newest deep one, found values that differ.
@@ -165,104 +192,55 @@ impl History {
         self.counts.get(&(verdict, deep)).copied().unwrap_or(0)
     }
 
-    /// The known differences: missed and surplus from the newest report, the others from the newest deep one.
-    pub fn differences(&self) -> CurrentDifferences {
-        CurrentDifferences {
-            latest: self.latest.as_ref().map(|(_, report)| Arc::clone(report)),
-            deep: self.latest_deep.as_ref().map(|(_, report)| Arc::clone(report)),
-        }
+    /// All known differences: the newest report, with the values that only the newest deep one has compared.
+    pub fn current(&self) -> Option<&Arc<CheckReport>> {
+        self.current.as_ref()
     }
 
     /// The time at which a difference was first seen.
     pub fn first_seen_ms(&self, finding: &Finding) -> Option<UnixMs> {
-        let hash = hash(&self.first_seen.hasher, finding);
-        self.first_seen.by_hash.get(&hash).or(self.first_seen.deep_by_hash.get(&hash)).copied()
+        self.first_seen.by_hash.get(&self.first_seen.hash(finding)).copied()
     }
 
     /// The time at which the oldest remaining difference was first seen. Status-only differences are ignored.
     pub fn oldest_ms(&self) -> Option<UnixMs> {
-        self.oldest_of(&["missed", "surplus", "mismatched"])
+        self.current()?.differences().filter_map(|finding| self.first_seen_ms(finding)).min()
     }
 
     /// Like [`History::oldest_ms`], for missed keys only.
     pub fn oldest_missed_ms(&self) -> Option<UnixMs> {
-        self.oldest_of(&["missed"])
-    }
-
-    fn oldest_of(&self, kinds: &[&str]) -> Option<UnixMs> {
-        let known = self.differences();
-        let lists = known.lists().filter(|(name, ..)| kinds.contains(name));
-        lists.flat_map(|(_, kept, _)| &kept.first).filter_map(|finding| self.first_seen_ms(finding)).min()
-    }
-}
-
-/// See [`History::differences`].
-#[derive(Clone)]
-pub struct CurrentDifferences {
-    latest: Option<Arc<CheckReport>>,
-    deep: Option<Arc<CheckReport>>,
-}
-
-impl CurrentDifferences {
-    /// Each list of differences, with its name and the replication state at its comparison.
-    pub fn lists(&self) -> impl Iterator<Item = (&'static str, &CappedList, Replication)> {
-        let latest = self.latest.iter().flat_map(|report| {
-            let replication = report.replication();
-            [("missed", &report.missed, replication), ("surplus", &report.surplus, replication)]
-        });
-        // Use the report with more mismatches, because an incremental comparison can find them before a deep one does.
-        let values = self.latest.iter().chain(&self.deep).max_by_key(|report| report.mismatched.count);
-        let mismatched = values.map(|report| ("mismatched", &report.mismatched, report.replication()));
-        let status = self.deep.iter().map(|report| ("status", &report.status, report.replication()));
-        latest.chain(mismatched).chain(status)
+        self.current()?.missed.first.iter().filter_map(|finding| self.first_seen_ms(finding)).min()
     }
 }
 
 impl FirstSeen {
-    /// Updates the missed and surplus keys, and returns how many were resolved.
-    fn update_key_differences(&mut self, report: &CheckReport, now_ms: UnixMs) -> u64 {
-        update_first_seen(&self.hasher, &mut self.by_hash, [&report.missed, &report.surplus], now_ms)
+    /// Keeps the times of this report's differences, and returns how many others were resolved.
+    fn update(&mut self, report: &CheckReport, now_ms: UnixMs) -> u64 {
+        let before = std::mem::take(&mut self.by_hash);
+        for finding in report.differences().chain(&report.status.first) {
+            let hash = self.hash(finding);
+            self.by_hash.insert(hash, before.get(&hash).copied().unwrap_or(now_ms));
+        }
+        before.keys().filter(|hash| !self.by_hash.contains_key(hash)).count() as u64
     }
 
-    /// Updates the value and status differences, and returns how many were resolved.
-    fn update_value_differences(&mut self, report: &CheckReport, now_ms: UnixMs) -> u64 {
-        update_first_seen(&self.hasher, &mut self.deep_by_hash, [&report.mismatched, &report.status], now_ms)
+    fn hash(&self, finding: &Finding) -> u64 {
+        self.hasher.hash_one((finding.difference.name(), &finding.key))
     }
-}
-
-fn update_first_seen(
-    hasher: &RandomState,
-    known: &mut HashMap<u64, UnixMs>,
-    kinds: [&CappedList; 2],
-    now_ms: UnixMs,
-) -> u64 {
-    let before = std::mem::take(known);
-    for finding in kinds.iter().flat_map(|kept| &kept.first) {
-        let hash = hash(hasher, finding);
-        known.insert(hash, before.get(&hash).copied().unwrap_or(now_ms));
-    }
-    before.keys().filter(|hash| !known.contains_key(hash)).count() as u64
-}
-
-fn hash(hasher: &RandomState, finding: &Finding) -> u64 {
-    hasher.hash_one((finding.difference.name(), &finding.key))
 }
 
 #[cfg(test)]
-mod tests {
+pub mod tests {
     use std::sync::LazyLock;
 
     use etcd_sync_core::etcd::cluster_id::ClusterId;
-    use etcd_sync_core::link::drift::Drift;
     use etcd_sync_core::revision::PrimaryRevision;
     use etcd_sync_core::scope::{Scope, ScopeConfig};
-    use etcd_sync_model::compare::check::{
-        Basis, ComparedAt, Comparison, Difference, SurplusReason, Suspect, ValueDetails,
-    };
+    use etcd_sync_model::compare::check::{Basis, ComparedAt, Comparison, SurplusReason, Suspect, ValueDetails};
 
     use super::*;
 
-    fn report(deep: bool, found: &[(&'static str, Difference)]) -> Arc<CheckReport> {
+    pub fn report(deep: bool, found: &[(&'static str, Difference)]) -> Arc<CheckReport> {
         let scope = Scope::new(&ScopeConfig::default()).unwrap();
         let mut comparison = Comparison::new(deep);
         for (key, difference) in found {
@@ -288,24 +266,22 @@ mod tests {
 
     static CLOCK: LazyLock<Instant> = LazyLock::new(Instant::now);
 
-    fn add(history: &mut History, now_ms: u64, deep: bool, found: &[(&'static str, Difference)]) -> CheckResult {
+    pub fn add(history: &mut History, now_ms: u64, deep: bool, found: &[(&'static str, Difference)]) -> CheckResult {
         history.add(ended(now_ms, deep, Ok(report(deep, found)))).clone()
     }
 
-    fn ended(now_ms: u64, deep: bool, report: CheckOutcome) -> FinishedComparison {
+    pub fn ended(now_ms: u64, deep: bool, report: CheckOutcome) -> FinishedComparison {
         let began = *CLOCK + Duration::from_millis(now_ms);
         FinishedComparison { began, started_ms: UnixMs(now_ms), took_ms: 1, deep, report }
     }
 
-    const SURPLUS: Difference = Difference::Surplus(SurplusReason::Local);
-    const CHANGED: Difference = Difference::Mismatched(Drift::Content);
+    pub const SURPLUS: Difference = Difference::Surplus(SurplusReason::Local);
+    pub const CHANGED: Difference = Difference::Mismatched(Drift::Content);
 
     fn since(history: &History, kind: &str, key: &str) -> Option<u64> {
-        let known = history.differences();
-        let found = known
-            .lists()
-            .find(|(name, ..)| *name == kind)
-            .and_then(|(_, kept, _)| kept.first.iter().find(|one| &*one.key == key));
+        let known = history.current()?;
+        let mut all = known.differences().chain(&known.status.first);
+        let found = all.find(|one| one.difference.name() == kind && &*one.key == key);
         history.first_seen_ms(found?).map(UnixMs::get)
     }
 
@@ -329,11 +305,11 @@ mod tests {
         assert_eq!(add(&mut history, 20, false, &[("/v", CHANGED)]).healed, 0);
         assert_eq!(since(&history, "mismatched", "/v"), Some(10));
         assert_eq!(history.oldest_ms(), Some(UnixMs(10)));
-        add(&mut history, 25, false, &[]);
+        assert_eq!(add(&mut history, 25, false, &[]).healed, 1);
         assert_eq!(since(&history, "mismatched", "/v"), None);
-        assert!(history.values_differ(), "the dashboard shows the deep result until another one replaces it");
+        assert!(history.values_differ(), "the list of results has the deep one until another one replaces it");
         assert_eq!(since(&history, "status", "/s"), Some(10), "only a deep comparison reads this value");
-        assert_eq!(add(&mut history, 30, true, &[]).healed, 2);
+        assert_eq!(add(&mut history, 30, true, &[]).healed, 1);
         assert!(!history.values_differ());
         assert_eq!(history.oldest_ms(), None);
     }
@@ -345,7 +321,7 @@ mod tests {
         add(&mut history, 30, false, &[]);
         add(&mut history, 20, true, &[("/a", Difference::Missed), ("/v", CHANGED)]);
         assert_eq!((since(&history, "missed", "/a"), since(&history, "mismatched", "/v")), (None, Some(20)));
-        assert_eq!(history.latest().map(|(id, _)| *id), Some(2));
+        assert_eq!(history.latest().map(|(result, _)| result.id), Some(2));
     }
 
     #[test]

@@ -18,6 +18,7 @@ mod memory;
 mod observe;
 mod persist;
 mod sighting;
+mod verdict;
 mod view;
 
 use std::process::ExitCode;
@@ -27,6 +28,7 @@ use anyhow::{Context, Result};
 use clap::CommandFactory;
 use common_runtime::Shutdown;
 use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::situation::Observer;
 
 use crate::board::StatusBoard;
 use crate::checks::Checks;
@@ -63,9 +65,10 @@ async fn monitor(config: MonitorConfig) -> Result<ExitCode> {
     }
     let checks = Checks::start(Arc::clone(&config), pair.clone(), Arc::clone(&board));
     sighting::start(&pair, &config);
+    let installation = Observer::for_server(&config.shared, pair.clone()).installation().clone();
     let observed = tokio::spawn(observe::run(pair, Arc::clone(&config), Arc::clone(&board)));
     tokio::select! {
-        served = http::serve(Arc::clone(&config), board, checks, stop) => served?,
+        served = http::serve(Arc::clone(&config), installation, board, checks, stop) => served?,
         replaced = observed => {
             let replaced = replaced?;
             if !config.shared.follow_roles {

@@ -74,9 +74,9 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
         let protected = advice.as_ref().map(|advice| advice.protected);
         // A comparison that cannot be stored does not help a failover.
         let is_unrecorded = protected == Some(false) && board.result_writer.has_failed();
-        let situation = advice.filter(|advice| advice.is_beyond_comparison() || is_unrecorded);
+        let situation = advice.clone().filter(|advice| advice.is_beyond_comparison() || is_unrecorded);
         let workloads = workloads.map(WorkloadReport::without_messages);
-        let observed = view::Observed { situation, state, protected, guards, rewind, workloads, ..observed };
+        let observed = view::Observed { advice, situation, state, protected, guards, rewind, workloads, ..observed };
         board.record_observation(observed, started);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use common_text::UnixMs;
+use common_text::{UnixMs, count};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::role::{DEMOTED, Role};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
@@ -53,6 +53,9 @@ pub struct Observed {
     pub source_role: Option<SourceRole>,
     /// The possible loss of a failover. `None` unless the standby is streaming and the primary is unreachable.
     pub loss: Option<PossibleLoss>,
+    /// The advice of `status`, also while the pair replicates. `None` if it could not be read in time.
+    #[serde(skip)]
+    pub advice: Option<situation::AdviceReport>,
     /// The situation of the pair and the next steps. `None` while it replicates, unless the result cannot be stored.
     pub situation: Option<situation::AdviceReport>,
     /// The name of the situation, also while the pair replicates. `None` if it could not be read in time.
@@ -65,6 +68,13 @@ pub struct Observed {
     pub rewind: Option<Reach>,
     /// The workloads after a promotion, until all have been ready.
     pub workloads: Option<WorkloadReport>,
+}
+
+impl Observed {
+    /// Whether both clusters answer.
+    pub fn can_compare(&self) -> bool {
+        self.primary.reachable && self.standby.reachable
+    }
 }
 
 /// The writes of the primary that a failover may lose.
@@ -206,6 +216,9 @@ pub struct CheckResult {
     pub took_ms: u64,
     pub deep: bool,
     pub verdict: Consistency,
+    pub tone: Tone,
+    /// The verdict of `/check`, with the numbers of differences or the error.
+    pub title: String,
     pub error: Option<String>,
     pub basis: Option<Basis>,
     pub primary_revision: Option<PrimaryRevision>,
@@ -228,6 +241,10 @@ impl CheckResult {
     pub fn new(id: u64, started_ms: UnixMs, took_ms: u64, deep: bool, found: &CheckOutcome) -> Self {
         let report = found.as_ref().ok();
         let error = found.as_ref().err().map(ToString::to_string);
+        let (tone, title) = match found {
+            Ok(report) => summarize(report),
+            Err(error) => (Tone::Unknown, format!("CANNOT TELL: {error}")),
+        };
         let count = |count: fn(&CheckReport) -> u64| report.map_or(0, |report| count(report));
         let of_values = |count: fn(&CheckReport) -> u64| report.filter(|_| deep).map(|report| count(report));
         CheckResult {
@@ -240,6 +257,8 @@ impl CheckResult {
                 Some(true) => Consistency::Consistent,
                 Some(false) => Consistency::Different,
             },
+            tone,
+            title,
             error,
             basis: report.map(|report| report.at.basis),
             primary_revision: report.map(|report| report.at.primary_revision),
@@ -253,6 +272,36 @@ impl CheckResult {
             healed: 0,
         }
     }
+
+    pub fn ended_ms(&self) -> UnixMs {
+        self.started_ms + self.took_ms
+    }
+}
+
+/// The verdict of a report, followed by its numbers of differences.
+pub fn summarize(report: &CheckReport) -> (Tone, String) {
+    let tone = match (report.complete(), report.consistent()) {
+        (false, _) => Tone::Bad,
+        (true, false) => Tone::Notice,
+        (true, true) => Tone::Good,
+    };
+    let lists =
+        [(&report.missed, "missed key"), (&report.mismatched, "mismatched value"), (&report.surplus, "surplus key")];
+    let found: Vec<String> =
+        lists.iter().filter(|(list, _)| list.count > 0).map(|(list, noun)| count(list.count, noun)).collect();
+    let separator = if found.is_empty() { "" } else { ": " };
+    (tone, format!("{}{separator}{}", report.verdict(), found.join(", ")))
+}
+
+/// The colour and the shape of a verdict or notice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Tone {
+    Good,
+    Notice,
+    Warn,
+    Bad,
+    Unknown,
 }
 
 /// The overall outcome of a comparison.

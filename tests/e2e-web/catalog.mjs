@@ -31,7 +31,12 @@ async function signIn() {
   await enterToken("größe");
   await see("A token has only ASCII characters");
   await enterToken("wrong");
-  await see("The token was rejected");
+  await see("the token is invalid or has expired");
+  // The answer of a catalog that was started without --kubeconfig.
+  const json = { message: "Unauthorized: this server has no cluster to check tokens; start it with --kubeconfig" };
+  await page.route("/clusters", (route) => route.fulfill({ status: 401, json }), { times: 1 });
+  await enterToken(flags.admin);
+  await see("start it with --kubeconfig");
   await checkThemes("the sign-in form");
   await enterToken(flags.admin);
   await see("system:serviceaccount:shop:admin");
@@ -181,6 +186,10 @@ async function failures() {
   await see("site-a is not ready and the resources obtained may be inaccurate");
   await see("Objects 1 to 50");
   await screenshot("catalog-search");
+  await submit({ Node: "n1", Cluster: "site-a" });
+  await expectRows(Array.from({ length: 20 }, (_, index) => `web-${String(3 * index + 1).padStart(2, "0")} shop site-a`));
+  await submit({ Node: "n1,a=b" });
+  await see("No pods of this node match.");
 
   await step("stale", "catalog-killed");
   await cluster("site-b", "Unknown").waitFor();
@@ -214,7 +223,7 @@ async function developer() {
   await see("Access denied:");
 
   await step("developer", "account-deleted");
-  await see("The token was rejected");
+  await see("the token is invalid or has expired");
   assert.equal(await page.evaluate(() => sessionStorage.length), 0);
 }
 

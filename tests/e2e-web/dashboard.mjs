@@ -1,5 +1,5 @@
 // Drives Chromium against a live monitor. tests/integration/tests/etcd/dashboard.rs starts it, and plants and heals what is seen.
-// Usage: node dashboard.mjs --url URL --screenshots FOLDER [--login-url URL --token TOKEN]
+// Usage: node dashboard.mjs --url URL --screenshots FOLDER [--login-url URL --token TOKEN --other-url URL --other-token TOKEN]
 
 import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
@@ -9,7 +9,7 @@ import { accessible, launch, watchedPage } from "./browser.mjs";
 import { hangUp, say, step } from "./partner.mjs";
 
 const { values: flags } = parseArgs({
-  options: { url: { type: "string" }, screenshots: { type: "string" }, "login-url": { type: "string" }, token: { type: "string" } },
+  options: Object.fromEntries(["url", "screenshots", "login-url", "token", "other-url", "other-token"].map((name) => [name, { type: "string" }])),
 });
 assert.ok(flags.url && flags.screenshots, "usage: dashboard.mjs --url URL --screenshots FOLDER");
 mkdirSync(flags.screenshots, { recursive: true });
@@ -33,11 +33,11 @@ try {
 async function dashboard(watched) {
   const { page } = watched;
   await page.goto(flags.url);
-  await verdict(page, "good", "Consistent");
+  await verdict(page, "good", /^Protected$/);
   await page.locator("#connection[data-state=live]").waitFor();
   // A reload would lose this mark.
   await page.evaluate(() => (window.sameDocument = true));
-  await page.getByText("No differences: the last completed check").waitFor();
+  await page.getByText("The last completed check lists no differences.").waitFor();
   await page.getByText(/^back to /).waitFor();
   await accessible(page, "the dashboard without differences");
 
@@ -46,7 +46,7 @@ async function dashboard(watched) {
   await shot(page, "dashboard-stopped", "#link");
   await page.locator("#verdict-next").getByText("Start the synchronizer that writes to").waitFor();
   const planted = JSON.parse(await step("stopped-seen", "planted"));
-  await differences(page, "Not consistent: 1 key missed");
+  await differences(page, "NOT CONSISTENT: 1 missed key");
   await row(page, planted.missed).waitFor();
   await row(page, planted.surplus).waitFor();
   await filters(page, planted);
@@ -60,17 +60,17 @@ async function dashboard(watched) {
   await row(page, planted.missed).waitFor({ state: "detached" });
   await row(page, planted.surplus).waitFor({ state: "detached" });
   // A check of the keys must not hide the value that still differs.
-  await differences(page, "Not consistent: 1 value mismatched");
+  await differences(page, "NOT CONSISTENT: 1 mismatched value");
   await row(page, planted.mismatched).waitFor();
 
   await step("keys-healed-seen", "healed");
   // The monitor compares that value again by itself.
-  await verdict(page, "good", "Consistent");
+  await verdict(page, "good", /^Protected$/);
   await page.locator("#check-deep").check();
   await page.locator("#check-button").click();
-  await verdict(page, "good", "Consistent");
+  await verdict(page, "good", /^Protected$/);
   await page.locator("#check-deep").uncheck();
-  await page.getByText("No differences: the last completed check").waitFor();
+  await page.getByText("The last completed check lists no differences.").waitFor();
   await timeline(page);
   await page.locator("#theme input[value=light]").check();
   await shot(page, "dashboard-light", "#timeline");
@@ -78,25 +78,25 @@ async function dashboard(watched) {
   await step("healed-seen", "primary-away");
   await primaryDown(page);
   await step("primary-away-seen", "primary-back");
-  await verdict(page, "good", "Consistent");
+  await verdict(page, "good", /^Protected$/);
 
-  await page.locator("#verdict-next").waitFor({ state: "hidden" });
+  await page.locator("#verdict-next").getByText("site-b follows site-a.").waitFor();
 
   await step("primary-back-seen", "demoted");
   await verdict(page, "bad", "Not protected: site-a is demoted");
   await shot(page, "dashboard-demoted", "#link");
   await page.locator("#notices").getByText("Set --primary-endpoints to the new primary").waitFor();
   await step("demoted-seen", "mark-cleared");
-  await verdict(page, "good", "Consistent");
+  await verdict(page, "good", /^Protected$/);
 
   watched.allowNetworkErrors(true);
   await step("mark-cleared-seen", "monitor-away");
   await page.getByRole("heading", { name: "The connection to the monitor was lost" }).waitFor();
-  await verdict(page, "stale", "Last known: consistent");
+  await verdict(page, "stale", "Last known: protected");
   await page.getByText("Not possible: the monitor cannot be reached.").waitFor();
   await step("monitor-away-seen", "monitor-back");
   await page.locator("#connection[data-state=live]").waitFor();
-  await verdict(page, "good", "Consistent");
+  await verdict(page, "good", /^Protected$/);
   watched.allowNetworkErrors(false);
   assert.equal(await page.evaluate(() => window.sameDocument), true, "the page was loaded again on the way");
   await narrow(page);
@@ -115,7 +115,8 @@ async function differences(page, text) {
 /** Follows a mass deletion, a failover, and the return of the old primary. */
 async function disaster(page) {
   await step("monitor-back-seen", "braked");
-  await verdict(page, "bad", /^Not protected: the brake has paused replication \(.+ ago\)$/);
+  await verdict(page, "bad", "Not protected: the brake has paused replication");
+  await page.getByRole("heading", { name: /^Replication was paused .+ ago$/ }).waitFor();
   await shot(page, "dashboard-brake", "#link");
   await step("braked-seen", "promoted");
   await verdict(page, "bad", "Not protected: site-b serves without a standby");
@@ -130,7 +131,7 @@ async function disaster(page) {
 
 /** The first screen has the error once, the possible loss and the failover command. */
 async function primaryDown(page) {
-  await verdict(page, "bad", "The primary (site-a) cannot be reached");
+  await verdict(page, "bad", "Not protected: the primary does not answer");
   // The error of a failed check must not be shown in addition.
   await page.locator("#facts").getByText("Last attempt").waitFor();
   await page.locator("#verdict").getByText(/^Writes after \d\d:\d\d:\d\d may be lost\. None are known\.$/).waitFor();
@@ -234,7 +235,7 @@ async function checkNow(page, planted) {
   });
   await page.keyboard.press("Enter");
   await row(page, planted.mismatched).waitFor();
-  await differences(page, "Not consistent: 1 key missed and 1 value mismatched");
+  await differences(page, "NOT CONSISTENT: 1 missed key, 1 mismatched value, 1 surplus key");
   const seen = await page.evaluate(() => [...window.seen]);
   assert.ok(seen.some((text) => text.startsWith("Comparing keys and values: ")), `no progress was shown, only ${JSON.stringify(seen)}`);
   await page.locator("#check-button[aria-disabled=false]", { hasText: "Check now" }).waitFor();
@@ -268,7 +269,7 @@ async function timeline(page) {
   const label = await page.evaluate(() => document.activeElement.getAttribute("aria-label"));
   assert.equal(await page.locator("#strip-readout").textContent(), label);
   await page.locator("#timeline summary").click();
-  await page.locator("#timeline tbody tr", { hasText: "Consistent" }).first().waitFor();
+  await page.locator("#timeline tbody tr", { hasText: /\dCONSISTENT/ }).first().waitFor();
   await page.locator("#timeline summary").click();
 }
 
@@ -286,7 +287,8 @@ async function narrow(page) {
 async function login(watched) {
   const { page } = watched;
   watched.allowNetworkErrors(true);
-  await page.goto(flags["login-url"]);
+  const link = `${flags["login-url"]}?difference=missed&q=%22a%26b%22`;
+  await page.goto(link);
   await page.getByLabel("Token").waitFor();
   for (const colorScheme of ["dark", "light"]) {
     await page.emulateMedia({ colorScheme });
@@ -299,8 +301,17 @@ async function login(watched) {
   await page.getByLabel("Token").fill(flags.token);
   await page.keyboard.press("Enter");
   await page.locator("#connection[data-state=live]").waitFor();
+  assert.equal(page.url(), link, "the sign-in has lost the filters");
+  assert.equal(await page.getByLabel("Key contains").inputValue(), '"a&b"');
+
+  // Another monitor on this host does not end the first one's session.
+  await page.goto(flags["other-url"]);
+  await page.getByLabel("Token").fill(flags["other-token"]);
+  await page.keyboard.press("Enter");
+  await page.locator("#connection[data-state=live]").waitFor();
+  assert.equal((await page.goto(link)).status(), 200);
   watched.allowNetworkErrors(false);
-  await verdict(page, "good", "Consistent");
+  await verdict(page, "good", /^Protected$/);
 }
 
 /** A picture of the page down to an element. */

@@ -26,7 +26,7 @@ export class ApiError extends Error {
   }
 }
 
-/** Dispatches `unauthorized` when the server rejects the token. */
+/** Dispatches `unauthorized` with the server's message when it does not accept the token. */
 export const events = new EventTarget();
 
 let token = withStorage((storage) => storage.getItem(TOKEN_KEY)) ?? "";
@@ -70,9 +70,9 @@ export async function get(path, parameters = {}, { signal, accept = "application
     const reason = timeout.aborted ? `did not respond within ${TIMEOUT_SECONDS} seconds` : "cannot be reached";
     throw new ApiError(0, `The catalog ${reason}.`);
   }
-  if (response.status === 401 && sent === token) events.dispatchEvent(new Event("unauthorized"));
   const { ok, status, headers } = response;
   const [body, warnings] = [parse(text), parseWarnings(headers.get("warning") ?? "")];
+  if (status === 401 && sent === token) events.dispatchEvent(new CustomEvent("unauthorized", { detail: body?.message }));
   if (!ok) throw new ApiError(status, body?.message ?? `The server responded with status ${status}.`, warnings);
   if (body === undefined) throw new ApiError(0, "The response is incomplete or not JSON.");
   return { body, warnings };

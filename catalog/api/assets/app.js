@@ -1,6 +1,6 @@
 // Starts the page: asks for a token, then shows the catalog.
 
-import { events, hasStatus, hasToken, setToken } from "./api.js";
+import { events, hasToken, setToken } from "./api.js";
 import { expireClusters, refreshClusters } from "./clusters.js";
 import { byId, tick } from "./dom.js";
 import { offerClusters, startForm } from "./form.js";
@@ -11,9 +11,6 @@ import { showRoute } from "./view.js";
 
 const REFRESH_MS = 5000;
 const TOKEN_LENGTH_MAX = 16 * 1024;
-/** The URL fragment that carries a rejection of the token across a reload. */
-const REJECTED = "#rejected";
-const REJECTED_MESSAGE = "The token was rejected. It may have expired, or belong to another cluster.";
 
 if (hasToken()) {
   start();
@@ -23,10 +20,8 @@ if (hasToken()) {
 
 function askForToken() {
   const [form, input, message] = [byId("sign-in"), byId("token"), byId("sign-in-message")];
-  if (location.hash === REJECTED) {
-    message.textContent = REJECTED_MESSAGE;
-    history.replaceState(null, "", location.pathname + location.search);
-  }
+  if (history.state?.reason) message.textContent = sentence(history.state.reason);
+  history.replaceState(null, "");
   form.hidden = false;
   input.focus();
   form.addEventListener("submit", async (/** @type {Event} */ event) => {
@@ -57,12 +52,12 @@ async function tryToken(token) {
     return undefined;
   } catch (error) {
     setToken("");
-    return hasStatus(error, 401) ? REJECTED_MESSAGE : sentence(error instanceof Error ? error.message : String(error));
+    return sentence(error instanceof Error ? error.message : String(error));
   }
 }
 
 async function start() {
-  events.addEventListener("unauthorized", () => signOut(REJECTED));
+  events.addEventListener("unauthorized", (event) => signOut(/** @type {CustomEvent} */ (event).detail ?? "Unauthorized"));
   byId("sign-out").addEventListener("click", () => signOut(""));
   startForm();
   await poll();
@@ -88,10 +83,10 @@ async function poll() {
 
 /**
  * Removes the token and reloads the page, so that none of the user's data stays in it.
- * @param {string} fragment
+ * @param {string} reason the message for the sign-in form, or empty
  */
-function signOut(fragment) {
+function signOut(reason) {
   setToken("");
-  history.replaceState(null, "", location.pathname + location.search + fragment);
+  history.replaceState({ reason }, "");
   location.reload();
 }

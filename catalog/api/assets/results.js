@@ -29,7 +29,7 @@ export async function resultsView(route, signal) {
   const number = /^[1-9]\d{0,6}$/.test(route.page) ? Number(route.page) : 1;
   try {
     offerKinds(await loadKinds());
-    const page = await (route.kind ? searchKind : searchAll)(route, parameters(route, number), signal);
+    const page = await (route.kind || route.node ? searchKind : searchAll)(route, parameters(route, number), signal);
     return [...warningNotices(page.warnings), resultsCard(route, number, page)];
   } catch (error) {
     return [errorNotice(error, route.namespace ? "" : NAMESPACE_ADVICE)];
@@ -48,6 +48,7 @@ function parameters(route, number) {
   const fuzzy = words.length > 0 && `internalstorage.clusterpedia.io/fuzzy-name in (${words.join(",")})`;
   return {
     labelSelector: [route.labels, fuzzy, route.show === "waiting" && WAITING].filter(Boolean).join(","),
+    fieldSelector: route.node && `spec.nodeName=${route.node.replace(/[ =!(),<>\\]/g, "\\$&")}`,
     clusters: route.cluster,
     removed: route.show === "deleted" ? "true" : "",
     limit: String(PAGE_SIZE),
@@ -63,7 +64,7 @@ function parameters(route, number) {
  * @returns {Promise<Page>}
  */
 async function searchKind(route, query, signal) {
-  const kind = await resolveKind(route.kind);
+  const kind = await resolveKind(route.kind || "pods");
   const path = listPath(kind, kind.versions[0], "", route.namespace);
   const { body, warnings } = await get(path, { ...query, includeObject: "Metadata" }, { signal, accept: TABLE });
   /** @type {{name: string, priority?: number}[]} */
@@ -145,6 +146,7 @@ function tableRow(route, headings, { object, kind, cells }) {
  */
 function noResults(route, number) {
   if (number > 1) return empty("This page is past the last result.", "Go to the previous page, or search again.");
+  if (route.node) return empty("No pods of this node match.", "Enter the node's whole name. Only pods have a node.");
   if (route.show === "deleted") return empty("No deleted objects match.", "Deleted objects are kept for a limited time, and not for every kind.");
   if (route.show === "waiting") return empty("No waiting objects match.", "Only a standby has objects that wait for a promotion.");
   return empty("No objects match.", `Remove a filter, or search the deleted objects. ${route.namespace ? "" : NAMESPACE_ADVICE}`);

@@ -1,7 +1,7 @@
 // The state of the page. It is the URL's query, so that every view can be bookmarked and shared.
 
 /** The fields of the search form. */
-export const FILTERS = /** @type {const} */ (["name", "labels", "kind", "namespace", "cluster", "show"]);
+export const FILTERS = /** @type {const} */ (["name", "labels", "kind", "namespace", "node", "cluster", "show"]);
 
 /** `object` is CLUSTER/RESOURCE/NAMESPACE/NAME, and `with` is the cluster that it is compared with. */
 const KEYS = /** @type {const} */ ([...FILTERS, "page", "object", "tab", "with"]);

@@ -10,12 +10,14 @@ use axum::response::{IntoResponse, Response};
 use common_http::query::{QueryError, QueryParameters, QueryParser, bad_request};
 use common_http::response::{json, text};
 use common_runtime::clock::now_ms;
+use etcd_sync_model::compare::check::Replication;
 use futures_util::stream::{self, StreamExt};
 use tokio::sync::broadcast::error::RecvError;
 
 use super::Server;
 use crate::board::{self, Event};
 use crate::filter::{self, Filter};
+use crate::verdict::VerdictInput;
 
 /// Interval of keep-alive comments, which stop proxies from closing an idle connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
@@ -29,7 +31,7 @@ pub async fn state(State(server): State<Arc<Server>>) -> Response {
     json(StatusCode::OK, server.board.state())
 }
 
-/// `/api/events`: the full state, followed by updates.
+/// `/api/events`: the full state, followed by updates. The verdict follows each event that can change it.
 pub async fn events(State(server): State<Arc<Server>>) -> Response {
     let Ok(page) = Arc::clone(&server.dashboard_permits).try_acquire_owned() else {
         return text(StatusCode::SERVICE_UNAVAILABLE, "too many dashboards are open: close one and try again\n");
@@ -50,25 +52,41 @@ pub async fn events(State(server): State<Arc<Server>>) -> Response {
                     Err(RecvError::Closed) => return None,
                 }
             };
-            Some((event, (server, receiver, false, page)))
+            let verdict = if event.name == "running" { None } else { verdict(&server) };
+            Some((stream::iter([event].into_iter().chain(verdict)), (server, receiver, false, page)))
         });
-    let events = events.take_until(async move { stop.requested().await });
+    let events = events.flatten().take_until(async move { stop.requested().await });
     let events = events.map(|event| Ok::<_, !>(sse::Event::default().event(event.name).data(event.data)));
     Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)).into_response()
 }
 
+/// The event with the verdict. `None` before the first observation.
+fn verdict(server: &Server) -> Option<Event> {
+    let observed = &server.board.last_observed()?;
+    let check_interval = server.config.args.check_interval;
+    let data = server.board.history(|history| {
+        let input =
+            VerdictInput { observed, history, installation: &server.installation, check_interval, now_ms: now_ms() };
+        board::json(&input.verdict())
+    });
+    Some(Event { name: "verdict", data: data.into() })
+}
+
 /// `/api/differences`: the known differences that match a filter.
 pub async fn differences(State(server): State<Arc<Server>>, parameters: QueryParameters) -> Response {
-    let filter = match filter_of(parameters) {
-        Ok(filter) => filter,
+    let (filter, limit) = match filter_and_limit(parameters) {
+        Ok(request) => request,
         Err(problem) => return bad_request(&problem),
     };
-    let (known, ids) = server.board.history(|history| {
-        let ids = (history.latest().map(|(id, _)| *id), history.latest_deep().map(|(id, _)| *id));
-        (history.differences(), ids)
+    let (known, has_failed, ids) = server.board.history(|history| {
+        let ids = [history.latest(), history.latest_deep()].map(|latest| latest.map(|(result, _)| result.id));
+        (history.current().cloned(), history.failure().is_some(), ids)
     });
+    let is_current = !has_failed && server.board.last_observed().is_none_or(|observed| observed.can_compare());
+    let replication = known.as_ref().filter(|_| is_current).map_or(Replication::Unknown, |known| known.replication());
     let since = |finding: &_| server.board.history(|history| history.first_seen_ms(finding));
-    let found = filter::apply(&filter, &known, ids, &server.config.shared.scope, since);
+    let mut found = filter::apply(&filter, known.as_deref(), server.presentation(limit), replication, since);
+    [found.check_id, found.deep_check_id] = ids;
     json(StatusCode::OK, board::json(&found))
 }
 
@@ -89,7 +107,7 @@ pub async fn begin(State(server): State<Arc<Server>>, headers: HeaderMap, parame
     json(StatusCode::ACCEPTED, "{}\n")
 }
 
-fn filter_of(parameters: QueryParameters) -> Result<Filter, QueryError> {
+fn filter_and_limit(parameters: QueryParameters) -> Result<(Filter, usize), QueryError> {
     let mut query = QueryParser::new(parameters);
     let ago = |seconds: usize| now_ms() - seconds as u64 * 1_000;
     let filter = Filter {
@@ -101,8 +119,8 @@ fn filter_of(parameters: QueryParameters) -> Result<Filter, QueryError> {
         seen_until_ms: query.number("olderThan")?.map(ago),
         seen_after_ms: query.number("newerThan")?.map(ago),
         offset: query.number("offset")?.unwrap_or(0),
-        limit: query.number("limit")?.unwrap_or(ROWS).min(ROWS_MAX),
     };
+    let limit = query.number("limit")?.unwrap_or(ROWS).min(ROWS_MAX);
     query.finish("difference, namespace, resource, reason, q, olderThan, newerThan, offset, limit")?;
-    Ok(filter)
+    Ok((filter, limit))
 }

@@ -14,8 +14,8 @@ use common_http::query::{QueryError, QueryParameters, QueryParser, bad_request};
 use common_http::response::{json, text};
 use common_text::style::Palette;
 use common_text::{UnixMs, moment};
-use etcd_sync_model::compare::check::{CheckReport, Replication, SourceRole};
-use etcd_sync_model::situation::{self, not_protected};
+use etcd_sync_model::compare::check::{Replication, SourceRole, WithSourceRole};
+use etcd_sync_model::situation::{self, WithSituation, not_protected};
 use etcd_sync_model::verdict::{LastCheckJson, LastCheckSummary};
 use serde::Serialize;
 
@@ -91,17 +91,23 @@ pub async fn check(
     };
     let is_healthy = report.consistent() && warning.is_empty();
     let status = if request.fail && !is_healthy { StatusCode::CONFLICT } else { StatusCode::OK };
-    let limit = request.limit.unwrap_or(usize::MAX);
-    let more = if request.json { String::new() } else { truncation_hint(&request, &report, &url) };
-    let scope = &server.config.shared.scope;
+    let presentation = server.presentation(request.limit.unwrap_or(usize::MAX));
+    let more = if request.json { String::new() } else { request.without_limit(&url) };
     let render = || {
         if request.json {
-            server.board.report_json(&report, scope, limit, ended_ms, source.as_ref(), situation.as_ref())
+            let mut document = Vec::new();
+            // Lock for each difference separately, so that other requests are not blocked.
+            let since_ms = |finding: &_| server.board.history(|history| history.first_seen_ms(finding));
+            let more = WithSourceRole { source_role: source.as_ref() };
+            let more = WithSituation { situation: situation.as_ref(), more };
+            report.write_json(&mut document, presentation, Some(ended_ms), since_ms, more)?;
+            document.push(b'\n');
+            serde_json::Result::Ok(document)
         } else {
             let advice = situation.as_ref().map(situation::AdviceReport::comments).unwrap_or_default();
             let console = if report.is_paused() { console(&server) } else { String::new() };
             let text =
-                request.with_end_time(report.text_with_source(limit, &more, source.as_ref(), Palette::PLAIN), ended_ms);
+                request.with_end_time(report.text(presentation, &more, source.as_ref(), Palette::PLAIN), ended_ms);
             Ok(format!("{warning}{text}{advice}{console}").into_bytes())
         }
     };
@@ -143,6 +149,13 @@ impl CheckRequest {
             (_, true) => CheckMode::Keys,
             _ => CheckMode::Incremental,
         }
+    }
+
+    /// The address that lists all keys.
+    fn without_limit(&self, url: &str) -> String {
+        let deep = if self.deep { "deep=1&" } else { "" };
+        let last = if self.last { "last=1&" } else { "" };
+        format!("{url}/check?{deep}{last}limit=0")
     }
 
     /// With `last=1`, inserts the comparison's end time after the first line.
@@ -202,18 +215,6 @@ fn url(caller: Option<&Peer>, headers: &HeaderMap) -> String {
     host.filter(|host| host.bytes().all(allowed))
         .map(|host| format!("{}://{host}", scheme(caller, headers)))
         .unwrap_or_default()
-}
-
-/// The hint that follows a truncated list of keys.
-fn truncation_hint(request: &CheckRequest, report: &CheckReport, url: &str) -> String {
-    let deep = if request.deep { "deep=1&" } else { "" };
-    let last = if request.last { "last=1&" } else { "" };
-    let kept = [&report.missed, &report.surplus, &report.mismatched, &report.status];
-    let all = kept.iter().all(|kept| kept.first.len() as u64 == kept.count);
-    match (all, request.limit) {
-        (false, None) => "the monitor does not store more keys".into(),
-        (_, _) => format!("{url}/check?{deep}{last}limit=0"),
-    }
 }
 
 /// The answer of `/check` if the clusters cannot be compared.

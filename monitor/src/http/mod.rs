@@ -21,6 +21,8 @@ use common_http::auth::TokenAuth;
 use common_http::response::security_headers;
 use common_runtime::Shutdown;
 use etcd_sync_config::certificates::CertificateFiles;
+use etcd_sync_model::compare::check::Presentation;
+use etcd_sync_model::situation::Installation;
 use tokio::sync::Semaphore;
 use tracing::info;
 
@@ -36,6 +38,7 @@ const DASHBOARDS_MAX: usize = 100;
 /// The state of the HTTP handlers.
 struct Server {
     config: Arc<MonitorConfig>,
+    installation: Installation,
     board: Arc<StatusBoard>,
     checks: Checks,
     metrics: Metrics,
@@ -47,8 +50,20 @@ struct Server {
     stop: Shutdown,
 }
 
+impl Server {
+    fn presentation(&self, limit: usize) -> Presentation<'_> {
+        Presentation { scope: &self.config.shared.scope, installation: &self.installation, limit }
+    }
+}
+
 /// Serves requests until the shutdown.
-pub async fn serve(config: Arc<MonitorConfig>, board: Arc<StatusBoard>, checks: Checks, stop: Shutdown) -> Result<()> {
+pub async fn serve(
+    config: Arc<MonitorConfig>,
+    installation: Installation,
+    board: Arc<StatusBoard>,
+    checks: Checks,
+    stop: Shutdown,
+) -> Result<()> {
     common_http::host::warn_about_unusable_hosts(&config.args.allowed_host);
     let listen = config.args.listen_address.apply_to(config.args.listen);
     let listener = common_http::bind(listen).await.with_context(|| {
@@ -64,6 +79,7 @@ pub async fn serve(config: Arc<MonitorConfig>, board: Arc<StatusBoard>, checks: 
     let pages = Arc::new(Semaphore::new(DASHBOARDS_MAX));
     let server = Arc::new(Server {
         config,
+        installation,
         board,
         checks,
         metrics,

@@ -5,8 +5,8 @@ pub mod flags;
 use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::compare::check::{CheckReport, SourceRole, WithSourceRole};
-use etcd_sync_model::situation::{AdviceReport, WithSituation};
+use etcd_sync_model::compare::check::{CheckReport, Presentation, SourceRole, WithSourceRole};
+use etcd_sync_model::situation::{AdviceReport, Installation, WithSituation};
 use etcd_sync_pair::compare::timed::compare;
 use etcd_sync_pair::observe::observe;
 use etcd_sync_pair::pair::Pair;
@@ -31,8 +31,9 @@ pub async fn run(config: Config, check: CheckArgs) -> Result<Ending> {
     let is_failing = check.fail && !advice.protected;
     let advice = (is_failing || advice.is_beyond_comparison()).then_some(advice);
     let outcome = CommandOutcome::success_if(report.consistent() && !is_failing);
-    let report =
-        CheckOutput { comparison: report, advice, source, scope: Scope::clone(&config.scope), limit: check.limit };
+    let scope = Scope::clone(&config.scope);
+    let installation = observer.installation().clone();
+    let report = CheckOutput { comparison: report, advice, source, scope, installation, limit: check.limit };
     Ok(Ending::new(report, Ok(outcome)))
 }
 
@@ -41,13 +42,15 @@ struct CheckOutput {
     advice: Option<AdviceReport>,
     source: Option<SourceRole>,
     scope: Scope,
+    installation: Installation,
     /// The number of keys per list in the text.
     limit: usize,
 }
 
 impl CommandReport for CheckOutput {
     fn text(&self) -> String {
-        let text = self.comparison.text_with_source(self.limit, "--limit 0 shows all", self.source.as_ref(), palette());
+        let presentation = Presentation { scope: &self.scope, installation: &self.installation, limit: self.limit };
+        let text = self.comparison.text(presentation, "--limit 0 shows all", self.source.as_ref(), palette());
         match &self.advice {
             Some(advice) => {
                 let warning = advice.warning(palette());
@@ -66,7 +69,8 @@ impl CommandReport for CheckOutput {
         let mut document = Vec::new();
         let more = WithSourceRole { source_role: self.source.as_ref() };
         let more = WithSituation { situation: self.advice.as_ref(), more };
-        let written = self.comparison.write_json(&mut document, &self.scope, usize::MAX, None, |_| None, more);
+        let presentation = Presentation { scope: &self.scope, installation: &self.installation, limit: usize::MAX };
+        let written = self.comparison.write_json(&mut document, presentation, None, |_| None, more);
         written.expect("writing to memory cannot fail");
         String::from_utf8_lossy(&document).into_owned()
     }

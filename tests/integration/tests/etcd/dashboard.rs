@@ -1,20 +1,24 @@
 //! Tests the dashboard in a browser. tests/e2e-web/dashboard.mjs drives the page, and this test creates and repairs
 //! differences.
 
-use anyhow::{Result, ensure};
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_harness::browser::{Browser, screenshots};
 use etcd_sync_harness::compare::await_until;
-use etcd_sync_harness::daemon::Daemon;
-use etcd_sync_harness::data;
+use etcd_sync_harness::daemon::{Daemon, run_program};
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::link::{Link, config_keys};
+use etcd_sync_harness::link::{Link, await_ready, config_keys, config_text};
 use etcd_sync_harness::load::load;
+use etcd_sync_harness::{data, tools};
+use etcd_sync_model::verdict::CheckRecord;
 use serde_json::json;
 
 const SURPLUS: &str = "/registry/secrets/team-b/left-behind";
 const TOKEN: &str = "a token of this test";
+const OTHER_TOKEN: &str = "the token of another monitor";
 
 #[tokio::test]
 async fn dashboard_shows_new_differences_and_clears_resolved_ones() -> Result<()> {
@@ -31,11 +35,14 @@ async fn dashboard_shows_new_differences_and_clears_resolved_ones() -> Result<()
     let flags = ["--check-interval=1s", "--deep-check-interval=0", "--check-keys-per-second=500"];
     let monitor = link.monitor(&flags)?;
     let scratch = tempfile::tempdir()?;
-    let token_file = scratch.path().join("token");
-    std::fs::write(&token_file, TOKEN)?;
-    let token_flag = format!("--token-file={}", token_file.display());
-    let guarded = link.monitor(&[&flags[..], &[&token_flag]].concat())?;
-    for monitor in [&monitor, &guarded] {
+    let with_token = |token: &str| {
+        let file = scratch.path().join(token);
+        std::fs::write(&file, token)?;
+        link.monitor(&[&flags[..], &[&format!("--token-file={}", file.display())]].concat())
+    };
+    let guarded = with_token(TOKEN)?;
+    let other = with_token(OTHER_TOKEN)?;
+    for monitor in [&monitor, &guarded, &other] {
         monitor.wait_line("check: consistent", WAIT_TIMEOUT).await?;
     }
 
@@ -45,6 +52,8 @@ async fn dashboard_shows_new_differences_and_clears_resolved_ones() -> Result<()
             format!("--url={}", url(&monitor)),
             format!("--login-url={}", url(&guarded)),
             format!("--token={TOKEN}"),
+            format!("--other-url={}", url(&other)),
+            format!("--other-token={OTHER_TOKEN}"),
             format!("--screenshots={}", screenshots(scratch.path()).display()),
         ],
     )?;
@@ -105,6 +114,61 @@ async fn dashboard_shows_new_differences_and_clears_resolved_ones() -> Result<()
     browser.resume("monitor-back").await?;
 
     Box::pin(disaster(&link, &mut browser)).await?;
+    browser.await_step("done").await?;
+    browser.await_success().await
+}
+
+#[tokio::test]
+async fn dashboard_of_plain_etcd_has_commands_that_work_and_admits_an_incomplete_list() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    let fill = async |prefix: &str, keys: usize| {
+        let items = (0..keys).map(|index| (format!("{prefix}{index:04}").into(), b"value".to_vec()));
+        load(&link.primary.client(), items.collect(), 1).await
+    };
+    fill("/app/", 300).await?;
+    let daemon = link.daemon(&["--all-keys"])?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    for key in ["-dash", "/odd/日本語"] {
+        link.standby.put(key, "only here").await?;
+    }
+    let scratch = tempfile::tempdir()?;
+    let config = scratch.path().join("a pair.yaml").display().to_string();
+    std::fs::write(&config, config_text(&link.flags(&["--all-keys=true", "--check-interval=1s"])))?;
+    let start_monitor = async || {
+        let monitor = Daemon::start_monitor("127.0.0.1", &[], &[("ETCD_SYNC_CONFIG", &config)])?;
+        monitor.wait_line("serving /", WAIT_TIMEOUT).await.map(|_| monitor)
+    };
+    let monitor = start_monitor().await?;
+    let mut browser = Browser::start("dashboard-plain.mjs", &[format!("--url={}", url(&monitor))])?;
+
+    let commands = browser.await_step("commands").await?;
+    for command in commands["commands"].as_array().context("no commands")? {
+        let command = command.as_str().context("not a command")?;
+        let script =
+            format!("etcd-sync() {{ '{}' \"$@\"; }}; {command} --yes --backup=-", tools::etcd_sync()?.display());
+        let pruned = run_program(Path::new("/bin/bash"), &["-c".into(), script], &[], WAIT_TIMEOUT).await?;
+        ensure!(pruned.is_complete(), "{command}: {pruned:?}");
+    }
+
+    browser.await_step("pruned").await?;
+    link.primary.etcdctl(&["del", "--prefix", "/app/"]).await?;
+    await_ready(&daemon, 503, "the brake is on", WAIT_TIMEOUT).await?;
+    let status = link.run("status", &["--all-keys"]).await?;
+    ensure!(status.contains_text("would delete 300 keys (first keys: /app/0000,"), "{status:?}");
+    fill("/new/", 1_500).await?;
+    browser.resume("braked").await?;
+
+    browser.await_step("braked-seen").await?;
+    await_until("the result is stored", WAIT_TIMEOUT, || async {
+        let stored = link.standby.get(&link.keys.verdict).await?.context("no result is stored")?;
+        let missed = CheckRecord::decode(&stored.value)?.missed.count;
+        Ok((missed != 1_500).then(|| format!("{missed} keys are missed")))
+    })
+    .await?;
+    link.primary.kill_all()?;
+    monitor.kill()?;
+    let monitor = start_monitor().await?;
+    browser.resume(&format!("restarted {}", url(&monitor))).await?;
     browser.await_step("done").await?;
     browser.await_success().await
 }

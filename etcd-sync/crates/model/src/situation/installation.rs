@@ -70,9 +70,19 @@ impl Installation {
 
     /// The words of a step's shell command, quoted. A flag and its value count as one word.
     pub fn shell_words(&self, step: Step) -> Option<Vec<String>> {
+        Some(self.quote(self.arguments(step)?))
+    }
+
+    /// The shell command that runs `etcd-sync` with these arguments for this pair.
+    pub fn command(&self, arguments: &[&str]) -> String {
+        let own = ["etcd-sync"].iter().chain(arguments).map(|&word| word.to_owned());
+        self.quote(own.chain(self.arguments.iter().cloned()).collect()).join(" ")
+    }
+
+    fn quote(&self, arguments: Vec<String>) -> Vec<String> {
         let mut words: Vec<String> = self.console.iter().cloned().collect();
         let mut takes_value = false;
-        for argument in self.arguments(step)? {
+        for argument in arguments {
             let is_flag = argument.starts_with("--");
             let word = match argument.split_once('=').filter(|_| is_flag) {
                 Some((flag, value)) => format!("{flag}={}", quoted(value)),
@@ -84,7 +94,7 @@ impl Installation {
             }
             takes_value = is_flag && !argument.contains('=');
         }
-        Some(words)
+        words
     }
 
     /// Whether a step must be run in the installation of the other cluster.

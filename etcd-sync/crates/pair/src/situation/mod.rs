@@ -94,6 +94,11 @@ impl Observer {
         }
     }
 
+    /// The way in which the reader of the advice runs commands.
+    pub fn installation(&self) -> &Installation {
+        &self.installation
+    }
+
     /// Reads both clusters. A cluster that fails or is slow counts as not answering.
     pub async fn state(&mut self) -> PairState {
         let observation = observe(&self.pair).await;

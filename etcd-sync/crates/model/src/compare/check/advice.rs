@@ -9,6 +9,7 @@ use etcd_sync_core::object::object_key::ObjectKey;
 use serde::Serialize;
 
 use super::{Difference, Finding, SurplusReason};
+use crate::situation::Installation;
 
 /// Whether a synchronizer could repair a difference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,6 +20,8 @@ pub enum Replication {
     Stopped,
     /// The standby was promoted: no synchronizer can write any more.
     Promoted,
+    /// The clusters could not be compared again, so the advice of that time may be wrong.
+    Unknown,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -29,17 +32,13 @@ pub struct Advice {
     pub command: Option<String>,
 }
 
-/// Restarts the synchronizer. The new leader compares all keys.
+/// Restarts the chart's synchronizer. The new leader compares all keys.
 const RESTART: &str = "kubectl delete pod --all-namespaces --selector app=etcd-sync";
-
-const LIST_PODS: &str = "kubectl get pods --all-namespaces --selector app=etcd-sync";
 
 /// The advice while replication is paused. It suggests no change to the key, because the standby may hold the only copy
 /// of a surplus key or of an older value.
 const PAUSED: &str = "replication is paused, so the primary's changes are not applied. End the pause before you change \
-                      this key: `etcd-sync status` shows how";
-
-const PRUNE: &str = "etcd-sync prune";
+                      this key. This command shows how";
 
 /// A list of keys in the text report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,8 +52,15 @@ pub(super) enum Section {
 }
 
 impl Advice {
-    pub(super) fn new(finding: &Finding, object: Option<ObjectKey<'_>>, replication: Replication) -> Advice {
-        let key = &finding.key;
+    pub(super) fn new(
+        finding: &Finding,
+        object: Option<ObjectKey<'_>>,
+        replication: Replication,
+        installation: &Installation,
+    ) -> Advice {
+        let status = || Some(installation.command(&["status"]));
+        // With `=`, a key that begins with a dash is not taken for a flag.
+        let prune = || Some(installation.command(&["prune", &format!("--key={}", finding.key)]));
         if let (Some(bytes), Replication::Running | Replication::Paused | Replication::Stopped) =
             (finding.too_large, replication)
         {
@@ -70,38 +76,48 @@ impl Advice {
                 ("no action is needed: the primary deletes it when its finalizers are removed", None)
             }
             (Difference::Finished, _) => ("no action is needed: the Job would run again if it were copied again", None),
+            (_, Replication::Unknown) => ("the last check failed, so this may have changed since", None),
+            (Difference::Missed, Replication::Running) if installation.in_pod => {
+                ("the synchronizer repairs it within seconds. If not, restart the synchronizer", Some(RESTART.into()))
+            }
             (Difference::Missed, Replication::Running) => (
                 "the synchronizer repairs it within seconds. If not, restart the synchronizer (under systemd: \
                  systemctl restart etcd-sync)",
-                Some(RESTART.into()),
+                None,
             ),
             (Difference::Missed, Replication::Stopped) => {
-                ("no synchronizer is running. Start it to repair this key", Some(LIST_PODS.into()))
+                ("no synchronizer is running. Start it to repair this key. This command shows how", status())
             }
             (_, Replication::Promoted) => {
                 ("this difference existed at the promotion. Compare the key with the old primary by hand", None)
             }
-            (_, Replication::Paused) => (PAUSED, None),
+            (_, Replication::Paused) => (PAUSED, status()),
             (Difference::Surplus(SurplusReason::Leftover) | Difference::Mismatched(_), Replication::Stopped) => (
-                "no synchronizer is running, so the primary's changes are not applied. Start it first",
-                Some(LIST_PODS.into()),
+                "no synchronizer is running, so the primary's changes are not applied. Start it first. This command \
+                 shows how",
+                status(),
             ),
             (Difference::Surplus(SurplusReason::Local), _) => {
-                ("keep it if it belongs on the standby. Otherwise, remove it with a backup", Some(prune(key)))
+                ("keep it if it belongs on the standby. Otherwise, remove it with a backup", prune())
             }
             (Difference::Surplus(SurplusReason::Leftover), _) => (
                 "the primary does not have it, and it would be active after a failover. Remove it with a backup",
-                Some(prune(key)),
+                prune(),
             ),
             (Difference::Surplus(SurplusReason::Orphan), _) => (
                 "pods keep running, and the object would appear in a new namespace of the same name. Remove it with \
                  a backup",
-                Some(prune(key)),
+                prune(),
             ),
-            (Difference::Mismatched(_), _) => (
-                "update it on the primary, for example with an annotation. That overwrites the standby's value",
-                object.map(annotate_command),
-            ),
+            // A name with escapes is not the one that the API server knows.
+            (Difference::Mismatched(_), _) => match object.filter(|_| !finding.key.contains('\\')) {
+                Some(object) => (
+                    "update it on the primary, for example with an annotation. That overwrites the standby's value. \
+                     Replace PRIMARY with the primary's context",
+                    Some(annotate_command(object)),
+                ),
+                None => ("write it again on the primary. That overwrites the standby's value", None),
+            },
         };
         Advice { hint: hint.into(), command }
     }
@@ -110,7 +126,8 @@ impl Advice {
     pub(super) fn for_section(
         section: Section,
         replication: Replication,
-    ) -> Option<(&'static str, Option<&'static str>)> {
+        installation: &Installation,
+    ) -> Option<(&'static str, Option<String>)> {
         Some(match (section, replication) {
             (Section::Finished, _) => {
                 ("No action is needed. These Jobs would run again if they were copied again.", None)
@@ -128,36 +145,35 @@ impl Advice {
                 "No synchronizer is running, so the primary's changes are not applied. Check again when it runs.",
                 None,
             ),
+            (Section::Missed, Replication::Running) if installation.in_pod => (
+                "The synchronizer repairs them within seconds. If not, read its log and restart it:",
+                Some(RESTART.into()),
+            ),
             (Section::Missed, Replication::Running) => (
                 "The synchronizer repairs them within seconds. If not, read its log and restart it (under systemd: \
-                 systemctl restart etcd-sync):",
-                Some(RESTART),
+                 systemctl restart etcd-sync).",
+                None,
             ),
-            (Section::Missed, Replication::Stopped) => {
-                ("No synchronizer is running. Start it to repair them. To see its pods:", Some(LIST_PODS))
-            }
+            (Section::Missed, Replication::Stopped) => (
+                "No synchronizer is running. Start it to repair them. This command shows how:",
+                Some(installation.command(&["status"])),
+            ),
+            (Section::StatusOnly, _) | (_, Replication::Unknown) => return None,
             (Section::Surplus, _) => (
                 "Only the standby has them. Keep the keys that belong there, and remove the rest with a backup:",
-                Some(PRUNE),
+                Some(installation.command(&["prune"])),
             ),
             (Section::Mismatched, _) => {
                 ("Changed on the standby, or not applied. The next change on the primary overwrites each value.", None)
             }
-            (Section::StatusOnly, _) => return None,
         })
     }
-}
-
-fn prune(key: &str) -> String {
-    format!("{PRUNE} --key {}", quoted(key))
 }
 
 /// Returns a command that updates an annotation, so that the object is synchronized again.
 fn annotate_command(object: ObjectKey<'_>) -> String {
     let namespace = object.namespace.map(|namespace| format!(" --namespace {}", quoted(namespace))).unwrap_or_default();
-    let resource = quoted(&object.resource_name());
-    let name = quoted(object.name);
-    format!(
-        "kubectl --context PRIMARY annotate{namespace} {resource} {name} --overwrite etcd-sync/touched=\"$(date +%s)\""
-    )
+    // In one word with its resource, a name that begins with a dash is not taken for a flag.
+    let target = quoted(&format!("{}/{}", object.resource_name(), object.name));
+    format!("kubectl --context PRIMARY annotate{namespace} {target} --overwrite etcd-sync/touched=\"$(date +%s)\"")
 }

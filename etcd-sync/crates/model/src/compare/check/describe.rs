@@ -5,6 +5,17 @@ use etcd_sync_core::scope::Scope;
 use serde::Serialize;
 
 use super::{Advice, Difference, Finding, Replication, SurplusReason};
+use crate::situation::Installation;
+
+/// The settings that the display of differences depends on.
+#[derive(Clone, Copy, Debug)]
+pub struct Presentation<'a> {
+    pub scope: &'a Scope,
+    /// The advice has commands for this installation.
+    pub installation: &'a Installation,
+    /// The maximum number of keys in a list.
+    pub limit: usize,
+}
 
 /// A difference with its object, reason and advice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -96,8 +107,8 @@ impl Finding {
     }
 
     /// Adds the object's identity, the reason and the advice.
-    pub fn describe<'a>(&'a self, scope: &Scope, replication: Replication) -> FindingDetails<'a> {
-        let object = scope.object_key(self.key.as_bytes());
+    pub fn describe(&self, presentation: Presentation<'_>, replication: Replication) -> FindingDetails<'_> {
+        let object = presentation.scope.object_key(self.key.as_bytes());
         FindingDetails {
             difference: self.difference.name(),
             key: &self.key,
@@ -108,7 +119,7 @@ impl Finding {
             owner: self.object.as_ref().and_then(|object| object.owner.as_ref()),
             why: self.too_large.map(|_| "too-large").or(self.difference.reason_code()),
             reason: self.reason(),
-            advice: Advice::new(self, object, replication),
+            advice: Advice::new(self, object, replication, presentation.installation),
         }
     }
 }

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 pub use self::advice::{Advice, Replication};
 pub use self::changes::Changes;
 pub use self::counts::ResourceCount;
-pub use self::describe::{DescribedOwner, FindingDetails};
+pub use self::describe::{DescribedOwner, FindingDetails, Presentation};
 pub use self::incremental::{ComparedKey, IncrementalComparison, KeyComparison};
 pub use self::own::OwnObjects;
 pub use self::report::{Basis, CheckReport, ComparedAt, UnrepairedChanges};
@@ -87,7 +87,7 @@ pub struct Finding {
 
 impl Finding {
     /// A finding for which only the key and the difference are known.
-    pub(crate) fn new(key: &str, difference: Difference) -> Self {
+    pub fn new(key: &str, difference: Difference) -> Self {
         Finding {
             key: key.into(),
             difference,

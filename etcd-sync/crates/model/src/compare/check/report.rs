@@ -7,11 +7,12 @@ use etcd_sync_core::link::foreign::{Damage, DamageKind};
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::too_large::remedy;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_core::scope::Scope;
 use serde::{Deserialize, Serialize};
 
 use super::advice::Section;
-use super::{Advice, CappedList, DESCRIBED_MAX, Finding, FindingDetails, Replication, ResourceCount, SourceRole};
+use super::{
+    Advice, CappedList, DESCRIBED_MAX, Finding, FindingDetails, Presentation, Replication, ResourceCount, SourceRole,
+};
 
 /// The choice of revisions to compare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -183,14 +184,16 @@ impl CheckReport {
         self.missed.first.iter().chain(&self.surplus.first).chain(&self.mismatched.first)
     }
 
-    /// Renders at most `limit` keys per heading. `more` explains how to see the rest. Scripts rely on the `LOCAL ETCD`
-    /// headings and on the two-space indent of keys.
-    pub fn text(&self, limit: usize, more: &str) -> String {
-        self.text_with_source(limit, more, None, Palette::PLAIN)
-    }
-
-    /// Like [`CheckReport::text`], with a warning below the first line if the source may no longer be the primary.
-    pub fn text_with_source(&self, limit: usize, more: &str, source: Option<&SourceRole>, palette: Palette) -> String {
+    /// Renders the report, with a warning below the first line if the source may no longer be the primary. `more`
+    /// explains how to see the keys beyond the limit. Scripts rely on the `LOCAL ETCD` headings and on the two-space
+    /// indent of keys.
+    pub fn text(
+        &self,
+        Presentation { installation, limit, .. }: Presentation<'_>,
+        more: &str,
+        source: Option<&SourceRole>,
+        palette: Palette,
+    ) -> String {
         let mut text = self.headline(palette);
         text.extend(source.map(|source| source.text(palette)));
         text.push_str(&self.remarks(palette));
@@ -203,7 +206,7 @@ impl CheckReport {
                 let largest = too_large.clone().max();
                 let refused = too_large.count() as u64;
                 let expected = list.first.iter().filter(|one| one.is_expected).count() as u64;
-                let advice = Advice::for_section(section, self.replication());
+                let advice = Advice::for_section(section, self.replication(), installation);
                 let advice = advice.filter(|_| list.count > refused + expected);
                 if section == Section::Missed && list.count > 0 && !self.at.paused_kinds.is_empty() {
                     text.push_str(
@@ -252,13 +255,22 @@ impl CheckReport {
         text
     }
 
+    /// The first words of the report.
+    pub fn verdict(&self) -> &'static str {
+        match self.at.basis {
+            _ if !self.consistent() => "NOT CONSISTENT",
+            // Both clusters may have changed since.
+            Basis::Promotion => "EQUAL AT THE PROMOTION",
+            Basis::Checkpoint | Basis::Head => "CONSISTENT",
+        }
+    }
+
     fn headline(&self, palette: Palette) -> String {
         let at = &self.at;
         let verdict = match at.basis {
-            _ if !self.consistent() => palette.paint(Tone::Bad, "NOT CONSISTENT"),
-            // Both clusters may have changed since.
-            Basis::Promotion => "EQUAL AT THE PROMOTION".to_owned(),
-            Basis::Checkpoint | Basis::Head => palette.paint(Tone::Good, "CONSISTENT"),
+            _ if !self.consistent() => palette.paint(Tone::Bad, self.verdict()),
+            Basis::Promotion => self.verdict().to_owned(),
+            Basis::Checkpoint | Basis::Head => palette.paint(Tone::Good, self.verdict()),
         };
         // A deep check lists changed values as mismatched, so only a key-only check mentions them here.
         let changed = at.changed.filter(|_| self.complete() && !self.deep).map_or(String::new(), |changed| {
@@ -314,9 +326,13 @@ impl CheckReport {
         if let Some(paused) = &at.paused {
             text.push_str(&format!("{}: {paused}\n", palette.paint(Tone::Bad, "REPLICATION IS PAUSED")));
         }
-        text.extend(
-            at.paused_kinds.lines().map(|line| format!("{} KIND: {line}\n", palette.paint(Tone::Bad, "PAUSED"))),
-        );
+        text + &self.caveats(palette)
+    }
+
+    /// The lines that qualify the verdict.
+    pub fn caveats(&self, palette: Palette) -> String {
+        let paused = palette.paint(Tone::Bad, "PAUSED");
+        let mut text: String = self.at.paused_kinds.lines().map(|line| format!("{paused} KIND: {line}\n")).collect();
         if self.complete() && !self.consistent() {
             text.push_str("Nothing is missed. The standby has surplus keys.\n");
         }
@@ -337,14 +353,13 @@ impl CheckReport {
         text
     }
 
-    /// Writes the JSON report, with at most `limit` keys per array and [`DESCRIBED_MAX`] details per kind. `ended_ms`
+    /// Writes the JSON report, with at most [`DESCRIBED_MAX`] details per kind. `ended_ms`
     /// is the end of the comparison, and `since_ms` returns when a difference was first seen, both in Unix
     /// milliseconds. The fields of `more` are appended.
     pub fn write_json(
         &self,
         writer: impl std::io::Write,
-        scope: &Scope,
-        limit: usize,
+        presentation: Presentation<'_>,
         ended_ms: Option<UnixMs>,
         since_ms: impl Fn(&Finding) -> Option<UnixMs>,
         more: impl Serialize,
@@ -352,11 +367,12 @@ impl CheckReport {
         fn first(list: &CappedList, limit: usize) -> &[Finding] {
             &list.first[..limit.min(list.first.len())]
         }
+        let limit = presentation.limit;
         let keys = |list| first(list, limit).iter().map(|finding| &*finding.key).collect();
         let kinds = [&self.missed, &self.surplus, &self.mismatched];
         let details = kinds.into_iter().flat_map(|list| first(list, limit.min(DESCRIBED_MAX)));
         let details = details.map(|finding| Detail {
-            described: finding.describe(scope, self.replication()),
+            described: finding.describe(presentation, self.replication()),
             since_ms: since_ms(finding),
         });
         let document = Document {
@@ -405,6 +421,7 @@ fn list_text<T>(heading: &str, list: &CappedList<T>, limit: usize, more: &str, l
     let shown = limit.min(list.first.len());
     text.extend(list.first[..shown].iter().map(|item| format!("  {}\n", line(item))));
     if list.count > shown as u64 {
+        let more = if shown < list.first.len() { more } else { "only their number was kept" };
         text.push_str(&format!("  # … and {} more: {more}\n", list.count - shown as u64));
     }
     text

@@ -24,7 +24,8 @@ impl SourceRole {
         }
     }
 
-    fn message(&self) -> Option<String> {
+    /// The warning, if there is one.
+    pub fn message(&self) -> Option<String> {
         match self {
             SourceRole::NotDemoted => None,
             SourceRole::Demoted => Some(

@@ -1,11 +1,13 @@
 use bytes::Bytes;
 use common_text::UnixMs;
+use common_text::style::Palette;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::link::foreign::{Damage, DamageKind};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::ScopeConfig;
 
 use super::*;
+use crate::situation::Installation;
 
 fn kv(key: &str, value: &str) -> KeyValue {
     let key = Bytes::copy_from_slice(key.as_bytes());
@@ -60,24 +62,34 @@ fn report(deep: bool) -> CheckReport {
     comparison.report(at())
 }
 
+fn shown<T>(limit: usize, installation: &Installation, show: impl FnOnce(Presentation<'_>) -> T) -> T {
+    show(Presentation { scope: &scope(), installation, limit })
+}
+
+fn in_pod() -> Installation {
+    Installation { in_pod: true, ..Installation::default() }
+}
+
+impl CheckReport {
+    fn plain(&self, limit: usize, more: &str) -> String {
+        shown(limit, &in_pod(), |presentation| self.text(presentation, more, None, Palette::PLAIN))
+    }
+}
+
+fn advice(key: &str, difference: Difference, replication: Replication, installation: &Installation) -> Advice {
+    shown(0, installation, |presentation| Finding::new(key, difference).describe(presentation, replication).advice)
+}
+
 fn json(report: &CheckReport, limit: usize) -> serde_json::Value {
     let mut bytes = Vec::new();
-    report
-        .write_json(
-            &mut bytes,
-            &scope(),
-            limit,
-            None,
-            |finding| finding.key.ends_with("missed").then_some(UnixMs(7)),
-            (),
-        )
-        .unwrap();
+    let since_ms = |finding: &Finding| finding.key.ends_with("missed").then_some(UnixMs(7));
+    shown(limit, &in_pod(), |presentation| report.write_json(&mut bytes, presentation, None, since_ms, ())).unwrap();
     serde_json::from_slice(&bytes).unwrap()
 }
 
 #[test]
 fn text_report_keeps_the_headings_that_scripts_parse() {
-    let text = report(true).text(1, "?limit=0 shows all");
+    let text = report(true).plain(1, "?limit=0 shows all");
     let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with("  #") || line.contains('…')).collect();
     assert_eq!(
         lines,
@@ -102,8 +114,9 @@ fn text_report_keeps_the_headings_that_scripts_parse() {
 #[test]
 fn report_warns_if_the_source_is_demoted_or_its_role_is_unknown() {
     let report = Comparison::new(false).report(at());
-    let text = |source| report.text_with_source(9, "", Some(&source), common_text::style::Palette::PLAIN);
-    assert_eq!(text(SourceRole::NotDemoted), report.text(9, ""));
+    let text =
+        |source| shown(9, &in_pod(), |presentation| report.text(presentation, "", Some(&source), Palette::PLAIN));
+    assert_eq!(text(SourceRole::NotDemoted), report.plain(9, ""));
     for (source, start) in [
         (SourceRole::Demoted, "DEMOTED SOURCE: the source of this pair is no longer the primary"),
         (SourceRole::Unknown("denied".into()), "WARN: it is unknown whether the source is still the primary"),
@@ -123,7 +136,7 @@ fn key_only_check_reports_recorded_value_changes() {
         damage(DamageKind::Deleted, UnixMs(1_000)),
     ];
     let changed = UnrepairedChanges::of(&all);
-    let text = |deep| Comparison::new(deep).report(ComparedAt { changed, ..at() }).text(9, "");
+    let text = |deep| Comparison::new(deep).report(ComparedAt { changed, ..at() }).plain(9, "");
     let expected =
         "CONSISTENT: all keys are present, but 2 values differ since 1970-01-01T00:00:05Z; primary revision 5, ";
     assert!(text(false).starts_with(expected), "{}", text(false));
@@ -136,7 +149,7 @@ fn report_states_when_there_are_only_surplus_keys() {
     let suspect = Suspect { key: "/registry/a/b/c".into(), difference: Difference::Surplus(SurplusReason::Local) };
     comparison.confirm(&suspect, &scope(), ValueDetails::default());
     let report = comparison.report(ComparedAt { paused: Some("because".into()), ..at() });
-    let text = report.text(9, "");
+    let text = report.plain(9, "");
     assert!(text.starts_with("NOT CONSISTENT: "), "{text}");
     assert!(text.contains("\nREPLICATION IS PAUSED: because\n"), "{text}");
     assert!(text.contains("\nNothing is missed. The standby has surplus keys."), "{text}");
@@ -207,19 +220,41 @@ fn keys_filtered_by_content_are_not_counted() {
 fn suggested_commands_are_shell_safe() {
     let surplus = Difference::Surplus(SurplusReason::Local);
     let key = "/registry/a/ns/o'clock; rm -rf $HOME";
-    let command = Finding::new(key, surplus).describe(&scope(), Replication::Running).advice.command.unwrap();
-    assert_eq!(command, r"etcd-sync prune --key '/registry/a/ns/o'\''clock; rm -rf $HOME'");
-    let mismatched = Difference::Mismatched(etcd_sync_core::link::drift::Drift::Content);
-    let command = Finding::new("/registry/example.com/widgets/ns/w", mismatched)
-        .describe(&scope(), Replication::Running)
-        .advice
-        .command
-        .unwrap();
+    let command = |key, difference| advice(key, difference, Replication::Running, &in_pod()).command;
+    assert_eq!(command(key, surplus).unwrap(), r"etcd-sync prune --key='/registry/a/ns/o'\''clock; rm -rf $HOME'");
+    let mismatched = Difference::Mismatched(Drift::Content);
     assert_eq!(
-        command,
-        "kubectl --context PRIMARY annotate --namespace ns widgets.example.com w --overwrite \
+        command("/registry/example.com/widgets/ns/-w", mismatched).unwrap(),
+        "kubectl --context PRIMARY annotate --namespace ns widgets.example.com/-w --overwrite \
          etcd-sync/touched=\"$(date +%s)\""
     );
+    assert_eq!(command(r"/registry/configmaps/ns/\xff", mismatched), None);
+}
+
+#[test]
+fn advice_fits_the_installation() {
+    let host = Installation { arguments: vec!["--config=/srv/a b.yaml".into()], ..Installation::default() };
+    let surplus = Difference::Surplus(SurplusReason::Local);
+    let prune = |installation| advice("-dash", surplus, Replication::Running, installation).command.unwrap();
+    assert_eq!(prune(&host), "etcd-sync prune --key=-dash --config='/srv/a b.yaml'");
+    let chart = Installation { console: Some("kubectl exec c --".into()), ..in_pod() };
+    assert_eq!(prune(&chart), "kubectl exec c -- etcd-sync prune --key=-dash");
+    for replication in [Replication::Running, Replication::Paused, Replication::Stopped, Replication::Promoted] {
+        for difference in [Difference::Missed, surplus, Difference::Mismatched(Drift::Content)] {
+            let Advice { hint, command } = advice("/plain", difference, replication, &host);
+            assert!(!hint.contains("kubectl") && !hint.contains("annotation"), "{hint}");
+            assert!(command.is_none_or(|command| command.starts_with("etcd-sync ") && command.contains("--config")));
+        }
+    }
+    let text = shown(9, &host, |presentation| report(true).text(presentation, "", None, Palette::PLAIN));
+    assert!(!text.contains("kubectl") && text.contains("etcd-sync prune --config="), "{text}");
+}
+
+#[test]
+fn list_that_was_cut_promises_no_more_keys() {
+    let mut report = report(false);
+    report.missed.count = 1_500;
+    assert!(report.plain(9, "raise the limit").contains("  # … and 1499 more: only their number was kept\n"));
 }
 
 #[test]
@@ -231,7 +266,7 @@ fn advice_for_oversized_values_is_to_raise_the_request_limit() {
             let suspect = Suspect { key: format!("/registry/a/b/{number}").into(), difference: Difference::Missed };
             comparison.confirm(&suspect, &scope, ValueDetails { too_large, ..ValueDetails::default() });
         }
-        comparison.report(at()).text(9, "")
+        comparison.report(at()).plain(9, "")
     };
     let text = report(&[Some(2_900_000)]);
     assert!(text.contains("  /registry/a/b/0  (2900000 bytes: too large for one request"), "{text}");
@@ -246,8 +281,8 @@ fn keys_being_deleted_on_the_primary_are_consistent() {
     let suspect = Suspect { key: "/registry/a/b/c".into(), difference: Difference::Deleting };
     comparison.confirm(&suspect, &scope(), ValueDetails::default());
     let report = comparison.report(at());
-    assert!(report.consistent() && report.text(9, "").starts_with("CONSISTENT"));
-    assert!(report.text(9, "").contains("LOCAL ETCD keys being deleted on the primary: 1\n  /registry/a/b/c\n"));
+    assert!(report.consistent() && report.plain(9, "").starts_with("CONSISTENT"));
+    assert!(report.plain(9, "").contains("LOCAL ETCD keys being deleted on the primary: 1\n  /registry/a/b/c\n"));
     let json = json(&report, 9);
     assert_eq!((&json["missed"], &json["beingDeleted"]), (&0.into(), &1.into()));
     assert_eq!(json["beingDeletedKeys"], serde_json::json!(["/registry/a/b/c"]));
@@ -262,7 +297,7 @@ fn unverified_mismatches_are_counted_but_not_listed() {
     comparison.add_unverified(&suspect(Difference::Missed), &scope);
     let report = comparison.report(at());
     assert_eq!((report.missed.count, report.mismatched.count, report.unproved), (1, 0, 2));
-    assert!(!report.complete() && report.text(9, "").contains("2 differences were not checked"));
+    assert!(!report.complete() && report.plain(9, "").contains("2 differences were not checked"));
 }
 
 #[test]
@@ -282,8 +317,8 @@ fn non_object_keys_are_counted_separately() {
 
 #[test]
 fn advice_depends_on_the_replication_state() {
-    let missed = Finding::new("/registry/a/ns/x", Difference::Missed);
-    let hint = |replication| missed.describe(&scope(), replication).advice.hint;
+    let hint = |replication| advice("/registry/a/ns/x", Difference::Missed, replication, &in_pod()).hint;
+    assert!(hint(Replication::Unknown).contains("may have changed"));
     assert!(hint(Replication::Running).contains("repairs it within seconds"));
     assert!(hint(Replication::Stopped).contains("Start it"));
     assert!(hint(Replication::Promoted).contains("at the promotion"));
@@ -311,7 +346,7 @@ fn deferred_keys_are_listed_separately_from_differences() {
     let counted = [&deep.missed, &deep.surplus, &deep.mismatched].map(|kept| kept.first[0].key.clone());
     assert_eq!(counted.map(|key| key.rsplit_once('/').unwrap().1.to_owned()), ["missed", "gone", "other"]);
     assert_eq!((deep.waiting.count, deep.resources[0].standby), (1, 3));
-    let text = deep.text(9, "");
+    let text = deep.plain(9, "");
     assert!(text.contains("LOCAL ETCD waiting keys: 1\n  /registry/persistentvolumes/equal\n"), "{text}");
     assert!(text.contains("  # The standby has these objects. The promotion activates them.\n"), "{text}");
     let keys = compare(false);
