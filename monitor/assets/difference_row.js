@@ -4,7 +4,7 @@ import { h, setAttribute, setText, time } from "./dom.js";
 import { shape } from "./shapes.js";
 import { NOT_KNOWN, ago, dateTime, stopped } from "./text.js";
 
-const WORDS = { missed: "Missed", surplus: "Surplus", mismatched: "Mismatched", status: "Status only" };
+export const WORDS = { missed: "Missed", surplus: "Surplus", mismatched: "Mismatched", status: "Status only" };
 const SHAPES = { missed: "bad", surplus: "notice", mismatched: "mismatched", status: "status" };
 const TONES = { missed: "bad", surplus: "notice", mismatched: "bad", status: "none" };
 /** How long a button says that it copied, in ms. */

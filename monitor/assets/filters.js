@@ -1,11 +1,11 @@
 // The filters of the differences: the fields, and what they ask the monitor for. They are kept in the address, so that
 // a reload and a link sent to a colleague show the same.
 
+import { WORDS } from "./difference_row.js";
 import { byId, h, setAttribute, setText } from "./dom.js";
 import { count, sentence } from "./text.js";
 
 const NAMES = ["difference", "namespace", "resource", "reason", "age", "q"];
-const WORDS = { missed: "Missed", surplus: "Surplus", mismatched: "Mismatched", status: "Status only" };
 /** Ages as the query says them, in seconds. */
 const AGES = [
   ["", "Any time"],
@@ -15,8 +15,8 @@ const AGES = [
   ["newerThan=3600", "Within 1 hour"],
 ];
 
-/** What a namespace is called: the monitor names "none" by a dash, where there are such differences. */
-const namespaceLabel = (name) => (name === "-" ? "none (cluster-scoped)" : name);
+/** The monitor names the absence of a namespace by a dash. */
+const label = (name) => (name === "-" ? "none (cluster-scoped)" : name);
 
 const field = (name) => byId(`filter-${name}`);
 
@@ -29,9 +29,10 @@ export function setUpFilters(changed) {
   const from = new URLSearchParams(location.search);
   for (const name of NAMES) {
     const value = from.get(name);
-    const label = name === "namespace" ? namespaceLabel(value) : value;
-    if (value && field(name) instanceof HTMLSelectElement) keepOption(field(name), value, label);
-    if (value) field(name).value = value;
+    if (!value) continue;
+    // The choices of a list arrive later.
+    if (name !== "age" && name !== "q") field(name).append(h("option", { value }, label(value)));
+    field(name).value = value;
   }
   let typing = 0;
   const now = () => {
@@ -72,26 +73,16 @@ export function offer(answer) {
   const all = Object.values(answer.counts).reduce((sum, n) => sum + n, 0);
   options(field("difference"), [["", `All (${count(all)})`],
     ...Object.entries(WORDS).map(([name, word]) => [name, `${word} (${count(answer.counts[name] ?? 0)})`])]);
-  options(field("namespace"), namespaceChoices(answer.namespaces, field("namespace").value));
+  options(field("namespace"), [["", "All"], ...answer.namespaces.map((name) => [name, label(name)])]);
   options(field("resource"), [["", "All"], ...answer.resources.map((name) => [name, name])]);
   byId("filter-names-cut").hidden = !answer.hasMoreNames;
   options(field("reason"), [["", "All"], ...answer.reasons.map((name) => [name, sentence(name)])]);
 }
 
-/**
- * Values and words of the filter by namespace: all, those that occur, and the chosen one.
- * @param {string[]} names
- * @param {string} chosen
- */
-export function namespaceChoices(names, chosen) {
-  const all = !chosen || names.includes(chosen) ? names : [...names, chosen];
-  return [["", "All"], ...all.map((name) => [name, namespaceLabel(name)])];
-}
-
 /** Rebuilds a list only when it changed: an open list would close. */
 function options(select, wanted) {
   const chosen = select.value;
-  if (chosen && !wanted.some(([value]) => value === chosen)) wanted = [...wanted, [chosen, chosen]];
+  if (chosen && !wanted.some(([value]) => value === chosen)) wanted = [...wanted, [chosen, label(chosen)]];
   while (select.options.length > wanted.length) select.options[select.options.length - 1].remove();
   wanted.forEach(([value, text], index) => {
     const option = select.options[index] ?? select.appendChild(h("option"));
@@ -99,10 +90,6 @@ function options(select, wanted) {
     setText(option, text);
   });
   if (select.value !== chosen) select.value = chosen;
-}
-
-function keepOption(select, value, label) {
-  if (![...select.options].some((option) => option.value === value)) select.append(h("option", { value }, label));
 }
 
 function remember() {

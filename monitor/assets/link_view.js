@@ -3,7 +3,7 @@
 import { byId, h, setAttribute, setText, time } from "./dom.js";
 import { rewindText } from "./rewind.js";
 import { shape } from "./shapes.js";
-import { NOT_KNOWN, ago, count, dateTime, list, percent, plural, unread } from "./text.js";
+import { NOT_KNOWN, ago, count, dateTime, percent, plural, unread } from "./text.js";
 
 const PHASES = { "first-sync": "first sync", resync: "resync", streaming: "streaming" };
 
@@ -69,7 +69,7 @@ function reached(side) {
 
 function candidates(standby) {
   const names = standby.candidates ?? [];
-  if (names.length > 0) return names.length > 3 ? plural(names.length, "other replica") : list(names);
+  if (names.length > 0) return names.length > 3 ? plural(names.length, "other replica") : names.join(", ");
   return standby.leader ? "none: no other replica is running" : "none";
 }
 

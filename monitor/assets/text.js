@@ -1,7 +1,8 @@
 // Words and figures as people read them. Pure: no page, no clock of its own.
 
+export { dateTime, plural } from "./format.js";
+
 const whole = new Intl.NumberFormat("en-US", { maximumFractionDigits: 0 });
-const absolute = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "long" });
 const ofYear = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short" });
 const ofDay = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-digit", second: "2-digit" });
 
@@ -20,16 +21,6 @@ export function count(n) {
 }
 
 /**
- * `1 key`, `3 keys`.
- * @param {number} n
- * @param {string} one
- * @param {string} [many]
- */
-export function plural(n, one, many = `${one}s`) {
-  return `${count(n)} ${n === 1 ? one : many}`;
-}
-
-/**
  * A span of time: `0.3 s`, `12 s`, `4 min 10 s`, `2 h 5 min`, `3 d 4 h`.
  * @param {number | null | undefined} seconds
  */
@@ -44,29 +35,13 @@ export function duration(seconds) {
 }
 
 /**
- * Whole seconds, for what ticks: `0 s`, `12 s`, `4 min 10 s`.
- * @param {number} seconds
- */
-export function ticking(seconds) {
-  const s = Math.max(0, Math.floor(seconds));
-  return s < 60 ? `${s}${NB}s` : two(s);
-}
-
-/**
  * How long ago: `12 s ago`.
  * @param {number} thenMs
  * @param {number} nowMs
  */
 export function ago(thenMs, nowMs) {
-  return `${ticking((nowMs - thenMs) / 1000)} ago`;
-}
-
-/**
- * An absolute time in the reader's zone, which is named.
- * @param {number} ms
- */
-export function dateTime(ms) {
-  return absolute.format(new Date(ms));
+  const seconds = Math.max(0, Math.floor((nowMs - thenMs) / 1000));
+  return `${seconds < 60 ? `${seconds}${NB}s` : two(seconds)} ago`;
 }
 
 /**
@@ -111,14 +86,6 @@ export function unread(side) {
 export function percent(done, total) {
   const share = total > 0 ? Math.min(1, done / total) : 0;
   return `${share < 1 ? Math.min(99, Math.floor(share * 100)) : 100}${NB}%`;
-}
-
-/**
- * Words in a row: `a`, `a and b`, `a, b and c`.
- * @param {string[]} words
- */
-export function list(words) {
-  return words.length < 2 ? words.join("") : `${words.slice(0, -1).join(", ")} and ${words[words.length - 1]}`;
 }
 
 /**

@@ -3,7 +3,6 @@
 import { byId, h, setText, time } from "./dom.js";
 import { commandBox } from "./difference_row.js";
 import { shape } from "./shapes.js";
-import { paragraphsOf } from "./situation.js";
 import { ago, count, dateTime, duration, endedMs, moment, sentence } from "./text.js";
 
 /**
@@ -20,12 +19,17 @@ import { ago, count, dateTime, duration, endedMs, moment, sentence } from "./tex
  *
  * @typedef {{tone: Tone, title: string, text: string}} Notice
  *
+ * @typedef {object} Situation the advice of `etcd-sync status`
+ * @property {string} summary
+ * @property {string | null} evidence
+ * @property {{when: string | null, steps: {action: string, text: string, command: string | null}[]}[]} choices
+ *
  * @typedef {object} Verdict as monitor/src/verdict.rs sends it
  * @property {Tone} tone
  * @property {string} title
  * @property {string[]} lines
  * @property {Notice[]} notices
- * @property {import("./situation.js").Situation | null} [situation]
+ * @property {Situation | null} [situation]
  * @property {Result | null} [completed]
  * @property {Result | null} [failed]
  * @property {number | null} [valuesMs]
@@ -82,12 +86,13 @@ function replaceIfChanged(id, data, build) {
   holder.replaceChildren(...build());
 }
 
-/** @param {import("./situation.js").Situation} situation */
-function nextSteps(situation) {
-  return paragraphsOf(situation).flatMap(({ premise, text, command, subject }) => [
-    h("p", {}, premise && h("strong", {}, `${premise}: `), text),
-    ...(command ? [commandBox(command, subject)] : []),
-  ]);
+/** @param {Situation} situation */
+function nextSteps({ summary, evidence, choices }) {
+  const steps = choices.flatMap(({ when, steps }) => steps.flatMap(({ action, text, command }, index) => [
+    h("p", {}, index === 0 && when && h("strong", {}, `${when}: `), text),
+    ...(command ? [commandBox(command, `the ${action}`)] : []),
+  ]));
+  return [h("p", {}, `${summary} ${evidence ?? ""}`), ...steps];
 }
 
 /**

@@ -11,12 +11,11 @@ use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::site_names::SiteNames;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_model::compare::check::ResourceCount;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use serde::Serialize;
+use serde_json::json;
 use tokio::sync::{broadcast, watch};
 
-use crate::depth::ByDepth;
 use crate::flags::MonitorConfig;
 use crate::history::{FinishedComparison, History};
 use crate::persist::ResultWriter;
@@ -46,7 +45,8 @@ pub struct StatusBoard {
 struct BoardState {
     observed: Option<Observed>,
     samples: VecDeque<Sample>,
-    running: ByDepth<Option<Running>>,
+    /// The comparison of keys, and the deep one.
+    running: [Option<Running>; 2],
     history: History,
     /// The last member consistency result of the primary and of the standby.
     members: Sides<Option<Agreement>>,
@@ -81,18 +81,13 @@ impl StatusBoard {
 
     /// Stores and publishes an observation of both clusters, which began at `started`.
     pub fn record_observation(&self, observed: Observed, started: Instant) {
-        #[derive(Serialize)]
-        struct Data<'a> {
-            observed: &'a Observed,
-            sample: Sample,
-        }
         let sample = Sample {
             at_ms: observed.at_ms,
             lag_seconds: observed.lag.seconds,
             lag_revisions: observed.lag.revisions,
             headroom_seconds: observed.headroom.seconds,
         };
-        self.publish("observed", &Data { observed: &observed, sample });
+        self.publish("observed", &json!({"observed": observed, "sample": sample}));
         let mut state = self.lock();
         if state.samples.len() == SAMPLES_MAX {
             state.samples.pop_front();
@@ -149,32 +144,23 @@ impl StatusBoard {
 
     /// Stores and publishes a comparison's progress; `None` when it has ended.
     pub fn set_progress(&self, deep: bool, running: Option<Running>) {
-        #[derive(Serialize)]
-        struct Data {
-            running: Option<Running>,
-        }
         let running = {
             let mut state = self.lock();
-            *state.running.of_mut(deep) = running;
+            state.running[usize::from(deep)] = running;
             state.now_running()
         };
-        self.publish("running", &Data { running });
+        self.publish("running", &json!({"running": running}));
     }
 
     /// Stores and publishes a finished comparison.
     pub fn record_result(&self, ended: FinishedComparison) -> CheckResult {
-        #[derive(Serialize)]
-        struct Data<'a> {
-            result: &'a CheckResult,
-            resources: &'a [ResourceCount],
-        }
         let (result, latest) = {
             let mut state = self.lock();
             let result = state.history.add(ended).clone();
             (result, state.history.latest().cloned())
         };
         let resources = latest.as_ref().map_or(&[][..], |(_, report)| &report.resources);
-        self.publish("result", &Data { result: &result, resources });
+        self.publish("result", &json!({"result": result, "resources": resources}));
         result
     }
 
@@ -217,7 +203,7 @@ impl StatusBoard {
 impl BoardState {
     /// The running comparison to show on the dashboard. A deep one is preferred, because it takes longer.
     fn now_running(&self) -> Option<Running> {
-        self.running.values.or(self.running.keys)
+        self.running[1].or(self.running[0])
     }
 }
 

@@ -23,7 +23,6 @@ use crate::board::StatusBoard;
 use crate::flags::MonitorConfig;
 use crate::follow::{IncrementalChecker, mismatched};
 use crate::history::{FinishedComparison, History};
-use crate::persist::ResultWriter;
 use crate::view::{CheckOutcome, CheckResult, Consistency, Running};
 
 /// The initial back-off until the first comparison succeeds.
@@ -110,7 +109,6 @@ impl Checks {
         let pace = Arc::new(ReadLimiter::new(config.args.check_keys_per_second, config.args.check_bytes_per_second));
         let incremental = IncrementalChecker::start(Arc::clone(&config), pair.clone());
         let boundaries = watch::Sender::default();
-        let writer = board.result_writer.clone();
         let worker = |mode| {
             let (results, ended) = watch::channel((0, None));
             let sequence = watch::Sender::default();
@@ -124,7 +122,7 @@ impl Checks {
                 boundaries: boundaries.clone(),
                 sequence: sequence.clone(),
             };
-            tokio::spawn(worker.work(writer.clone(), results));
+            tokio::spawn(worker.work(results));
             WorkerHandle { sequence, ended }
         };
         let workers = [CheckMode::Incremental, CheckMode::Keys, CheckMode::Values].map(worker);
@@ -241,7 +239,7 @@ impl WorkerHandle {
 }
 
 impl Worker {
-    async fn work(self, writer: ResultWriter, results: watch::Sender<(u64, Option<CompletedCheck>)>) {
+    async fn work(self, results: watch::Sender<(u64, Option<CompletedCheck>)>) {
         let mut verdict = None;
         let mut sequence = self.sequence.subscribe();
         while sequence.wait_for(|sequence| sequence.requested > sequence.begun).await.is_ok() {
@@ -272,12 +270,12 @@ impl Worker {
                 self.board.set_progress(deep, None);
             }
             log(&mut verdict, &result, report.as_deref().ok());
-            let checked = CompletedCheck { id: result.id, ended_ms: started_ms + took_ms, report: report.clone() };
+            let checked = CompletedCheck { id: result.id, ended_ms: result.ended_ms(), report: report.clone() };
             results.send_replace((number, Some(checked)));
             if let Ok(report) = &report
                 && !deep
             {
-                writer.store(&self.pair, report, started_ms + took_ms).await;
+                self.board.result_writer.store(&self.pair, report, result.ended_ms()).await;
             }
         }
     }

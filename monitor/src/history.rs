@@ -36,7 +36,6 @@ pub struct History {
     latest_deep_ended: Option<Instant>,
     /// The newest deep comparison found values that differ. Its result says so even after they are equal again.
     has_deep_mismatches: bool,
-    last_success_ms: Option<UnixMs>,
     /// See [`History::invalidate_before`].
     valid_from: StandbyRevision,
     counts: HashMap<(Consistency, bool), u64>,
@@ -67,7 +66,6 @@ impl History {
         let FinishedComparison { began, started_ms, took_ms, deep, report } = ended;
         let mut result = CheckResult::new(id, started_ms, took_ms, deep, &report);
         if let Ok(report) = report {
-            self.last_success_ms = self.last_success_ms.max(Some(started_ms + took_ms));
             // A slow deep comparison must not replace the result of one that began later.
             let newest = self.latest_began.is_none_or(|latest| latest <= began);
             if newest {
@@ -145,7 +143,6 @@ impl History {
         if self.results.iter().all(|known| known.verdict == Consistency::Unknown) {
             self.results.push_front(result.clone());
         }
-        self.last_success_ms = self.last_success_ms.max(Some(verdict.ended_ms));
         self.latest = Some((result, report));
         self.update_current(started_ms);
     }
@@ -184,7 +181,7 @@ impl History {
 
     /// The end time of the last comparison that produced a report.
     pub fn last_success_ms(&self) -> Option<UnixMs> {
-        self.last_success_ms
+        self.latest.iter().chain(&self.latest_deep).map(|(result, _)| result.ended_ms()).max()
     }
 
     /// Comparisons so far, by outcome and depth.
@@ -234,9 +231,8 @@ pub mod tests {
     use std::sync::LazyLock;
 
     use etcd_sync_core::etcd::cluster_id::ClusterId;
-    use etcd_sync_core::revision::PrimaryRevision;
     use etcd_sync_core::scope::{Scope, ScopeConfig};
-    use etcd_sync_model::compare::check::{Basis, ComparedAt, Comparison, SurplusReason, Suspect, ValueDetails};
+    use etcd_sync_model::compare::check::{ComparedAt, Comparison, SurplusReason, Suspect, ValueDetails};
 
     use super::*;
 
@@ -247,20 +243,7 @@ pub mod tests {
             let suspect = Suspect { key: (*key).into(), difference: *difference };
             comparison.confirm(&suspect, &scope, ValueDetails::default());
         }
-        let at = ComparedAt {
-            paused_kinds: Default::default(),
-            last_full_scan_ms: None,
-
-            basis: Basis::Checkpoint,
-            primary_revision: PrimaryRevision(1),
-            standby_revision: StandbyRevision(1),
-            primary_head: PrimaryRevision(1),
-            synchronizer: true,
-            paused: None,
-            changed: None,
-            revision_pairs: 1,
-            took_ms: 1,
-        };
+        let at = ComparedAt { standby_revision: StandbyRevision(1), synchronizer: true, ..ComparedAt::default() };
         Arc::new(comparison.report(at))
     }
 

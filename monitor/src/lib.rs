@@ -6,7 +6,6 @@
 
 mod board;
 mod checks;
-mod depth;
 mod direction;
 mod filter;
 mod flags;

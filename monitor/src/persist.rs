@@ -1,6 +1,5 @@
 //! Stores the last comparison result in the standby's etcd, so that it survives a restart.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, Result};
@@ -13,11 +12,11 @@ use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use tracing::warn;
 
-/// Stores comparison results in the standby. Clones share their state, so that a failure is logged once.
-#[derive(Clone, Default)]
+/// Stores comparison results in the standby. A failure is logged once.
+#[derive(Default)]
 pub struct ResultWriter {
     /// The last write failed, and the failure was logged.
-    failed: Arc<AtomicBool>,
+    failed: AtomicBool,
 }
 
 impl ResultWriter {

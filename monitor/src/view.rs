@@ -5,6 +5,7 @@ use std::sync::Arc;
 use common_text::{UnixMs, count};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::role::{DEMOTED, Role};
+use etcd_sync_core::named_enum;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::compare::check::{Basis, CheckReport, ResourceCount, SourceRole};
 use etcd_sync_model::situation;
@@ -304,24 +305,12 @@ pub enum Tone {
     Unknown,
 }
 
-/// The overall outcome of a comparison.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Consistency {
-    Consistent,
-    Different,
-    Unknown,
-}
-
-impl Consistency {
-    pub const ALL: [Consistency; 3] = [Consistency::Consistent, Consistency::Different, Consistency::Unknown];
-
-    /// The name in metrics and in JSON.
-    pub fn name(self) -> &'static str {
-        match self {
-            Consistency::Consistent => "consistent",
-            Consistency::Different => "different",
-            Consistency::Unknown => "unknown",
-        }
+named_enum! {
+    /// The overall outcome of a comparison. The names appear in metrics and in JSON.
+    #[derive(Hash)]
+    Consistency::name {
+        Consistent = "consistent",
+        Different = "different",
+        Unknown = "unknown",
     }
 }

@@ -7,7 +7,6 @@ import { assetLoader } from "./assets.mjs";
 const load = assetLoader("monitor/assets");
 const text = await load("text.js");
 const { lagWords } = await load("charts.js");
-const { namespaceChoices } = await load("filters.js");
 const { rewindText } = await load("rewind.js");
 const { pathsOf, roundUp, runsOf, spanOf } = await load("chart.js");
 
@@ -29,20 +28,13 @@ test("figures", () => {
   assert.equal(text.count(12345), "12,345");
   assert.equal(text.count(null), "not known");
   assert.equal(text.plural(1, "key"), "1 key");
-  assert.equal(text.list(["a", "b", "c"]), "a, b and c");
   const durations = [[0, "0 s"], [0.04, "40 ms"], [0.3, "0.3 s"], [9.96, "10 s"], [59.7, "1 min"], [250, "4 min 10 s"], [7500, "2 h 5 min"], [86400, "1 d"]];
   for (const [seconds, words] of durations) assert.equal(plain(text.duration(seconds)), words);
-  assert.equal(plain(text.ticking(59.9)), "59 s");
+  assert.equal(plain(text.ago(NOW - 59_900, NOW)), "59 s ago");
   assert.equal(plain(text.ago(NOW - 12_900, NOW)), "12 s ago");
   assert.equal(plain(text.ago(NOW + 500, NOW)), "0 s ago", "clocks differ a little");
   assert.equal(plain(text.percent(99_999, 100_000)), "99 %");
   assert.equal(text.stopped("the primary is away"), "The primary is away.");
-});
-
-test("the namespaces of the filter are those of the monitor", () => {
-  assert.deepEqual(namespaceChoices(["apps"], ""), [["", "All"], ["apps", "apps"]]);
-  assert.deepEqual(namespaceChoices(["-", "apps"], "-"), [["", "All"], ["-", "none (cluster-scoped)"], ["apps", "apps"]]);
-  assert.deepEqual(namespaceChoices([], "-"), [["", "All"], ["-", "none (cluster-scoped)"]], "what is chosen stays");
 });
 
 test("a curve has gaps where nothing is known", () => {

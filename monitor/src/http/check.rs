@@ -14,8 +14,8 @@ use common_http::query::{QueryError, QueryParameters, QueryParser, bad_request};
 use common_http::response::{json, text};
 use common_text::style::Palette;
 use common_text::{UnixMs, moment};
-use etcd_sync_model::compare::check::{Replication, SourceRole, WithSourceRole};
-use etcd_sync_model::situation::{self, WithSituation, not_protected};
+use etcd_sync_model::compare::check::{Replication, SourceRole};
+use etcd_sync_model::situation::{self, not_protected};
 use etcd_sync_model::verdict::{LastCheckJson, LastCheckSummary};
 use serde::Serialize;
 
@@ -98,9 +98,14 @@ pub async fn check(
             let mut document = Vec::new();
             // Lock for each difference separately, so that other requests are not blocked.
             let since_ms = |finding: &_| server.board.history(|history| history.first_seen_ms(finding));
-            let more = WithSourceRole { source_role: source.as_ref() };
-            let more = WithSituation { situation: situation.as_ref(), more };
-            report.write_json(&mut document, presentation, Some(ended_ms), since_ms, more)?;
+            report.write_json(
+                &mut document,
+                presentation,
+                Some(ended_ms),
+                since_ms,
+                source.as_ref(),
+                situation.as_ref(),
+            )?;
             document.push(b'\n');
             serde_json::Result::Ok(document)
         } else {

@@ -21,7 +21,7 @@ mod tests {
     fn assets_have_content_types_and_reference_no_external_host() {
         let names: Vec<_> = Assets::iter().chain(SharedAssets::iter()).collect();
         assert!(names.iter().any(|name| name == "index.html") && names.iter().any(|name| name == "login.html"));
-        for name in names {
+        for name in names.into_iter().filter(|name| !name.ends_with(".d.ts")) {
             assert_ne!(content_type(&name), "application/octet-stream", "{name}");
             let data = Assets::get(&name).or_else(|| SharedAssets::get(&name)).unwrap().data;
             let text = String::from_utf8(data.into_owned()).unwrap();

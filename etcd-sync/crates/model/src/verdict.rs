@@ -106,31 +106,21 @@ impl CheckRecord {
     pub fn report(&self) -> CheckReport {
         CheckReport {
             at: ComparedAt {
-                paused_kinds: Default::default(),
-                last_full_scan_ms: None,
-
                 basis: self.basis,
                 primary_revision: self.primary_revision,
                 standby_revision: self.standby_revision,
                 primary_head: self.primary_head,
                 synchronizer: self.synchronizer,
-                paused: None,
-                changed: None,
                 revision_pairs: 1,
                 took_ms: self.took_ms,
+                ..ComparedAt::default()
             },
-            deep: false,
             compared: self.keys,
             unproved: self.unproved,
             undecryptable: self.undecryptable,
             missed: self.missed.kept(),
-            deleting: CappedList::default(),
-            finished: CappedList::default(),
             surplus: self.surplus.kept(),
-            mismatched: CappedList::default(),
-            status: CappedList::default(),
-            waiting: CappedList::default(),
-            resources: Vec::new(),
+            ..CheckReport::default()
         }
     }
 

@@ -5,8 +5,8 @@ pub mod flags;
 use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::compare::check::{CheckReport, Presentation, SourceRole, WithSourceRole};
-use etcd_sync_model::situation::{AdviceReport, Installation, WithSituation};
+use etcd_sync_model::compare::check::{CheckReport, Presentation, SourceRole};
+use etcd_sync_model::situation::{AdviceReport, Installation};
 use etcd_sync_pair::compare::timed::compare;
 use etcd_sync_pair::observe::observe;
 use etcd_sync_pair::pair::Pair;
@@ -67,10 +67,15 @@ impl CommandReport for CheckOutput {
     /// Encodes the report directly, because its lists can be long.
     fn encoded_json(&self) -> String {
         let mut document = Vec::new();
-        let more = WithSourceRole { source_role: self.source.as_ref() };
-        let more = WithSituation { situation: self.advice.as_ref(), more };
         let presentation = Presentation { scope: &self.scope, installation: &self.installation, limit: usize::MAX };
-        let written = self.comparison.write_json(&mut document, presentation, None, |_| None, more);
+        let written = self.comparison.write_json(
+            &mut document,
+            presentation,
+            None,
+            |_| None,
+            self.source.as_ref(),
+            self.advice.as_ref(),
+        );
         written.expect("writing to memory cannot fail");
         String::from_utf8_lossy(&document).into_owned()
     }

@@ -20,7 +20,7 @@ pub use self::action::{Action, Choice, Premise, Step, Switched, Task};
 pub use self::decide::advise;
 pub use self::defect::Defect;
 pub use self::installation::Installation;
-pub use self::report::{AdviceReport, WithSituation, not_protected};
+pub use self::report::{AdviceReport, not_protected};
 pub use self::state::{
     ClusterRole, ClusterState, DirectWrites, LastCheck, Obstacle, OpenRun, PairState, Pause, Promoted, RunCommand,
     Source, is_receiving,

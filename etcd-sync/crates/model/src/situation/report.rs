@@ -30,16 +30,6 @@ pub struct AdviceReport {
     choices: Vec<ChoiceReport>,
 }
 
-/// Adds `situation` to the extra fields of a check's JSON report.
-#[derive(Serialize)]
-pub struct WithSituation<'a, M> {
-    /// The advice for the operator, or `None` while replication runs.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub situation: Option<&'a AdviceReport>,
-    #[serde(flatten)]
-    pub more: M,
-}
-
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ChoiceReport {

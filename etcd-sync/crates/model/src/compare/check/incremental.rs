@@ -101,7 +101,7 @@ impl IncrementalComparison {
     /// Builds the equivalent of a full comparison, including the values that are known to differ. With `deep`, keys are
     /// counted as in a deep check. Differences in status only are not listed.
     pub fn comparison(&self, scope: &Scope, deep: bool) -> Comparison {
-        let mut comparison = Comparison { deep, counts: self.live.clone(), ..Comparison::default() };
+        let mut comparison = Comparison { counts: self.live.clone(), ..Comparison::new(deep) };
         for (key, ComparedKey { on_primary, is_live, has_deferred_value: waits, verdict }) in &self.tracked {
             // A key-only comparison never reads a value that both sides have, so it counts the key even if a content
             // filter would exclude it.
@@ -113,11 +113,11 @@ impl IncrementalComparison {
                 KeyComparison::Differs(difference, details) => {
                     comparison.confirm(&Suspect { key: key.clone(), difference: *difference }, scope, details.clone());
                 }
-                KeyComparison::Same if *waits => comparison.waiting.add(|_| printable(key).into()),
+                KeyComparison::Same if *waits => comparison.found.waiting.add(|_| printable(key).into()),
                 KeyComparison::Same | KeyComparison::OutOfScope => {}
             }
         }
-        comparison.compared = comparison.counts.clone().finish().iter().map(|count| count.primary).sum();
+        comparison.found.compared = comparison.counts.clone().finish().iter().map(|count| count.primary).sum();
         comparison
     }
 }

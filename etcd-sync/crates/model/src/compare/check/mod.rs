@@ -23,7 +23,7 @@ pub use self::describe::{DescribedOwner, FindingDetails, Presentation};
 pub use self::incremental::{ComparedKey, IncrementalComparison, KeyComparison};
 pub use self::own::OwnObjects;
 pub use self::report::{Basis, CheckReport, ComparedAt, UnrepairedChanges};
-pub use self::source::{SourceRole, WithSourceRole};
+pub use self::source::SourceRole;
 
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::drift::Drift;
@@ -157,18 +157,9 @@ pub struct Suspect {
 /// Collects differences, chunk by chunk.
 #[derive(Clone, Debug, Default)]
 pub struct Comparison {
-    deep: bool,
+    /// The report, without its revisions and counts by resource.
+    found: CheckReport,
     applied: Option<PrimaryRevision>,
-    compared: u64,
-    unproved: u64,
-    undecryptable: u64,
-    missed: CappedList,
-    deleting: CappedList,
-    finished: CappedList,
-    surplus: CappedList,
-    mismatched: CappedList,
-    status: CappedList,
-    waiting: CappedList<Box<str>>,
     counts: Counts,
 }
 
@@ -178,13 +169,13 @@ impl Comparison {
 
     /// `deep` compares values too.
     pub fn new(deep: bool) -> Self {
-        Comparison { deep, ..Self::default() }
+        Comparison { found: CheckReport { deep, ..CheckReport::default() }, ..Self::default() }
     }
 
     /// Sets the last revision of the primary that the standby has applied. In the following chunks, a key that the
     /// primary modified later counts as mismatched, so no value needs to be read. A deep check ignores this.
     pub fn applied_until(&mut self, revision: Option<PrimaryRevision>) {
-        self.applied = revision.filter(|_| !self.deep);
+        self.applied = revision.filter(|_| !self.found.deep);
     }
 
     fn is_unapplied(&self, primary: Option<&KeyValue>) -> bool {
@@ -223,19 +214,19 @@ impl Comparison {
             let waits = primary.as_ref().and_then(|kv| Some((kv, waiting.get(&kv.key)?)));
             count.primary += u64::from(primary.is_some());
             count.standby += u64::from(standby.is_some() || waits.is_some());
-            self.compared += u64::from(primary.is_some());
+            self.found.compared += u64::from(primary.is_some());
             let found = match waits {
                 // The standby's own object takes the place of the waiting one, until the synchronizer removes it.
                 Some(_) if standby.is_some() && scope.is_removable(key) => Some(Difference::Mismatched(Drift::Unknown)),
-                Some((kv, entry)) if !self.deep || entry.has_value(&kv.value) => {
-                    self.waiting.add(|_| printable(key).into());
+                Some((kv, entry)) if !self.found.deep || entry.has_value(&kv.value) => {
+                    self.found.waiting.add(|_| printable(key).into());
                     None
                 }
                 Some(_) => Some(Difference::Mismatched(Drift::Unknown)),
                 None if standby.is_some() && self.is_unapplied(primary.as_ref()) => {
                     Some(Difference::Mismatched(Drift::Unknown))
                 }
-                None => difference(primary.as_ref(), standby.as_ref(), self.deep, &is_local),
+                None => difference(primary.as_ref(), standby.as_ref(), self.found.deep, &is_local),
             };
             if let Some(difference) = found {
                 // Copy the key, because a slice would keep the whole page in memory.
@@ -249,23 +240,23 @@ impl Comparison {
     /// Records a confirmed difference. Its kind may have changed since it was first suspected.
     pub fn confirm(&mut self, suspect: &Suspect, scope: &Scope, details: ValueDetails) {
         let ValueDetails { object, undecryptable, too_large, is_lag } = details;
-        self.undecryptable += u64::from(undecryptable);
+        self.found.undecryptable += u64::from(undecryptable);
         let count = self.counts.of(scope, &suspect.key);
         let list = match suspect.difference {
             Difference::Missed => {
                 count.missed += 1;
-                &mut self.missed
+                &mut self.found.missed
             }
-            Difference::Deleting => &mut self.deleting,
-            Difference::Finished => &mut self.finished,
+            Difference::Deleting => &mut self.found.deleting,
+            Difference::Finished => &mut self.found.finished,
             Difference::Surplus(_) => {
                 count.surplus += 1;
-                &mut self.surplus
+                &mut self.found.surplus
             }
-            Difference::Mismatched(Drift::Status) => &mut self.status,
+            Difference::Mismatched(Drift::Status) => &mut self.found.status,
             Difference::Mismatched(_) => {
                 count.mismatched += 1;
-                &mut self.mismatched
+                &mut self.found.mismatched
             }
         };
         list.add(|index| {
@@ -280,7 +271,7 @@ impl Comparison {
     /// Records a suspect that was not verified, because there are too many. A key that one side lacks is still listed.
     /// Unequal values are only counted, because they may differ in status only.
     pub fn add_unverified(&mut self, suspect: &Suspect, scope: &Scope) {
-        self.unproved += 1;
+        self.found.unproved += 1;
         if !matches!(suspect.difference, Difference::Mismatched(_)) {
             self.confirm(suspect, scope, ValueDetails::default());
         }
@@ -289,7 +280,7 @@ impl Comparison {
     /// Counts a suspect that was found at earlier revisions and not checked again. It is not listed, because it may
     /// have been repaired since.
     pub fn add_outdated(&mut self) {
-        self.unproved += 1;
+        self.found.unproved += 1;
     }
 
     /// Removes a key that is filtered by content from the counts of both sides.
@@ -302,28 +293,11 @@ impl Comparison {
         };
         count.primary = count.primary.saturating_sub(primary);
         count.standby = count.standby.saturating_sub(standby);
-        self.compared = self.compared.saturating_sub(primary);
+        self.found.compared = self.found.compared.saturating_sub(primary);
     }
 
     pub fn report(self, at: ComparedAt) -> CheckReport {
-        let Comparison { deep, compared, unproved, undecryptable, counts, .. } = self;
-        let Comparison { missed, deleting, finished, surplus, mismatched, status, waiting, .. } = self;
-        let resources = counts.finish();
-        CheckReport {
-            at,
-            deep,
-            compared,
-            unproved,
-            undecryptable,
-            missed,
-            deleting,
-            finished,
-            surplus,
-            mismatched,
-            status,
-            waiting,
-            resources,
-        }
+        CheckReport { at, resources: self.counts.finish(), ..self.found }
     }
 }
 

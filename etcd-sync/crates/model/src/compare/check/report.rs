@@ -13,12 +13,14 @@ use super::advice::Section;
 use super::{
     Advice, CappedList, DESCRIBED_MAX, Finding, FindingDetails, Presentation, Replication, ResourceCount, SourceRole,
 };
+use crate::situation::AdviceReport;
 
 /// The choice of revisions to compare.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Basis {
     /// The primary's revision in the standby's checkpoint, so that changes in flight are not reported.
+    #[default]
     Checkpoint,
     /// The primary's newest revision. Used when replication is stopped or paused, so nothing is in flight.
     Head,
@@ -27,7 +29,7 @@ pub enum Basis {
 }
 
 /// The revisions and replication state at the time of a comparison.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ComparedAt {
     pub basis: Basis,
     pub primary_revision: PrimaryRevision,
@@ -67,7 +69,7 @@ impl UnrepairedChanges {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CheckReport {
     pub at: ComparedAt,
     /// Whether values were compared.
@@ -99,7 +101,7 @@ pub struct CheckReport {
 /// The JSON report.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Document<'a, M> {
+struct Document<'a> {
     consistent: bool,
     complete: bool,
     basis: Basis,
@@ -140,8 +142,9 @@ struct Document<'a, M> {
     own_status_keys: Vec<&'a str>,
     waiting_keys: Vec<&'a str>,
     details: Vec<Detail<'a>>,
-    #[serde(flatten)]
-    more: M,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    situation: Option<&'a AdviceReport>,
+    source_role: Option<&'a SourceRole>,
 }
 
 #[derive(Serialize)]
@@ -355,14 +358,15 @@ impl CheckReport {
 
     /// Writes the JSON report, with at most [`DESCRIBED_MAX`] details per kind. `ended_ms`
     /// is the end of the comparison, and `since_ms` returns when a difference was first seen, both in Unix
-    /// milliseconds. The fields of `more` are appended.
+    /// milliseconds.
     pub fn write_json(
         &self,
         writer: impl std::io::Write,
         presentation: Presentation<'_>,
         ended_ms: Option<UnixMs>,
         since_ms: impl Fn(&Finding) -> Option<UnixMs>,
-        more: impl Serialize,
+        source_role: Option<&SourceRole>,
+        situation: Option<&AdviceReport>,
     ) -> serde_json::Result<()> {
         fn first(list: &CappedList, limit: usize) -> &[Finding] {
             &list.first[..limit.min(list.first.len())]
@@ -410,7 +414,8 @@ impl CheckReport {
             own_status_keys: keys(&self.status),
             waiting_keys: self.waiting.first.iter().take(limit).map(|key| &**key).collect(),
             details: details.collect(),
-            more,
+            situation,
+            source_role,
         };
         serde_json::to_writer_pretty(writer, &document)
     }

@@ -55,11 +55,3 @@ impl Serialize for SourceRole {
         Fields { state, message: self.message() }.serialize(serializer)
     }
 }
-
-/// Adds `sourceRole` to the extra fields of a JSON report.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct WithSourceRole<'a> {
-    /// `None` if the role was not read, as for a cluster that is not a standby.
-    pub source_role: Option<&'a SourceRole>,
-}

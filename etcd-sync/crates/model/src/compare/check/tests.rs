@@ -83,7 +83,8 @@ fn advice(key: &str, difference: Difference, replication: Replication, installat
 fn json(report: &CheckReport, limit: usize) -> serde_json::Value {
     let mut bytes = Vec::new();
     let since_ms = |finding: &Finding| finding.key.ends_with("missed").then_some(UnixMs(7));
-    shown(limit, &in_pod(), |presentation| report.write_json(&mut bytes, presentation, None, since_ms, ())).unwrap();
+    shown(limit, &in_pod(), |presentation| report.write_json(&mut bytes, presentation, None, since_ms, None, None))
+        .unwrap();
     serde_json::from_slice(&bytes).unwrap()
 }
 
