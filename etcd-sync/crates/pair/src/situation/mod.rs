@@ -56,7 +56,8 @@ impl Observer {
     /// Creates an observer for the synchronizer or the monitor. The advice names the console pod, or repeats the flags
     /// that may be shown without a login.
     pub fn for_server(config: &Config, pair: Pair) -> Observer {
-        let mut observer = Observer::new(config, pair, link_arguments::public(command_line()));
+        let arguments = link_arguments::with_config_path(link_arguments::public(command_line()), &environment::read());
+        let mut observer = Observer::new(config, pair, arguments);
         // Add `--follow-roles` if it was not on the command line, as when it comes from an environment variable.
         // Without it, the suggested commands would act on the wrong cluster.
         let arguments = &mut observer.installation.arguments;
