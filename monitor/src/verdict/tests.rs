@@ -83,7 +83,8 @@ fn verdict_counts_the_values_that_are_listed() {
     let healthy = observed(Situation::Replicating);
     let changed = [("/a", CHANGED), ("/b", CHANGED), ("/c", CHANGED)];
     let mut history = History::default();
-    let steps = [(true, &[][..]), (false, &changed), (true, &changed), (false, &changed[..1]), (false, &[])];
+    let steps =
+        [(true, &[][..]), (false, &changed[..]), (true, &changed[..]), (false, &changed[..1]), (false, &[][..])];
     for (now_ms, (deep, found)) in (10..).step_by(10).zip(steps) {
         add(&mut history, now_ms, deep, found);
         assert_eq!(history.current().unwrap().mismatched.first.len(), found.len());

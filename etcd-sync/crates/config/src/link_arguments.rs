@@ -94,7 +94,7 @@ mod tests {
         let environment = Environment::from([(CONFIG_VARIABLE.to_owned(), "/b.yaml".into())]);
         let named = |line| with_config_path(words(line), &environment);
         assert_eq!(named("--link=b --config a.yaml"), ["--link=b", "--config", &file]);
-        assert_eq!(named("--config=a.yaml --link=b"), [&format!("--config={file}"), "--link=b"]);
+        assert_eq!(named("--config=a.yaml --link=b"), [format!("--config={file}").as_str(), "--link=b"]);
         assert_eq!(named("--link=b"), ["--link=b", "--config=/b.yaml"]);
         assert_eq!(with_config_path(words("--link=b"), &Environment::new()), ["--link=b"]);
     }
