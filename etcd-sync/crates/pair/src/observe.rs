@@ -10,7 +10,7 @@ use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::journal::{Command, Run};
-use etcd_sync_model::observation::{Observation, ObservedCluster};
+use etcd_sync_model::observation::{Clusters, Observation, ObservedCluster};
 use etcd_sync_model::read_error::ReadError;
 use etcd_sync_model::situation::{OpenRun, RunCommand};
 use etcd_sync_model::status::Head;
@@ -40,7 +40,12 @@ pub async fn observe_within(pair: &Pair, standby_limit: Duration, record_limit: 
         Box::pin(read_if_up(&pair.primary, &pair.keys, ANSWER_TIMEOUT, record_limit)),
         Box::pin(read_if_up(&pair.standby, &pair.keys, standby_limit, record_limit))
     );
-    let mut observed = Observation { clusters: Sides { primary, standby }, head, demotion: None, now_ms: now_ms() };
+    complete(pair, head, Sides { primary, standby }, record_limit).await
+}
+
+/// Completes the readings of both clusters with the facts that depend on both.
+pub async fn complete(pair: &Pair, head: Result<Head, ReadError>, clusters: Clusters, limit: Duration) -> Observation {
+    let mut observed = Observation { clusters, head, demotion: None, now_ms: now_ms() };
     // The checkpoint may have passed the head meanwhile. Only a later answer shows that the primary is really behind.
     let lag = observed.record(Side::Standby).zip(observed.head.as_ref().ok()).and_then(|(at, head)| at.lag(*head));
     if lag.is_some_and(|lag| lag < 0) {
@@ -49,7 +54,7 @@ pub async fn observe_within(pair: &Pair, standby_limit: Duration, record_limit: 
     for side in Side::BOTH {
         let roles = [side, side.other()].map(|side| observed.cluster(side).map(ObservedCluster::role));
         if let [Some(Role::Standby), Some(Role::Demoted { token })] = roles {
-            match read_within(record_limit, demotion(pair.etcd(side), &pair.keys, &token)).await {
+            match read_within(limit, demotion(pair.etcd(side), &pair.keys, &token)).await {
                 Ok(demotion) => observed.demotion = Some(demotion),
                 Err(error) => *observed.clusters.get_mut(side) = Err(error),
             }

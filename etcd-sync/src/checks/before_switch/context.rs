@@ -44,7 +44,7 @@ impl<'a> SwitchContext<'a> {
 
     pub async fn copy(&self) -> &CopyContext<'a> {
         let options = self.options;
-        let Etcds { primary, standby } = self.etcds().await;
+        let Etcds { primary, standby, .. } = self.etcds().await;
         let is_first_sync = standby.as_ref().is_ok_and(|standby| !standby.record.checkpoint.exists());
         let clients = Clients::new(options.config, self.pair, options.encryption, is_first_sync);
         let answers = Sides { primary: primary.is_ok(), standby: standby.is_ok() };
@@ -78,7 +78,7 @@ impl<'a> SwitchContext<'a> {
 
     /// Tells a later failover that the primary has answered.
     pub async fn share_contact(&self) {
-        if let Etcds { primary: Ok(primary), standby: Ok(_) } = self.etcds().await {
+        if let Etcds { primary: Ok(primary), standby: Ok(_), .. } = self.etcds().await {
             let head = Head { cluster: primary.cluster, revision: primary.revision };
             share_contact(self.options.config, self.pair, head).await;
         }

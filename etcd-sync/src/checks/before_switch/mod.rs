@@ -49,7 +49,6 @@ use etcd_sync_model::situation::Situation;
 use etcd_sync_pair::cluster::space::SpaceEstimate;
 use etcd_sync_pair::guards::GuardError;
 use etcd_sync_pair::preflight::{Clients, CopyObservation, apply_reviews, copy, observe_before_copy};
-use etcd_sync_pair::situation::Observer;
 
 use self::Stage::{BeforeCopy, BeforeSwitch};
 use self::context::SwitchContext;
@@ -127,7 +126,7 @@ etcd_sync_pair::observation! {
         /// The time at which the last read finished.
         now_ms: UnixMs = UnixMs::ZERO,
         /// The overall state of the pair, which selects the remedy of some findings.
-        situation: Situation = Observer::situation(context.pair).await,
+        situation: Situation = context.etcds().await.situation,
         is_primary_down: bool = context.etcds().await.primary.is_err(),
         /// The synchronizer's last contact with the primary.
         contact_ms: Option<UnixMs> = context.etcds().await.standby.as_ref().ok().and_then(StandbyFact::contact_ms),

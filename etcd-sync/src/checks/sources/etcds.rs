@@ -6,21 +6,22 @@ use common_etcd::{Error, WatchError};
 use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::printable;
-use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::link::side::Sides;
+use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::findings::Purpose;
 use etcd_sync_model::findings::comparison::Comparison;
+use etcd_sync_model::observation::ObservedCluster;
 use etcd_sync_model::read_error::ReadError;
+use etcd_sync_model::situation::{Situation, advise};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::cluster::reconnect::retry_broken;
+use etcd_sync_pair::observe::{RECORD_TIMEOUT, complete, read_cluster, read_head};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::read::{read_unless_silent, read_within};
 use etcd_sync_pair::record::links::{other_receiving_links, ranges_of_all_links, standby_links};
-use etcd_sync_pair::record::role::role;
-use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_pair::saved::reverted::saved_data_keys;
 
 use crate::checks::revisions::Revisions;
@@ -39,7 +40,12 @@ const STANDBY_TIMEOUT: Duration = Duration::from_secs(120);
 pub struct Etcds {
     pub standby: Result<StandbyFact, ReadError>,
     pub primary: Result<PrimaryFact, ReadError>,
+    /// The situation that `status` would name for the same reading.
+    pub situation: Situation,
 }
+
+/// The facts of the checks about a cluster, with the reading on which they are based.
+type Reading<T> = Result<(T, ObservedCluster), ReadError>;
 
 /// The state of the link in the standby's etcd.
 #[derive(Clone, Debug)]
@@ -69,25 +75,37 @@ impl Etcds {
         let read = retry_broken(|| primary(pair, scope, purpose));
         let primary = read_unless_silent(&pair.primary, PRIMARY_TIMEOUT, limit, read);
         let (standby, primary) = tokio::join!(read_within(STANDBY_TIMEOUT, retry_broken(|| standby(pair))), primary);
-        Etcds { standby, primary }
+        Box::pin(Etcds::new(pair, standby, primary)).await
     }
 
     /// Reads only the standby, because the caller has other evidence that the primary is down.
     pub async fn read_without_primary(pair: &Pair) -> Etcds {
         let standby = read_within(STANDBY_TIMEOUT, retry_broken(|| standby(pair))).await;
-        Etcds { standby, primary: Err(ReadError::Failed("none of its addresses responds".to_owned())) }
+        Box::pin(Etcds::new(pair, standby, Err(ReadError::Failed("none of its addresses responds".to_owned())))).await
+    }
+
+    async fn new(pair: &Pair, standby: Reading<StandbyFact>, primary: Reading<PrimaryFact>) -> Etcds {
+        let head = match &primary {
+            Ok((_, cluster)) => Ok(cluster.head()),
+            Err(ReadError::Denied(_)) => read_head(&pair.primary, PRIMARY_TIMEOUT).await,
+            Err(error) => Err(error.clone()),
+        };
+        let clusters =
+            Sides { primary: primary.clone().map(|read| read.1), standby: standby.clone().map(|read| read.1) };
+        let situation = advise(&complete(pair, head, clusters, RECORD_TIMEOUT).await.state()).situation;
+        Etcds { standby: standby.map(|read| read.0), primary: primary.map(|read| read.0), situation }
     }
 
     /// The checkpoint, if the link is streaming.
     pub fn streaming(&self) -> Option<&Checkpoint> {
-        self.standby.as_ref().ok()?.checkpoint().filter(|checkpoint| checkpoint.phase == Phase::Streaming)
+        self.standby.as_ref().ok()?.record.streaming()
     }
 }
 
 impl StandbyFact {
     /// The checkpoint, unless it is absent or cannot be decoded. The check `synchronizer` fails in both cases.
     pub fn checkpoint(&self) -> Option<&Checkpoint> {
-        if let Fact::Yes { value, .. } = &self.record.checkpoint { Some(value) } else { None }
+        self.record.known_checkpoint()
     }
 
     /// The synchronizer's last contact with the primary.
@@ -107,20 +125,20 @@ impl StandbyFact {
     }
 }
 
-async fn standby(pair: &Pair) -> Result<StandbyFact, Error> {
+async fn standby(pair: &Pair) -> Result<(StandbyFact, ObservedCluster), Error> {
     let Pair { standby, keys, .. } = pair;
-    let (record, identity, receiving, saved) = tokio::try_join!(
-        read_snapshot(standby, keys),
-        standby.identity(),
+    let (cluster, receiving, saved) = tokio::try_join!(
+        Box::pin(read_cluster(standby, keys)),
         other_receiving_links(standby, keys),
         saved_data_keys(standby, keys)
     )?;
+    let record = cluster.record.clone();
     let at = record.checkpoint.known();
     // Links from the same primary switch together, so only links from other primaries are listed.
     let is_other_primary = |primary: &ClusterId| at.as_ref().is_some_and(|at| at.primary != *primary);
     let receiving_links =
         receiving.into_iter().filter(|(_, primary)| is_other_primary(primary)).map(|(name, _)| name).collect();
-    Ok(StandbyFact { cluster: identity.cluster_id, record, receiving_links, saved: saved.len() as u64 })
+    Ok((StandbyFact { cluster: cluster.id, record, receiving_links, saved: saved.len() as u64 }, cluster))
 }
 
 /// The monitor's last comparison, if it is recorded and still valid.
@@ -128,16 +146,15 @@ pub fn recorded_comparison(record: &ClusterSnapshot) -> Option<Comparison> {
     Some(record.current_verdict()?.comparison())
 }
 
-async fn primary(pair: &Pair, scope: &Scope, purpose: Purpose) -> Result<PrimaryFact, Error> {
-    let (identity, role, standby_of) =
-        tokio::try_join!(pair.primary.identity(), role(&pair.primary), standby_links(&pair.primary))?;
-    Ok(PrimaryFact {
-        cluster: identity.cluster_id,
-        revision: PrimaryRevision(identity.revision),
-        role,
-        standby_of,
-        watch_denial: if purpose == Purpose::Switchover { watch_denial(pair, scope).await? } else { None },
-    })
+async fn primary(pair: &Pair, scope: &Scope, purpose: Purpose) -> Result<(PrimaryFact, ObservedCluster), Error> {
+    let cluster = Box::pin(read_cluster(&pair.primary, &pair.keys)).await?;
+    let role = cluster.role();
+    let standby_of = if role == Role::Standby { standby_links(&pair.primary).await? } else { Vec::new() };
+    let watch_denial = if purpose == Purpose::Switchover { watch_denial(pair, scope).await? } else { None };
+    Ok((
+        PrimaryFact { cluster: cluster.id, revision: cluster.head().revision, role, standby_of, watch_denial },
+        cluster,
+    ))
 }
 
 /// Tries the watch that detects when the writers have stopped. Otherwise, a denial would appear only after the primary

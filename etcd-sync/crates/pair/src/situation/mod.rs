@@ -188,11 +188,6 @@ impl Observer {
         }
     }
 
-    /// Reads the situation alone, which is quicker than [`Observer::report`].
-    pub async fn situation(pair: &Pair) -> Situation {
-        advise(&observe(pair).await.state()).situation
-    }
-
     /// Renders the advice for an observation, so that it agrees with other output about that observation.
     pub async fn report_of(&mut self, observation: &Observation) -> AdviceReport {
         let state = Box::pin(self.state_of(observation)).await;
