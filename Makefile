@@ -169,12 +169,14 @@ test-demo: demo-etcd-3.6
 test-demo-catalog:
 	PROGRAMS_DIR=$(TESTED_PROGRAMS) scripts/isolate demo/catalog
 
-.PHONY: test-kubeadm
+.PHONY: test-kubeadm test-k3s
 test-kubeadm: ## Follow the README and the runbook on two real kubeadm clusters (as root)
+test-k3s: ## Follow the README on two real k3s servers (as root)
+test-kubeadm test-k3s: test-%:
 	@tests/kubeadm/run --check-host
 	@scripts/require cargo cc protoc
 	cargo build --locked --workspace --bins --tests
-	tests/kubeadm/run $(TESTED_PROGRAMS)
+	tests/kubeadm/run $(TESTED_PROGRAMS) $*
 
 .PHONY: test-argo-cd
 test-argo-cd: require-rust net require-argo-cd ## Take the real Argo CD through every way to make a standby (as root)
@@ -192,7 +194,7 @@ $(SOAK_TESTS): export ETCD_SYNC_SOAK = 1
 $(SOAK_TESTS): export ETCD_SYNC_SEED = $(SOAK_SEED)
 
 soak: soak-packages soak-hosts soak-git soak-checkout $(SOAK_TESTS) ## All long tests, with one random seed. docs/development/testing.md lists the parts (hours, as root)
-	if tests/kubeadm/run --check-host; then $(MAKE) test-kubeadm; fi
+	if tests/kubeadm/run --check-host; then $(MAKE) test-kubeadm test-k3s; fi
 
 soak-suite: $(SOAK_SUITE) ## The Rust tests in their long forms, with more Kubernetes and etcd versions, and earlier releases (as root)
 

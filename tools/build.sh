@@ -8,7 +8,7 @@ set -euo pipefail
 cd "$(dirname "$0")"
 
 tools=(etcd-3.6 etcd-3.5 etcd-3.7 etcd-3.5.21 etcd-3.6.5 demo-etcd-3.6
-  kubernetes-1.34 kubernetes-1.31 kubernetes-1.36 kubernetes-1.37 kubeadm-1.34 coredns-1 injector-1
+  kubernetes-1.34 kubernetes-1.31 kubernetes-1.36 kubernetes-1.37 kubeadm-1.34 coredns-1 injector-1 k3s-1.35
   kwok-0.8 informer-0.36 pool-operator-0.36 cert-manager-1.21 helm-4.3 helm-3.22 prometheus-0.315 go-template-1
   kubeconform-0.8 crds-1 testdata-1 schema-1 toxiproxy-2.12 cluster-api-1.14 flux-1.9 argocd-3.4 pod-identity-webhook-0.6
   crane-0.22 actionlint-1.7 cargo-nextest-0.9.132 cargo-deny-0.19.0 mdbook-0.5.2)
@@ -18,7 +18,7 @@ cache="${ETCD_SYNC_TOOLS_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/etcd-sync/tools}"
 pinned_version() { (cd "$1" && go list -m -f '{{.Version}}' "$2"); }
 
 # Built next to its target and renamed, so that an interrupted build never leaves half a program.
-# Usage: build_program MODULE_DIR PACKAGE TARGET [GO_BUILD_FLAG...]
+# Usage: [with_cgo=1] build_program MODULE_DIR PACKAGE TARGET [GO_BUILD_FLAG...]
 build_program() {
   local module="$1" package="$2" target="$3" compiler
   shift 3
@@ -30,7 +30,7 @@ build_program() {
     etcd-* | kubernetes-1.3[46] | toxiproxy) compiler="-dwarf=false" ;;
     *) compiler="-dwarf=false -l" ;;
   esac
-  (cd "$module" && CGO_ENABLED=0 GOGC=300 go build -trimpath -gcflags "all=$compiler" "$@" -o "$target.$$" "$package")
+  (cd "$module" && CGO_ENABLED="${with_cgo:-0}" GOGC=300 go build -trimpath -gcflags "all=$compiler" "$@" -o "$target.$$" "$package")
   mv "$target.$$" "$target"
 }
 
@@ -321,6 +321,24 @@ build_kubeadm() {
   dir="$(ready_kubernetes "$line")"
   build_kubernetes_programs "$line" "$dir" kubeadm kubelet kubectl kube-{apiserver,controller-manager,scheduler,proxy}
   echo "kubeadm-$line $dir"
+}
+
+# The server, without containerd and without the charts of its add-ons. It refuses to start unless it knows Go's version.
+build_k3s() {
+  local line="$1" module=github.com/k3s-io/k3s dir version stamps
+  dir="$cache/k3s-$(pinned_version k3s "$module")"
+  if [ ! -x "$dir/k3s" ]; then
+    mkdir -p "$dir"
+    cp -rT --no-preserve=mode "$(module_source k3s "$module")" "$dir/source"
+    cp -rT "$dir/source/manifests" "$dir/source/pkg/deploy/embed"
+    version="$(pinned_version "$dir/source" k8s.io/kubernetes)+k3s1"
+    stamps="-X $module/pkg/version.Version=$version -X $module/pkg/version.UpstreamGolang=$(go env GOVERSION)"
+    stamps+=" -X k8s.io/component-base/version.gitVersion=$version -X k8s.io/client-go/pkg/version.gitVersion=$version"
+    with_cgo=1 CGO_CFLAGS=-O0 build_program "$dir/source" ./cmd/server "$dir/k3s" -gcflags "all=-l -dwarf=false" -ldflags "-s -w $stamps" \
+      -tags "netgo osusergo providerless urfave_cli_no_docs no_cri_dockerd sqlite_omit_load_extension"
+    rm -r "$dir/source"
+  fi
+  echo "k3s-$line $dir"
 }
 
 build_coredns() {

@@ -32,6 +32,10 @@ start_clusters() {
     on "$site" kubectl -n kube-system rollout status deployment/coredns --timeout=5m
     sed "s/kubernetes-admin@//; s/kubernetes-admin/$site/" "$LAB/$site/root/etc/kubernetes/admin.conf" >"$LAB/shared/$site.conf"
   done
+  merge_kubeconfigs
+}
+
+merge_kubeconfigs() {
   on admin env KUBECONFIG=/shared/site-a.conf:/shared/site-b.conf kubectl config view --flatten |
     write_file admin /etc/kubernetes/admin.conf
   name_roles site-a site-b
@@ -53,12 +57,17 @@ resources:
 END
 }
 
+# Usage: fill_in SITE <TEMPLATE
+fill_in() {
+  sed -e "s/@SITE@/$1/" -e "s/@NETWORK@/$(network_of "$1")/" -e "s/@VERSION@/$(on admin kubeadm version -o short)/" \
+    -e "s/@OOM_SCORE@/$(</proc/self/oom_score_adj)/" -e "s/@OPEN_FILES@/$(ulimit -Hn)/"
+}
+
 start_cluster() {
   local site="$1"
   create_disk "$site" node
   cp -a "$LAB/kubernetes" "$LAB/$site/root/etc"
-  sed -i -e "s/@SITE@/$site/" -e "s/@NETWORK@/$(network_of "$site")/" -e "s/@VERSION@/$(on admin kubeadm version -o short)/" \
-    -e "s/@OOM_SCORE@/$(</proc/self/oom_score_adj)/" -e "s/@OPEN_FILES@/$(ulimit -Hn)/" "$LAB/$site/root/etc/kubeadm.yaml"
+  fill_in "$site" <"$REPOSITORY/tests/kubeadm/files/node/kubeadm.yaml" | write_file "$site" /etc/kubeadm.yaml
   power_on "$site"
   connect_storage "$site"
   await on "$site" ctr version
@@ -87,7 +96,7 @@ describe_clusters() {
   for site in site-a site-b; do
     init_process "$site" >/dev/null || continue
     echo "--- $site"
-    on "$site" tail -n 5 /var/log/kubelet.log || true
+    tail -n 5 "$LAB/$site"/root/var/log/k*.log || true
     on "$site" kubectl --request-timeout=5s get pods -A || continue
     on "$site" kubectl --request-timeout=5s -n cpaas-system logs -l app.kubernetes.io/name=etcd-sync --tail=10 || true
   done

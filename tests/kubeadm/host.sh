@@ -29,12 +29,11 @@ tool_directory() {
   "$REPOSITORY/tools/build.sh" "$1" | cut -d' ' -f2-
 }
 
-# Fills $LAB/usr, which the machines see on top of the host's /usr, and the two checkouts.
+# Fills $LAB/usr, which the machines see on top of the host's /usr, and their checkout.
 gather_programs() {
-  local programs="$1" bin="$LAB/usr/bin" releases
+  local programs="$1" bin="$LAB/usr/bin"
   unpack_packages
   cp -L "$(tool_directory kubeadm-1.34)"/kube* "$(tool_directory coredns)/coredns" "$bin"
-  cp -L "$(tool_directory etcd-3.6.5)"/{etcd,etcdctl,etcdutl} "$bin"
   cp -L "$(tool_directory helm-4.3)/helm" "$(tool_directory crane)/crane" "$(tool_directory injector)/injector" "$bin"
   # scripts/publish looks its tools up with Go, and cannot build them without a network.
   tool_directory helm >/dev/null
@@ -43,10 +42,20 @@ gather_programs() {
   printf '%s\t%s\n' "$(go env GOROOT)" "$(go env GOROOT)" "$(go env GOMODCACHE)" /root/go/pkg/mod \
     "$(dirname "$(tool_directory crane)")" /root/.cache/etcd-sync/tools >"$LAB/host-directories"
 
-  mkdir "$LAB/shared/"{checkout,earlier}
+  mkdir "$LAB/shared/checkout"
   cp -a "$REPOSITORY"/{charts,packaging,scripts,tools,Cargo.toml,LICENSE,Dockerfile*,.dockerignore} "$LAB/shared/checkout"
   # shellcheck disable=SC2046 # One word for each program.
   stage_image_files checkout "$programs" $(<"$REPOSITORY/packaging/programs.txt")
+}
+
+# Usage: gather_etcd TOOL
+gather_etcd() {
+  cp -L "$(tool_directory "$1")"/{etcd,etcdctl,etcdutl} "$LAB/usr/bin"
+}
+
+gather_earlier_release() {
+  local releases
+  mkdir "$LAB/shared/earlier"
   releases="$("$REPOSITORY/scripts/build-releases" "$EARLIER_RELEASE")"
   git -C "$REPOSITORY" archive "$EARLIER_RELEASE" charts scripts | tar -x -C "$LAB/shared/earlier"
   stage_image_files earlier "$releases/$EARLIER_RELEASE" etcd-sync etcd-sync-monitor

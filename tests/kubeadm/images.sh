@@ -5,17 +5,25 @@ current_version() {
   sed -n 's/^version: //p' "$REPOSITORY/charts/etcd-sync/Chart.yaml"
 }
 
+# Usage: publish_images kubeadm|k3s
 publish_images() {
-  local image
-  image="etcd-sync-core:$(current_version)"
-  on admin /test/push-system-images "$REGISTRY" >"$LAB/images.log" 2>&1 || fail "$(tail "$LAB/images.log")"
+  on admin /test/push-system-images "$REGISTRY" "$1" >"$LAB/images.log" 2>&1 || fail "$(tail "$LAB/images.log")"
   manual_block README.md "make core-image" | grep -v '^make ' | run_on admin
+  add_libraries "etcd-sync-core:$(current_version)" "etcd-sync-core:$(current_version)"
+}
+
+publish_earlier_release() {
+  gather_earlier_release
   on admin scripts/publish --core "$REGISTRY/earlier" /shared/earlier/target/core
-  # Unlike released programs, debug builds need shared libraries.
+  add_libraries "earlier/etcd-sync-core:$(current_version)" "etcd-sync-core:$EARLIER_VERSION"
+}
+
+# Unlike released programs, debug builds need shared libraries.
+# Usage: add_libraries IMAGE NEW_IMAGE
+add_libraries() {
   run_on admin <<END
 ldd target/core/*/etcd-sync | grep -oP '\s\K/\S+' | tar -chf /tmp/libraries.tar --files-from=-
-crane append --base $REGISTRY/$image --new_layer /tmp/libraries.tar --new_tag $REGISTRY/$image
-crane append --base $REGISTRY/earlier/$image --new_layer /tmp/libraries.tar --new_tag $REGISTRY/etcd-sync-core:$EARLIER_VERSION
+crane append --base $REGISTRY/$1 --new_layer /tmp/libraries.tar --new_tag $REGISTRY/$2
 END
 }
 

@@ -22,10 +22,16 @@ start_time_of() {
 # Usage: on MACHINE COMMAND...
 on() (
   init="$(init_process "$1")" || fail "$1 is off"
+  kubeconfig=/etc/kubernetes/admin.conf
+  ! is_k3s "$1" || kubeconfig=/etc/rancher/k3s/k3s.yaml
   join_cgroups "$1" system
   exec nsenter --target "$init" --mount --net --pid --uts --ipc --cgroup env --ignore-environment --chdir=/shared/checkout \
-    HOME=/root GOPROXY=off PATH=/usr/local/bin:/usr/sbin:/usr/bin KUBECONFIG=/etc/kubernetes/admin.conf "${@:2}" 9>&-
+    HOME=/root GOPROXY=off PATH=/usr/local/bin:/usr/sbin:/usr/bin KUBECONFIG="$kubeconfig" "${@:2}" 9>&-
 )
+
+is_k3s() {
+  [ -d "$LAB/$1/root/etc/rancher/k3s" ]
+}
 
 # Usage: write_file MACHINE PATH <CONTENT
 write_file() {

@@ -82,6 +82,7 @@ has_role() {
 
 # Usage: read_key SITE KEY
 read_key() {
-  local pki=/etc/kubernetes/pki/etcd
-  on "$1" etcdctl --cacert "$pki/ca.crt" --cert "$pki/server.crt" --key "$pki/server.key" get --print-value-only "$2"
+  local pki=/etc/kubernetes/pki/etcd ca=ca.crt client=server
+  ! is_k3s "$1" || pki="$K3S_DATA/tls/etcd" ca=server-ca.crt client=client
+  on "$1" etcdctl --endpoints https://127.0.0.1:2379 --cacert "$pki/$ca" --cert "$pki/$client.crt" --key "$pki/$client.key" get --print-value-only "$2"
 }

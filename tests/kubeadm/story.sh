@@ -1,9 +1,11 @@
 # shellcheck shell=bash
 # The life of a pair, with the commands of the manual.
 
-run_story() {
+run_kubeadm_story() {
+  gather_etcd etcd-3.6.5
   step "Start the router, the name server and the registry" start_admin
-  step "Publish the images" publish_images
+  step "Publish the images" publish_images kubeadm
+  step "Publish release $EARLIER_RELEASE" publish_earlier_release
   step "Build the Dockerfiles" build_dockerfiles
   step "Start two clusters" start_clusters
   step "Install the application" install_application
@@ -26,10 +28,12 @@ run_story() {
   step "Rejoin the failed cluster" rejoin_after_failover
   check_writers site-a site-b site-a site-b
   step "Uninstall" uninstall
+  echo "The application served $(<"$LAB/recovery-seconds") s after the failover command, including $INJECTOR_SECONDS s for the injector."
 }
 
 install_earlier_release() {
-  local values="--set encryption.hostFile=/etc/kubernetes/encryption-provider.conf --set config.defer=cronjobs.batch"
+  local values
+  values="--set encryption.hostFile=$(encryption_file) --set config.defer=cronjobs.batch"
   # The block's last command, `check`, succeeds only after the first sync.
   manual_block README.md "install etcd-sync charts/etcd-sync" | sed -e '1i cd /shared/earlier' -e "s|--wait|& $values|" -e '$d' |
     run_on admin
@@ -45,6 +49,14 @@ upgrade() {
   await_replication site-b
   must_fail prints "resync by difference begins" synchronizer_logs site-b
   check_no_pods site-b
+}
+
+encryption_file() {
+  if is_k3s site-a; then
+    echo "$K3S_DATA/cred/encryption-config.json"
+  else
+    echo /etc/kubernetes/encryption-provider.conf
+  fi
 }
 
 # Checks that a standby has the application's Deployment, and none of its pods.
@@ -88,7 +100,7 @@ restore_namespace() {
 }
 
 install_on_both_clusters() {
-  manual_block docs/install.md scripts/install-pair | run_on admin
+  manual_block docs/install.md scripts/install-pair | sed "s|/etc/kubernetes/encryption-provider.conf|$(encryption_file)|" | run_on admin
   await_rollouts site-b
   await_replication site-b
 }
@@ -127,7 +139,11 @@ switch_over() {
 # Usage: rejoin OLD_PRIMARY NEW_PRIMARY
 rejoin() {
   operate "$2" "$1" rejoin
-  manual_block docs/way-back.md "mv /etc/kubernetes/stopped/" | run_on "$1"
+  if is_k3s "$1"; then
+    screen | sed -n '/LEFT TO YOU/,$p' | printed_commands rm | run_on "$1"
+  else
+    manual_block docs/way-back.md "mv /etc/kubernetes/stopped/" | run_on "$1"
+  fi
   await on "$1" kubectl get --raw /readyz
   # Only a switchover leaves cordoned nodes, and so a command to run.
   if [[ "$(screen)" == *"kubectl uncordon"* ]]; then
