@@ -20,10 +20,10 @@ use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_session::{CarryOver, Input, ReadFailure, RequestId, SessionRefusal};
 
 use crate::daemon::{BACKLOGS, Commit, Daemon, Read, Sent, approval_of};
-use crate::digest;
 use crate::model::Model;
 use crate::random::Random;
 use crate::world::Counts;
+use crate::{digest, regressions};
 
 const NAMES: u64 = 40;
 const STEPS: u64 = 2_500;
@@ -296,6 +296,10 @@ impl Histories {
         self.counts.hit("edited by others");
         let key = keys[self.random.below(keys.len() as u64) as usize].clone();
         let value = self.value();
+        let is_copying = self.checkpoint().is_some_and(|record| record.phase != Phase::Streaming);
+        if is_copying && self.standby.get(&self.daemon.keys.edited_entry(&key)).is_some() {
+            self.counts.begin(regressions::EDIT_DURING_COPY, &key);
+        }
         self.edited.insert(key.clone());
         self.standby.write(vec![Op::Put { key, value, lease: 0 }]);
     }
@@ -586,6 +590,7 @@ impl Histories {
     fn begin(&mut self) {
         self.daemon.consistent_revision = self.consistent();
         self.cleared = false;
+        self.edited.iter().for_each(|key| self.counts.end(regressions::EDIT_DURING_COPY, key, true));
         let copied = std::mem::replace(&mut self.daemon.generation, self.generations.len() - 1);
         self.approve_indistinguishable_generation();
         if self.checkpoint().is_some_and(|record| record.phase == Phase::Resync) {
@@ -767,6 +772,7 @@ impl Histories {
                 self.assert_not_lost(sent, key, &old, new, saves.get(key));
             }
             self.edited.remove(key);
+            self.counts.end(regressions::EDIT_DURING_COPY, key, false);
             assert!(!self.local.contains(key), "the local key {key:?} was written");
         }
         let record = self.checkpoint().expect("a commit leaves a checkpoint");
@@ -800,6 +806,10 @@ impl Histories {
             return;
         }
         if saved == Some(old) {
+            let is_written_since = new.is_some_and(|new| self.origins.get(new).is_some_and(|new| new.0 == generation));
+            if is_written_since && self.continued.get(&generation).is_some_and(|earlier| *earlier != generation) {
+                self.counts.hit(regressions::SECOND_RESTORE);
+            }
             return self.counts.hit("saved before it went");
         }
         let model = &self.generations[generation].model;

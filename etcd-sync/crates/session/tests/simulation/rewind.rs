@@ -14,6 +14,7 @@ use etcd_sync_model::rewind::{Facts, RewindPlan, Stored};
 use etcd_sync_undo_log::{Assembler, Ending, Moment, Recorder, RevisionEvents, UndoLog};
 
 use crate::model::Model;
+use crate::regressions;
 use crate::world::{Counts, World};
 
 /// The log of the simulated leaders.
@@ -66,6 +67,9 @@ impl World {
                 self.counts.hit("undo log continued");
                 recording.recorder = self.new_recorder(recording.recorder.checkpoint().clone());
                 recording.unknown_before.extend(self.forgotten_local_keys(&recording.recorder));
+                let unlisted: Vec<Bytes> =
+                    self.local.iter().filter(|key| !self.is_in_local_ledger(key)).cloned().collect();
+                unlisted.iter().for_each(|key| self.counts.begin(regressions::UNLISTED_AT_NEW_RECORDER, key));
             }
         }
         self.recording = Some(recording);
@@ -158,6 +162,15 @@ impl World {
         let earlier = log.replay(target).expect("the log is valid");
         if earlier.values().any(|value| value.is_displaced) {
             self.counts.hit("rewind of a displaced value");
+        }
+        for (key, value) in &earlier {
+            if value.version.is_none() && self.lost.contains(key) && self.standby.get(key).is_some() {
+                self.counts.hit(regressions::REPLACED_NEWER_COPY);
+            }
+            let is_suspected = self.standby.changes(&keys.edited_entry(key)).next().is_some();
+            if is_suspected && self.standby.changes(key).all(|revision| self.is_own_revision(revision)) {
+                self.counts.hit(regressions::MISSED_BY_AUDIT);
+            }
         }
         let present = |(key, value): (Bytes, _)| {
             let waiting = standby.get(&keys.waiting_entry(&key)).map(|kv| KeyValue { key: key.clone(), ..kv.clone() });
