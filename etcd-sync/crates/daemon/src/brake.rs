@@ -30,7 +30,7 @@ impl Daemon {
                 "the brake is released, because all deleted keys exist again on the primary. `etcd-sync restore \
                  --saved` lists the replaced values"
             ),
-            Err(why) => debug!("the brake stays on: {why:#}"),
+            Err(why) => debug!("the brake stays on: {}", common_text::causes(why)),
         }
         released.is_ok()
     }

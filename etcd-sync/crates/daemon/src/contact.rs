@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use common_etcd::Etcd;
+use common_etcd::{Error, Etcd};
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::request::{Op, Txn};
@@ -65,7 +65,7 @@ pub(super) async fn record_primary_revision(
     standby: &Etcd,
     fence: &Fence,
     cluster: ClusterId,
-) -> anyhow::Result<()> {
+) -> Result<(), Error> {
     let (identity, (stored, _)) = tokio::try_join!(primary.identity(), standby.get(&fence.keys.primary_contact))?;
     let stored = stored.and_then(|kv| serde_json::from_slice::<PrimaryContact>(&kv.value).ok());
     if identity.cluster_id != cluster || stored.is_some_and(|old| old.revision >= PrimaryRevision(identity.revision)) {
@@ -73,7 +73,7 @@ pub(super) async fn record_primary_revision(
     }
     let new = Some(PrimaryContact { revision: PrimaryRevision(identity.revision), at_ms: now_ms(), stalled: false });
     if let Some(txn) = (ContactRecorder { pending: new, last_write: None }).txn_if_due(fence) {
-        standby.txn(txn).await?;
+        standby.txn(txn).await.map_err(|failure| failure.error().clone())?;
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use common_etcd::{Error, Etcd, WatchMessage};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue};
-use etcd_sync_core::etcd::request::{Op, Page, ReadRange, Txn};
+use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::link::default_namespace::{
     DEFAULT_NAMESPACE, DefaultObjects, built_in_directories, is_undecided, may_be_application,
 };
@@ -20,6 +20,8 @@ use futures_util::TryStreamExt;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
+
+use crate::record::store;
 
 const KEYS_PAGE: i64 = 5_000;
 const VALUES_PAGE: i64 = 200;
@@ -57,7 +59,11 @@ impl DefaultObjectTracker {
     pub(super) async fn record(self, pair: Pair, encryption: Encryption, fence: Fence) {
         while self.scope.has_kubernetes() {
             let began = Instant::now();
-            let update = async { store(&pair, &fence, &self.read(&pair.primary, &encryption).await?).await };
+            let update = async {
+                let found = self.read(&pair.primary, &encryption).await?;
+                store(&pair.standby, &fence, &pair.keys.default_objects, (found.count > 0).then(|| found.encode()))
+                    .await
+            };
             if let Err(error) = Box::pin(update).await {
                 debug!(%error, "cannot record the applications in the namespace default");
                 self.outdated.notify_one();
@@ -93,18 +99,4 @@ async fn used_ranges(primary: &Etcd, scope: &Scope) -> Result<Vec<KeyRange>, Err
     let first_key = |range: &KeyRange| ReadRange { range: range.clone(), limit: 1, keys_only: true, revision: 0 };
     let pages: Vec<Page> = primary.read_many(ranges.iter().map(first_key).collect()).try_collect().await?;
     Ok(ranges.into_iter().zip(pages).filter(|(_, page)| !page.kvs.is_empty()).map(|(range, _)| range).collect())
-}
-
-async fn store(Pair { standby, keys, .. }: &Pair, fence: &Fence, found: &DefaultObjects) -> Result<(), Error> {
-    let key = keys.default_objects.clone();
-    let wanted = (found.count > 0).then(|| found.encode());
-    if standby.get(&key).await?.0.map(|kv| kv.value) == wanted {
-        return Ok(());
-    }
-    let change = match wanted {
-        Some(value) => Op::Put { key, value, lease: 0 },
-        None => Op::Delete { key },
-    };
-    let txn = Txn { compares: fence.leads_standby(), success: vec![change], failure: Vec::new() };
-    standby.txn(txn).await.map(drop).map_err(|failure| failure.error().clone())
 }

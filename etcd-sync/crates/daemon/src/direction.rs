@@ -1,7 +1,6 @@
 //! `--follow-roles`: a process synchronizes in one direction or waits, and restarts in place when that must change.
 
-use anyhow::Result;
-use common_etcd::Replaced;
+use crate::error::RunError;
 use common_runtime::Shutdown;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::pause_reason::PauseReason;
@@ -15,7 +14,7 @@ use crate::drive::SessionOutcome;
 use crate::health::Health;
 
 /// Applies `--follow-roles`, if it is set.
-pub(super) async fn apply_follow_roles(config: Config, stop: Shutdown) -> Result<DirectedConfig> {
+pub(super) async fn apply_follow_roles(config: Config, stop: Shutdown) -> Result<DirectedConfig, RunError> {
     if config.follow_roles {
         // Validate the encryption configuration now, so that an error does not wait for the first change of roles.
         config.encryption()?;
@@ -43,9 +42,9 @@ pub(super) async fn wait(mut observed: watch::Receiver<ObservedRoles>, health: &
 }
 
 /// Restarts in place instead of failing when the standby was rebuilt. The new process reads the roles again.
-pub(super) fn restart_if_replaced(config: &Config, ended: Result<()>) -> Result<()> {
+pub(super) fn restart_if_replaced(config: &Config, ended: Result<(), RunError>) -> Result<(), RunError> {
     match ended {
-        Err(error) if config.follow_roles && error.is::<Replaced>() => {
+        Err(RunError::Replaced(error)) if config.follow_roles => {
             warn!("{error}");
             config.restart.request();
             Ok(())

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use anyhow::{Context, Result};
+use crate::error::RunError;
 use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
@@ -23,11 +23,10 @@ struct Server {
 }
 
 /// Starts the server in the background. The expiry times of `certificates` are exported as metrics.
-pub async fn serve(listen: SocketAddr, health: Arc<Health>, certificates: CertificateFiles) -> Result<()> {
-    let listener = common_http::bind(listen).await.with_context(|| {
-        format!("cannot listen on {listen}: set --listen ADDR:PORT to a free address, or correct --listen-address")
-    })?;
-    info!(address = %listener.local_addr()?, "serving /healthz, /readyz and /metrics");
+pub async fn serve(listen: SocketAddr, health: Arc<Health>, certificates: CertificateFiles) -> Result<(), RunError> {
+    let failed = |error| RunError::Listen(listen, error);
+    let listener = common_http::bind(listen).await.map_err(failed)?;
+    info!(address = %listener.local_addr().map_err(failed)?, "serving /healthz, /readyz and /metrics");
     let server = Arc::new(Server { health, metrics: Metrics::new(), certificates });
     let router = Router::new()
         .route("/healthz", get(async || "ok\n"))

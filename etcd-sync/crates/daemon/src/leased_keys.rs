@@ -9,7 +9,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use common_etcd::{Error, WatchMessage};
 use etcd_sync_core::etcd::kv::{Event, Revision};
-use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::scope::Scope;
@@ -18,6 +17,8 @@ use etcd_sync_pair::cluster::read::get_existing;
 use etcd_sync_pair::pair::Pair;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
+
+use crate::record::store;
 
 /// Minimum time between two writes of the record.
 const INTERVAL: Duration = Duration::from_secs(3);
@@ -104,8 +105,8 @@ impl LeasedKeyTracker {
             // The last keys stay when their leases expire. An application that has lost its etcd may still act as their
             // holder.
             if !found.is_empty() && found != recorded {
-                match store(&pair, &fence, &found).await {
-                    Ok(()) => recorded = found,
+                match store(&pair.standby, &fence, &pair.keys.leased_keys, Some(found.encode())).await {
+                    Ok(_) => recorded = found,
                     Err(error) => debug!(%error, "cannot record the primary's leased keys"),
                 }
             }
@@ -157,13 +158,4 @@ impl State {
         }
         is_due
     }
-}
-
-async fn store(Pair { standby, keys, .. }: &Pair, fence: &Fence, found: &LeasedKeys) -> Result<(), Error> {
-    if standby.get(&keys.leased_keys).await?.0.is_none_or(|kv| kv.value != found.encode()) {
-        let put = Op::Put { key: keys.leased_keys.clone(), value: found.encode(), lease: 0 };
-        let txn = Txn { compares: fence.leads_standby(), success: vec![put], failure: vec![] };
-        standby.txn(txn).await.map_err(|failure| failure.error().clone())?;
-    }
-    Ok(())
 }

@@ -12,6 +12,7 @@ mod default_objects;
 mod direction;
 mod drive;
 mod encrypted;
+mod error;
 mod events;
 pub mod flags;
 mod guards;
@@ -27,6 +28,7 @@ mod probes;
 mod progress;
 mod quota;
 mod read_back;
+mod record;
 mod repair;
 mod retry;
 mod role;
@@ -46,7 +48,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
 use common_etcd::Etcd;
 use common_etcd::election::{Leadership, campaign};
 use common_kms::{self, Encryption};
@@ -80,6 +81,7 @@ use self::quota::QuotaReserve;
 use self::silence::SilenceRecorder;
 use crate::flags::{LeaseConfig, RunConfig};
 
+pub use error::RunError;
 use health::Health;
 pub use repair::repair_keys;
 pub use silence::SilenceProbe;
@@ -145,9 +147,9 @@ enum TermEnd {
 }
 
 /// Synchronizes until SIGTERM or SIGINT.
-pub async fn run(config: Config, run: RunConfig, checks: CopyChecks, probe: impl SilenceProbe) -> Result<()> {
+pub async fn run(config: Config, run: RunConfig, checks: CopyChecks, probe: impl SilenceProbe) -> Result<(), RunError> {
     common_runtime::logging::log_build();
-    let stop = Shutdown::on_signals().context("cannot listen for signals")?;
+    let stop = Shutdown::on_signals().map_err(RunError::Signals)?;
     // Read the API server settings before `--follow-roles` can swap the clusters, because the Lease must stay in this
     // pod's cluster.
     let own_servers = config.api_servers.for_daemon();
@@ -187,7 +189,7 @@ pub fn run_embedded(
     run: RunConfig,
     checks: CopyChecks,
     stop: Shutdown,
-) -> Result<impl Future<Output = Result<()>> + Send + use<>> {
+) -> Result<impl Future<Output = Result<(), RunError>> + Send + use<>, RunError> {
     let health = Arc::new(Health::new(run.ready_lag));
     let daemon = new_daemon(config, run, checks, Arc::clone(&health), stop)?;
     progress::show(health);
@@ -201,7 +203,7 @@ fn new_daemon(
     checks: CopyChecks,
     health: Arc<Health>,
     stop: Shutdown,
-) -> Result<Daemon> {
+) -> Result<Daemon, RunError> {
     let encryption = config.encryption()?;
     common_kms::warn_if_world_readable(config.encryption_config.as_deref());
     let session = SessionConfig {
@@ -268,7 +270,7 @@ fn new_daemon(
 }
 
 impl Daemon {
-    async fn campaign_forever(mut self) -> Result<()> {
+    async fn campaign_forever(mut self) -> Result<(), RunError> {
         let mut backoff = Backoff::exponential(RETRY_FIRST, RETRY_MAX);
         // This task runs until the replica first becomes the leader.
         let mut candidate_tasks = JoinSet::new();

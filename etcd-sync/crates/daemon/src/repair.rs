@@ -2,6 +2,7 @@
 //! must be removed before the standby's controllers act on it. While the primary is silent, an edit is reverted only if
 //! it can be saved.
 
+mod error;
 mod position;
 mod write;
 
@@ -9,7 +10,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Result;
+use self::error::RepairError;
 use bytes::Bytes;
 use common_etcd::{Etcd, Watch, WatchError, WatchMessage};
 use common_kms::Encryption;
@@ -100,12 +101,12 @@ impl Repair {
     /// Repairs continuously. Returns only if the cluster is not a standby, or has no completed copy.
     pub(super) async fn run(self, mut inherited: Option<InheritedWatch>) {
         while let Err(error) = self.follow(&mut inherited).await {
-            warn!(error = format!("{error:#}"), "cannot repair changes made on the standby; retrying");
+            warn!(error = common_text::causes(&error), "cannot repair changes made on the standby; retrying");
             sleep(retry::jitter(RETRY_DELAY)).await;
         }
     }
 
-    async fn follow(&self, inherited: &mut Option<InheritedWatch>) -> Result<()> {
+    async fn follow(&self, inherited: &mut Option<InheritedWatch>) -> Result<(), RepairError> {
         let Some(cluster) = self.recorded_primary_id().await? else { return Ok(()) };
         let Self { primary, standby, keys, scope, encryption, .. } = self;
         let history = History { standby, keys, scope, encryption };
@@ -139,17 +140,17 @@ impl Repair {
                 Ok(()) => return Ok(()),
                 Err(error) => error,
             };
-            if let Some(WatchError::Compacted { compact_revision, .. }) = error.downcast_ref() {
+            if let RepairError::Watch(WatchError::Compacted { compact_revision, .. }) = error {
                 state.next_revision = StandbyRevision(compact_revision + 1);
                 state.is_complete = false;
             }
-            debug!(error = format!("{error:#}"), "reopening the watch on the standby");
+            debug!(error = common_text::causes(&error), "reopening the watch on the standby");
             sleep(retry::jitter(RETRY_DELAY)).await;
         }
     }
 
     /// Watches and repairs until the watch fails or the cluster is no longer a standby.
-    async fn watch(&self, state: &mut RepairState<'_>, inherited: Option<InheritedWatch>) -> Result<()> {
+    async fn watch(&self, state: &mut RepairState<'_>, inherited: Option<InheritedWatch>) -> Result<(), RepairError> {
         let mut watch = match inherited {
             Some(inherited) => inherited.watch,
             None => state.history.watch(state.next_revision).await?,
@@ -187,7 +188,7 @@ impl Repair {
     }
 
     /// The recorded cluster ID of the primary, if this cluster is a standby with a completed copy.
-    async fn recorded_primary_id(&self) -> Result<Option<ClusterId>> {
+    async fn recorded_primary_id(&self) -> Result<Option<ClusterId>, RepairError> {
         let record = read_snapshot(&self.standby, &self.keys).await?;
         let is_standby = record.role() == Role::Standby;
         let checkpoint =
@@ -198,7 +199,7 @@ impl Repair {
 
 impl RepairState<'_> {
     /// Classifies the changes since the last call, and schedules their repairs.
-    async fn schedule_repairs(&mut self) -> Result<()> {
+    async fn schedule_repairs(&mut self) -> Result<(), RepairError> {
         let damaged = self.history.find_damaged(&mut self.tracker).await?;
         let now_ms = self.now_ms();
         let RepairState { history, tracker: trail, pending, schedule, reported, .. } = self;
@@ -230,7 +231,7 @@ impl RepairState<'_> {
         write::record(history, &entries).await
     }
 
-    async fn repair_due_keys(&mut self) -> Result<()> {
+    async fn repair_due_keys(&mut self) -> Result<(), RepairError> {
         let now = Instant::now();
         // Repair deletions and deletion marks first, in a separate batch, so that they never wait for the primary or
         // for the saved values.

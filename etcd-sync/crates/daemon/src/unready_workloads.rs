@@ -6,7 +6,6 @@ use std::time::Duration;
 use common_etcd::Error;
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
-use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::workloads::Workload;
@@ -16,6 +15,8 @@ use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::workloads::unready_on_primary;
 use tokio::time::sleep;
 use tracing::debug;
+
+use crate::record::store;
 
 const DIRECTORIES: [&str; 3] = ["deployments/", "statefulsets/", "daemonsets/"];
 const PAUSE_MIN: Duration = Duration::from_secs(2);
@@ -62,9 +63,7 @@ impl Recorder {
         let found = times.update(self.workloads.objects(), now_ms());
         if stored.as_ref() != Some(&found) {
             let value = serde_json::to_vec(&found).expect("the record has only strings").into();
-            let put = Op::Put { key: keys.unready_workloads.clone(), value, lease: 0 };
-            let txn = Txn { compares: fence.leads_standby(), success: vec![put], failure: Vec::new() };
-            if standby.txn(txn).await.map_err(|failure| failure.error().clone())?.succeeded {
+            if store(standby, fence, &keys.unready_workloads, Some(value)).await? {
                 *stored = Some(found);
             }
         }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashSet};
 use std::slice::from_ref;
 
-use anyhow::{Context, Result};
+use crate::saved::write::SaveError;
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
@@ -25,7 +25,13 @@ const PAGE: i64 = 500;
 /// Large directories whose objects controllers make again.
 const SKIPPED: [&str; 3] = ["events/", "leases/", "pods/"];
 
-const UNREADABLE: &str = "the dependents of the affected objects cannot be read";
+#[derive(Debug, thiserror::Error)]
+pub enum DependentsError {
+    #[error("the dependents of the affected objects cannot be read")]
+    Read(#[from] Error),
+    #[error(transparent)]
+    Save(#[from] SaveError),
+}
 
 /// The keys whose live objects a command takes from the standby.
 #[derive(Debug, Default)]
@@ -57,16 +63,16 @@ pub struct Dependents<'a> {
 
 impl Dependents<'_> {
     /// The values of the dependents that the primary lacks.
-    pub async fn without_copy(self, removal: &Removal) -> Result<Vec<KeyValue>> {
+    pub async fn without_copy(self, removal: &Removal) -> Result<Vec<KeyValue>, DependentsError> {
         let search = async {
             let lacking = self.lacking_on_primary(self.collected(removal).await?).await?;
             read(&self.pair.standby, lacking).await
         };
-        Box::pin(search).await.context(UNREADABLE)
+        Ok(Box::pin(search).await?)
     }
 
     /// Saves these dependents in the standby for `run`, while its role is as in `role`.
-    pub async fn save(self, removal: &Removal, role: &Compare, run: &str) -> Result<()> {
+    pub async fn save(self, removal: &Removal, role: &Compare, run: &str) -> Result<(), DependentsError> {
         let dependents = self.without_copy(removal).await?;
         if dependents.is_empty() {
             return Ok(());
@@ -82,13 +88,13 @@ impl Dependents<'_> {
         self,
         removed: HashSet<Bytes>,
         has_copy: impl Fn(&[u8]) -> bool,
-    ) -> Result<Vec<KeyValue>> {
+    ) -> Result<Vec<KeyValue>, DependentsError> {
         let search = async {
             let mut collected = self.collected(&Removal { removed, ..Removal::default() }).await?;
             collected.retain(|object| !has_copy(&object.key));
             read(&self.pair.standby, collected).await
         };
-        Box::pin(search).await.context(UNREADABLE)
+        Ok(Box::pin(search).await?)
     }
 
     /// Finds the orphans if the standby's objects under these keys are replaced.

@@ -194,7 +194,7 @@ impl<'a> Accept<'a> {
         plan.compared = true;
         let mut saved_growth = 0;
         let mut removal = Removal::default();
-        scan.losses(|standby, loss| {
+        scan.losses::<anyhow::Error>(|standby, loss| {
             let keys = if loss == Loss::Replaced { &mut removal.replaced } else { &mut removal.removed };
             keys.insert(Bytes::copy_from_slice(&standby.key));
             saved_growth += growth_by([standby]);

@@ -14,7 +14,7 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::fence::is_primary;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_pair::cluster::changes::{changes_since, is_compacted};
+use etcd_sync_pair::cluster::changes::changes_since;
 use etcd_sync_pair::cluster::space::{SpaceEstimate, growth_by};
 use etcd_sync_pair::dependents::{Dependents, Removal};
 use etcd_sync_pair::pair::Pair;
@@ -43,7 +43,8 @@ impl HistorySincePromotion<'_> {
             keys.insert(Bytes::copy_from_slice(change.key));
             ControlFlow::Continue(())
         });
-        scan.await.or_else(|error| if is_compacted(&error) { refuse(UndoRefusal::Compacted) } else { Err(error) })?;
+        scan.await
+            .or_else(|error| if error.is_compacted() { refuse(UndoRefusal::Compacted) } else { Err(error.into()) })?;
         let mut written = Vec::new();
         let standby = &self.pair.standby;
         let mut live = standby.get_many(keys.iter().cloned(), self.promoted.get());
@@ -84,7 +85,7 @@ impl HistorySincePromotion<'_> {
         };
         let replaced = self.replaced(written).await?.into_iter().map(|kv| kv.key.clone()).collect();
         let removal = Removal { removed: waited.keys().cloned().collect(), replaced, ..Removal::default() };
-        Dependents { pair, scope: &config.scope, encryption }.without_copy(&removal).await
+        Ok(Dependents { pair, scope: &config.scope, encryption }.without_copy(&removal).await?)
     }
 
     /// The values that the resync will replace.

@@ -41,7 +41,7 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_secs(8);
 /// A synchronizer embedded in this process. It joins the same election as any other.
 #[derive(Debug)]
 pub struct Synchronizer {
-    task: JoinHandle<Result<()>>,
+    task: JoinHandle<Result<(), etcd_sync_daemon::RunError>>,
     shutdown_guard: ShutdownGuard,
 }
 
@@ -60,7 +60,7 @@ impl Synchronizer {
     /// Stops the synchronizer, and releases its leadership.
     pub async fn stop(self) -> Result<()> {
         drop(self.shutdown_guard);
-        common_runtime::task::output(self.task.await).await
+        Ok(common_runtime::task::output(self.task.await).await?)
     }
 }
 

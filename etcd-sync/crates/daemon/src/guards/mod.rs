@@ -7,6 +7,7 @@ mod fault;
 mod primary;
 mod task;
 
+use std::iter::successors;
 use std::sync::Arc;
 
 use common_etcd::Error;
@@ -110,10 +111,11 @@ fn log_rules(rules: &PodRules) {
     }
 }
 
-pub(super) fn failure(error: anyhow::Error) -> SessionOutcome {
-    match error.downcast_ref::<Error>() {
+pub(super) fn failure(error: impl std::error::Error + 'static) -> SessionOutcome {
+    let mut causes = successors(error.source(), |cause| cause.source());
+    match causes.find_map(|cause| cause.downcast_ref::<Error>()) {
         Some(cause) => SessionOutcome::Failed(cause.clone()),
-        None => SessionOutcome::Paused(PauseReason::Failed, format!("{error:#}")),
+        None => SessionOutcome::Paused(PauseReason::Failed, common_text::causes(&error)),
     }
 }
 
@@ -125,6 +127,7 @@ fn outcome(error: GuardError) -> SessionOutcome {
         | GuardError::UnencryptableGate
         | GuardError::UnencryptableBlock
         | GuardError::UnreadablePod(_) => SessionOutcome::Paused(PauseReason::EncryptionConfig, error.to_string()),
+        GuardError::NoSpace(_) => failure(error),
         GuardError::PodsRunning(_) => SessionOutcome::Paused(PauseReason::PodsRunning, error.to_string()),
         // The next session finds out whether the role or the leader has changed.
         GuardError::Fenced => restart("the guards could not be written"),

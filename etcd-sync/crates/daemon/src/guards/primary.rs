@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
 use bytes::Bytes;
-use common_etcd::{Etcd, WatchMessage};
+use common_etcd::{Etcd, WatchError, WatchMessage};
 use common_runtime::retry;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Event;
@@ -23,16 +22,25 @@ pub(super) type Leases = Option<BTreeSet<Bytes>>;
 /// Publishes the keys of the Leases whenever one is created or deleted. `cluster` is the primary's recorded ID.
 pub(super) async fn follow(primary: &Etcd, cluster: ClusterId, scope: &Scope, published: &Sender<Leases>) -> ! {
     loop {
-        let Err(error) = list_and_watch(primary, cluster, scope, published).await;
-        debug!(error = format!("{error:#}"), "cannot follow the primary's Leases; retrying");
+        if let Err(error) = list_and_watch(primary, cluster, scope, published).await {
+            debug!(%error, "cannot follow the primary's Leases; retrying");
+        }
         published.send_if_modified(|leases| leases.take().is_some());
         sleep(retry::jitter(RETRY_DELAY)).await;
     }
 }
 
-async fn list_and_watch(primary: &Etcd, cluster: ClusterId, scope: &Scope, published: &Sender<Leases>) -> Result<!> {
+/// Returns only if it fails, or if another cluster answers at the primary's endpoints.
+async fn list_and_watch(
+    primary: &Etcd,
+    cluster: ClusterId,
+    scope: &Scope,
+    published: &Sender<Leases>,
+) -> Result<(), WatchError> {
     let (identity, (listed, from)) = tokio::try_join!(primary.identity(), leases(primary, scope))?;
-    ensure!(identity.cluster_id == cluster, "another cluster answers at the primary's endpoints");
+    if identity.cluster_id != cluster {
+        return Ok(());
+    }
     published.send_replace(Some(listed));
     let mut watch = primary.watch_ranges(&scope.lease_ranges(), from).await?;
     loop {

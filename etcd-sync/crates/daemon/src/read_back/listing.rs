@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
 use common_etcd::{Error, Etcd};
 use common_kube::Cluster;
 use common_kube::discovery::{Resource, discover};
@@ -28,6 +27,21 @@ use tracing::debug;
 const TRIES: usize = 3;
 const TRIES_PAUSE: Duration = Duration::from_secs(5);
 
+/// The reason why an API server cannot be asked.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum NotListed {
+    #[error("no API server of the standby is known: set --standby-api-server")]
+    NoApiServer,
+    #[error("its lease names no IP address, or its port is not listed")]
+    NoAddress,
+    #[error("{0}")]
+    Denied(String),
+    #[error(transparent)]
+    ApiServer(#[from] common_kube::Error),
+    #[error(transparent)]
+    Etcd(#[from] Error),
+}
+
 pub(super) struct Lister<'a> {
     pub standby: &'a Etcd,
     pub scope: &'a Scope,
@@ -36,7 +50,7 @@ pub(super) struct Lister<'a> {
 
 impl Lister<'_> {
     /// Lists what has not passed in `previous`, a result for the same keys. Fails if the check cannot run.
-    pub async fn list(&self, cluster: &Cluster, previous: Option<&ReadBack>) -> Result<ReadBack> {
+    pub async fn list(&self, cluster: &Cluster, previous: Option<&ReadBack>) -> Result<ReadBack, NotListed> {
         let before = previous.filter(|previous| previous.not_asked.is_none() || !previous.unreadable.is_empty());
         let written = self.directories().await?;
         let mut found = ReadBack {
@@ -57,7 +71,7 @@ impl Lister<'_> {
                 let read = read_with_retries(cluster, &kind).await;
                 match read.error {
                     None => found.objects += read.count,
-                    Some(why) if read.is_access_error => bail!(why),
+                    Some(why) if read.is_access_error => return Err(NotListed::Denied(why)),
                     Some(why) => found.unreadable.push(Unreadable { resource, why, servers: Vec::new() }),
                 }
             }
@@ -107,19 +121,19 @@ impl Lister<'_> {
 }
 
 /// Returns the kinds that the API server at this IP address cannot read. Fails if it cannot be asked.
-async fn list_at(cluster: &Cluster, address: &str, kinds: &[Resource]) -> Result<Vec<Unreadable>> {
+async fn list_at(cluster: &Cluster, address: &str, kinds: &[Resource]) -> Result<Vec<Unreadable>, NotListed> {
     let mut failures = Vec::new();
     if kinds.is_empty() {
         return Ok(failures);
     }
-    let ip = address.parse().context("its lease names no IP address")?;
-    let port = own_port(cluster).await?.context("its port is not listed")?;
+    let ip = address.parse().map_err(|_| NotListed::NoAddress)?;
+    let port = own_port(cluster).await?.ok_or(NotListed::NoAddress)?;
     let server = cluster.at(SocketAddr::new(ip, port)).await?;
     for kind in kinds {
         let read = read_with_retries(&server, kind).await;
         match read.error {
             None => {}
-            Some(why) if read.is_access_error => bail!(why),
+            Some(why) if read.is_access_error => return Err(NotListed::Denied(why)),
             Some(why) => {
                 let resource = resource_name(&kind.group, &kind.resource);
                 failures.push(Unreadable { resource, why, servers: vec![address.to_owned()] });

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::anyhow;
 use common_etcd::Etcd;
 use etcd_sync_config::ApiServers;
 use etcd_sync_core::etcd::request::{Op, Txn};
@@ -105,7 +104,7 @@ impl Reader {
             Ok(Some(cluster)) => {
                 self.lister().list(&cluster, previous.filter(|previous| keys.is_subset(&previous.keys))).await
             }
-            Ok(None) => Err(anyhow!("no API server of the standby is known: set --standby-api-server")),
+            Ok(None) => Err(listing::NotListed::NoApiServer),
             Err(error) => Err(error.into()),
         };
         let mut found = listed.unwrap_or_else(|why| ReadBack {

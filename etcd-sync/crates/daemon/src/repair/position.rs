@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use super::error::RepairError;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::revision::StandbyRevision;
@@ -29,7 +29,11 @@ impl PositionRecorder {
         PositionRecorder { recorded: examined, ..PositionRecorder::default() }
     }
 
-    pub(super) async fn record_if_due(&mut self, history: &History<'_>, examined: StandbyRevision) -> Result<()> {
+    pub(super) async fn record_if_due(
+        &mut self,
+        history: &History<'_>,
+        examined: StandbyRevision,
+    ) -> Result<(), RepairError> {
         if self.checked_at.is_some_and(|at| at.elapsed() < CHECK_INTERVAL) {
             return Ok(());
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use anyhow::{Context, Result};
+use super::error::RepairError;
 use bytes::Bytes;
 use common_runtime::clock::now_ms;
 use etcd_sync_core::link::fence::ensure_standby;
@@ -23,7 +23,7 @@ pub async fn repair_keys(
     store: &mut SavedStore,
     space: Option<&SpaceBudget<'_>>,
     damaged: Vec<Damaged>,
-) -> Result<Vec<Damaged>> {
+) -> Result<Vec<Damaged>, RepairError> {
     if damaged.iter().any(|one| one.edit.is_some()) {
         store.refresh(history.standby, history.keys).await?;
     }
@@ -43,21 +43,25 @@ pub(super) fn damage(history: &History<'_>, one: &Damaged) -> Damage {
 }
 
 /// Writes entries of the ledger of edited keys.
-pub(super) async fn record(history: &History<'_>, mut entries: &[(Bytes, Option<Damage>)]) -> Result<()> {
+pub(super) async fn record(history: &History<'_>, mut entries: &[(Bytes, Option<Damage>)]) -> Result<(), RepairError> {
     while !entries.is_empty() {
         let (_, outcome) = history.standby.txn_batch(&mut entries, |batch| record_edits_txn(history.keys, batch)).await;
-        outcome.context("the edits that stay in place cannot be recorded")?;
+        outcome?;
     }
     Ok(())
 }
 
 /// Writes the earlier values. Returns the edits that the standby refuses to save because of their size.
-async fn write(history: &History<'_>, space: Option<&SpaceBudget<'_>>, damaged: &[Damaged]) -> Result<Vec<Damaged>> {
+async fn write(
+    history: &History<'_>,
+    space: Option<&SpaceBudget<'_>>,
+    damaged: &[Damaged],
+) -> Result<Vec<Damaged>, RepairError> {
     let History { standby, scope, encryption, .. } = *history;
     let items: Vec<Item> = damaged.iter().map(|one| Item::new(scope, &encryption.keyring, &one.before)).collect();
     let fence = Repair { history, damaged, skipped: Mutex::default() };
     let writer = Writer { etcd: standby, scope, items: &items, fence: &fence, space };
-    writer.write(&Vec::from_iter(0..items.len())).await.context("some keys were not repaired")?;
+    writer.write(&Vec::from_iter(0..items.len())).await?;
     let skipped = fence.skipped();
     Ok(skipped.iter().filter(|(_, why)| **why == Skip::TooLarge).map(|(&index, _)| damaged[index].clone()).collect())
 }
@@ -81,9 +85,9 @@ impl Repair<'_> {
 }
 
 impl Fence for Repair<'_> {
-    type Error = anyhow::Error;
+    type Error = RepairError;
 
-    async fn prepare(&self, batch: &[usize]) -> Result<Vec<Write>> {
+    async fn prepare(&self, batch: &[usize]) -> Result<Vec<Write>, RepairError> {
         let write = |&index: &usize| {
             let Damaged { before, current_revision, .. } = &self.damaged[index];
             Write {
@@ -104,7 +108,7 @@ impl Fence for Repair<'_> {
         standby.txn_batch(writes, txn).await
     }
 
-    async fn ensure_intact(&self) -> Result<()> {
+    async fn ensure_intact(&self) -> Result<(), RepairError> {
         let role = self.history.standby.get(&self.history.keys.role).await?.0;
         Ok(ensure_standby(role.as_ref().map(|role| &role.value[..]))?)
     }

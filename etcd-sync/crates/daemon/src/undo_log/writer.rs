@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, WatchError};
 use common_runtime::clock::now_ms;
@@ -16,6 +15,7 @@ use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::cluster::space::statuses_and_quotas;
 use etcd_sync_pair::record::snapshot::read_checkpoint;
+use etcd_sync_pair::undo_log::LogError;
 use etcd_sync_pair::undo_log::{self, NewSegment, StoredHead};
 use etcd_sync_undo_log::{Assembler, Ending, GapReason, LogKeys, Moment, Reach, Retention, SegmentInfo};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -74,7 +74,7 @@ impl Writer {
             let ended = if self.config.window.is_zero() {
                 match undo_log::clear(&self.standby, &keys, &self.fence.leads_standby()).await {
                     Ok(()) => return,
-                    Err(error) => Err(error.into()),
+                    Err(error) => Err(error),
                 }
             } else {
                 tokio::select! {
@@ -86,7 +86,7 @@ impl Writer {
                 return;
             }
             if let Err(error) = ended {
-                debug!(error = format!("{error:#}"), "the undo log was not written; reading it again");
+                debug!(error = common_text::causes(&error), "the undo log was not written; reading it again");
                 sleep(retry::jitter(STATUS_TIMEOUT)).await;
             } else {
                 self.health.set_rewind(None);
@@ -96,7 +96,7 @@ impl Writer {
     }
 
     /// Writes the log until something fails, a rewind begins or it is flushed. Returns at once if there is none.
-    async fn write(&self, keys: &LogKeys) -> Result<()> {
+    async fn write(&self, keys: &LogKeys) -> Result<(), LogError> {
         let Some(mut log) = self.open(keys).await? else { return Ok(()) };
         let mut due = Instant::now();
         loop {
@@ -129,14 +129,14 @@ impl Writer {
     }
 
     /// Reads the checkpoint, because the recorder may be at a rewind that was abandoned since.
-    async fn is_rewinding(&self) -> Result<bool> {
+    async fn is_rewinding(&self) -> Result<bool, LogError> {
         let stored = read_checkpoint(&self.standby, &self.fence.keys).await?;
         Ok(stored.get()?.is_some_and(|found| found.is_rewinding()))
     }
 
     /// Reads the stored log and continues its span. Returns `None` unless this cluster is a standby with a log that may
     /// change.
-    async fn open(&self, keys: &LogKeys) -> Result<Option<OpenLog>> {
+    async fn open(&self, keys: &LogKeys) -> Result<Option<OpenLog>, LogError> {
         let state = &self.fence.keys;
         let found = self.standby.get_all([state.role.clone(), state.checkpoint.clone()]).await?;
         let [role, checkpoint] = [0, 1].map(|index| found.gets[index].as_ref());
@@ -179,7 +179,7 @@ impl Writer {
     }
 
     /// Updates the limit, frees the space of compacted segments, and removes old ones.
-    async fn check_limits(&self, log: &mut OpenLog) -> Result<()> {
+    async fn check_limits(&self, log: &mut OpenLog) -> Result<(), LogError> {
         let is_compacted = async |revision| undo_log::is_compacted(&self.standby, &self.fence.keys, revision).await;
         let (members, quotas) = statuses_and_quotas(&self.standby, STATUS_TIMEOUT).await;
         let last = if members.is_empty() { log.space } else { Space::assumed(self.config.max_bytes) };
@@ -220,7 +220,7 @@ impl Writer {
 
     /// Drops a segment that has waited for room for the whole window. An etcd that never compacts frees no room, so the
     /// log then only marks the part of its history that commands read.
-    async fn skip_expired(&self, log: &mut OpenLog) -> Result<()> {
+    async fn skip_expired(&self, log: &mut OpenLog) -> Result<(), LogError> {
         let window_ms = log.retention.head.window_ms;
         if let Some(expired) = log.blocked_segment().filter(|segment| segment.end.at_ms + window_ms < now_ms())
             && !self.is_needed_for_decision().await?
@@ -234,13 +234,13 @@ impl Writer {
 
     /// Whether a run is unfinished or an approval is pending. Nothing expires then, because a failover may still need its
     /// target, and the deletions before the brake must stay restorable until the operator arrives.
-    async fn is_needed_for_decision(&self) -> Result<bool> {
+    async fn is_needed_for_decision(&self) -> Result<bool, LogError> {
         let keys = [self.fence.keys.open_run.clone(), self.fence.keys.approval_request.clone()];
         Ok(self.standby.get_all(keys).await?.gets.iter().any(Option::is_some))
     }
 
     /// Stores the last entries of the span, if they fit, and ends it.
-    async fn end_span(&self, log: &mut OpenLog, ending: Ending, end: StandbyRevision) -> Result<()> {
+    async fn end_span(&self, log: &mut OpenLog, ending: Ending, end: StandbyRevision) -> Result<(), LogError> {
         log_ending(ending);
         // The first call stores a waiting segment, and the second one the entries after it.
         self.store(log, false).await?;
@@ -252,7 +252,7 @@ impl Writer {
     }
 
     /// Begins a new span as early as possible, unless a copy is running or there is no space.
-    async fn begin(&self, log: &mut OpenLog) -> Result<()> {
+    async fn begin(&self, log: &mut OpenLog) -> Result<(), LogError> {
         let after_copy = self.feed.take_start();
         if !log.may_begin {
             return Ok(());
@@ -287,14 +287,16 @@ impl Writer {
     }
 
     /// Writes the head if it has changed, with the recorded entries if `takes_entries`. Then deletes obsolete keys.
-    async fn store(&self, log: &mut OpenLog, takes_entries: bool) -> Result<()> {
+    async fn store(&self, log: &mut OpenLog, takes_entries: bool) -> Result<(), LogError> {
         let is_cursor_recent = takes_entries && log.waiting.is_none();
         if is_cursor_recent && let Some(Unwritten { segment, cursor, position, latest }) = self.feed.take_unwritten() {
             log.latest = latest;
             if segment.is_empty() {
                 log.retention.extend(cursor, None);
             } else {
-                let value = tokio::task::spawn_blocking(move || segment.compress()).await?;
+                let value = tokio::task::spawn_blocking(move || segment.compress())
+                    .await
+                    .expect("the compression does not panic");
                 log.waiting = Some(NewSegment::new(value, cursor, position));
             }
         }
@@ -329,9 +331,8 @@ impl Writer {
         }
         self.quota.add_growth(segment.as_ref().map_or(0, |segment| segment.info.bytes as i64));
         let txn = Txn { compares: self.fence.leads_standby(), ..Txn::default() };
-        let changed = "the role, the leader or the log has changed";
         let written = undo_log::commit(&self.standby, &log.keys, (head, log.stored.revision), segment.as_ref(), txn);
-        let revision = written.await?.context(changed)?;
+        let revision = written.await?.ok_or(LogError::Changed)?;
         head.on_stored(revision);
         log.stored = StoredHead { head: head.clone(), revision };
         log.idle = IdleHead::new(head);
@@ -340,7 +341,7 @@ impl Writer {
             log.obsolete.extend(log.retention.is_empty().then(|| log.keys.manifest.clone()));
             let revision = undo_log::delete_keys(&self.standby, &self.fence.leads_standby(), &log.obsolete)
                 .await?
-                .context(changed)?;
+                .ok_or(LogError::Changed)?;
             log.obsolete.clear();
             log.retention.on_deleted(revision, std::mem::take(&mut log.obsolete_bytes), now_ms());
         }

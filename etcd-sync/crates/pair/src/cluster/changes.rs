@@ -3,7 +3,6 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, WatchError, WatchMessage};
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
@@ -14,6 +13,22 @@ use super::listing::Listing;
 
 /// The longest wait for a cluster's history.
 const TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(Debug, thiserror::Error)]
+pub enum ChangesError {
+    #[error(transparent)]
+    Read(#[from] Error),
+    #[error(transparent)]
+    Watch(#[from] WatchError),
+    #[error("the {0} did not deliver its last changes within {TIMEOUT:?}")]
+    Timeout(&'static str),
+}
+
+impl ChangesError {
+    pub fn is_compacted(&self) -> bool {
+        matches!(self, Self::Read(Error::Compacted { .. }) | Self::Watch(WatchError::Compacted { .. }))
+    }
+}
 
 /// A change of a key that is replicated. Keys with a lease are not.
 #[derive(Clone, Copy, Debug)]
@@ -37,7 +52,7 @@ pub async fn changes_since(
     scope: &Scope,
     revision: Revision,
     each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
-) -> Result<()> {
+) -> Result<(), ChangesError> {
     changes_in_ranges(etcd, scope, scope.ranges(), revision, each).await
 }
 
@@ -49,8 +64,8 @@ pub async fn changes_in_ranges(
     ranges: &[KeyRange],
     revision: Revision,
     each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
-) -> Result<()> {
-    let head = head(etcd).await?;
+) -> Result<(), ChangesError> {
+    let head = etcd.identity().await?.revision;
     if history_size::is_short(etcd, head - revision, None).await {
         watch_in_time(etcd, scope, ranges, revision, head, each).await
     } else {
@@ -66,18 +81,8 @@ pub async fn recent_changes(
     ranges: &[KeyRange],
     revision: Revision,
     each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
-) -> Result<()> {
-    watch_in_time(etcd, scope, ranges, revision, head(etcd).await?, each).await
-}
-
-/// Whether an error of [`changes_since`] means that the cluster has compacted the revision.
-pub fn is_compacted(error: &anyhow::Error) -> bool {
-    matches!(error.downcast_ref(), Some(WatchError::Compacted { .. }))
-        || matches!(error.downcast_ref(), Some(Error::Compacted { .. }))
-}
-
-async fn head(etcd: &Etcd) -> Result<Revision> {
-    Ok(etcd.identity().await.with_context(|| format!("the {} cannot be read", etcd.labels().cluster))?.revision)
+) -> Result<(), ChangesError> {
+    watch_in_time(etcd, scope, ranges, revision, etcd.identity().await?.revision, each).await
 }
 
 async fn watch_in_time(
@@ -87,13 +92,13 @@ async fn watch_in_time(
     after: Revision,
     head: Revision,
     each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
-) -> Result<()> {
+) -> Result<(), ChangesError> {
     if head <= after {
         return Ok(());
     }
     match tokio::time::timeout(TIMEOUT, watch(etcd, scope, ranges, after, head, each)).await {
         Ok(watched) => Ok(watched?),
-        Err(_) => bail!("the {} did not deliver its last changes within {TIMEOUT:?}", etcd.labels().cluster),
+        Err(_) => Err(ChangesError::Timeout(etcd.labels().cluster)),
     }
 }
 

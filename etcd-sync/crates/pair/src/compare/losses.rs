@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use anyhow::{Context, Result};
+use common_etcd::Error;
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::link::approval::{ApprovalRequest, Topic};
@@ -33,7 +33,7 @@ impl<'a> LossScan<'a> {
         record: &ClusterSnapshot,
         checkpoint: Option<&Checkpoint>,
         request: &ApprovalRequest,
-    ) -> Result<LossScan<'a>> {
+    ) -> Result<LossScan<'a>, Error> {
         let classifier = LossClassifier {
             scope,
             keyring: &encryption.keyring,
@@ -46,9 +46,9 @@ impl<'a> LossScan<'a> {
         };
         let mut scan = LossScan { pair, encryption, classifier };
         let platform = workload_clusters::read_pair(pair, scope, encryption).await;
-        let mut kinds = Kinds::with_platform(platform.context("the clusters cannot be compared")?);
+        let mut kinds = Kinds::with_platform(platform?);
         let mut terminating = Terminating::default();
-        scan.pages(&scope.ranges_below(CRDS), |chunk| {
+        scan.pages::<Error>(&scope.ranges_below(CRDS), |chunk| {
             let plaintexts = chunk.follow.iter().filter_map(|kv| encryption.keyring.decrypt(&kv.key, &kv.value).ok());
             plaintexts.for_each(|plain| kinds.learn(&plain));
             for joined in join(chunk) {
@@ -64,7 +64,7 @@ impl<'a> LossScan<'a> {
         scan.classifier.kinds = kinds;
         // Cascading deletions count towards the brake's limits, but not towards those of a copy.
         if request.topic == Topic::Brake {
-            scan.pages(&scope.ranges_below(NAMESPACES), |chunk| {
+            scan.pages::<Error>(&scope.ranges_below(NAMESPACES), |chunk| {
                 chunk.follow.iter().for_each(|kv| terminating.add_if_marked(scope, &encryption.keyring, kv));
                 Ok(())
             })
@@ -81,7 +81,10 @@ impl<'a> LossScan<'a> {
 
     /// Calls `each` for every value that the standby would lose. A waiting value is reported under its object's key,
     /// and takes precedence over a live object there, because a key is saved only once.
-    pub async fn losses(&self, mut each: impl FnMut(&KeyValue, Loss) -> Result<()>) -> Result<()> {
+    pub async fn losses<E: From<Error>>(
+        &self,
+        mut each: impl FnMut(&KeyValue, Loss) -> Result<(), E>,
+    ) -> Result<(), E> {
         let classifier = &self.classifier;
         let waiting = waiting_values(&self.pair.standby, &self.pair.keys).await?;
         self.pages(classifier.scope.ranges(), |mut chunk| {
@@ -115,10 +118,14 @@ impl<'a> LossScan<'a> {
     }
 
     /// Reads both clusters in lockstep at their newest revisions, the standby first.
-    async fn pages(&self, ranges: &[KeyRange], mut each: impl FnMut(Chunk) -> Result<()>) -> Result<()> {
+    async fn pages<E: From<Error>>(
+        &self,
+        ranges: &[KeyRange],
+        mut each: impl FnMut(Chunk) -> Result<(), E>,
+    ) -> Result<(), E> {
         let mut walk = Walk::new(ranges, WalkOptions::new(Side::Standby));
         let mut chunks = self.pair.chunks(&mut walk);
-        while let Some(chunk) = chunks.next().await.context("the clusters cannot be compared")? {
+        while let Some(chunk) = chunks.next().await? {
             self.encryption.unwrap_keys(&chunk.follow).await;
             each(chunk)?;
         }

@@ -2,13 +2,21 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
 use common_kms::Encryption;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::compare::check::CheckReport;
 
+use super::check_error::CheckError;
 use super::exact::CompareOptions;
 use crate::pair::Pair;
+
+#[derive(Debug, thiserror::Error)]
+pub enum TimedError {
+    #[error("the comparison did not finish within {0:?}. Use a longer --timeout")]
+    Timeout(Duration),
+    #[error("{0}")]
+    Failed(&'static str, #[source] CheckError),
+}
 
 /// Compares both clusters within `timeout`. `error_context` is added to a failure.
 pub async fn compare(
@@ -18,7 +26,7 @@ pub async fn compare(
     deep: bool,
     timeout: Duration,
     error_context: &'static str,
-) -> Result<CheckReport> {
+) -> Result<CheckReport, TimedError> {
     let options = CompareOptions {
         scope,
         encryption,
@@ -30,7 +38,5 @@ pub async fn compare(
         progress: &|_, _| {},
     };
     let compared = tokio::time::timeout(timeout, pair.compare(&options)).await;
-    compared
-        .with_context(|| format!("the comparison did not finish within {timeout:?}. Use a longer --timeout"))?
-        .context(error_context)
+    compared.map_err(|_| TimedError::Timeout(timeout))?.map_err(|error| TimedError::Failed(error_context, error))
 }

@@ -2,7 +2,6 @@
 
 use std::collections::HashSet;
 
-use anyhow::Result;
 use bytes::Bytes;
 use common_etcd::Etcd;
 use etcd_sync_core::etcd::kv::{KeyValue, from_printable, printable};
@@ -11,10 +10,10 @@ use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_model::findings::comparison::Comparison;
 use futures_util::TryStreamExt;
 
-use crate::record::snapshot::read_checkpoint;
+use crate::record::snapshot::{RecordError, read_checkpoint};
 
 /// Removes keys from the comparison's missing list if they have since been replicated or repaired.
-pub async fn remove_arrived(standby: &Etcd, keys: &StateKeys, comparison: &mut Comparison) -> Result<()> {
+pub async fn remove_arrived(standby: &Etcd, keys: &StateKeys, comparison: &mut Comparison) -> Result<(), RecordError> {
     let missed: Vec<Bytes> = comparison.missed_keys.iter().filter_map(|key| from_printable(key)).collect();
     if missed.is_empty() {
         return Ok(());

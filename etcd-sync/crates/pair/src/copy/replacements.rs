@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use anyhow::{Context, Result};
+use crate::saved::write::SaveError;
 use bytes::Bytes;
 use common_etcd::Error;
 use common_kms::Encryption;
@@ -175,7 +175,7 @@ impl Replacements {
 
     /// Saves the values that the session does not save itself, and removes the objects in the place of waiting ones. Writes
     /// only while `role` holds.
-    pub async fn prepare(&self, pair: &Pair, role: &Compare, checkpoint: &Checkpoint) -> Result<()> {
+    pub async fn prepare(&self, pair: &Pair, role: &Compare, checkpoint: &Checkpoint) -> Result<(), SaveError> {
         // A first sync saves all that it counts, which leaves the objects of a new standby's installation.
         let is_saved_by_session = checkpoint.phase == Phase::FirstSync && checkpoint.installed_until.is_none();
         let own: Vec<Bytes> = if is_saved_by_session { Vec::new() } else { self.keys.iter().cloned().collect() };
@@ -193,7 +193,7 @@ impl Replacements {
         for KeyValue { key, create_revision, .. } in &self.displacing {
             let compares = vec![role.clone(), Compare::CreateRevision { key: key.clone(), revision: *create_revision }];
             let removal = Txn { compares, success: vec![Op::Delete { key: key.clone() }], failure: Vec::new() };
-            pair.standby.txn(removal).await.context("an object in the place of a waiting one cannot be removed")?;
+            pair.standby.txn(removal).await.map_err(SaveError::Removal)?;
         }
         Ok(())
     }

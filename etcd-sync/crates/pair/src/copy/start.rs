@@ -221,7 +221,7 @@ async fn estimate_changes(primary: &Etcd, scope: &Scope, head: Revision, known: 
             }
         }
         // Ignore the largest revision, because an expiring lease deletes an untypical number of keys.
-        anyhow::Ok(changes.values().sum::<u64>() - changes.values().max().copied().unwrap_or(0))
+        Ok::<_, common_etcd::WatchError>(changes.values().sum::<u64>() - changes.values().max().copied().unwrap_or(0))
     };
     match timeout(PROBE_TIMEOUT, count).await {
         Ok(Ok(changes)) => known.with_sample(PROBE_REVISIONS - 1, changes),

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use super::HistoryError;
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::foreign::DamageKind;
@@ -59,7 +59,7 @@ pub(super) async fn is_compacted(standby: &Etcd, keys: &StateKeys, revision: Sta
 impl History<'_> {
     /// Whether a failover could rely on the monitor's result in `record`, because a scan would be complete. Usually that
     /// takes one round trip.
-    pub async fn supports_result(&self, record: &ClusterSnapshot) -> Result<bool> {
+    pub async fn supports_result(&self, record: &ClusterSnapshot) -> Result<bool, HistoryError> {
         let Some(checkpoint) = record.known_checkpoint() else { return Ok(false) };
         let next = (examined_revision(record, checkpoint) + 1).min(record.revision);
         let (is_compacted, damaged) =
@@ -73,8 +73,8 @@ impl History<'_> {
     }
 
     /// Waits until the record is up to date. Returns false if no leader renews it.
-    pub(super) async fn await_leader(&self) -> Result<bool> {
-        let read_record = async || read_snapshot(self.standby, self.keys).await.context("the standby cannot be read");
+    pub(super) async fn await_leader(&self) -> Result<bool, HistoryError> {
+        let read_record = async || read_snapshot(self.standby, self.keys).await;
         let mut record = read_record().await?;
         let target = record.revision;
         let mut newest = 0;
@@ -88,7 +88,7 @@ impl History<'_> {
             }
             let recorded = examined_revision(&record, &checkpoint);
             let is_outdated = is_record_outdated(self.standby, self.keys, recorded, target).await;
-            if !is_outdated.context("the standby cannot be read")? {
+            if !is_outdated? {
                 return Ok(true);
             }
             if recorded > StandbyRevision(newest) {

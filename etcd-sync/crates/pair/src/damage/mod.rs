@@ -1,12 +1,12 @@
 //! Finds the synchronized keys that other clients have changed, from the standby's own history.
 
+mod error;
 mod leader;
 mod recorded;
 
 use std::collections::HashSet;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, Watch, WatchError, WatchMessage};
 use common_kms::Encryption;
@@ -31,6 +31,7 @@ use crate::record::snapshot::read_snapshot;
 
 pub use etcd_sync_model::damage::DamageScan;
 
+pub use self::error::HistoryError;
 pub use self::leader::is_record_outdated;
 
 /// Time limit for reading the standby's history.
@@ -45,7 +46,12 @@ const SHORT_REVISIONS_MAX: Revision = 1_000;
 const READS_AT_ONCE: usize = 128;
 
 /// Scans once for unrepaired changes by other clients.
-pub async fn damaged(standby: &Etcd, keys: &StateKeys, scope: &Scope, encryption: &Encryption) -> Result<DamageScan> {
+pub async fn damaged(
+    standby: &Etcd,
+    keys: &StateKeys,
+    scope: &Scope,
+    encryption: &Encryption,
+) -> Result<DamageScan, HistoryError> {
     Scanner::new(History { standby, keys, scope, encryption }).scan().await
 }
 
@@ -80,7 +86,7 @@ impl<'a> Scanner<'a> {
     ///
     /// # Errors
     /// The standby cannot be read. After a slow failure, later scans skip that part of the history and are incomplete.
-    pub async fn scan(&mut self) -> Result<DamageScan> {
+    pub async fn scan(&mut self) -> Result<DamageScan, HistoryError> {
         self.await_leader().await?;
         let found = self.scan_after_record().await?;
         if found.is_complete || !self.has_leader {
@@ -92,7 +98,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Like [`Self::scan`], but returns `None` instead of reading a long history.
-    pub async fn scan_if_short(&mut self) -> Result<Option<DamageScan>> {
+    pub async fn scan_if_short(&mut self) -> Result<Option<DamageScan>, HistoryError> {
         self.await_leader().await?;
         let baseline = self.history.read_scan_start().await?;
         let head = self.history.head().await?;
@@ -101,15 +107,15 @@ impl<'a> Scanner<'a> {
             return self.scan().await.map(Some);
         }
         let is_compacted = is_compacted(self.history.standby, self.history.keys, baseline.classified_until + 1).await;
-        Ok(is_compacted.context("the standby cannot be read")?.then_some(DamageScan::UNKNOWN))
+        Ok(is_compacted?.then_some(DamageScan::UNKNOWN))
     }
 
-    async fn await_leader(&mut self) -> Result<()> {
+    async fn await_leader(&mut self) -> Result<(), HistoryError> {
         self.has_leader = self.has_leader && self.history.await_leader().await?;
         Ok(())
     }
 
-    async fn scan_after_record(&mut self) -> Result<DamageScan> {
+    async fn scan_after_record(&mut self) -> Result<DamageScan, HistoryError> {
         let history = &self.history;
         let previous = self.previous.take();
         let baseline = history.read_scan_start().await?;
@@ -124,9 +130,7 @@ impl<'a> Scanner<'a> {
             history.scan_up_to(&baseline, head).await
         };
         let began = Instant::now();
-        let scanned = timeout(HISTORY_TIMEOUT, reading)
-            .await
-            .unwrap_or_else(|_| bail!("the standby's history could not be read within {HISTORY_TIMEOUT:?}"));
+        let scanned = timeout(HISTORY_TIMEOUT, reading).await.unwrap_or(Err(HistoryError::Timeout(HISTORY_TIMEOUT)));
         if scanned.is_err() && began.elapsed() > SLOW_READ {
             let tracker = ChangeTracker::new(history.scope, history.keys, baseline);
             self.previous =
@@ -171,19 +175,19 @@ impl<'a> History<'a> {
     }
 
     /// Reads the unexamined history up to the current revision.
-    pub async fn scan_to_head(&self) -> Result<ScannedHistory<'a>> {
+    pub async fn scan_to_head(&self) -> Result<ScannedHistory<'a>, HistoryError> {
         self.scan_up_to(&self.read_scan_start().await?, self.head().await?).await
     }
 
     /// Starts from a session that has examined the history up to `examined`, and has recorded the damage in it.
-    pub async fn resume_after(&self, examined: StandbyRevision) -> Result<ScannedHistory<'a>> {
+    pub async fn resume_after(&self, examined: StandbyRevision) -> Result<ScannedHistory<'a>, HistoryError> {
         let mut baseline = self.read_scan_start().await?;
         baseline.classified_until = baseline.classified_until.max(examined);
         self.scan_up_to(&baseline, examined).await
     }
 
     /// Whether a scan would be complete now ([`DamageScan::is_complete`]). It opens no watch.
-    pub async fn is_complete(&self) -> Result<bool> {
+    pub async fn is_complete(&self) -> Result<bool, HistoryError> {
         self.await_leader().await?;
         let baseline = self.read_scan_start().await?;
         let head = self.head().await?;
@@ -196,12 +200,12 @@ impl<'a> History<'a> {
         if is_new || next > head {
             return Ok(true);
         }
-        let is_compacted = is_compacted(self.standby, self.keys, next).await.context("the standby cannot be read")?;
+        let is_compacted = is_compacted(self.standby, self.keys, next).await?;
         Ok(!is_compacted && head - REVISIONS_MAX <= next)
     }
 
     /// Extends the scan up to `head`. Fails if a compaction has removed values that the tracker may need.
-    async fn extend(&self, scanned: &mut ScannedHistory<'a>, head: StandbyRevision) -> Result<()> {
+    async fn extend(&self, scanned: &mut ScannedHistory<'a>, head: StandbyRevision) -> Result<(), HistoryError> {
         self.track_changes_between(scanned.head + 1, head, &mut scanned.tracker).await?;
         self.standby
             .read(ReadRange::single(self.keys.checkpoint.clone(), true, scanned.base.max(StandbyRevision(1)).get()))
@@ -210,11 +214,15 @@ impl<'a> History<'a> {
         Ok(())
     }
 
-    async fn head(&self) -> Result<StandbyRevision> {
-        Ok(StandbyRevision(self.standby.identity().await.context("the standby cannot be read")?.revision))
+    async fn head(&self) -> Result<StandbyRevision, HistoryError> {
+        Ok(StandbyRevision(self.standby.identity().await?.revision))
     }
 
-    async fn scan_up_to(&self, baseline: &TrackerBaseline, head: StandbyRevision) -> Result<ScannedHistory<'a>> {
+    async fn scan_up_to(
+        &self,
+        baseline: &TrackerBaseline,
+        head: StandbyRevision,
+    ) -> Result<ScannedHistory<'a>, HistoryError> {
         let classified_until = baseline.classified_until;
         let is_new = baseline.ledger_revision == StandbyRevision::ZERO;
         let empty = ChangeTracker::new(self.scope, self.keys, baseline.clone());
@@ -238,13 +246,13 @@ impl<'a> History<'a> {
                 Err(WatchError::Compacted { compact_revision, .. }) => {
                     from = StandbyRevision(compact_revision.max(from.get()) + 1)
                 }
-                Err(error) => return Err(error).context("the standby's history cannot be read"),
+                Err(error) => return Err(error.into()),
             }
         }
     }
 
-    async fn read_scan_start(&self) -> Result<TrackerBaseline> {
-        let record = read_snapshot(self.standby, self.keys).await.context("the standby's record cannot be read")?;
+    async fn read_scan_start(&self) -> Result<TrackerBaseline, HistoryError> {
+        let record = read_snapshot(self.standby, self.keys).await?;
         let checkpoint = record.checkpoint.get()?;
         let (seen, position) =
             checkpoint.as_ref().map(|checkpoint| (checkpoint.seen, checkpoint.revision)).unwrap_or_default();
@@ -286,7 +294,7 @@ impl<'a> History<'a> {
     }
 
     /// Returns the damaged keys among those changed since the last successful call, in key order.
-    pub async fn find_damaged(&self, tracker: &mut ChangeTracker<'_>) -> Result<Vec<Damaged>> {
+    pub async fn find_damaged(&self, tracker: &mut ChangeTracker<'_>) -> Result<Vec<Damaged>, HistoryError> {
         let changed = tracker.changed();
         // Boxed, because the compiler cannot otherwise prove that the futures are `Send`.
         let results: Vec<_> =
@@ -327,7 +335,7 @@ impl<'a> History<'a> {
 
     /// Whether the garbage collector rightly deleted an object, because the primary deleted its owner. An owner of a
     /// custom kind counts as present, because its key is unknown here.
-    async fn was_garbage_collected(&self, one: &Damaged, damaged: &HashSet<String>) -> Result<bool> {
+    async fn was_garbage_collected(&self, one: &Damaged, damaged: &HashSet<String>) -> Result<bool, HistoryError> {
         let owners = match one.damage_kind {
             DamageKind::Deleted => self.header(&one.before).map(|header| content::owners(&header)).unwrap_or_default(),
             _ => return Ok(false),
@@ -355,7 +363,7 @@ impl<'a> History<'a> {
         tracker: &ChangeTracker<'_>,
         key: &Bytes,
         revision: StandbyRevision,
-    ) -> Result<Past<Damaged>> {
+    ) -> Result<Past<Damaged>, HistoryError> {
         let past = tokio::try_join!(
             read_past(self.standby, key.clone(), (revision - 1).get()),
             read_past(self.standby, self.keys.local_entry(key), (revision - 1).get()),
@@ -381,7 +389,12 @@ impl<'a> History<'a> {
     }
 
     /// Whether the current state proves that the change at `revision` created or changed a local key.
-    async fn is_local_now(&self, tracker: &ChangeTracker<'_>, key: &Bytes, revision: StandbyRevision) -> Result<bool> {
+    async fn is_local_now(
+        &self,
+        tracker: &ChangeTracker<'_>,
+        key: &Bytes,
+        revision: StandbyRevision,
+    ) -> Result<bool, HistoryError> {
         let (current, local_entry, edited_entry) = tokio::try_join!(
             get_current(self.standby, key.clone()),
             get_current(self.standby, self.keys.local_entry(key)),
@@ -395,7 +408,11 @@ impl<'a> History<'a> {
 
     /// Whether an object is local although the ledger did not list it at the time of `checkpoint`. The leader writes an
     /// entry only after its watch reports the creation, and may write none if the object is already deleted by then.
-    async fn is_unlisted_local(&self, object: &KeyValue, checkpoint: Option<&Checkpoint>) -> Result<bool> {
+    async fn is_unlisted_local(
+        &self,
+        object: &KeyValue,
+        checkpoint: Option<&Checkpoint>,
+    ) -> Result<bool, HistoryError> {
         if checkpoint.is_some_and(|checkpoint| StandbyRevision(object.create_revision) <= checkpoint.seen) {
             return Ok(false);
         }
@@ -405,7 +422,7 @@ impl<'a> History<'a> {
             is_written_by_link(StandbyRevision(object.create_revision)),
             is_written_by_link(StandbyRevision(object.mod_revision))
         );
-        match writes.context("the standby cannot be read")? {
+        match writes? {
             (Some(true), _) | (_, Some(true)) => Ok(false),
             (Some(false), Some(false)) if is_streaming => Ok(true),
             // Use the current ledger. Either the history is compacted, or a copy was running, and a copy treats an
@@ -415,7 +432,7 @@ impl<'a> History<'a> {
     }
 
     /// Compares a key's current value with `before`; `None` if it needs no repair.
-    pub async fn compare(&self, before: KeyValue) -> Result<Option<Damaged>> {
+    pub async fn compare(&self, before: KeyValue) -> Result<Option<Damaged>, HistoryError> {
         let now = get_current(self.standby, before.key.clone()).await?;
         if now.is_none() && get_current(self.standby, self.keys.waiting_entry(&before.key)).await?.is_some() {
             return Ok(None);
@@ -433,13 +450,13 @@ enum Past<T> {
     Unknown,
 }
 
-async fn read_past(standby: &Etcd, key: Bytes, revision: Revision) -> Result<Past<KeyValue>> {
+async fn read_past(standby: &Etcd, key: Bytes, revision: Revision) -> Result<Past<KeyValue>, HistoryError> {
     match standby.read(ReadRange::single(key, false, revision)).await {
         Err(Error::Compacted { .. }) => Ok(Past::Unknown),
-        page => Ok(Past::Read(page.context("the standby cannot be read")?.kvs.into_iter().next())),
+        page => Ok(Past::Read(page?.kvs.into_iter().next())),
     }
 }
 
-async fn get_current(standby: &Etcd, key: Bytes) -> Result<Option<KeyValue>> {
-    Ok(standby.get(&key).await.context("the standby cannot be read")?.0)
+async fn get_current(standby: &Etcd, key: Bytes) -> Result<Option<KeyValue>, HistoryError> {
+    Ok(standby.get(&key).await?.0)
 }

@@ -1,7 +1,7 @@
 //! Finds the first change of each key that is recorded as damaged. It reads earlier versions of these keys, because a
 //! watch would load the whole history in between.
 
-use anyhow::{Context, Result};
+use super::HistoryError;
 use bytes::Bytes;
 use etcd_sync_core::link::foreign::{Damage, DamageKind};
 use etcd_sync_core::revision::StandbyRevision;
@@ -36,7 +36,10 @@ enum FirstChange {
 
 impl<'a> History<'a> {
     /// Adds the recorded keys to a new tracker. After [`RecordedDamage::NeedsWatch`], the tracker must be discarded.
-    pub(super) async fn locate_recorded(&self, tracker: &mut ChangeTracker<'a>) -> Result<RecordedDamage> {
+    pub(super) async fn locate_recorded(
+        &self,
+        tracker: &mut ChangeTracker<'a>,
+    ) -> Result<RecordedDamage, HistoryError> {
         let keys: Vec<Bytes> = tracker.baseline().damaged.iter().cloned().collect();
         // Boxed, because the compiler cannot otherwise prove that the futures are `Send`.
         let lookups: Vec<_> = keys.iter().map(|key| self.find_first_change(key).boxed()).collect();
@@ -54,7 +57,7 @@ impl<'a> History<'a> {
         Ok(result)
     }
 
-    async fn find_first_change(&self, key: &Bytes) -> Result<FirstChange> {
+    async fn find_first_change(&self, key: &Bytes) -> Result<FirstChange, HistoryError> {
         let (entry, current) = tokio::try_join!(
             get_current(self.standby, self.keys.edited_entry(key)),
             get_current(self.standby, key.clone())
@@ -73,7 +76,12 @@ impl<'a> History<'a> {
     }
 
     /// Reads the versions of a key backwards from revision `at`, until one is the synchronizer's or the oldest.
-    async fn walk_back(&self, key: &Bytes, kind: DamageKind, mut at: StandbyRevision) -> Result<FirstChange> {
+    async fn walk_back(
+        &self,
+        key: &Bytes,
+        kind: DamageKind,
+        mut at: StandbyRevision,
+    ) -> Result<FirstChange, HistoryError> {
         let mut may_be_absent = matches!(kind, DamageKind::Deleted | DamageKind::Replaced);
         // The revision of the change that ended the state at `at`.
         let mut next_change: Option<StandbyRevision> = None;
@@ -113,7 +121,7 @@ impl<'a> History<'a> {
         Ok(first.filter(|_| !may_be_absent).map_or(FirstChange::NotFound, FirstChange::At))
     }
 
-    async fn is_link_write(&self, revision: StandbyRevision) -> Result<Option<bool>> {
-        is_link_write(self.standby, self.keys, revision).await.context("the standby cannot be read")
+    async fn is_link_write(&self, revision: StandbyRevision) -> Result<Option<bool>, HistoryError> {
+        Ok(is_link_write(self.standby, self.keys, revision).await?)
     }
 }

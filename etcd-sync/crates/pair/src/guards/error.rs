@@ -4,11 +4,15 @@ use common_etcd::Error;
 use etcd_sync_core::link::holds::Unencryptable;
 use etcd_sync_core::link::pods::PodList;
 
+use crate::cluster::space::NoSpace;
+
 /// The reason why the holds, the gate or the pods were not changed.
 #[derive(Debug, thiserror::Error)]
 pub enum GuardError {
     #[error(transparent)]
     Etcd(#[from] Error),
+    #[error(transparent)]
+    NoSpace(#[from] NoSpace),
     #[error(transparent)]
     Unencryptable(#[from] Unencryptable),
     #[error(

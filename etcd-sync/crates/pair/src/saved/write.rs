@@ -45,6 +45,8 @@ pub enum SaveError {
     NoSpace(#[from] NoSpace),
     #[error("the values that would be lost cannot be saved")]
     Write(#[from] WriteError),
+    #[error("an object in the place of a waiting one cannot be removed")]
+    Removal(#[source] WriteError),
     #[error("another client changed this cluster's role, so this command changed nothing")]
     RoleChanged,
 }

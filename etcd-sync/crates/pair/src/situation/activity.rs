@@ -10,7 +10,7 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_model::situation::DirectWrites;
 use tokio::time::timeout;
 
-use crate::cluster::changes::{changes_in_ranges, is_compacted};
+use crate::cluster::changes::{ChangesError, changes_in_ranges};
 use crate::cluster::headroom::find_compact_revision;
 use crate::cluster::history_size::{self, FEW_REVISIONS};
 use crate::pair::Pair;
@@ -81,16 +81,12 @@ async fn count_after(etcd: &Etcd, scope: &Scope, ranges: &[KeyRange], wanted: Re
         });
         match counted.await {
             Ok(()) => return Some((changes, from)),
-            Err(error) if !is_compacted(&error) => return None,
-            Err(error) => {
-                from = match error.downcast_ref() {
-                    Some(WatchError::Compacted { compact_revision, .. }) => compact_revision - 1,
-                    _ => {
-                        let head = etcd.identity().await.ok()?.revision;
-                        find_compact_revision(etcd, scope.covering_range().start, from, head).await?
-                    }
-                }
+            Err(ChangesError::Watch(WatchError::Compacted { compact_revision, .. })) => from = compact_revision - 1,
+            Err(error) if error.is_compacted() => {
+                let head = etcd.identity().await.ok()?.revision;
+                from = find_compact_revision(etcd, scope.covering_range().start, from, head).await?;
             }
+            Err(_) => return None,
         }
     }
 }

@@ -33,6 +33,8 @@ const KEYS_PAGE: i64 = 2_000;
 pub enum LogError {
     #[error("rewind is not possible ({0})")]
     Unavailable(Box<Reach>),
+    #[error("the role, the leader or the log has changed")]
+    Changed,
     #[error(transparent)]
     Damaged(#[from] Damaged),
     #[error(transparent)]

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use anyhow::Result;
 use bytes::Bytes;
 use common_etcd::Etcd;
 use common_kms::Encryption;
@@ -78,11 +77,10 @@ impl<'a> Waker<'a> {
         let Some(space) = &self.space else { return };
         match self.rewrite(keys, space).await {
             Ok(()) => {}
-            Err(error) if matches!(error.downcast_ref(), Some(GuardError::Fenced)) => self.space = None,
+            Err(GuardError::Fenced) => self.space = None,
             Err(error) => {
                 warn!(%error, "pods may start up to 17 minutes late. On a primary, `etcd-sync activate` tries again");
-                let is_transient =
-                    matches!(error.downcast_ref(), Some(GuardError::Etcd(error)) if error.is_transient());
+                let is_transient = matches!(&error, GuardError::Etcd(error) if error.is_transient());
                 if !is_transient {
                     self.space = None;
                 }
@@ -110,7 +108,7 @@ impl<'a> Waker<'a> {
     }
 
     /// Writes the controllers with these keys again.
-    async fn rewrite(&self, keys: Vec<Bytes>, space: &SpaceBudget<'_>) -> Result<()> {
+    async fn rewrite(&self, keys: Vec<Bytes>, space: &SpaceBudget<'_>) -> Result<(), GuardError> {
         let keyring = &self.encryption.keyring;
         let rewrite = |KeyValue { key, value, mod_revision, lease, .. }| {
             let edited = keyring.decrypt(&key, &value).ok().and_then(|plain| without_refusal(&plain));
@@ -118,7 +116,7 @@ impl<'a> Waker<'a> {
             Change::if_unchanged(mod_revision, Op::Put { key, value, lease })
         };
         for some in keys.chunks(WRITES_AT_ONCE) {
-            let workloads = get_existing(self.etcd, some.to_vec(), 0).await.map_err(GuardError::from)?;
+            let workloads = get_existing(self.etcd, some.to_vec(), 0).await?;
             space.admit(growth_by(&workloads)).await?;
             // Another client's write wakes the controller too.
             commit_each(self.etcd, self.fence, workloads.into_iter().map(rewrite).collect()).await?;
