@@ -64,9 +64,9 @@ screen() {
   sed 's/\x1b\[[0-9;]*[a-zA-Z]//g; s/\r//g' "$LAB/screen"
 }
 
-# Selects the indented commands that start with one of these programs. Fails if there is none.
+# Selects the indented commands that start with one of these programs, and their further lines. Fails if there is none.
 printed_commands() {
-  grep -E "^ +($1) "
+  awk -v start="^ +($1) " 'continues || $0 ~ start { print; found = 1; continues = /(&&|[|])$/ } END { exit !found }'
 }
 
 await_replication() {
