@@ -104,27 +104,6 @@ impl From<CommandOutcome> for Ending {
 
 impl From<Error> for Ending {
     fn from(error: Error) -> Ending {
-        match error.downcast() {
-            Ok(WithReport { report, error }) => Ending { report: Some(report), result: Err(error) },
-            Err(error) => Ending { report: None, result: Err(error) },
-        }
-    }
-}
-
-/// Adds a report to the error that ends a command. Nothing may wrap the result, or the reporter misses a refusal.
-pub fn with_report(error: Error, report: impl CommandReport + Send + Sync + 'static) -> Error {
-    Error::new(WithReport { report: Box::new(report), error })
-}
-
-#[derive(thiserror::Error)]
-#[error("{error:#}")]
-struct WithReport {
-    report: Box<dyn CommandReport + Send + Sync>,
-    error: Error,
-}
-
-impl fmt::Debug for WithReport {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.error.fmt(f)
+        Ending { report: None, result: Err(error) }
     }
 }

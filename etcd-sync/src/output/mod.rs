@@ -20,6 +20,6 @@ pub mod text;
 
 pub use confirm::{Confirmation, PARTLY_DONE, Question, Unconfirmed, confirm};
 pub use decision::{Answer, Answers, Decision, Next, Stop};
-pub use ending::{CommandOutcome, CommandReport, Ending, SetOnFailure, to_json, with_report};
+pub use ending::{CommandOutcome, CommandReport, Ending, SetOnFailure, to_json};
 pub use refusal::{OnRefusal, Refused, is_refusal, refuse};
 pub use reporter::{Reporter, announce_values_on_stdout, instruct, palette, print, remark, show, show_paragraph};
