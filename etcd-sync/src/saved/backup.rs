@@ -263,7 +263,7 @@ impl Backup {
     async fn save_in_etcd(&self, pair: &Pair, role: &Compare, values: &[(&KeyValue, Reason)]) -> Result<()> {
         match save_for_run(pair, role, &run_name(&self.path.to_string_lossy()), values).await {
             Err(SaveError::NoSpace(_)) => refuse(BackupRefusal::NoRoom(self.flag())),
-            saved => Ok(saved?.ensure_done()?),
+            saved => Ok(saved?),
         }
     }
 

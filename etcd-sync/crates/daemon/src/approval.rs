@@ -14,8 +14,7 @@ use etcd_sync_model::recovery::losses::{Loss, Replaced};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::compare::losses::LossScan;
 use etcd_sync_pair::record::snapshot::read_snapshot;
-use etcd_sync_pair::saved::write::SaveError;
-use etcd_sync_pair::saved::write::{SaveOutcome, save_in_etcd};
+use etcd_sync_pair::saved::write::{SaveError, save_in_etcd};
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 
 use super::Daemon;
@@ -66,11 +65,7 @@ impl Daemon {
             None => Vec::new(),
         };
         if !values.is_empty() {
-            let save_outcome =
-                save_in_etcd(&self.pair(), &is_standby(&self.keys), &values.iter().collect::<Vec<_>>()).await?;
-            if save_outcome != SaveOutcome::Done {
-                return Err(NotApproved::Unsaved);
-            }
+            save_in_etcd(&self.pair(), &is_standby(&self.keys), &values.iter().collect::<Vec<_>>()).await?;
         }
         let earlier = record.approval.known();
         let grant =

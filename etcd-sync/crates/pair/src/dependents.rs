@@ -78,7 +78,7 @@ impl Dependents<'_> {
             return Ok(());
         }
         let values = Vec::from_iter(dependents.iter().map(|kv| (kv, Reason::Dependent)));
-        save_for_run(self.pair, role, run, &values).await?.ensure_done()?;
+        save_for_run(self.pair, role, run, &values).await?;
         info!(values = values.len(), "saved the objects that the garbage collector will delete with their owners");
         Ok(())
     }

@@ -19,7 +19,7 @@ use etcd_sync_pair::cluster::space::{SpaceEstimate, growth_by};
 use etcd_sync_pair::dependents::{Dependents, Removal};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::waiting::waiting;
-use etcd_sync_pair::saved::write::{SaveOutcome, exceeds_limits, save_for_run, space_for_saving};
+use etcd_sync_pair::saved::write::{SaveError, exceeds_limits, save_for_run, space_for_saving};
 use futures_util::TryStreamExt;
 
 use super::plan::{ChangeKind, ChangedKey, UndoRefusal, classify_key};
@@ -123,10 +123,10 @@ impl HistorySincePromotion<'_> {
         let replaced = Vec::from_iter(values.iter().map(|(kv, reason)| (kv, *reason)));
         let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
         let run = format!("undo-{}-{}", self.config.link, now.replace([':', '-'], ""));
-        match save_for_run(self.pair, &is_primary(&self.pair.keys), &run, &replaced).await? {
-            SaveOutcome::Done => Ok(replaced.len()),
-            SaveOutcome::TooMany => refuse(UndoRefusal::TooMany(count(replaced.len() as u64, "key"))),
-            SaveOutcome::RoleChanged => refuse(UndoRefusal::Changed),
+        match save_for_run(self.pair, &is_primary(&self.pair.keys), &run, &replaced).await {
+            Ok(()) => Ok(replaced.len()),
+            Err(SaveError::RoleChanged) => refuse(UndoRefusal::Changed),
+            Err(error) => Err(error.into()),
         }
     }
 }

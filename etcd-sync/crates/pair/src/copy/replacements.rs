@@ -183,7 +183,7 @@ impl Replacements {
             for some in keys.chunks(VALUES_AT_ONCE) {
                 let values = get_existing(&pair.standby, some.to_vec(), 0).await?;
                 let values = Vec::from_iter(values.iter().map(|kv| (kv, reason)));
-                save_all(pair, role, SYNCHRONIZER, &values).await?.ensure_done()?;
+                save_all(pair, role, SYNCHRONIZER, &values).await?;
             }
         }
         if own.len() + self.dependents.len() > 0 {

@@ -26,15 +26,6 @@ pub const SYNCHRONIZER: &str = "synchronizer";
 /// The values between two checks of the space: as many as two full transactions have.
 const ADMITTED_AT_ONCE: usize = 256;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SaveOutcome {
-    Done,
-    /// The values exceed the limits, or one of the synchronizer would overwrite an earlier saved value.
-    TooMany,
-    /// The cluster's role has changed.
-    RoleChanged,
-}
-
 #[derive(Debug, thiserror::Error)]
 pub enum SaveError {
     #[error("the saved values cannot be read")]
@@ -49,13 +40,8 @@ pub enum SaveError {
     Removal(#[source] WriteError),
     #[error("another client changed this cluster's role, so this command changed nothing")]
     RoleChanged,
-}
-
-impl SaveOutcome {
-    /// Fails unless the values of a run are saved.
-    pub fn ensure_done(self) -> Result<(), SaveError> {
-        if self == SaveOutcome::Done { Ok(()) } else { Err(SaveError::RoleChanged) }
-    }
+    #[error("the values exceed the limits, or would overwrite a saved value")]
+    TooMany,
 }
 
 /// Saves the values of one run of a command, which limits their size. The writes are conditional on `role`.
@@ -64,7 +50,7 @@ pub async fn save_for_run(
     role: &Compare,
     run: &str,
     values: &[(&KeyValue, Reason)],
-) -> Result<SaveOutcome, SaveError> {
+) -> Result<(), SaveError> {
     // A client can write a key several times during a run. Take the newest value.
     let mut newest: BTreeMap<&[u8], _> = values.iter().map(|value| (&value.0.key[..], *value)).collect();
     // An interrupted attempt may have saved the same values.
@@ -82,12 +68,7 @@ pub async fn save_for_run(
 }
 
 /// Like [`save_for_run`], for different keys, and without reading the values that are saved already.
-pub async fn save_all(
-    pair: &Pair,
-    role: &Compare,
-    run: &str,
-    values: &[(&KeyValue, Reason)],
-) -> Result<SaveOutcome, SaveError> {
+pub async fn save_all(pair: &Pair, role: &Compare, run: &str, values: &[(&KeyValue, Reason)]) -> Result<(), SaveError> {
     let put = |&(kv, reason): &(&KeyValue, Reason)| {
         let key = pair.keys.saved_run_entry(&Origin { run: run.to_owned(), reason }, &kv.key);
         Op::Put { key, value: kv.value.clone(), lease: 0 }
@@ -97,11 +78,9 @@ pub async fn save_all(
     space.check(growth_of(&puts)).await?;
     for some in puts.chunks(ADMITTED_AT_ONCE) {
         space.admit(growth_of(some)).await?;
-        if write(&pair.standby, role, some).await? == SaveOutcome::RoleChanged {
-            return Ok(SaveOutcome::RoleChanged);
-        }
+        write(&pair.standby, role, some).await?;
     }
-    Ok(SaveOutcome::Done)
+    Ok(())
 }
 
 /// The budget of saved values. It keeps the synchronizer's reserve, if that is recorded.
@@ -116,18 +95,16 @@ fn growth_of(puts: &[Op]) -> u64 {
 }
 
 /// Saves values for the synchronizer, which keeps one for each key. The writes are conditional on `role`.
-pub async fn save_in_etcd(pair: &Pair, role: &Compare, values: &[&KeyValue]) -> Result<SaveOutcome, SaveError> {
+pub async fn save_in_etcd(pair: &Pair, role: &Compare, values: &[&KeyValue]) -> Result<(), SaveError> {
     // Only one value per key can be saved. Take the newest, and never overwrite a different saved value.
     let newest: BTreeMap<&[u8], &KeyValue> = values.iter().map(|kv| (&kv.key[..], *kv)).collect();
     let values: Vec<&KeyValue> = newest.into_values().collect();
     let (mut before, data) =
         tokio::try_join!(saved_values(&pair.standby, &pair.keys), saved_data_keys(&pair.standby, &pair.keys))?;
     before.retain(|old| data.contains(&old.key));
-    if before.iter().any(|old| values.iter().any(|kv| kv.key == old.key && kv.value != old.value)) {
-        return Ok(SaveOutcome::TooMany);
-    }
-    if exceeds_limits(values.iter().copied()) {
-        return Ok(SaveOutcome::TooMany);
+    let overwrites = before.iter().any(|old| values.iter().any(|kv| kv.key == old.key && kv.value != old.value));
+    if overwrites || exceeds_limits(values.iter().copied()) {
+        return Err(SaveError::TooMany);
     }
     let put = |kv: &&KeyValue| Op::Put { key: pair.keys.saved_entry(&kv.key), value: kv.value.clone(), lease: 0 };
     write(&pair.standby, role, &values.iter().map(put).collect::<Vec<_>>()).await
@@ -138,9 +115,8 @@ pub fn exceeds_limits<'a>(values: impl ExactSizeIterator<Item = &'a KeyValue>) -
     values.len() as u64 > SAVED_KEYS_MAX || values.map(|kv| kv.value.len() as u64).sum::<u64>() > SAVED_BYTES_MAX
 }
 
-async fn write(etcd: &Etcd, role: &Compare, puts: &[Op]) -> Result<SaveOutcome, SaveError> {
-    let applied = apply_all(etcd, std::slice::from_ref(role), puts).await?;
-    Ok(if applied.is_some() { SaveOutcome::Done } else { SaveOutcome::RoleChanged })
+async fn write(etcd: &Etcd, role: &Compare, puts: &[Op]) -> Result<(), SaveError> {
+    apply_all(etcd, std::slice::from_ref(role), puts).await?.map(drop).ok_or(SaveError::RoleChanged)
 }
 
 /// A cache of the sizes of the standby's saved values, so that each is read only once.
