@@ -18,6 +18,7 @@ run_k3s_story() {
   step "Switch over" switch_over site-a site-b
   step "Rejoin" rejoin site-a site-b
   step "Cut the power, and fail over" fail_over_to site-a site-b
+  step "Rejoin the failed cluster" rejoin_after_failover site-b site-a
   check_writers site-a site-b site-a
 }
 

@@ -25,7 +25,7 @@ run_kubeadm_story() {
   step "Switch back" switch_over site-b site-a
   step "Rejoin" rejoin site-b site-a
   step "Cut the power, and fail over" fail_over
-  step "Rejoin the failed cluster" rejoin_after_failover
+  step "Rejoin the failed cluster" rejoin_after_failover site-a site-b
   check_writers site-a site-b site-a site-b
   step "Uninstall" uninstall
   echo "The application served $(<"$LAB/recovery-seconds") s after the failover command, including $INJECTOR_SECONDS s for the injector."
@@ -170,15 +170,20 @@ fail_over() {
 }
 
 # The node starts without access to the storage, as docs/way-back.md demands.
+# Usage: rejoin_after_failover OLD_PRIMARY NEW_PRIMARY
 rejoin_after_failover() {
-  power_on site-a
-  await on site-a kubectl get --raw /readyz
-  manual_block docs/way-back.md "mkdir -p /etc/kubernetes/stopped" | run_on site-a
-  await must_fail on site-a pgrep -x kube-apiserver
-  rejoin site-a site-b
+  power_on "$1"
+  await on "$1" kubectl get --raw /readyz
+  if is_k3s "$1"; then
+    screen | sed -n '/LEFT TO YOU/,$p' | printed_commands mkdir | run_on "$1"
+  else
+    manual_block docs/way-back.md "mkdir -p /etc/kubernetes/stopped" | run_on "$1"
+    await must_fail on "$1" pgrep -x kube-apiserver
+  fi
+  rejoin "$1" "$2"
   # The Pod is gone from etcd, so only its process shows whether the kubelet has ended it.
-  await must_fail on site-a pgrep -f /data/writers
-  connect_storage site-a
+  await must_fail on "$1" pgrep -f /data/writers
+  connect_storage "$1"
 }
 
 # Removes the primary's installation by the manual. Then follows the platform's failover: with a dead primary, uninstalling promotes.
