@@ -1,7 +1,5 @@
 //! The result of a command.
 
-use std::fmt;
-use std::process::ExitCode;
 
 use anyhow::{Error, Result};
 use common_runtime::EXIT_FAILURE;
