@@ -1,5 +1,5 @@
 # The paths, own keys and commands of each Kubernetes distribution. The chart reads this file, and the programs embed it.
-# The entries are model-labelled from their sources. Those of k3s and RKE2 were not run against real servers.
+# The entries are model-labelled from their sources. Those of RKE2 were not run against real servers.
 # etcd-sync/crates/core/src/distribution.rs describes the fields.
 
 # https://kubernetes.io/docs/reference/setup-tools/kubeadm/implementation-details/
