@@ -1,6 +1,6 @@
 //! Compares both clusters key by key, to find the values that the old one would lose.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
@@ -31,6 +31,9 @@ use super::plan::{
 /// Keys read from the new primary at once, without values.
 const KEYS_PAGE: i64 = 5_000;
 
+/// Waiting values read at once.
+const VALUES_PAGE: i64 = 100;
+
 /// The input for classifying keys.
 struct Classifier<'a> {
     /// The scope as configured, and as the copy will apply it.
@@ -43,6 +46,8 @@ struct Classifier<'a> {
     /// Each cluster's own keys from the time it was the standby. The old cluster keeps them only in a discard.
     old_local: LocalKeys,
     new_local: LocalKeys,
+    /// The objects that waited in the new cluster at its promotion. It had them then, although they were not live.
+    waited: HashMap<Bytes, KeyValue>,
     /// Superseded values are dropped, because etcd would keep offering them. A file gets every value.
     drops_superseded: bool,
 }
@@ -106,7 +111,7 @@ impl Rejoin<'_> {
             }));
             self.prove_superseded(&mut page, divergence, replicated.as_ref()).await?;
             if !self.terms.is_discard() {
-                self.find_origins(&mut page, divergence).await?;
+                self.find_origins(&mut page, &classifier).await?;
             }
             page.iter().for_each(|one| add_removal(one, &mut removal));
             page.iter().try_for_each(&mut count)
@@ -164,7 +169,25 @@ impl Rejoin<'_> {
             new_kinds,
             old_local,
             new_local,
+            waited: if self.terms.is_discard() { HashMap::new() } else { self.read_waited(divergence).await? },
         })
+    }
+
+    /// Reads the new primary's waiting objects at the revision of its promotion. Finds none if that revision is gone.
+    async fn read_waited(&self, divergence: Divergence) -> Result<HashMap<Bytes, KeyValue>> {
+        let prefix = &self.pair.keys.waiting_prefix;
+        let range = KeyRange::prefix(prefix);
+        let request = ReadRange { range, limit: VALUES_PAGE, keys_only: false, revision: divergence.promoted.get() };
+        let mut pages = self.pair.primary.pages(request);
+        let mut waited = HashMap::new();
+        loop {
+            match pages.next().await {
+                Ok(Some(page)) => waited.extend(page.kvs.into_iter().map(|kv| (kv.key.slice(prefix.len()..), kv))),
+                Ok(None) => return Ok(waited),
+                Err(Error::Compacted { .. } | Error::FutureRevision { .. }) => return Ok(HashMap::new()),
+                Err(error) => return Err(error.into()),
+            }
+        }
     }
 
     /// Reads both clusters in lockstep at their latest revisions. The old primary is the lead side of each chunk.
@@ -180,7 +203,8 @@ impl Rejoin<'_> {
     }
 
     /// Determines why only the old primary has a key, by reading the new primary at the revision of its promotion.
-    async fn find_origins(&self, page: &mut [ClassifiedKey], divergence: Divergence) -> Result<()> {
+    async fn find_origins(&self, page: &mut [ClassifiedKey], classifier: &Classifier<'_>) -> Result<()> {
+        let Classifier { divergence, waited, .. } = classifier;
         let only_old = page.iter_mut().filter(|one| one.class == KeyClass::OnlyOld);
         let mut origins = BTreeMap::from_iter(only_old.map(|one| (&one.key, &mut one.origin)));
         let Some((first, last)) = origins.keys().next().zip(origins.keys().next_back()) else { return Ok(()) };
@@ -199,7 +223,8 @@ impl Rejoin<'_> {
             }
         }
         for (key, origin) in &mut origins {
-            **origin = if found.contains(key) { Origin::DeletedThere } else { Origin::Missed };
+            **origin =
+                if found.contains(key) || waited.contains_key(*key) { Origin::DeletedThere } else { Origin::Missed };
         }
         Ok(())
     }
@@ -219,6 +244,10 @@ impl Classifier<'_> {
     }
 
     fn classify(&self, old: Option<KeyValue>, new: Option<KeyValue>) -> ClassifiedKey {
+        let new = new.map(|live| {
+            let waited = self.waited.get(&live.key);
+            self.divergence.before_activation(live, waited)
+        });
         let filtered = |kv: &Option<KeyValue>, kinds: &Kinds| {
             kv.as_ref().is_some_and(|kv| content::is_filtered(self.configured, kinds, self.keyring, kv))
         };

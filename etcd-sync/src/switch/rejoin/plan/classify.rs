@@ -28,6 +28,16 @@ impl Divergence {
         StandbyRevision(kv.mod_revision) > self.revision
             || (self.offset > 0 && StandbyRevision(kv.mod_revision) == self.revision)
     }
+
+    /// Gives the new primary's `live` value the revisions of the entry in which it `waited` at the promotion. The
+    /// activation wrote it later, but that is no change.
+    pub fn before_activation(&self, live: KeyValue, waited: Option<&KeyValue>) -> KeyValue {
+        let Some(waited) = waited.filter(|_| PrimaryRevision(live.create_revision) > self.promoted) else {
+            return live;
+        };
+        let mod_revision = if live.value == waited.value { waited.mod_revision } else { live.mod_revision };
+        KeyValue { create_revision: waited.create_revision, mod_revision, ..live }
+    }
 }
 
 /// One key of a comparison.

@@ -271,6 +271,25 @@ fn keys_are_classified_by_value_and_revision() {
 }
 
 #[test]
+fn activation_is_no_write_of_the_new_primary() {
+    let class = |old: Option<KeyValue>, live| {
+        let new = DIVERGENCE.before_activation(live, Some(&kv("a", 20, 30)));
+        let pair = KeyPair {
+            old: old.as_ref(),
+            new: Some(&new),
+            old_filtered: false,
+            new_filtered: false,
+            new_is_local: false,
+        };
+        classify_key(pair, &DIVERGENCE)
+    };
+    let changed = |both| KeyClass::Unreplicated { change: Change::Changed, replaced: true, both };
+    assert_eq!(class(None, kv("a", 52, 52)), KeyClass::DeletedHere);
+    assert_eq!(class(Some(kv("b", 5, 101)), kv("a", 52, 52)), changed(false));
+    assert_eq!(class(Some(kv("b", 5, 101)), kv("c", 52, 60)), changed(true));
+}
+
+#[test]
 fn values_filtered_on_the_new_primary_are_not_compared() {
     let old = kv("a", 5, 101);
     let new = kv("b", 5, 60);

@@ -260,6 +260,36 @@ async fn only_unreplicated_values_are_reported_and_saved() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn objects_that_waited_at_the_promotion_count_as_replicated() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    let volume = |name: &str| format!("/registry/persistentvolumes/{name}");
+    let value =
+        |name: &str| format!(r#"{{"apiVersion":"v1","kind":"PersistentVolume","metadata":{{"name":"{name}"}}}}"#);
+    fill(&link, 5).await?;
+    for name in ["gone", "deleted"] {
+        link.primary.put(volume(name), value(name)).await?;
+    }
+    let daemon = link.daemon(&["--checkpoint-interval=100ms"])?;
+    daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    daemon.terminate(WAIT_TIMEOUT).await?;
+    let link = promote_and_reverse(link).await?;
+    for name in ["gone", "deleted"] {
+        let entry = link.keys.waiting_entry(volume(name).as_bytes());
+        ensure!(link.primary.get(&entry).await?.is_some(), "{name} does not wait");
+        link.primary.put(volume(name), value(name)).await?;
+        link.primary.delete(&entry).await?;
+    }
+    link.primary.delete(volume("gone")).await?;
+    link.standby.delete(volume("deleted")).await?;
+
+    let planned = json_of(&rejoin(&link, &["--dry-run", "-o=json"]).await?)?;
+    assert_eq!(names(&planned["plan"]["onlyHere"]), [(volume("gone"), "deleted-there".to_owned())], "{planned:#}");
+    assert_eq!(names(&planned["plan"]["deletedHere"]), [(volume("deleted"), String::new())], "{planned:#}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_embedded_synchronizer_logs_only_warnings_unless_a_level_is_set() -> Result<()> {
     for (level, is_logged) in [(None, false), (Some("--log-level=info"), true)] {
         let link = start_failed_over_link(5).await?;
