@@ -175,16 +175,14 @@ pub fn printable(key: &[u8]) -> String {
     text
 }
 
-/// Whether a reader can see the character. Control and format characters, and all spaces but the usual one, could make
-/// one key look like another.
+/// Whether a reader can see the character. Control and format characters, combining accents, and all spaces but the usual
+/// one could make one key look like another.
 fn is_visible(character: char) -> bool {
     match character {
         '\0'..='\x7f' => !character.is_ascii_control(),
-        // Fillers and variation selectors, which Unicode counts as letters and marks.
-        '\u{34f}' | '\u{115f}' | '\u{1160}' | '\u{3164}' | '\u{ffa0}' => false,
-        '\u{fe00}'..='\u{fe0f}' | '\u{e0100}'..='\u{e01ef}' => false,
-        // After a letter, `escape_debug` keeps combining marks too.
-        _ => format!("a{character}").escape_debug().count() == 2,
+        // The Indic scripts, Thai and Tibetan need their combining marks, and have no invisible characters.
+        '\u{900}'..='\u{fff}' => true,
+        _ => character.escape_debug().len() == 1,
     }
 }
 

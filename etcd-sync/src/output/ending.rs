@@ -1,6 +1,5 @@
 //! The result of a command.
 
-
 use anyhow::{Error, Result};
 use common_runtime::EXIT_FAILURE;
 use serde::Serialize;
