@@ -12,9 +12,7 @@ mod sources;
 pub mod text;
 pub mod verdict;
 
-pub use self::before_switch::{
-    CopyReport, Readiness, ReadinessJson, before_copy, before_switch, check_copy, without_primary,
-};
+pub use self::before_switch::{CopyReport, Readiness, before_copy, before_switch, check_copy, without_primary};
 pub use self::options::{Monitor, ReadinessConfig, SwitchOptions, default_dns_from};
 pub use self::sources::comparison::{compare_values, fetch_last_comparison};
 pub use self::sources::connections::responding_server;

@@ -4,7 +4,7 @@ use common_text::style::{Palette, Tone};
 use common_text::wrap;
 use etcd_sync_model::findings::{Finding, Level};
 use etcd_sync_model::journal::Command;
-use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::liveness::evidence::Alive;
 use super::text::findings_text;
@@ -47,13 +47,13 @@ impl Outage {
         text + "Full report: `etcd-sync preflight --for failover`\n"
     }
 
-    pub fn json(&self, alive: Option<&Alive>) -> OutageJson<'_> {
-        OutageJson {
-            verdict: Verdict::of(&self.findings, &[]).name(),
-            primary_error: &self.error,
-            primary_may_be_up: alive.is_some(),
-            findings: &self.findings,
-        }
+    pub fn json(&self, alive: Option<&Alive>) -> Value {
+        json!({
+            "verdict": Verdict::of(&self.findings, &[]).name(),
+            "primaryError": self.error,
+            "primaryMayBeUp": alive.is_some(),
+            "findings": self.findings,
+        })
     }
 
     /// Lists the warnings and failures with their remedies, and names the checks that passed.
@@ -69,14 +69,4 @@ impl Outage {
         }
         text
     }
-}
-
-/// An [`Outage`] in a JSON document.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct OutageJson<'a> {
-    verdict: &'a str,
-    primary_error: &'a str,
-    primary_may_be_up: bool,
-    findings: &'a [Finding],
 }

@@ -58,7 +58,7 @@ use super::sources::comparison::ComparisonOutcome;
 use super::sources::connections::{CertificateFact, Inspection, inspect_all};
 use super::sources::etcds::{Etcds, PrimaryFact, StandbyFact};
 
-pub use self::readiness::{Readiness, ReadinessJson};
+pub use self::readiness::Readiness;
 
 /// All checks. Those with the same name are reported together, in this order.
 const CHECKS: &[(Check, Stage)] = &[

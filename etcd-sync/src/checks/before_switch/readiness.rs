@@ -5,16 +5,15 @@ use std::time::Duration;
 use common_text::UnixMs;
 use etcd_sync_core::link::site_names::SiteNames;
 use etcd_sync_core::link::state::Checkpoint;
-use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::compare::check::CheckReport;
-use etcd_sync_model::findings::comparison::{Compared, Comparison, LastComparison};
+use etcd_sync_model::findings::comparison::Compared;
 use etcd_sync_model::findings::filtered::FilteredFact;
-use etcd_sync_model::findings::{Finding, Level, worst};
+use etcd_sync_model::findings::{Finding, worst};
 use etcd_sync_model::journal::{Run, VolumePods};
 use etcd_sync_model::read_error::ReadError;
 use etcd_sync_pair::compare::exact::Baseline;
 use etcd_sync_pair::compare::follow::FollowError;
-use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::SwitchObservation;
 use super::lag::LagFact;
@@ -102,79 +101,35 @@ impl Readiness {
         run.without_kubernetes = self.facts.is_plain;
     }
 
-    pub fn json(&self) -> ReadinessJson<'_> {
+    pub fn json(&self) -> Value {
         let facts = &self.facts;
         let millis = |time: Duration| time.as_millis() as u64;
-        let (comparison, now) = match &facts.compared {
-            Compared::Now(comparison) => (Some(comparison), true),
-            Compared::Failed { last: LastComparison::Available(comparison), .. } => (Some(comparison), false),
-            Compared::Failed { .. } => (None, false),
-        };
-        ReadinessJson {
-            verdict: worst(&self.findings),
-            link: &facts.link,
-            at_ms: facts.now_ms,
-            comparison_took_ms: self.report.as_ref().map(|report| report.at.took_ms),
-            findings: &self.findings,
-            comparison: comparison.map(|comparison| comparison_json(comparison, now)),
-            lag: facts.lag.map(|lag| LagJson {
-                revisions: lag.revisions,
-                reached_ms: lag.caught_up_in.map(millis),
-                waited_ms: millis(lag.waited),
-            }),
-            primary_revision: facts.primary.as_ref().ok().map(|primary| primary.revision),
-            checkpoint_revision: facts.checkpoint().map(|checkpoint| checkpoint.revision),
-        }
+        let comparison = facts.compared.newest().map(|comparison| {
+            json!({
+                "now": matches!(facts.compared, Compared::Now(_)),
+                "endedMs": comparison.ended_ms,
+                "primaryRevision": comparison.revision,
+                "keysCompared": comparison.keys,
+                "missed": comparison.missed,
+                "surplus": comparison.surplus,
+                "unproved": comparison.unproved,
+                "localMissedKeys": comparison.missed_keys,
+                "localSurplusKeys": comparison.surplus_keys,
+            })
+        });
+        let lag = facts.lag.map(|LagFact { revisions, caught_up_in, waited }| {
+            json!({"revisions": revisions, "reachedMs": caught_up_in.map(millis), "waitedMs": millis(waited)})
+        });
+        json!({
+            "verdict": worst(&self.findings),
+            "link": facts.link,
+            "atMs": facts.now_ms,
+            "comparisonTookMs": self.report.as_ref().map(|report| report.at.took_ms),
+            "findings": self.findings,
+            "comparison": comparison,
+            "lag": lag,
+            "primaryRevision": facts.primary.as_ref().ok().map(|primary| primary.revision),
+            "checkpointRevision": facts.checkpoint().map(|checkpoint| checkpoint.revision),
+        })
     }
-}
-
-fn comparison_json(comparison: &Comparison, now: bool) -> ComparisonJson<'_> {
-    ComparisonJson {
-        now,
-        ended_ms: comparison.ended_ms,
-        primary_revision: comparison.revision,
-        keys_compared: comparison.keys,
-        missed: comparison.missed,
-        surplus: comparison.surplus,
-        unproved: comparison.unproved,
-        local_missed_keys: &comparison.missed_keys,
-        local_surplus_keys: &comparison.surplus_keys,
-    }
-}
-
-/// The result of the checks in a JSON document.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ReadinessJson<'a> {
-    verdict: Level,
-    link: &'a str,
-    at_ms: UnixMs,
-    comparison_took_ms: Option<u64>,
-    findings: &'a [Finding],
-    comparison: Option<ComparisonJson<'a>>,
-    lag: Option<LagJson>,
-    primary_revision: Option<PrimaryRevision>,
-    checkpoint_revision: Option<PrimaryRevision>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct LagJson {
-    revisions: u64,
-    reached_ms: Option<u64>,
-    waited_ms: u64,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ComparisonJson<'a> {
-    now: bool,
-    ended_ms: Option<UnixMs>,
-    primary_revision: PrimaryRevision,
-    keys_compared: u64,
-    missed: u64,
-    surplus: u64,
-    unproved: u64,
-    local_missed_keys: &'a [String],
-    local_surplus_keys: &'a [String],
 }

@@ -26,7 +26,7 @@ use self::plan::{
     ConfigRefusal, ConfigReport, FileStatus, Files, Object, Omitted, Settings, environment, sources, yaml,
 };
 use crate::output::private_file::replace;
-use crate::output::{self, CommandOutcome, Ending, refuse, to_json};
+use crate::output::{self, CommandOutcome, Ending, refuse};
 
 /// The name of the console's Deployment and ConfigMap.
 const CONSOLE: &str = "etcd-sync-console";
@@ -57,7 +57,7 @@ impl output::CommandReport for ConfigReport {
     }
 
     fn json(&self) -> Value {
-        to_json(ConfigReport::json(self))
+        ConfigReport::json(self)
     }
 }
 

@@ -27,7 +27,7 @@ use self::pods::pods;
 use self::report::{Drill, Part, PartName};
 use self::restart::restart;
 use self::trial::part;
-use crate::output::{CommandOutcome, CommandReport, Ending, palette, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, palette};
 use crate::switch::preflight::run_preflight;
 use crate::switch::{Context as SwitchContext, steps};
 
@@ -84,7 +84,7 @@ impl CommandReport for Drill {
     }
 
     fn json(&self) -> serde_json::Value {
-        to_json(Drill::json(self))
+        Drill::json(self)
     }
 }
 
@@ -93,7 +93,7 @@ fn write_files(drill: &Drill, options: &DrillConfig) -> Result<()> {
         write(file, &drill.markdown())?;
     }
     if let Some(file) = &options.json {
-        write(file, &format!("{:#}\n", to_json(drill.json())))?;
+        write(file, &format!("{:#}\n", drill.json()))?;
     }
     Ok(())
 }

@@ -4,8 +4,8 @@ use anyhow::{Context, Result};
 use common_etcd::Etcd;
 use common_kms::Encryption;
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::content::{self, CRDS, Kinds};
+use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::cluster::workload_clusters;
 use etcd_sync_pair::pair::Pair;
 
@@ -42,13 +42,10 @@ impl CommandReport for Vec<Explanation> {
 /// Reads the kinds that the primary's CRDs define, to resolve owner references, and its workload clusters.
 async fn kinds(config: &Config, primary: &Etcd, encryption: &Encryption) -> Result<Kinds, common_etcd::Error> {
     let mut kinds = Kinds::with_platform(workload_clusters::read_cluster(primary, &config.scope, encryption).await?);
-    for range in config.scope.ranges_below(CRDS) {
-        let mut pages = primary.pages(ReadRange { range, limit: CRDS_PAGE, keys_only: false, revision: 0 });
-        while let Some(page) = pages.next().await? {
-            encryption.unwrap_keys(&page.kvs).await;
-            let plaintexts = page.kvs.iter().filter_map(|kv| encryption.keyring.decrypt(&kv.key, &kv.value).ok());
-            plaintexts.for_each(|plain| kinds.learn(&plain));
-        }
+    let mut pages = Scan::objects(primary, encryption, config.scope.ranges_below(CRDS), CRDS_PAGE);
+    while let Some(page) = pages.next().await? {
+        let plaintexts = page.kvs.iter().filter_map(|kv| encryption.keyring.decrypt(&kv.key, &kv.value).ok());
+        plaintexts.for_each(|plain| kinds.learn(&plain));
     }
     Ok(kinds)
 }

@@ -27,7 +27,7 @@ use self::flags::PlanArgs;
 use self::report::{FirstSync, PlanReport};
 use crate::checks::{CopyReport, before_copy};
 use crate::output::guards::controllers::Controllers;
-use crate::output::{CommandOutcome, CommandReport, Ending, link_status, palette, show, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, link_status, palette, show};
 
 /// Reads both clusters and reports the plan. Exits with code 1 if the preflight fails or replication would pause.
 pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
@@ -125,6 +125,6 @@ impl CommandReport for PlanReport {
     }
 
     fn json(&self) -> serde_json::Value {
-        to_json(report::json(self))
+        report::json(self)
     }
 }

@@ -10,18 +10,17 @@ use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::site_names::SiteNames;
 use etcd_sync_dns::Dns;
 use etcd_sync_model::findings::{Level, worst};
-use etcd_sync_model::situation::{self, AdviceReport, Situation, advise};
+use etcd_sync_model::situation::{AdviceReport, Situation, advise};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::situation::Observer;
-use serde::Serialize;
 use serde_json::Value;
 
 use self::flags::PreflightConfig;
 use crate::checks::liveness::evidence::{Alive, Liveness, Server};
 use crate::checks::liveness::position::await_final_position;
 use crate::checks::liveness::probe_primary;
-use crate::checks::outage::{Outage, OutageJson};
-use crate::checks::{Readiness, ReadinessJson, SwitchOptions, before_switch};
+use crate::checks::outage::Outage;
+use crate::checks::{Readiness, SwitchOptions, before_switch};
 use crate::output::findings::{open_rows, rows, summary};
 use crate::output::text::{paragraph, with_visible_verdict};
 use crate::output::{CommandOutcome, CommandReport, Ending, palette, refuse, to_json};
@@ -84,8 +83,12 @@ impl CommandReport for PreflightReport {
     }
 
     fn json(&self) -> Value {
-        let failover = self.outage.as_ref().map(|(outage, primary)| outage.json(primary.alive.as_ref()));
-        to_json(PreflightJson { readiness: self.readiness.json(), situation: &self.advice, failover })
+        let mut document = self.readiness.json();
+        document["situation"] = to_json(&self.advice);
+        if let Some((outage, primary)) = &self.outage {
+            document["failover"] = outage.json(primary.alive.as_ref());
+        }
+        document
     }
 }
 
@@ -128,14 +131,4 @@ async fn advice_unless_promoted(config: &Config) -> Result<AdviceReport> {
     } else {
         Ok(advice)
     }
-}
-
-/// The JSON document of `preflight`.
-#[derive(Serialize)]
-struct PreflightJson<'a> {
-    #[serde(flatten)]
-    readiness: ReadinessJson<'a>,
-    situation: &'a situation::AdviceReport,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    failover: Option<OutageJson<'a>>,
 }

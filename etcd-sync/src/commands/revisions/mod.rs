@@ -28,7 +28,7 @@ use self::plan::{
 use crate::checks::revisions::Revisions;
 use crate::flags::output::FileOrStdout;
 use crate::output::site::Site;
-use crate::output::{CommandOutcome, CommandReport, Ending, print, private_file, refuse, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, print, private_file, refuse};
 
 /// Reports both clusters' revisions. Exits with code 1 if the standby's is too low.
 pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
@@ -110,11 +110,7 @@ impl CommandReport for RevisionsReport {
     }
 
     fn json(&self) -> serde_json::Value {
-        let script = match &self.script {
-            Some(ScriptOutput::File(path)) => Some(path.as_str()),
-            _ => None,
-        };
-        to_json(self.revisions.json(&self.steps, self.is_announced, script))
+        self.revisions.json(&self.steps, self.is_announced, self.script.as_ref())
     }
 }
 

@@ -21,7 +21,7 @@ use super::change::{Operation, perform};
 use crate::checks::text::readiness_text;
 use crate::output::guards::pods;
 use crate::output::text::paragraph;
-use crate::output::{Answers, CommandOutcome, CommandReport, Decision, Ending, palette, to_json};
+use crate::output::{Answers, CommandOutcome, CommandReport, Decision, Ending, palette};
 use crate::switch::account::{add_preflight, link_state};
 use crate::switch::flags::SwitchoverFlags;
 use crate::switch::incremental::IncrementalComparison;
@@ -120,7 +120,7 @@ impl Switchover<'_> {
         let preflight = preflight?;
         let mut facts = SwitchoverFacts {
             findings: preflight.findings.clone(),
-            preflight: to_json(preflight.json()),
+            preflight: preflight.json(),
             accepts_values: decide::accepts_mismatched(&preflight.facts.compared, flags.accept_mismatched),
             stopped_links: preflight.facts.filtered.iter().flat_map(FilteredFact::stopped_links).collect(),
             ..SwitchoverFacts::default()

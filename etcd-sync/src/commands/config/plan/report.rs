@@ -1,16 +1,19 @@
 //! The report of `etcd-sync config`. It contains paths and flag names, but no values.
 
 use common_text::{date, wrap};
-use serde::Serialize;
+use etcd_sync_core::named_enum;
+use serde_json::{Value, json};
 
 use super::Omitted;
 use crate::output::text::paragraph;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FileStatus {
-    New,
-    Changed,
-    Unchanged,
+named_enum! {
+    /// The effect of the command on a file.
+    FileStatus::name {
+        New = "new",
+        Changed = "changed",
+        Unchanged = "unchanged",
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,16 +33,6 @@ pub struct ConfigReport {
     pub omitted: Vec<Omitted>,
     /// The earliest expiry of a certificate, in Unix seconds.
     pub expiry: Option<i64>,
-}
-
-impl FileStatus {
-    fn name(self) -> &'static str {
-        match self {
-            FileStatus::New => "new",
-            FileStatus::Changed => "changed",
-            FileStatus::Unchanged => "unchanged",
-        }
-    }
 }
 
 impl ConfigReport {
@@ -70,37 +63,17 @@ impl ConfigReport {
         text + &format!("\nNext: etcd-sync preflight --config {config}\n")
     }
 
-    pub fn json(&self) -> ReportJson<'_> {
-        let files = self.files.iter().map(|(path, status)| FileJson { path, state: status.name() });
-        ReportJson {
-            namespace: &self.namespace,
-            deployment: &self.deployment,
-            config: &self.config,
-            files: files.collect::<Vec<_>>(),
-            before: self.backup.as_deref(),
-            dropped: &self.dropped,
-            omitted: &self.omitted,
-            first_certificate_ends: self.expiry.map(date),
-        }
+    pub fn json(&self) -> Value {
+        let files = self.files.iter().map(|(path, status)| json!({"path": path, "state": status.name()}));
+        json!({
+            "namespace": self.namespace,
+            "deployment": self.deployment,
+            "config": self.config,
+            "files": Value::from_iter(files),
+            "before": self.backup,
+            "dropped": self.dropped,
+            "omitted": self.omitted,
+            "firstCertificateEnds": self.expiry.map(date),
+        })
     }
-}
-
-/// The JSON document of `config`.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ReportJson<'a> {
-    namespace: &'a str,
-    deployment: &'a str,
-    config: &'a str,
-    files: Vec<FileJson<'a>>,
-    before: Option<&'a str>,
-    dropped: &'a [String],
-    omitted: &'a [Omitted],
-    first_certificate_ends: Option<String>,
-}
-
-#[derive(Serialize)]
-struct FileJson<'a> {
-    path: &'a str,
-    state: &'a str,
 }

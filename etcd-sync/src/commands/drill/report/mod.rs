@@ -6,6 +6,7 @@ mod tests;
 mod text;
 
 use common_text::UnixMs;
+use etcd_sync_core::named_enum;
 use etcd_sync_model::findings::{Finding, Level};
 use serde::Serialize;
 
@@ -40,26 +41,27 @@ pub struct Part {
     pub applies: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum PartName {
-    Preflight,
-    /// Lists every synchronized kind through the standby's API server.
-    Kinds,
-    /// Starts trial pods for the workloads.
-    Pods,
-    /// Switches a test name in the same way as the domain.
-    DnsSwitch,
-    /// Verifies the test name at all name servers and resolvers.
-    DnsVerify,
-    /// Resolves the test name from inside the standby.
-    DnsInside,
-    /// Deletes the test name.
-    DnsRemove,
-    /// Finds the pods that a switch would restart.
-    Restart,
-    /// Reads the inputs of a failover.
-    Failover,
+named_enum! {
+    /// The parts of a drill, in their order.
+    PartName::name {
+        Preflight = "preflight",
+        /// Lists every synchronized kind through the standby's API server.
+        Kinds = "kinds",
+        /// Starts trial pods for the workloads.
+        Pods = "pods",
+        /// Switches a test name in the same way as the domain.
+        DnsSwitch = "dns-switch",
+        /// Verifies the test name at all name servers and resolvers.
+        DnsVerify = "dns-verify",
+        /// Resolves the test name from inside the standby.
+        DnsInside = "dns-inside",
+        /// Deletes the test name.
+        DnsRemove = "dns-remove",
+        /// Finds the pods that a switch would restart.
+        Restart = "restart",
+        /// Reads the inputs of a failover.
+        Failover = "failover",
+    }
 }
 
 /// One test within a part of a drill.
@@ -80,22 +82,6 @@ impl Part {
 
     pub fn not_applicable(name: PartName, why: impl Into<String>) -> Part {
         Part { applies: false, ..Part::skipped(name, why) }
-    }
-}
-
-impl PartName {
-    pub fn name(self) -> &'static str {
-        match self {
-            PartName::Preflight => "preflight",
-            PartName::Kinds => "kinds",
-            PartName::Pods => "pods",
-            PartName::DnsSwitch => "dns-switch",
-            PartName::DnsVerify => "dns-verify",
-            PartName::DnsInside => "dns-inside",
-            PartName::DnsRemove => "dns-remove",
-            PartName::Restart => "restart",
-            PartName::Failover => "failover",
-        }
     }
 }
 

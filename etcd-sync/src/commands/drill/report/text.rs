@@ -5,7 +5,7 @@ use std::time::Duration;
 use common_text::style::{Palette, Tone};
 use common_text::{count, first, moment, span, wrap};
 use etcd_sync_model::findings::Level;
-use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::{Drill, DrillResult, Part, Trial};
 use crate::output::text::{labelled, paragraph, with_visible_verdict};
@@ -95,15 +95,15 @@ impl Drill {
         text
     }
 
-    pub fn json(&self) -> DrillJson<'_> {
-        DrillJson {
-            verdict: self.verdict(),
-            ready: self.ready(),
-            parts_not_rehearsed: self.not_rehearsed(),
-            score: self.score(),
-            took_milliseconds: self.took_ms(),
-            drill: self,
-        }
+    pub fn json(&self) -> Value {
+        json!({
+            "verdict": self.verdict(),
+            "ready": self.ready(),
+            "partsNotRehearsed": self.not_rehearsed(),
+            "score": self.score(),
+            "tookMilliseconds": self.took_ms(),
+            "drill": self,
+        })
     }
 }
 
@@ -114,16 +114,4 @@ fn span_ms(ms: u64) -> String {
 /// Escapes text for a cell of a Markdown table.
 fn cell(text: &str) -> String {
     text.replace('|', "\\|").replace('\n', " ")
-}
-
-/// The JSON document of `drill`.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct DrillJson<'a> {
-    verdict: DrillResult,
-    ready: bool,
-    parts_not_rehearsed: usize,
-    score: u64,
-    took_milliseconds: u64,
-    drill: &'a Drill,
 }

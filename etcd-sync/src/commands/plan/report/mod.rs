@@ -13,11 +13,9 @@ use etcd_sync_core::link::pods::PodList;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::compare::conflicts::ConflictReport;
 use etcd_sync_model::compare::plan::{CopyPlan, KeyOutcome};
-use etcd_sync_model::compare::profiled::ProfileFindings;
 use etcd_sync_model::findings::{Finding, Level};
-use serde::Serialize;
+use serde_json::{Value, json};
 
-use self::overwrites::FirstSyncJson;
 use crate::output::guards::controllers::Controllers;
 use crate::output::guards::pods::ending_text;
 use crate::output::text::paragraph;
@@ -61,33 +59,33 @@ pub fn text(report: &PlanReport) -> String {
     text
 }
 
-pub fn json(report: &PlanReport) -> PlanJson<'_> {
-    let PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings, controllers, ending_pods, .. } =
-        report;
-    let rules = plan.rules(scope).map(|(rule, keys)| RuleJson { rule, keys });
-    let groups = plan.groups().map(|(outcome, reason, group)| GroupJson {
-        outcome,
-        reason,
-        count: group.count,
-        keys: &group.keys,
+pub fn json(report: &PlanReport) -> Value {
+    let PlanReport { plan, scope, conflicts, first_sync, .. } = report;
+    let rules = plan.rules(scope).map(|(rule, keys)| json!({"rule": rule, "keys": keys}));
+    let groups = plan.groups().map(|(outcome, reason, group)| {
+        json!({"outcome": outcome, "reason": reason, "count": group.count, "keys": group.keys})
     });
-    PlanJson {
-        paused: paused.as_ref().map(|paused| paused.split_whitespace().collect::<Vec<_>>().join(" ")),
-        phase: *phase,
-        preflight: findings,
-        creates: plan.count(KeyOutcome::Create),
-        overwrites: plan.count(KeyOutcome::Overwrite),
-        first_sync: first_sync.json(),
-        deletes: plan.count(KeyOutcome::Delete),
-        excluded_namespaces: scope.excluded_namespaces(),
-        rules: rules.collect::<Vec<_>>(),
-        groups: groups.collect::<Vec<_>>(),
-        conflicts: &conflicts.groups,
-        profiles: plan.profiled(),
-        not_looked_into: &conflicts.not_looked_into,
-        controllers,
-        ending_pods,
-    }
+    json!({
+        "paused": report.paused.as_ref().map(|paused| Vec::from_iter(paused.split_whitespace()).join(" ")),
+        "phase": report.phase,
+        "preflight": report.findings,
+        "creates": plan.count(KeyOutcome::Create),
+        "overwrites": plan.count(KeyOutcome::Overwrite),
+        "first_sync": {
+            "replaced": first_sync.overwrites.replaced.keys,
+            "installer_objects": first_sync.overwrites.installer_objects.keys,
+            "needs_approval": first_sync.needs_approval,
+        },
+        "deletes": plan.count(KeyOutcome::Delete),
+        "excluded_namespaces": scope.excluded_namespaces(),
+        "rules": Value::from_iter(rules),
+        "groups": Value::from_iter(groups),
+        "conflicts": conflicts.groups,
+        "profiles": plan.profiled(),
+        "not_looked_into": conflicts.not_looked_into,
+        "controllers": report.controllers,
+        "ending_pods": report.ending_pods,
+    })
 }
 
 /// Lists the excluded namespaces. `default` comes first, because users are most likely to have applications there.
@@ -150,40 +148,6 @@ fn first_line(paused: bool, phase: Option<&str>) -> String {
         (false, None) => "This pair has never run. This plan shows its first sync.\n".to_owned(),
         (false, Some(phase)) => format!("Phase: {phase}. This plan shows what a full resync would do now.\n"),
     }
-}
-
-/// The JSON document of `plan`.
-#[derive(Serialize)]
-pub struct PlanJson<'a> {
-    paused: Option<String>,
-    phase: Option<&'a str>,
-    preflight: &'a [Finding],
-    creates: u64,
-    overwrites: u64,
-    first_sync: FirstSyncJson,
-    deletes: u64,
-    excluded_namespaces: &'a [String],
-    rules: Vec<RuleJson<'a>>,
-    groups: Vec<GroupJson<'a>>,
-    conflicts: &'a [etcd_sync_model::compare::conflicts::Group],
-    profiles: ProfileFindings,
-    not_looked_into: &'a [String],
-    controllers: &'a Option<Controllers>,
-    ending_pods: &'a PodList,
-}
-
-#[derive(Serialize)]
-struct RuleJson<'a> {
-    rule: &'a str,
-    keys: u64,
-}
-
-#[derive(Serialize)]
-struct GroupJson<'a> {
-    outcome: KeyOutcome,
-    reason: &'a str,
-    count: u64,
-    keys: &'a [String],
 }
 
 #[cfg(test)]

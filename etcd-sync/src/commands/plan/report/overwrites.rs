@@ -2,7 +2,6 @@
 
 use common_text::count;
 use etcd_sync_session::Overwrites;
-use serde::Serialize;
 
 use crate::output::text::paragraph;
 
@@ -47,19 +46,4 @@ impl FirstSync {
         }
         if sentences.is_empty() { String::new() } else { format!("\n{}", paragraph(&sentences.join(" "))) }
     }
-
-    pub(super) fn json(&self) -> FirstSyncJson {
-        FirstSyncJson {
-            replaced: self.overwrites.replaced.keys,
-            installer_objects: self.overwrites.installer_objects.keys,
-            needs_approval: self.needs_approval,
-        }
-    }
-}
-
-#[derive(Serialize)]
-pub(super) struct FirstSyncJson {
-    replaced: u64,
-    installer_objects: u64,
-    needs_approval: bool,
 }

@@ -8,8 +8,7 @@ use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::band::BandMark;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use serde::Serialize;
+use serde_json::{Value, json};
 
 use crate::checks::revisions::Revisions;
 use crate::output::site::Site;
@@ -69,16 +68,18 @@ impl Revisions {
         text
     }
 
-    pub fn json<'a>(&self, steps: &'a [Step], marked: bool, script: Option<&'a str>) -> RevisionsJson<'a> {
-        let steps: &[Step] = if self.watches_can_resume() { &[] } else { steps };
-        RevisionsJson {
-            primary_revision: self.primary,
-            standby_revision: self.standby,
-            clients_survive: self.watches_can_resume(),
-            marked,
-            steps,
-            script,
+    pub fn json(&self, steps: &[Step], marked: bool, script: Option<&ScriptOutput>) -> Value {
+        let mut document = json!({
+            "primaryRevision": self.primary,
+            "standbyRevision": self.standby,
+            "clientsSurvive": self.watches_can_resume(),
+            "marked": marked,
+            "steps": steps,
+        });
+        if let Some(ScriptOutput::File(path)) = script {
+            document["script"] = json!(path);
         }
+        document
     }
 }
 
@@ -87,17 +88,4 @@ pub fn announce_restore_txn(keys: &[StateKeys], mark: &BandMark) -> Txn {
     let put = |keys: &StateKeys| Op::Put { key: keys.revision_bump_marker.clone(), value: mark.encode(), lease: 0 };
     let compares = keys.first().map(is_standby).into_iter().collect();
     Txn { compares, success: keys.iter().map(put).collect(), failure: vec![] }
-}
-
-/// [`Revisions`] in a JSON document.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct RevisionsJson<'a> {
-    primary_revision: PrimaryRevision,
-    standby_revision: StandbyRevision,
-    clients_survive: bool,
-    marked: bool,
-    steps: &'a [Step],
-    #[serde(skip_serializing_if = "Option::is_none")]
-    script: Option<&'a str>,
 }
