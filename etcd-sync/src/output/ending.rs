@@ -1,5 +1,7 @@
 //! The result of a command.
 
+use std::process::ExitCode;
+
 use anyhow::{Error, Result};
 use common_runtime::EXIT_FAILURE;
 use serde::Serialize;
