@@ -6,10 +6,10 @@
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_pair::cluster::read::get_existing;
 use etcd_sync_pair::cluster::space::{SpaceBudget, growth_by};
 use etcd_sync_pair::pair::Pair;
 use futures_util::TryStreamExt;
-use futures_util::future::try_join_all;
 
 use super::plan::return_to_waiting;
 
@@ -30,9 +30,7 @@ pub async fn move_to_waiting(pair: &Pair, role: Option<&KeyValue>, keys: &[Bytes
     let space = SpaceBudget::for_new_standby(&pair.standby);
     let mut moved = 0;
     for page in keys.chunks(READS_AT_ONCE) {
-        let found = try_join_all(page.iter().map(|key| pair.standby.get(key))).await;
-        let found = found.context(UNREADABLE)?;
-        let live: Vec<KeyValue> = found.into_iter().filter_map(|(kv, _)| kv).collect();
+        let live = get_existing(&pair.standby, page.to_vec(), 0).await.context(UNREADABLE)?;
         space.admit(growth_by(&live)).await.context(NOT_MOVED)?;
         let mut rest = &live[..];
         while !rest.is_empty() {

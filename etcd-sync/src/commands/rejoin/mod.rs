@@ -7,12 +7,12 @@ mod steps;
 use anyhow::{Context, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::link::side::Direction;
 use etcd_sync_core::scope::Decision as ScopeDecision;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_pair::cluster::listing::leased_keys;
+use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::compare::verdict::remove_arrived;
 use etcd_sync_pair::guards::Guards;
 use etcd_sync_pair::pair::Pair;
@@ -116,15 +116,7 @@ impl RejoinCommand<'_> {
                 && !content::is_filtered(scope, &kinds, &encryption.keyring, kv)
         };
         let bulk = scope.bulk_out_of_scope();
-        for range in scope.ranges().iter().flat_map(|range| range.without(&bulk)) {
-            let mut pages = pair.standby.pages(ReadRange { range, limit: PAGE, keys_only: false, revision: 0 });
-            while let Some(page) = pages.next().await? {
-                encryption.unwrap_keys(&page.kvs).await;
-                if page.kvs.iter().any(is_data) {
-                    return Ok(false);
-                }
-            }
-        }
-        Ok(true)
+        let ranges = Vec::from_iter(scope.ranges().iter().flat_map(|range| range.without(&bulk)));
+        Ok(!Scan::objects(&pair.standby, encryption, ranges, PAGE).any(is_data).await?)
     }
 }

@@ -6,7 +6,6 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use common_etcd::Error;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, successor};
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::waiting::{CLAIMS, VOLUMES, bound_claim, value_waits};
@@ -16,6 +15,7 @@ use etcd_sync_core::scope::content::{self, CRDS, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
 use etcd_sync_model::saved::Location;
+use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::cluster::space::growth_by;
 use etcd_sync_pair::cluster::workload_clusters;
 use etcd_sync_pair::dependents::{Dependents, Removal};
@@ -176,17 +176,10 @@ impl Rejoin<'_> {
     /// Reads the new primary's waiting objects at the revision of its promotion. Finds none if that revision is gone.
     async fn read_waited(&self, divergence: Divergence) -> Result<HashMap<Bytes, KeyValue>> {
         let prefix = &self.pair.keys.waiting_prefix;
-        let range = KeyRange::prefix(prefix);
-        let request = ReadRange { range, limit: VALUES_PAGE, keys_only: false, revision: divergence.promoted.get() };
-        let mut pages = self.pair.primary.pages(request);
-        let mut waited = HashMap::new();
-        loop {
-            match pages.next().await {
-                Ok(Some(page)) => waited.extend(page.kvs.into_iter().map(|kv| (kv.key.slice(prefix.len()..), kv))),
-                Ok(None) => return Ok(waited),
-                Err(Error::Compacted { .. } | Error::FutureRevision { .. }) => return Ok(HashMap::new()),
-                Err(error) => return Err(error.into()),
-            }
+        let entries = Scan::values(&self.pair.primary, [KeyRange::prefix(prefix)], VALUES_PAGE);
+        match entries.at(divergence.promoted.get()).map(|kv| (kv.key.slice(prefix.len()..), kv)).await {
+            Err(Error::Compacted { .. } | Error::FutureRevision { .. }) => Ok(HashMap::new()),
+            waited => Ok(waited?),
         }
     }
 
@@ -209,19 +202,11 @@ impl Rejoin<'_> {
         let mut origins = BTreeMap::from_iter(only_old.map(|one| (&one.key, &mut one.origin)));
         let Some((first, last)) = origins.keys().next().zip(origins.keys().next_back()) else { return Ok(()) };
         let range = KeyRange { start: Bytes::clone(first), end: successor(last) };
-        let request = ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision: divergence.promoted.get() };
-        let mut pages = self.pair.primary.pages(request);
-        let mut found = HashSet::new();
-        loop {
-            match pages.next().await {
-                Ok(Some(page)) => {
-                    found.extend(page.kvs.iter().filter_map(|kv| Some(*origins.get_key_value(&kv.key)?.0)))
-                }
-                Ok(None) => break,
-                Err(Error::Compacted { .. }) => return Ok(()),
-                Err(error) => return Err(error.into()),
-            }
-        }
+        let keys = Scan::keys(&self.pair.primary, [range], KEYS_PAGE).at(divergence.promoted.get());
+        let found: HashSet<&Bytes> = match keys.filter_map(|kv| Some(*origins.get_key_value(&kv.key)?.0)).await {
+            Err(Error::Compacted { .. }) => return Ok(()),
+            found => found?,
+        };
         for (key, origin) in &mut origins {
             **origin =
                 if found.contains(key) || waited.contains_key(*key) { Origin::DeletedThere } else { Origin::Missed };

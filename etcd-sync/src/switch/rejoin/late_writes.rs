@@ -89,7 +89,6 @@ impl Rejoin<'_> {
             reason: if self.terms.is_discard() { Reason::Discarded } else { Reason::WrittenMeanwhile },
             file: None,
             revision_events: Vec::new(),
-            is_own_revision: false,
             processed_revision: from - 1,
             writes: LateWrites::default(),
         };
@@ -108,7 +107,6 @@ struct RecorderTask {
     file: Option<SavedFileWriter>,
     /// The events of the current revision.
     revision_events: Vec<Event>,
-    is_own_revision: bool,
     /// The last revision that was fully processed.
     processed_revision: StandbyRevision,
     writes: LateWrites,
@@ -128,7 +126,6 @@ impl RecorderTask {
             };
             // Drop a partly received revision, because the next watch delivers it again.
             self.revision_events.clear();
-            self.is_own_revision = false;
             match ended {
                 None => {}
                 Some(WatchError::Compacted { compact_revision, .. }) => {
@@ -171,7 +168,6 @@ impl RecorderTask {
                         if self.revision_events.first().is_some_and(|first| first.revision() != event.revision()) {
                             self.finish_revision()?;
                         }
-                        self.is_own_revision |= self.keys.marks_own_revision(event.key());
                         self.revision_events.push(event);
                     }
                     if complete {
@@ -189,7 +185,7 @@ impl RecorderTask {
 
     /// Saves the writes of a complete revision, unless a synchronizer made them.
     fn finish_revision(&mut self) -> Result<()> {
-        let is_own_revision = std::mem::take(&mut self.is_own_revision);
+        let is_own_revision = self.revision_events.iter().any(|event| self.keys.marks_own_revision(event.key()));
         for event in std::mem::take(&mut self.revision_events) {
             self.processed_revision = self.processed_revision.max(StandbyRevision(event.revision()));
             match event {

@@ -8,7 +8,7 @@ use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::object::encryption::Keyring;
 
-use super::read::{Scan, get_existing};
+use super::read::{Scan, get_objects};
 
 /// Keys in one page.
 const PAGE: i64 = 5_000;
@@ -39,8 +39,7 @@ impl<T> Mirror<T> {
         self.known.retain(|key, (revision, _)| listed.get(key) == Some(revision));
         let changed = Vec::from_iter(listed.into_keys().filter(|key| !self.known.contains_key(key)));
         for keys in changed.chunks(VALUES_AT_ONCE) {
-            let found = get_existing(etcd, keys.to_vec(), 0).await?;
-            encryption.unwrap_keys(&found).await;
+            let found = get_objects(etcd, encryption, keys.to_vec()).await?;
             for kv in found {
                 let decoded = (self.decode)(&encryption.keyring, &kv);
                 self.known.insert(Bytes::copy_from_slice(&kv.key), (kv.mod_revision, decoded));

@@ -107,6 +107,13 @@ pub async fn get_existing(etcd: &Etcd, keys: Vec<Bytes>, revision: Revision) -> 
     Ok(found.into_iter().flatten().collect())
 }
 
+/// Like [`get_existing`] at the newest revision, and the values are ready to be decrypted.
+pub async fn get_objects(etcd: &Etcd, encryption: &Encryption, keys: Vec<Bytes>) -> Result<Vec<KeyValue>, Error> {
+    let found = get_existing(etcd, keys, 0).await?;
+    encryption.unwrap_keys(&found).await;
+    Ok(found)
+}
+
 /// The names of all links that have keys in a cluster, at a revision (0: the newest). Takes one read for each, whatever its size.
 pub async fn link_names(etcd: &Etcd, revision: Revision) -> Result<Vec<String>, Error> {
     let mut names = Vec::new();

@@ -14,7 +14,7 @@ use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::{Scope, content};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 
-use crate::cluster::read::{Scan, get_existing};
+use crate::cluster::read::{Scan, get_objects};
 
 const KEYS_PAGE: i64 = 5_000;
 const VALUES_PAGE: i64 = 250;
@@ -61,17 +61,11 @@ impl OwnClaims<'_> {
     /// The keys of the primary's claims that wait although they are bound.
     pub async fn waiting(self, keys: &StateKeys) -> Result<HashSet<Bytes>, Error> {
         let ranges = Vec::from_iter(self.scope.ranges_below(CLAIMS).iter().map(|range| keys.waiting_range(range)));
-        let mut bound = HashSet::new();
-        let mut pages = Scan::objects(self.standby, self.encryption, ranges, VALUES_PAGE);
-        while let Some(page) = pages.next().await? {
-            for entry in page.kvs {
-                let kv = KeyValue { key: Bytes::copy_from_slice(&entry.key[keys.waiting_prefix.len()..]), ..entry };
-                if content::header(&self.encryption.keyring, &kv).is_some_and(|claim| claim.is_claim_bound()) {
-                    bound.insert(kv.key);
-                }
-            }
-        }
-        Ok(bound)
+        let bound = |entry: KeyValue| {
+            let kv = KeyValue { key: Bytes::copy_from_slice(&entry.key[keys.waiting_prefix.len()..]), ..entry };
+            content::header(&self.encryption.keyring, &kv)?.is_claim_bound().then_some(kv.key)
+        };
+        Scan::objects(self.standby, self.encryption, ranges, VALUES_PAGE).filter_map(bound).await
     }
 
     /// Whether the standby's StatefulSet controller made the claim for a copied StatefulSet, while the primary's claim was
@@ -118,8 +112,7 @@ impl OwnClaims<'_> {
 
     /// Reads those of the keys that exist and can be decoded.
     async fn objects(self, etcd: &Etcd, keys: Vec<Bytes>) -> Result<Objects, Error> {
-        let found = get_existing(etcd, keys, 0).await?;
-        self.encryption.unwrap_keys(&found).await;
+        let found = get_objects(etcd, self.encryption, keys).await?;
         let decode = |kv: KeyValue| {
             let header = content::header(&self.encryption.keyring, &kv)?;
             Some((Bytes::copy_from_slice(&kv.key), (kv, header)))

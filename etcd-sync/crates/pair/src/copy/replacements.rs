@@ -19,7 +19,7 @@ use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_session::{SessionRefusal, Start, StartMode, directory_of};
 use tracing::info;
 
-use crate::cluster::read::{Scan, get_existing};
+use crate::cluster::read::{Scan, get_existing, get_objects};
 use crate::dependents::Dependents;
 use crate::pair::Pair;
 use crate::saved::write::{SYNCHRONIZER, save_all};
@@ -81,14 +81,12 @@ impl ReplacementSearch<'_> {
         while let Some(page) = pages.next().await? {
             let keys: Vec<Bytes> = page.kvs.into_iter().filter(may_be_own).map(|kv| kv.key).collect();
             for keys in keys.chunks(VALUES_AT_ONCE) {
-                let of_primary = get_existing(&self.pair.primary, keys.to_vec(), 0).await?;
+                let of_primary = get_objects(&self.pair.primary, self.encryption, keys.to_vec()).await?;
                 let original = |key: &Bytes| of_primary.iter().find(|kv| kv.key == key);
                 // The primary may have deleted the object again since the change that collides.
                 let collides = |key: &Bytes| self.start.carried.collisions.contains(key);
                 let shared = keys.iter().filter(|key| original(key).is_some() || collides(key));
-                let of_standby = get_existing(&self.pair.standby, shared.cloned().collect(), 0).await?;
-                self.encryption.unwrap_keys(&of_primary).await;
-                self.encryption.unwrap_keys(&of_standby).await;
+                let of_standby = get_objects(&self.pair.standby, self.encryption, shared.cloned().collect()).await?;
                 for own in of_standby {
                     let is_local = origin(&own) == Origin::Local;
                     if self.start.own_claims.contains(&own.key)

@@ -157,16 +157,8 @@ pub async fn refusal(pair: &Pair, scope: &Scope, encryption: &Encryption) -> Res
 pub async fn preview(pair: &Pair, scope: &Scope, encryption: &Encryption) -> Result<Start, Error> {
     let sides = Sides { primary: &pair.primary, standby: &pair.standby };
     let no_leader = Fence { keys: pair.keys.clone(), leader_key: Bytes::new(), epoch: StandbyRevision::ZERO };
-    gather(
-        sides,
-        (scope, encryption),
-        no_leader,
-        false,
-        &CarryOver::default(),
-        RESYNC_BACKLOG_MIN,
-        Now { ms: 0, unix_ms: now_ms() },
-    )
-    .await
+    let now = Now { ms: 0, unix_ms: now_ms() };
+    gather(sides, (scope, encryption), no_leader, false, &CarryOver::default(), RESYNC_BACKLOG_MIN, now).await
 }
 
 /// Whether a cluster has no key below the synchronized prefixes. etcd counts every key of a requested range, so the

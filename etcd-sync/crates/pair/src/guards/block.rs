@@ -12,11 +12,8 @@ use etcd_sync_core::scope::content::kube_system_key;
 use etcd_sync_core::scope::pods::PODS;
 
 use super::pods::namespaces;
-use super::{GuardError, Guards};
-use crate::cluster::read::{Scan, get_existing};
-
-/// Keys in one page.
-const PAGE: i64 = 1_000;
+use super::{GuardError, Guards, PAGE};
+use crate::cluster::read::{Scan, get_existing, get_objects};
 
 impl Guards<'_> {
     /// Whether the policy and the binding exist below at least one prefix.
@@ -48,8 +45,7 @@ impl Guards<'_> {
 
     /// The exemptions of each stored policy.
     pub(super) async fn exemptions(&self) -> Result<Vec<Exemptions>, Error> {
-        let stored = self.stored_block().await?;
-        self.encryption.unwrap_keys(&stored).await;
+        let stored = get_objects(self.etcd, self.encryption, self.block_keys()).await?;
         Ok(stored.iter().filter_map(|object| Exemptions::of(&self.encryption.keyring, object)).collect())
     }
 

@@ -13,12 +13,9 @@ use etcd_sync_core::scope::content::{self, NAMESPACES};
 use etcd_sync_core::scope::pods::{NamespaceOrigins, PodRules};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 
-use super::Guards;
 use super::pods::{may_be_same_object, namespaces};
+use super::{Guards, PAGE};
 use crate::cluster::read::Scan;
-
-/// Keys in one page.
-const PAGE: i64 = 1_000;
 
 /// A standby, and the primary that its objects are compared with.
 pub struct Survey<'a> {

@@ -22,12 +22,10 @@ use futures_util::future::try_join_all;
 use tokio::time::sleep;
 
 use super::holds::commit_each;
-use super::{GuardError, Guards};
+use super::{GuardError, Guards, PAGE};
 use crate::cluster::directories::first_keys;
-use crate::cluster::read::{Scan, get_existing};
+use crate::cluster::read::{Scan, get_existing, get_objects};
 
-/// Keys in one page.
-const PAGE: i64 = 1_000;
 /// Values that are read at once.
 const VALUES_AT_ONCE: usize = 500;
 /// Maximum number of resources that are searched for live copies.
@@ -45,8 +43,7 @@ impl Guards<'_> {
         let mut found = self.of_waiting_kinds(scope).await?;
         found.retain(|kv| scope.in_scope(&kv.key) && until(&kv.key).is_some());
         let by_value = found.extract_if(.., |kv| until(&kv.key) == Some(WaitUntil::BackendRuns)).map(|kv| kv.key);
-        let values = get_existing(etcd, by_value.collect(), 0).await?;
-        encryption.unwrap_keys(&values).await;
+        let values = get_objects(etcd, encryption, by_value.collect()).await?;
         found.extend(values.into_iter().filter(|kv| value_waits(scope, &encryption.keyring, kv)));
         Ok(found)
     }
@@ -82,8 +79,7 @@ impl Guards<'_> {
     async fn unfiltered(&self, scope: &Scope, keys: Vec<Bytes>) -> Result<Vec<Bytes>, Error> {
         let mut found = Vec::new();
         for some in keys.chunks(VALUES_AT_ONCE) {
-            let mut objects = get_existing(self.etcd, some.to_vec(), 0).await?;
-            self.encryption.unwrap_keys(&objects).await;
+            let mut objects = get_objects(self.etcd, self.encryption, some.to_vec()).await?;
             objects.retain(|kv| !content::is_filtered(scope, &Kinds::default(), &self.encryption.keyring, kv));
             found.extend(objects.iter().map(|kv| Bytes::copy_from_slice(&kv.key)));
         }
@@ -106,11 +102,10 @@ impl Guards<'_> {
         };
         let definitions = BTreeSet::from_iter(hidden.iter().filter_map(definition_of).chain(served));
         let (definitions, live, programs) = tokio::try_join!(
-            get_existing(etcd, Vec::from_iter(definitions), 0),
+            get_objects(etcd, encryption, Vec::from_iter(definitions)),
             self.of_waiting_kinds(scope),
             self.programs(scope),
         )?;
-        encryption.unwrap_keys(&definitions).await;
         let with_name = |kv: &KeyValue| {
             let is_copy =
                 scope.in_scope(&kv.key) && !content::is_filtered(scope, &Kinds::default(), &encryption.keyring, kv);
@@ -167,8 +162,7 @@ impl Guards<'_> {
         };
         let attachments = Scan::objects(etcd, encryption, scope.ranges_below("volumeattachments/"), PAGE);
         let attachments: Vec<(Bytes, KeyValue)> = attachments.filter_map(with_volume).await?;
-        let volumes = get_existing(etcd, attachments.iter().map(|(volume, _)| volume.clone()).collect(), 0).await?;
-        encryption.unwrap_keys(&volumes).await;
+        let volumes = get_objects(etcd, encryption, attachments.iter().map(|(key, _)| key.clone()).collect()).await?;
         let volumes: HashMap<Bytes, Bytes> = volumes.into_iter().map(|kv| (kv.key, kv.value)).collect();
         let inline = |(volume, KeyValue { key, value, mod_revision, .. }): (Bytes, KeyValue)| {
             let volume = keyring.decrypt(&volume, volumes.get(&volume)?).ok()?;

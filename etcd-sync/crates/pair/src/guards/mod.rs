@@ -10,12 +10,11 @@ mod origins;
 mod pairs;
 pub mod pods;
 
-use std::sync::Arc;
-
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
+use etcd_sync_core::link::holds::name as hold_name;
 use etcd_sync_core::link::overlap::kubernetes_prefixes;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
@@ -30,6 +29,9 @@ use crate::record::links::Link;
 pub use self::error::GuardError;
 pub use self::holds::HeldLeases;
 pub use self::pairs::{DemotedPair, pairs_of_same_primary};
+
+/// Keys in one page.
+const PAGE: i64 = 1_000;
 
 /// The guards of one link in one cluster. Each change takes a `fence`: the conditions of all its writes.
 #[derive(Clone)]
@@ -56,7 +58,8 @@ impl<'a> Guards<'a> {
     /// Finds the guards that are in place.
     pub async fn read(&self) -> Result<GuardStatus, Error> {
         let holds = self.holds();
-        let (gates, block, holds) = tokio::try_join!(self.stored_gates(), self.stored_block(), holds.names())?;
+        let (gates, block, holds) = tokio::try_join!(self.stored_gates(), self.stored_block(), holds.list())?;
+        let holds = holds.iter().map(|key| hold_name(key)).collect();
         Ok(GuardStatus { holds, has_gate: !gates.is_empty(), has_pod_block: !block.is_empty() })
     }
 
@@ -146,8 +149,7 @@ impl<'a> Guards<'a> {
 
     /// The object that renews the holds, and follows the primary's Leases.
     pub fn keeper(&self, scope: &Scope, fence: &[Compare]) -> Keeper {
-        let scope = Arc::new(scope.clone());
-        Keeper::new(self.etcd.clone(), self.keys.clone(), scope, self.encryption.clone(), fence.to_vec())
+        Keeper::new(self.holds(), scope, fence)
     }
 
     async fn delete(&self, fence: &[Compare], stored: Vec<KeyValue>) -> Result<bool, GuardError> {

@@ -15,11 +15,8 @@ use etcd_sync_core::scope::pods::{ALL_WORKLOADS, NamespaceOrigins, NamespacePods
 use etcd_sync_core::scope::rules::SYSTEM_NAMESPACES;
 
 use super::holds::commit_each;
-use super::{GuardError, Guards};
+use super::{GuardError, Guards, PAGE};
 use crate::cluster::read::{Scan, get_existing};
-
-/// Keys in one page.
-const PAGE: i64 = 1_000;
 
 impl Guards<'_> {
     /// Reads the origins. A namespace that is left behind no longer counts once all its older workloads are deleted.

@@ -16,15 +16,12 @@ use etcd_sync_model::status::GuardStatus;
 use futures_util::future::join_all;
 
 use super::pods::may_be_same_object;
-use super::{GuardError, Guards};
+use super::{GuardError, Guards, PAGE};
 use crate::cluster::prefixes::{holds_kubernetes, other_prefixes};
 use crate::cluster::read::{Scan, link_names};
 use crate::pair::Pair;
 use crate::record::links::{Link, links};
 use crate::record::snapshot::read_checkpoint;
-
-/// Keys in one page.
-const PAGE: i64 = 1_000;
 
 /// A Kubernetes pair whose primary gets the guards after a switchover.
 pub struct DemotedPair {

@@ -1,7 +1,6 @@
 //! Sets the holds of a standby, and keeps them in place.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,6 +19,7 @@ use tracing::{debug, info, warn};
 
 use super::{GuardError, Holds, RENEWAL_INTERVAL, Stored, TRIES, commit_changes, leases, readers};
 use crate::cluster::api_servers;
+use crate::cluster::read::get_objects;
 
 /// The pause between two passes while leaders step down.
 const STEP_DOWN_POLL: Duration = Duration::from_millis(500);
@@ -29,7 +29,7 @@ const IDLE_RENEWAL_INTERVAL: Duration = Duration::from_millis(IDLE_RENEWAL_INTER
 pub struct Keeper {
     standby: Etcd,
     keys: StateKeys,
-    scope: Arc<Scope>,
+    scope: Scope,
     encryption: Encryption,
     /// The conditions of every write.
     fence: Vec<Compare>,
@@ -63,22 +63,15 @@ pub struct Pass {
 }
 
 impl Keeper {
-    pub(in crate::guards) fn new(
-        standby: Etcd,
-        keys: StateKeys,
-        scope: Arc<Scope>,
-        encryption: Encryption,
-        fence: Vec<Compare>,
-    ) -> Self {
+    pub(in crate::guards) fn new(holds: Holds<'_>, scope: &Scope, fence: &[Compare]) -> Self {
         let now = Instant::now();
-        let planner = Planner::default();
         Keeper {
-            standby,
-            keys,
-            scope,
-            encryption,
-            fence,
-            planner,
+            standby: holds.etcd.clone(),
+            keys: holds.keys.clone(),
+            scope: scope.clone(),
+            encryption: holds.encryption.clone(),
+            fence: fence.to_vec(),
+            planner: Planner::default(),
             began: now,
             renewal_due: now,
             idle_renewal_due: now,
@@ -161,7 +154,7 @@ impl Keeper {
     ) -> Result<Option<Pass>, GuardError> {
         let store = Holds { etcd: &self.standby, keys: &self.keys, encryption: &self.encryption };
         let mut stored = store.read_records().await?;
-        let without_namespace = &self.without_namespace(store, &stored).await?;
+        let without_namespace = &self.without_namespace(&stored).await?;
         let source = wanted.map(|leases| Source { leases, is_streaming, without_namespace });
         let selection = select(&self.scope, &stored.slots, source, now_ms());
         for key in selection.holds.keys() {
@@ -223,12 +216,12 @@ impl Keeper {
     }
 
     /// See [`Source::without_namespace`]. Only holds whose Lease is gone from the primary are examined.
-    async fn without_namespace(&self, store: Holds<'_>, stored: &Stored) -> Result<BTreeSet<Bytes>, Error> {
+    async fn without_namespace(&self, stored: &Stored) -> Result<BTreeSet<Bytes>, Error> {
         let absent =
             stored.slots.iter().filter(|(_, slot)| slot.record.is_some_and(|one| one.absent_since_ms.is_some()));
         let namespace_of = |key: &Bytes| content::namespace_key(&self.scope, key);
         let namespaces: BTreeSet<Bytes> = absent.clone().filter_map(|(key, _)| namespace_of(key)).collect();
-        let mut found = store.get_existing(namespaces.into_iter().collect(), 0).await?;
+        let mut found = get_objects(&self.standby, &self.encryption, namespaces.into_iter().collect()).await?;
         found.retain(|stored| content::header(&self.encryption.keyring, stored).is_none_or(|header| !header.deleting));
         let active: BTreeSet<Bytes> = found.into_iter().map(|namespace| namespace.key).collect();
         let is_gone = |key: &&Bytes| namespace_of(key).is_some_and(|namespace| !active.contains(&namespace));

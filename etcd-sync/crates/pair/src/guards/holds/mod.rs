@@ -60,11 +60,6 @@ impl Holds<'_> {
         Ok(slots.into_iter().filter(|(_, slot)| slot.is_hold(promoted_at)).map(|(key, _)| key).collect())
     }
 
-    /// The names of the holds that are in place, as `NAMESPACE/LEASE`.
-    pub(super) async fn names(&self) -> Result<Vec<String>, Error> {
-        Ok(self.list().await?.iter().map(|key| holds::name(key)).collect())
-    }
-
     /// Deletes all holds and their records while `fence` is true. Returns the names of the holds.
     pub(super) async fn release(&self, fence: &[Compare]) -> Result<Vec<String>, GuardError> {
         let mut names = None;
@@ -109,19 +104,13 @@ impl Holds<'_> {
     }
 
     async fn read_leases(&self, stored: &mut Stored) -> Result<(), Error> {
-        let found = self.get_existing(stored.slots.keys().cloned().collect(), stored.revision).await?;
+        let found = get_existing(self.etcd, stored.slots.keys().cloned().collect(), stored.revision).await?;
+        self.encryption.unwrap_keys(&found).await;
         for lease in &found {
             stored.slots.entry(lease.key.clone()).or_default().set_lease(&self.encryption.keyring, lease);
         }
         stored.newest = found.into_iter().max_by_key(|lease| lease.mod_revision);
         Ok(())
-    }
-
-    /// The values of the keys that exist, ready to be decrypted.
-    async fn get_existing(&self, keys: Vec<Bytes>, revision: Revision) -> Result<Vec<KeyValue>, Error> {
-        let found = get_existing(self.etcd, keys, revision).await?;
-        self.encryption.unwrap_keys(&found).await;
-        Ok(found)
     }
 
     /// The revision at which the cluster stopped being a standby. It is read only if a Lease cannot be decrypted.
@@ -130,10 +119,8 @@ impl Holds<'_> {
             return Ok(None);
         }
         let (role, _) = self.etcd.get(&self.keys.role).await?;
-        Ok(role
-            .filter(|role| Role::of_key(Some(role)) != Role::Standby)
-            .map(|role| role.mod_revision)
-            .map(StandbyRevision))
+        let promoted = role.filter(|role| Role::of_key(Some(role)) != Role::Standby);
+        Ok(promoted.map(|role| StandbyRevision(role.mod_revision)))
     }
 
     /// See [`Renewal::sample`]. A running control plane renews its Leases in `kube-system` every few seconds.

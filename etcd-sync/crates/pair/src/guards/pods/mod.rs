@@ -16,14 +16,13 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::NAMESPACES;
 use etcd_sync_core::scope::pods::{PODS, WORKLOADS};
 
-use crate::cluster::read::{Scan, get_existing};
+use super::PAGE;
+use crate::cluster::read::{Scan, get_objects};
 use crate::pair::Pair;
 
 pub(super) use self::own::may_be_same_object;
 pub use self::waking::Waker;
 
-/// Keys in one page.
-const KEYS_PAGE: i64 = 1_000;
 /// Values that are read at once.
 const VALUES_AT_ONCE: usize = 100;
 
@@ -78,7 +77,7 @@ impl<'a> Pods<'a> {
     }
 
     fn batches(&self, directory: &str, is_wanted: fn(&Scope, &[u8]) -> bool) -> Batches<'a> {
-        let pages = Scan::keys(self.etcd, self.scope.ranges_below(directory), KEYS_PAGE);
+        let pages = Scan::keys(self.etcd, self.scope.ranges_below(directory), PAGE);
         Batches { pods: *self, pages, keys: Vec::new().into_iter(), is_wanted }
     }
 }
@@ -105,9 +104,7 @@ impl Batches<'_> {
         if keys.is_empty() {
             return Ok(None);
         }
-        let found = get_existing(self.pods.etcd, keys, 0).await?;
-        self.pods.encryption.unwrap_keys(&found).await;
-        Ok(Some(found))
+        get_objects(self.pods.etcd, self.pods.encryption, keys).await.map(Some)
     }
 
     async fn next_unwanted(&mut self) -> Result<Option<Vec<UnwantedPod>>, Error> {
@@ -132,5 +129,5 @@ pub async fn namespaces_of_both(pair: &Pair, scope: &Scope) -> Result<Vec<(Strin
 pub(super) async fn namespaces(etcd: &Etcd, prefix: &str) -> Result<Vec<String>, Error> {
     let directory = format!("{prefix}{NAMESPACES}");
     let range = KeyRange::prefix(directory.as_bytes());
-    Scan::keys(etcd, [range], KEYS_PAGE).map(|namespace| printable(&namespace.key[directory.len()..])).await
+    Scan::keys(etcd, [range], PAGE).map(|namespace| printable(&namespace.key[directory.len()..])).await
 }

@@ -4,13 +4,14 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::pods::{UnwantedPod, is_blocked, is_in_blocked_namespace};
 use etcd_sync_core::object::{Header, Owner};
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::pods::{ALL_WORKLOADS, PODS};
 
 use super::{Pods, VALUES_AT_ONCE};
-use crate::cluster::read::get_existing;
+use crate::cluster::read::get_objects;
 
 /// The levels of owners that are searched for a copy, as from a Job to its CronJob and to an operator's resource.
 const OWNER_LEVELS: usize = 3;
@@ -114,12 +115,9 @@ impl Pods<'_> {
 
     /// The headers of the keys that exist.
     async fn headers(&self, etcd: &Etcd, keys: &[Bytes]) -> Result<HashMap<Bytes, Option<Header>>, Error> {
-        let found = get_existing(etcd, keys.to_vec(), 0).await?;
-        self.encryption.unwrap_keys(&found).await;
-        Ok(found
-            .iter()
-            .map(|kv| (Bytes::copy_from_slice(&kv.key), content::header(&self.encryption.keyring, kv)))
-            .collect())
+        let found = get_objects(etcd, self.encryption, keys.to_vec()).await?;
+        let header = |kv: &KeyValue| (Bytes::copy_from_slice(&kv.key), content::header(&self.encryption.keyring, kv));
+        Ok(found.iter().map(header).collect())
     }
 }
 
