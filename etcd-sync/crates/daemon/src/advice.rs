@@ -16,20 +16,20 @@ const INTERVAL: Duration = Duration::from_secs(5);
 pub(super) async fn refresh_while_paused(mut observer: Observer, health: Arc<Health>) {
     let mut logged = None;
     loop {
-        if health.snapshot().paused.is_none() {
+        if health.read(|state| state.paused.is_none()) {
             logged = None;
             health.pause_changed().await;
             continue;
         }
         observer.accept_replaced_primary();
         let report = observer.report().await;
-        let is_current = health.snapshot().paused.is_some() && !report.situation.is_replicating();
+        let is_current = health.read(|state| state.paused.is_some()) && !report.situation.is_replicating();
         let report = is_current.then_some(report);
         if let Some(report) = report.as_ref().filter(|report| logged != Some(report.situation)) {
             warn!(state = report.situation.name(), "{}", report.line());
             logged = Some(report.situation);
         }
-        health.set_advice(report);
+        health.set(|state| state.advice = report);
         // A timeout is expected, and refreshes the advice.
         let _ = timeout(INTERVAL, health.pause_changed()).await;
     }

@@ -10,7 +10,7 @@ use etcd_sync_config::certificates::{CertificateFiles, ExpiryTimes};
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
-use super::health::{Health, Role, Snapshot};
+use super::health::{Health, Role, State};
 
 const INTERVAL: Duration = Duration::from_secs(2);
 
@@ -25,16 +25,19 @@ pub(super) async fn publish(lease: LeaderLease, holder: String, health: Arc<Heal
     let mut was_paused = false;
     loop {
         sleep(INTERVAL).await;
-        let snapshot = health.snapshot();
-        if snapshot.role != Role::Leader {
+        if health.read(|state| state.role != Role::Leader) {
             continue;
         }
-        let mut states = current_conditions(&snapshot, certificates.expiry_times().await);
-        if snapshot.paused.is_some() || !snapshot.paused_kinds.is_empty() {
-            was_paused = true;
-        } else if was_paused && snapshot.phase.is_some() {
-            states.insert("Resumed", "replication is no longer paused".to_owned());
-        }
+        let expiry_times = certificates.expiry_times().await;
+        let mut states = health.read(|state| {
+            let mut states = current_conditions(state, expiry_times);
+            if state.paused.is_some() || !state.paused_kinds.is_empty() {
+                was_paused = true;
+            } else if was_paused && state.phase.is_some() {
+                states.insert("Resumed", "replication is no longer paused".to_owned());
+            }
+            states
+        });
         published.retain(|reason, at: &mut Instant| states.contains_key(reason) && at.elapsed() < REPUBLISH_INTERVAL);
         states.retain(|reason, _| !published.contains_key(reason));
         for (reason, message) in states {
@@ -48,10 +51,10 @@ pub(super) async fn publish(lease: LeaderLease, holder: String, health: Arc<Heal
 }
 
 /// The message of each current condition, by Event reason.
-fn current_conditions(snapshot: &Snapshot, expiry_times: ExpiryTimes) -> BTreeMap<&'static str, String> {
+fn current_conditions(state: &State, expiry_times: ExpiryTimes) -> BTreeMap<&'static str, String> {
     let paused =
-        snapshot.paused.clone().map(|(label, why)| (if label == "promoted" { "Promoted" } else { "Paused" }, why));
-    let kind = snapshot.paused_kinds.lines().next().map(|line| ("KindPaused", line));
+        state.paused.clone().map(|(label, why)| (if label == "promoted" { "Promoted" } else { "Paused" }, why));
+    let kind = state.paused_kinds.lines().next().map(|line| ("KindPaused", line));
     let sides: Vec<_> = expiry_times
         .expiring_before((now_ms().seconds()).cast_signed() + EXPIRES_SOON_S)
         .map(|side| side.name())

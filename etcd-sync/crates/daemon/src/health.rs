@@ -12,7 +12,6 @@ use etcd_sync_session::{Session, Stats};
 use etcd_sync_undo_log::Reach;
 use tokio::sync::Notify;
 
-use self::Readiness::{NotReady, Ready};
 use super::stall::LastProgress;
 
 #[derive(Debug)]
@@ -24,31 +23,38 @@ pub struct Health {
     began: Instant,
 }
 
+/// The state, of which [`Health::read`] gives a consistent view.
 #[derive(Debug, Default)]
-struct State {
-    role: Role,
-    paused: Option<(&'static str, String)>,
+pub struct State {
+    pub role: Role,
+    /// The label and the message of the current pause.
+    pub paused: Option<(&'static str, String)>,
     /// Advice on how to end the pause; `None` until both clusters have been read.
-    advice: Option<AdviceReport>,
+    pub advice: Option<AdviceReport>,
     /// Why the source is no longer the primary.
-    demoted_source: Option<String>,
+    pub demoted_source: Option<String>,
     /// This cluster serves users, and the other is its standby.
     is_serving_users: bool,
-    phase: Option<Phase>,
-    checkpoint: PrimaryRevision,
+    /// `None` before the first session.
+    pub phase: Option<Phase>,
+    pub checkpoint: PrimaryRevision,
     last_progress: LastProgress,
     lag: Lag,
     /// The age of the process at the last reading of the primary's revision.
     last_contact: Duration,
-    compacted: PrimaryRevision,
+    /// The primary's compact revision, as far as it is known.
+    pub compacted: PrimaryRevision,
     headroom_known: bool,
-    paused_kinds: Paused,
-    unreadable: Option<u64>,
-    holds: Option<u64>,
-    rewind: Option<Reach>,
+    pub paused_kinds: Paused,
+    /// Number of kinds that the standby's API server cannot read, or `None` if not checked since the last copy.
+    pub unreadable: Option<u64>,
+    /// Number of holds that this replica keeps, or `None` if unknown.
+    pub holds: Option<u64>,
+    /// `None` unless this replica has kept an undo log.
+    pub rewind: Option<Reach>,
     /// Totals of all previous sessions.
     past_sessions_stats: Stats,
-    current: Stats,
+    pub current: Stats,
 }
 
 /// The replica's state in the leader election.
@@ -59,36 +65,6 @@ pub enum Role {
     /// Another replica is the leader.
     Candidate,
     Leader,
-}
-
-/// A consistent copy of the health state.
-#[derive(Clone, Debug)]
-pub struct Snapshot {
-    pub role: Role,
-    /// The label and the message of the current pause.
-    pub paused: Option<(&'static str, String)>,
-    /// `None` before the first session.
-    pub phase: Option<Phase>,
-    pub checkpoint: PrimaryRevision,
-    /// Revisions of the primary not applied yet; `None` while unknown.
-    pub lag_revisions: Option<u64>,
-    /// Age of the oldest unapplied revision.
-    pub lag: Option<Duration>,
-    /// Revisions and estimated time until compaction passes the checkpoint. The time is `None` if the primary is idle.
-    pub headroom: Option<(u64, Option<Duration>)>,
-    /// Number of kinds that the standby's API server cannot read, or `None` if not checked since the last copy.
-    pub unreadable: Option<u64>,
-    /// Number of holds that this replica keeps, or `None` if unknown.
-    pub holds: Option<u64>,
-    pub paused_kinds: Paused,
-    /// `None` unless this replica keeps an undo log.
-    pub rewind: Option<Reach>,
-    /// Counters since the process began.
-    pub totals: Stats,
-    /// Copied and total keys of the current copy.
-    pub copied: (u64, u64),
-    pub is_copying: bool,
-    pub readiness: Readiness,
 }
 
 impl Health {
@@ -131,26 +107,11 @@ impl Health {
         self.pause_changed.notified().await;
     }
 
-    pub(crate) fn set_advice(&self, advice: Option<AdviceReport>) {
-        self.lock().advice = advice;
-    }
-
-    /// Advice on how to end the current pause; `None` until both clusters have been read.
-    pub(crate) fn advice(&self) -> Option<AdviceReport> {
-        let state = self.lock();
-        state.paused.as_ref().and(state.advice.clone())
-    }
-
     /// Records that this cluster serves users and the other is its standby. Returns the previous state.
     pub fn set_serving(&self) -> bool {
         let mut state = self.lock();
         state.paused = None;
         std::mem::replace(&mut state.is_serving_users, true)
-    }
-
-    /// Sets the reason why the source is no longer the primary, and returns the previous reason.
-    pub fn set_demoted_source(&self, reason: Option<String>) -> Option<String> {
-        std::mem::replace(&mut self.lock().demoted_source, reason)
     }
 
     /// Adds the last session's counters to the totals, and resets them.
@@ -209,11 +170,6 @@ impl Health {
         self.lock().last_progress.age(self.began.elapsed()) > Duration::from_millis(STALLED_MS)
     }
 
-    /// The primary's compact revision, as far as it is known.
-    pub fn compacted(&self) -> PrimaryRevision {
-        self.lock().compacted
-    }
-
     /// Records the primary's compact revision, or `None` if it cannot be read.
     pub fn update_headroom(&self, compacted: Option<PrimaryRevision>) {
         let mut state = self.lock();
@@ -223,45 +179,27 @@ impl Health {
         }
     }
 
-    /// Records how many kinds the standby's API server cannot read, or `None` if unknown.
-    pub fn set_unreadable(&self, kinds: Option<u64>) {
-        self.lock().unreadable = kinds;
+    /// The age of the oldest unapplied revision in `state`, which belongs to this replica.
+    pub fn lag(&self, state: &State) -> Option<Duration> {
+        state.lag_revisions().and_then(|_| state.lag.time(self.began.elapsed()))
     }
 
-    pub fn set_holds(&self, holds: Option<u64>) {
-        self.lock().holds = holds;
-    }
-
-    pub(crate) fn set_rewind(&self, reach: Option<Reach>) {
-        self.lock().rewind = reach;
-    }
-
-    pub fn snapshot(&self) -> Snapshot {
+    /// The message of `/readyz`, as an error if the replica is not ready. With `allow_copy`, a running copy is ready.
+    pub fn readiness(&self, allow_copy: bool) -> Result<String, String> {
         let state = self.lock();
-        // The gauges are those of the current session.
-        let mut totals = state.current.clone();
-        add_counters(&mut totals, &state.past_sessions_stats);
-        let streaming = state.phase == Some(Phase::Streaming);
-        let lag_revisions = state.lag.revisions().filter(|_| streaming);
-        let lag = lag_revisions.and_then(|_| state.lag.time(self.began.elapsed()));
-        Snapshot {
-            role: state.role,
-            paused: state.paused.clone(),
-            phase: state.phase,
-            checkpoint: state.checkpoint,
-            lag_revisions,
-            lag,
-            headroom: (streaming && state.headroom_known)
-                .then(|| state.lag.headroom(state.compacted, state.checkpoint)),
-            unreadable: state.unreadable,
-            holds: state.holds,
-            paused_kinds: state.paused_kinds.clone(),
-            rewind: state.rewind.clone().filter(|_| state.role == Role::Leader),
-            totals,
-            copied: state.current.copied,
-            is_copying: state.paused.is_none() && matches!(state.phase, Some(Phase::FirstSync | Phase::Resync)),
-            readiness: state.readiness(lag, self.ready_lag),
+        match state.readiness(self.lag(&state), self.ready_lag) {
+            Err(how) if allow_copy && state.paused.is_none() && state.has_copy() => Ok(how),
+            readiness => readiness,
         }
+    }
+
+    pub fn read<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        read(&self.lock())
+    }
+
+    /// Changes a field on which no other one depends.
+    pub fn set<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+        change(&mut self.lock())
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -270,53 +208,74 @@ impl Health {
     }
 }
 
-/// The answer of `/readyz`, with its message.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Readiness {
-    Ready(String),
-    NotReady(String),
-}
-
 impl State {
-    fn readiness(&self, lag: Option<Duration>, lag_max: Duration) -> Readiness {
+    /// Whether the leader streams, and is not paused.
+    pub fn is_streaming(&self) -> bool {
+        self.phase == Some(Phase::Streaming) && self.paused.is_none()
+    }
+
+    /// Whether a first sync or a resync is unfinished.
+    pub fn has_copy(&self) -> bool {
+        matches!(self.phase, Some(Phase::FirstSync | Phase::Resync))
+    }
+
+    /// Revisions of the primary not applied yet; `None` while unknown.
+    pub fn lag_revisions(&self) -> Option<u64> {
+        self.lag.revisions().filter(|_| self.phase == Some(Phase::Streaming))
+    }
+
+    /// Revisions and estimated time until compaction passes the checkpoint. The time is `None` if the primary is idle.
+    pub fn headroom(&self) -> Option<(u64, Option<Duration>)> {
+        let is_known = self.phase == Some(Phase::Streaming) && self.headroom_known;
+        is_known.then(|| self.lag.headroom(self.compacted, self.checkpoint))
+    }
+
+    /// The counters since the process began, with the gauges of the current session.
+    pub fn totals(&self) -> Stats {
+        let mut totals = self.current.clone();
+        add_counters(&mut totals, &self.past_sessions_stats);
+        totals
+    }
+
+    fn readiness(&self, lag: Option<Duration>, lag_max: Duration) -> Result<String, String> {
         if let Some((_, reason)) = &self.paused {
-            return NotReady(reason.clone());
+            return Err(reason.clone());
         }
         if self.is_serving_users {
-            return Ready("waiting: this cluster serves users, and the other one is its standby".into());
+            return Ok("waiting: this cluster serves users, and the other one is its standby".into());
         }
         match (self.role, self.phase) {
-            (Role::Starting, _) => NotReady("connecting".into()),
-            (Role::Candidate, _) => Ready("standing by: another replica is the leader".into()),
-            (Role::Leader, None) => NotReady("about to start".into()),
+            (Role::Starting, _) => Err("connecting".into()),
+            (Role::Candidate, _) => Ok("standing by: another replica is the leader".into()),
+            (Role::Leader, None) => Err("about to start".into()),
             (Role::Leader, Some(Phase::Streaming)) => match lag {
-                None => NotReady("catching up with the primary".into()),
-                Some(lag) if lag > lag_max => NotReady(format!("{} s behind the primary", lag.as_secs())),
+                None => Err("catching up with the primary".into()),
+                Some(lag) if lag > lag_max => Err(format!("{} s behind the primary", lag.as_secs())),
                 Some(_) if self.paused_kinds.has_unreadable_resource() => {
-                    NotReady(self.paused_kinds.lines().collect::<Vec<_>>().join("; "))
+                    Err(self.paused_kinds.lines().collect::<Vec<_>>().join("; "))
                 }
                 Some(_) => self.ready_when_caught_up(),
             },
             (Role::Leader, Some(phase)) => {
                 let (done, total) = self.current.copied;
-                NotReady(format!("{} in progress: {done} of {total} keys", phase.name()))
+                Err(format!("{} in progress: {done} of {total} keys", phase.name()))
             }
         }
     }
 
     /// Readiness of a leader that has caught up. Fails if the primary was demoted or repairs are pending.
-    fn ready_when_caught_up(&self) -> Readiness {
+    fn ready_when_caught_up(&self) -> Result<String, String> {
         if let Some(reason) = &self.demoted_source {
-            return NotReady(reason.clone());
+            return Err(reason.clone());
         }
         let Stats { damaged, contested, .. } = &self.current;
         if damaged.total() > 0 {
-            return NotReady(format!(
+            return Err(format!(
                 "caught up with the primary, but keys that were deleted or changed on the standby are not repaired \
                  yet: {damaged}"
             ));
         }
-        Ready(match contested.total() {
+        Ok(match contested.total() {
             0 => "caught up with the primary".into(),
             _ => format!(
                 "caught up with the primary; repair is delayed for keys that keep changing on the standby: {contested}"
@@ -340,17 +299,4 @@ fn add_counters(to: &mut Stats, from: &Stats) {
     to.repaired_edits += from.repaired_edits;
     to.kept_local += from.kept_local;
     to.unknown_origin += from.unknown_origin;
-}
-
-impl Role {
-    pub const ALL: [Role; 3] = [Role::Starting, Role::Candidate, Role::Leader];
-
-    /// The name in metrics.
-    pub fn name(self) -> &'static str {
-        match self {
-            Role::Starting => "starting",
-            Role::Candidate => "candidate",
-            Role::Leader => "leader",
-        }
-    }
 }

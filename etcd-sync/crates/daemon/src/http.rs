@@ -10,11 +10,11 @@ use axum::http::{StatusCode, Uri};
 use axum::routing::get;
 use common_runtime::metrics::CONTENT_TYPE;
 use etcd_sync_config::certificates::CertificateFiles;
+use etcd_sync_model::situation::AdviceReport;
 use tracing::{error, info};
 
 use super::health::Health;
 use super::metrics::Metrics;
-use crate::health::Readiness;
 
 struct Server {
     health: Arc<Health>,
@@ -44,21 +44,18 @@ pub async fn serve(listen: SocketAddr, health: Arc<Health>, certificates: Certif
 /// Handles `/readyz`. With `?copying`, a running copy counts as ready, so that an installation need not wait for the
 /// first sync.
 async fn ready(State(server): State<Arc<Server>>, uri: Uri) -> (StatusCode, String) {
-    let snapshot = server.health.snapshot();
-    match snapshot.readiness {
-        Readiness::Ready(how) => (StatusCode::OK, format!("{how}\n")),
-        Readiness::NotReady(how) if uri.query() == Some("copying") && snapshot.is_copying => {
-            (StatusCode::OK, format!("{how}\n"))
-        }
-        Readiness::NotReady(why) => {
-            let advice = server.health.advice().map(|advice| advice.text()).unwrap_or_default();
-            (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n{advice}"))
+    match server.health.readiness(uri.query() == Some("copying")) {
+        Ok(how) => (StatusCode::OK, format!("{how}\n")),
+        Err(why) => {
+            let advice =
+                server.health.read(|state| state.paused.as_ref().and(state.advice.as_ref()).map(AdviceReport::text));
+            (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n{}", advice.unwrap_or_default()))
         }
     }
 }
 
 async fn metrics(State(server): State<Arc<Server>>) -> ([(&'static str, &'static str); 1], String) {
     let expiry_times = server.certificates.expiry_times().await;
-    let page = server.metrics.render(&server.health.snapshot(), expiry_times);
+    let page = server.metrics.render(&server.health, expiry_times);
     ([("content-type", CONTENT_TYPE)], page)
 }

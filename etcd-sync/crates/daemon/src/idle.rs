@@ -10,7 +10,6 @@ use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Phase, StateKeys};
-use etcd_sync_pair::observe::is_replicating_in_reverse;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
@@ -29,9 +28,7 @@ pub async fn log_when_leader_streams(standby: Etcd, keys: StateKeys, holder: Str
     loop {
         sleep(POLL_INTERVAL).await;
         let Ok(record) = read_snapshot(&standby, &keys).await else { continue };
-        let (Some(leader), Ok(Some(checkpoint))) = (record.candidates.first(), record.checkpoint.get()) else {
-            continue;
-        };
+        let (Some(leader), Some(checkpoint)) = (record.candidates.first(), record.known_checkpoint()) else { continue };
         let found = record.primary_contact.as_ref().map(|contact| contact.at_ms);
         let is_leader_alive = found != *contact.get_or_insert(found);
         let is_replicating =
@@ -43,11 +40,6 @@ pub async fn log_when_leader_streams(standby: Etcd, keys: StateKeys, holder: Str
 }
 
 impl Daemon {
-    /// Whether the pair replicates in the opposite direction, so that this replica must wait.
-    pub(super) async fn is_replicating_in_reverse(&self) -> bool {
-        is_replicating_in_reverse(&self.pair()).await.unwrap_or(false)
-    }
-
     /// Marks this cluster as serving users, which forbids copies into it even if the other cluster fails. Logs that
     /// once.
     pub(super) async fn mark_serving_users(&mut self, fence: &Fence) {
@@ -74,7 +66,7 @@ impl Daemon {
         why: &str,
         request: Option<&ApprovalRequest>,
     ) {
-        if self.health.snapshot().paused.as_ref().is_none_or(|(_, known)| known != why) {
+        if self.health.read(|state| state.paused.as_ref().is_none_or(|(_, known)| known != why)) {
             error!(reason = reason.label(), "paused: {why}");
             if let Some(console) = &self.run.console {
                 info!("to see the status, run: {console} etcd-sync status");

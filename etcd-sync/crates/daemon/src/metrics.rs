@@ -1,10 +1,12 @@
-//! `/metrics`, in Prometheus' text format. Every gauge is set from one snapshot at the moment of the scrape.
+//! `/metrics`, in Prometheus' text format. Every gauge is set from one state at the moment of the scrape.
+
+use std::time::Duration;
 
 use common_runtime::metrics::Registry;
 use etcd_sync_config::certificates::ExpiryTimes;
 use etcd_sync_core::link::state::Phase;
 
-use super::health::{Role, Snapshot};
+use super::health::{Health, Role, State};
 
 pub struct Metrics(Registry);
 
@@ -61,41 +63,45 @@ impl Metrics {
         Metrics(Registry::new("etcd_sync_build_info", DESCRIPTIONS))
     }
 
-    pub fn render(&self, snapshot: &Snapshot, certificates: ExpiryTimes) -> String {
+    pub fn render(&self, health: &Health, certificates: ExpiryTimes) -> String {
         certificates.set_gauges(
             &self.0,
             "etcd_sync_certificate_expiry_timestamp_seconds",
             "etcd_sync_certificate_reload_failed",
         );
-        for role in Role::ALL {
-            self.0.gauge("etcd_sync_role", Some(("role", role.name())), f64::from(snapshot.role == role));
+        health.read(|state| self.set_gauges(state, health.lag(state)));
+        self.0.render()
+    }
+
+    fn set_gauges(&self, state: &State, lag: Option<Duration>) {
+        for (name, role) in [("starting", Role::Starting), ("candidate", Role::Candidate), ("leader", Role::Leader)] {
+            self.0.gauge("etcd_sync_role", Some(("role", name)), f64::from(state.role == role));
         }
         for phase in [Phase::FirstSync, Phase::Resync, Phase::Streaming] {
-            let now = snapshot.phase == Some(phase);
+            let now = state.phase == Some(phase);
             self.0.gauge("etcd_sync_phase", Some(("phase", phase.name())), f64::from(now));
         }
-        let paused = snapshot.paused.as_ref().map(|(reason, _)| *reason);
-        self.0.gauge("etcd_sync_paused", None, f64::from(paused.is_some()));
-        self.0.gauge("etcd_sync_paused_kinds", None, snapshot.paused_kinds.0.len() as f64);
-        let leader = snapshot.role == Role::Leader;
+        self.0.gauge("etcd_sync_paused", None, f64::from(state.paused.is_some()));
+        self.0.gauge("etcd_sync_paused_kinds", None, state.paused_kinds.0.len() as f64);
+        let leader = state.role == Role::Leader;
         // An unknown value is NaN, so that alerts do not mistake it for zero.
         let known = |value: Option<f64>| value.filter(|_| leader).unwrap_or(f64::NAN);
-        self.0.gauge("etcd_sync_checkpoint_revision", None, known(Some(snapshot.checkpoint.get() as f64)));
-        self.0.gauge("etcd_sync_lag_revisions", None, known(snapshot.lag_revisions.map(|lag| lag as f64)));
-        self.0.gauge("etcd_sync_lag_seconds", None, known(snapshot.lag.map(|lag| lag.as_secs_f64())));
-        let (revisions, time) = snapshot.headroom.unzip();
+        self.0.gauge("etcd_sync_checkpoint_revision", None, known(Some(state.checkpoint.get() as f64)));
+        self.0.gauge("etcd_sync_lag_revisions", None, known(state.lag_revisions().map(|lag| lag as f64)));
+        self.0.gauge("etcd_sync_lag_seconds", None, known(lag.map(|lag| lag.as_secs_f64())));
+        let (revisions, time) = state.headroom().unzip();
         self.0.gauge("etcd_sync_history_headroom_revisions", None, known(revisions.map(|value| value as f64)));
         let time = time.map(|time| time.map_or(f64::INFINITY, |time| time.as_secs_f64()));
         self.0.gauge("etcd_sync_history_headroom_seconds", None, known(time));
-        let rewind = snapshot.rewind.as_ref();
+        let rewind = state.rewind.as_ref();
         let earliest = rewind.and_then(|reach| reach.earliest).map(|moment| moment.at_ms.get() as f64 / 1e3);
         self.0.gauge("etcd_sync_rewind_earliest_timestamp_seconds", None, known(earliest));
         self.0.gauge("etcd_sync_undo_log_bytes", None, known(rewind.map(|reach| reach.bytes as f64)));
         self.0.gauge("etcd_sync_undo_log_full", None, known(rewind.map(|reach| f64::from(reach.full_ms.is_some()))));
-        self.0.gauge("etcd_sync_copy_keys_done", None, snapshot.copied.0 as f64);
-        self.0.gauge("etcd_sync_copy_keys_expected", None, snapshot.copied.1 as f64);
-        self.0.gauge("etcd_sync_holds", None, known(snapshot.holds.map(|holds| holds as f64)));
-        let totals = &snapshot.totals;
+        self.0.gauge("etcd_sync_copy_keys_done", None, state.current.copied.0 as f64);
+        self.0.gauge("etcd_sync_copy_keys_expected", None, state.current.copied.1 as f64);
+        self.0.gauge("etcd_sync_holds", None, known(state.holds.map(|holds| holds as f64)));
+        let totals = state.totals();
         self.0.gauge("etcd_sync_local_keys", None, totals.local_keys as f64);
         self.0.counter("etcd_sync_events_total", &[], totals.events);
         for (reason, count) in &totals.skipped {
@@ -113,9 +119,8 @@ impl Metrics {
         self.0.gauge("etcd_sync_contested_keys", None, totals.contested.total() as f64);
         self.0.gauge("etcd_sync_lost_keys", None, totals.lost as f64);
         self.0.gauge("etcd_sync_vanishing_keys", None, totals.repeatedly_deleted as f64);
-        self.0.gauge("etcd_sync_unreadable_kinds", None, known(snapshot.unreadable.map(|kinds| kinds as f64)));
+        self.0.gauge("etcd_sync_unreadable_kinds", None, known(state.unreadable.map(|kinds| kinds as f64)));
         self.0.counter("etcd_sync_kept_local_total", &[], totals.kept_local);
         self.0.counter("etcd_sync_unknown_origin_total", &[], totals.unknown_origin);
-        self.0.render()
     }
 }

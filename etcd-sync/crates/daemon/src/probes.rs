@@ -1,6 +1,6 @@
 //! Background reads that supply data to a session or end it.
 
-use common_etcd::{Error, Etcd};
+use common_etcd::Error;
 use etcd_sync_config::ApiServers;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::paused::{Paused, Skew};
@@ -11,12 +11,13 @@ use etcd_sync_pair::api_server::standby_served_versions;
 use etcd_sync_pair::cluster::prefixes::holds_usual_kubernetes;
 use etcd_sync_pair::copy::skew::SkewReader;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::record::links::{demoted_source, standby_links};
+use etcd_sync_pair::record::links::demoted_source;
 use etcd_sync_pair::record::role::role;
-use etcd_sync_session::{Ended, SessionRefusal};
+use etcd_sync_session::Ended;
 use tracing::{debug, warn};
 
 use crate::health::Health;
+use crate::role::loop_refusal;
 
 /// Unwraps the KMS data keys of `values`, and finds the CRDs that must not be written.
 pub(super) async fn prepare(skew: &SkewReader, side: Side, values: &[KeyValue]) -> Result<Paused, Error> {
@@ -48,24 +49,21 @@ pub(super) async fn check_primary_role(pair: &Pair, health: &Health) -> Option<E
         note_demotion(pair, health).await;
         return None;
     }
-    health.set_demoted_source(None);
-    if role == Role::Standby { detect_replication_loop(&pair.primary).await } else { None }
+    health.set(|state| state.demoted_source = None);
+    if role != Role::Standby {
+        return None;
+    }
+    let refusal = loop_refusal(&pair.primary).await;
+    refusal.inspect_err(|error| debug!(%error, "cannot read the primary's role or pairs")).ok()?.map(Ended::Refused)
 }
 
 /// Records and logs whether a switchover to another standby has demoted the primary. Replication continues, because the
 /// demotion may be undone.
 async fn note_demotion(pair: &Pair, health: &Health) {
     if let Ok(demoted) = demoted_source(pair).await
-        && health.set_demoted_source(demoted.clone()) != demoted
+        && health.set(|state| std::mem::replace(&mut state.demoted_source, demoted.clone())) != demoted
         && let Some(why) = demoted
     {
         warn!("{why}");
     }
-}
-
-/// Whether the primary has become a standby itself since the session began.
-async fn detect_replication_loop(primary: &Etcd) -> Option<Ended> {
-    let links = standby_links(primary).await;
-    let links = links.inspect_err(|error| debug!(%error, "cannot read the primary's role or pairs")).ok()?;
-    (!links.is_empty()).then(|| Ended::Refused(SessionRefusal::PrimaryIsStandby { links: links.join(", ") }))
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use common_runtime::progress::Progress;
-use etcd_sync_core::link::state::Phase;
 use tokio::time::interval;
 
 use super::health::Health;
@@ -15,12 +14,9 @@ pub fn show(health: Arc<Health>) {
         let mut tick = interval(progress.interval());
         loop {
             tick.tick().await;
-            let snapshot = health.snapshot();
-            let (done, total) = snapshot.copied;
-            if total > 0 && snapshot.phase.is_some_and(|phase| phase != Phase::Streaming) {
-                progress.update(done, total);
-            } else {
-                progress.finish();
+            match health.read(|state| state.has_copy().then_some(state.current.copied)) {
+                Some((done, total @ 1..)) => progress.update(done, total),
+                _ => progress.finish(),
             }
         }
     });

@@ -19,11 +19,12 @@ use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::foreign::{Damage, DamageKind};
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::{Phase, StateKeys};
+use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::damage::{ChangeTracker, Damaged};
 use etcd_sync_pair::damage::{History, ScannedHistory};
+use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::ledgers::damaged_keys;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_pair::saved::write::SavedStore;
@@ -55,9 +56,7 @@ pub(super) struct InheritedWatch {
 }
 
 pub(super) struct Repair {
-    pub(super) primary: Etcd,
-    pub(super) standby: Etcd,
-    pub(super) keys: StateKeys,
+    pub(super) pair: Pair,
     pub(super) scope: Arc<Scope>,
     pub(super) encryption: Encryption,
     pub(super) quota: QuotaReserve,
@@ -108,7 +107,7 @@ impl Repair {
 
     async fn follow(&self, inherited: &mut Option<InheritedWatch>) -> Result<(), RepairError> {
         let Some(cluster) = self.recorded_primary_id().await? else { return Ok(()) };
-        let Self { primary, standby, keys, scope, encryption, .. } = self;
+        let Self { pair: Pair { primary, standby, keys }, scope, encryption, .. } = self;
         let history = History { standby, keys, scope, encryption };
         let known = damaged_keys(standby, keys).await?;
         let ScannedHistory { tracker: trail, head, is_complete, .. } = match inherited.as_ref().map(|one| one.examined)
@@ -189,7 +188,7 @@ impl Repair {
 
     /// The recorded cluster ID of the primary, if this cluster is a standby with a completed copy.
     async fn recorded_primary_id(&self) -> Result<Option<ClusterId>, RepairError> {
-        let record = read_snapshot(&self.standby, &self.keys).await?;
+        let record = read_snapshot(&self.pair.standby, &self.pair.keys).await?;
         let is_standby = record.role() == Role::Standby;
         let checkpoint =
             record.checkpoint.get()?.filter(|checkpoint| is_standby && checkpoint.phase == Phase::Streaming);

@@ -1,6 +1,6 @@
 //! Records the standby's role, the link's scope and the primary's addresses, after the preflight and before the first write.
 
-use common_etcd::Etcd;
+use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::fence::Fence;
@@ -52,11 +52,16 @@ pub(super) async fn record_role_and_scope(
             break;
         }
     }
-    let links = standby_links(primary).await?;
-    if !links.is_empty() {
-        return Err(SessionRefusal::PrimaryIsStandby { links: links.join(", ") }.into());
+    if let Some(refusal) = loop_refusal(primary).await? {
+        return Err(refusal.into());
     }
     refuse_overlap(standby, keys, scope).await
+}
+
+/// The refusal of a primary that is a standby itself.
+pub(super) async fn loop_refusal(primary: &Etcd) -> Result<Option<SessionRefusal>, Error> {
+    let links = standby_links(primary).await?;
+    Ok((!links.is_empty()).then(|| SessionRefusal::PrimaryIsStandby { links: links.join(", ") }))
 }
 
 /// Logs the standby's other links, which share its role.

@@ -110,11 +110,8 @@ impl Daemon {
 
     /// Starts the repair task after `delay`. It stops when a session begins or the leadership ends.
     pub(super) fn spawn_repair(&self, tasks: &mut JoinSet<()>, inherited: Option<InheritedWatch>, delay: Duration) {
-        let Pair { primary, standby, keys } = self.pair();
         let repair = Repair {
-            primary,
-            standby,
-            keys,
+            pair: self.pair(),
             scope: Arc::clone(&self.scope),
             encryption: self.encryption.clone(),
             quota: self.quota.clone(),

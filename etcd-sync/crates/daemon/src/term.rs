@@ -12,6 +12,7 @@ use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::StandbyRevision;
+use etcd_sync_pair::observe::is_replicating_in_reverse;
 use etcd_sync_session::{CarryOver, Ended, SessionRefusal};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -115,7 +116,9 @@ impl Daemon {
                     Some(over) => return over,
                     None => RETRY_FIRST,
                 },
-                SessionOutcome::Ended(Ended::Refused(_)) if self.is_replicating_in_reverse().await => {
+                SessionOutcome::Ended(Ended::Refused(_))
+                    if is_replicating_in_reverse(&self.pair()).await.unwrap_or(false) =>
+                {
                     self.mark_serving_users(&fence).await;
                     paused
                 }

@@ -26,11 +26,11 @@ use etcd_sync_pair::sighting::share_observation;
 use etcd_sync_pair::situation::Observer;
 use etcd_sync_pair::starting::StartWatch;
 use etcd_sync_pair::undo_log;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use serde_json::Value;
 
 use self::flags::StatusArgs;
-use self::report::{Status, StatusJson};
+use self::report::Status;
 use crate::kubernetes::volumes::plan::{standby_remedy, standby_summary};
 use crate::kubernetes::volumes::standby_pods;
 use crate::output::text::{labelled, paragraph};
@@ -92,14 +92,21 @@ pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
     Ok(Ending::new(report, Ok(outcome)))
 }
 
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct StatusReport {
+    #[serde(flatten)]
     status: Status,
+    #[serde(rename = "situation")]
     advice: AdviceReport,
     /// The workloads after a promotion, until all have been ready.
     workloads: Option<WorkloadReport>,
     /// The pods that run on the standby with a waiting volume.
+    #[serde(rename = "standbyVolumePods")]
     volume_pods: VolumePods,
+    #[serde(rename = "uninstallHook", serialize_with = "hook_json")]
     hook: Option<Result<HookRecord, BadRecord>>,
+    #[serde(skip)]
     is_verbose: bool,
 }
 
@@ -122,35 +129,15 @@ impl CommandReport for StatusReport {
     }
 
     fn json(&self) -> Value {
-        let hook = self.hook.as_ref().map(|hook| match hook {
-            Ok(record) => HookJson::Read(record),
-            Err(_) => HookJson::Unreadable { result: "unknown" },
-        });
-        to_json(StatusReportJson {
-            status: self.status.json(),
-            situation: &self.advice,
-            workloads: self.workloads.as_ref(),
-            standby_volume_pods: &self.volume_pods,
-            uninstall_hook: hook,
-        })
+        to_json(self)
     }
 }
 
-/// The JSON document of `status`.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct StatusReportJson<'a> {
-    #[serde(flatten)]
-    status: StatusJson<'a>,
-    situation: &'a AdviceReport,
-    workloads: Option<&'a WorkloadReport>,
-    standby_volume_pods: &'a VolumePods,
-    uninstall_hook: Option<HookJson<'a>>,
-}
-
-#[derive(Serialize)]
-#[serde(untagged)]
-enum HookJson<'a> {
-    Read(&'a HookRecord),
-    Unreadable { result: &'static str },
+/// Serializes the record of the uninstall hook. An unreadable one has the result `unknown`.
+fn hook_json<S: Serializer>(hook: &Option<Result<HookRecord, BadRecord>>, serializer: S) -> Result<S::Ok, S::Error> {
+    match hook {
+        None => serializer.serialize_none(),
+        Some(Ok(record)) => record.serialize(serializer),
+        Some(Err(_)) => serializer.collect_map([("result", "unknown")]),
+    }
 }

@@ -144,7 +144,7 @@ impl Driver<'_> {
 
     fn read_headroom(&self, state: &mut LoopState<'_>) {
         let primary = self.pair.primary.clone();
-        let known = self.health.compacted();
+        let known = self.health.read(|state| state.compacted);
         let checkpoint = state.session.checkpoint().revision;
         let key = state.session.scope().covering_range().start;
         spawn(state, async move {

@@ -12,7 +12,6 @@ use etcd_sync_config::ApiServers;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::read_back::{ReadBack, Unreadable};
-use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::findings::read_back::{REMEDY, unasked};
@@ -47,9 +46,9 @@ impl Reader {
         if begins_with_copy {
             // The copy invalidates the stored result.
             self.write(Op::Delete { key: self.fence.keys.read_back.clone() }).await;
-            self.health.set_unreadable(None);
+            self.health.set(|state| state.unreadable = None);
         }
-        while self.health.snapshot().phase != Some(Phase::Streaming) || self.health.snapshot().paused.is_some() {
+        while !self.health.read(|state| state.is_streaming()) {
             sleep(POLL_INTERVAL).await;
         }
         let mut previous = self.stored_result().await;
@@ -61,7 +60,7 @@ impl Reader {
         loop {
             let keys = self.keys();
             if let Some(passed) = previous.as_ref().filter(|previous| previous.has_passed(&keys)) {
-                self.health.set_unreadable(Some(0));
+                self.health.set(|state| state.unreadable = Some(0));
                 sleep(POLL_INTERVAL).await;
                 if servers_read_at.elapsed() < RETRY_INTERVAL {
                     continue;
@@ -117,7 +116,7 @@ impl Reader {
         }
         log_changes(&found, previous);
         let is_known = found.not_asked.is_none() || !found.unreadable.is_empty();
-        self.health.set_unreadable(is_known.then_some(found.unreadable.len() as u64));
+        self.health.set(|state| state.unreadable = is_known.then_some(found.unreadable.len() as u64));
         let is_new = |previous: &ReadBack| {
             ReadBack { at_ms: previous.at_ms, objects: previous.objects, ..found.clone() } != *previous
         };

@@ -89,7 +89,7 @@ impl Writer {
                 debug!(error = common_text::causes(&error), "the undo log was not written; reading it again");
                 sleep(retry::jitter(STATUS_TIMEOUT)).await;
             } else {
-                self.health.set_rewind(None);
+                self.health.set(|state| state.rewind = None);
                 let _ = timeout_at(Instant::now() + INTERVAL, self.feed.changed.notified()).await;
             }
         }
@@ -120,7 +120,7 @@ impl Writer {
             }
             // Manifests stop only once the stored log has ended, because a commit without one can go unnoticed.
             self.feed.set_space_low(log.space.is_low);
-            self.health.set_rewind(Some(Reach::new(&log.retention.head, None, now_ms())));
+            self.health.set(|state| state.rewind = Some(Reach::new(&log.retention.head, None, now_ms())));
             let _ = timeout_at(due, self.feed.changed.notified()).await;
             if self.feed.is_rewinding() && self.is_rewinding().await? {
                 return Ok(());

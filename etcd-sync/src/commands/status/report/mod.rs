@@ -20,7 +20,7 @@ use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_model::status::{GuardStatus, GuardStatusJson, Head, former_primary_text};
 use etcd_sync_model::verdict::CheckRecord;
 use etcd_sync_undo_log::Reach;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use serde_json::Value;
 
 use crate::output::reverted::{self, RevertedEditsJson};
@@ -80,13 +80,19 @@ impl Status {
         (self.primary.is_err() && self.record.role() == Role::Standby && since > UNREACHABLE_AFTER_MS).then_some(since)
     }
 
-    pub fn json(&self) -> StatusJson<'_> {
+    fn lag(&self) -> Option<Revision> {
+        self.record.lag(*self.primary.as_ref().ok()?)
+    }
+}
+
+impl Serialize for Status {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let leader = self.record.candidates.first();
         let primary = match &self.primary {
             Ok(head) => PrimaryJson::Reached { cluster: head.cluster, revision: head.revision },
             Err(error) => PrimaryJson::Failed { error: error.to_string() },
         };
-        StatusJson {
+        let document = StatusJson {
             link: &self.link,
             other_links: &self.others,
             role: self.record.role_value().map(printable),
@@ -113,18 +119,15 @@ impl Status {
             lag_revisions: self.lag(),
             primary,
             standby_revision: self.record.revision,
-        }
-    }
-
-    fn lag(&self) -> Option<Revision> {
-        self.record.lag(*self.primary.as_ref().ok()?)
+        };
+        document.serialize(serializer)
     }
 }
 
 /// A [`Status`] in a JSON document.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct StatusJson<'a> {
+struct StatusJson<'a> {
     link: &'a str,
     other_links: &'a [String],
     role: Option<String>,

@@ -96,7 +96,7 @@ Revisions     clients with watches must be restarted after a switch. A resumed
     assert_eq!(text::table(&status.positions()), expected);
     let two_links_table = Status { others: vec!["prod (/other/)".into()], ..status.clone() }.table(Palette::PLAIN);
     assert!(two_links_table.contains("\nOther pairs prod (/other/)\n"), "{two_links_table}");
-    let json = json!(status.json());
+    let json = json!(status);
     assert_eq!((&json["lagRevisions"], &json["candidates"]), (&json!(7), &json!(["pod-b"])));
 }
 
@@ -159,7 +159,7 @@ fn paused_copy_shows_its_cause_and_progress() {
         assert!(table.contains(row), "{table}");
     }
     assert!(status.table(Palette::COLORED).contains(&Palette::COLORED.paint(Tone::Bad, "PAUSED")));
-    assert_eq!(json!(status.json())["lagRevisions"], Value::Null);
+    assert_eq!(json!(status)["lagRevisions"], Value::Null);
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn status_shows_approvals_and_saved_values() {
     ] {
         assert_shows(&pending, row);
     }
-    let json = json!(pending.json());
+    let json = json!(pending);
     assert_eq!((&json["question"]["topic"], &json["saved"]), (&json!("other-history"), &json!(1)));
     let approved = Status {
         record: ClusterSnapshot { approval: fact(approval.clone()), ..pending.record.clone() },
@@ -234,7 +234,7 @@ fn status_lists_keys_that_other_clients_changed_or_keep_changing() {
         "{table}"
     );
     assert!(table.contains("/registry/deployments/a/web (edited, by relabeler)\n"), "{table}");
-    assert_eq!(json!(status.json())["damage"]["/registry/configmaps/a/0"]["touch"], "deleted");
+    assert_eq!(json!(status)["damage"]["/registry/configmaps/a/0"]["touch"], "deleted");
 }
 
 #[test]

@@ -8,7 +8,6 @@ use common_runtime::retry;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::Event;
 use etcd_sync_core::link::holds::{HoldFault, is_hold};
-use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_pair::guards::GuardError;
 use etcd_sync_pair::guards::holds::{Keeper, Pass};
@@ -51,7 +50,7 @@ impl HoldLoop<'_> {
         tokio::select! {
             never = follow => match never {},
             never = fault::publish(&pair.standby, fence, current_fault) => match never {},
-            () = self.keep(receiver, fault_sender) => health.set_holds(None),
+            () = self.keep(receiver, fault_sender) => health.set(|state| state.holds = None),
         }
     }
 
@@ -61,20 +60,19 @@ impl HoldLoop<'_> {
         let mut logged = None;
         loop {
             if self.task.quota.is_exhausted() {
-                self.task.health.set_holds(None);
+                self.task.health.set(|state| state.holds = None);
                 sleep(RETRY_DELAY).await;
                 continue;
             }
             self.keeper.allow_renewals(!self.task.quota.is_full());
             let began = Instant::now();
             let wanted = leases.borrow_and_update().clone();
-            let snapshot = self.task.health.snapshot();
-            let is_streaming = snapshot.phase == Some(Phase::Streaming) && snapshot.paused.is_none();
+            let is_streaming = self.task.health.read(|state| state.is_streaming());
             let pass = match self.keeper.reconcile(wanted.as_ref(), is_streaming).await {
                 Ok(pass) => pass,
                 Err(GuardError::Fenced) => return,
                 Err(error) => {
-                    self.task.health.set_holds(None);
+                    self.task.health.set(|state| state.holds = None);
                     fault.send_replace(Some(HoldFault::Failing));
                     if logged.replace(error.to_string()) != logged {
                         warn!(%error, "cannot keep the standby's controllers held; retrying");
@@ -85,7 +83,7 @@ impl HoldLoop<'_> {
             };
             logged = None;
             fault.send_replace(self.keeper.is_over_limit().then_some(HoldFault::TooMany));
-            self.task.health.set_holds(Some(pass.holds.len() as u64));
+            self.task.health.set(|state| state.holds = Some(pass.holds.len() as u64));
             let has_holds = !pass.holds.is_empty();
             if !has_holds {
                 watch = None;

@@ -57,7 +57,7 @@ type Checked = Option<(Instant, Vec<KeyValue>)>;
 impl GuardTask {
     pub(super) async fn run(self) {
         if !self.scope.has_kubernetes() {
-            return self.health.set_holds(Some(0));
+            return self.health.set(|state| state.holds = Some(0));
         }
         tokio::join!(
             self.keep_objects(),
