@@ -4,9 +4,9 @@ use common_text::style::{Palette, Tone};
 use common_text::wrap;
 use etcd_sync_model::findings::{Finding, Level};
 use etcd_sync_model::journal::Command;
+use etcd_sync_model::promotion::Alive;
 use serde_json::{Value, json};
 
-use super::liveness::evidence::Alive;
 use super::text::findings_text;
 use super::verdict::Verdict;
 use crate::output::findings::rows;

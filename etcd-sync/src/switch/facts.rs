@@ -6,17 +6,18 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use axum::http::Request;
 use bytes::Bytes;
-use common_etcd::{Error, Etcd};
+use common_etcd::Etcd;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::content::{self, Decoded, decode};
 use etcd_sync_model::damage::Damaged;
+use etcd_sync_model::recovery::dependents::Ownership;
+use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::record::links::others;
 use serde_json::Value;
 use tokio::time::timeout;
 
 use super::Context;
-use super::plan::{Orphans, SwitchRefusal, decide};
+use super::plan::{SwitchRefusal, decide};
 use super::role::ensure_links_are_readable;
 use crate::output::refuse;
 use crate::output::site::Site;
@@ -67,33 +68,24 @@ pub async fn check_api_server(context: &Context<'_>) -> Result<()> {
 /// are back. Also returns the number of values that cannot be decrypted.
 pub async fn find_orphans(context: &Context<'_>, repaired: &[Damaged]) -> Result<(Vec<Box<str>>, u64)> {
     let Context { pair, scope, encryption, .. } = context;
-    let mut orphans = Orphans::default();
+    let mut ownership = Ownership::default();
+    let mut present = HashSet::new();
     let mut unreadable = 0;
     let mut add = |kv: &KeyValue| match decode(&encryption.keyring, kv) {
-        Decoded { header: Some(header), .. } => orphans.add(&printable(&kv.key), &header),
+        Decoded { header: Some(header), .. } => {
+            ownership.add(&kv.key, &header);
+            present.insert(header.uid);
+        }
         Decoded { undecryptable, .. } => unreadable += u64::from(undecryptable),
     };
     repaired.iter().for_each(|one| add(&one.before));
     let repaired: HashSet<&Bytes> = repaired.iter().map(|one| &one.before.key).collect();
     // Read at one revision, so that owners and dependents are consistent.
     let revision = pair.standby.identity().await.context("the standby cannot be read")?.revision;
-    for prefix in scope.kubernetes_prefixes() {
-        let mut range = KeyRange::prefix(prefix.as_bytes());
-        let mut limit = PAGE;
-        loop {
-            let request = ReadRange { range: range.clone(), limit, keys_only: false, revision };
-            let page = match pair.standby.read(request).await {
-                Err(Error::MessageTooLarge { .. }) if limit > 1 => {
-                    limit /= 2;
-                    continue;
-                }
-                page => page.context("the standby's objects cannot be read")?,
-            };
-            encryption.unwrap_keys(&page.kvs).await;
-            page.kvs.iter().filter(|kv| !repaired.contains(&kv.key)).for_each(&mut add);
-            let Some(rest) = page.rest(range) else { break };
-            range = rest;
-        }
+    let ranges = Vec::from_iter(scope.kubernetes_prefixes().map(|prefix| KeyRange::prefix(prefix.as_bytes())));
+    let mut pages = Scan::objects(&pair.standby, encryption, ranges, PAGE).at(revision);
+    while let Some(page) = pages.next().await.context("the standby's objects cannot be read")? {
+        page.kvs.iter().filter(|kv| !repaired.contains(&kv.key)).for_each(&mut add);
     }
-    Ok((orphans.into_keys(), unreadable))
+    Ok((ownership.orphans(&present).iter().map(|orphan| printable(&orphan.key).into()).collect(), unreadable))
 }

@@ -1,7 +1,6 @@
 //! Gathers the evidence that the primary is down. Everything that promotes without the primary uses [`PrimaryProbe`].
 
 mod credit;
-pub mod evidence;
 pub mod position;
 mod recorded;
 mod servers;
@@ -26,7 +25,6 @@ use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
 
 use self::credit::{Credit, SilenceRead};
-use self::evidence::Liveness;
 use self::position::{Contacts, FinalPosition, await_final_position};
 use self::silence::{NEXT_SIGHTING_WITHIN, await_silence};
 use super::responding_server;
@@ -53,9 +51,9 @@ pub struct PrimaryProbe<'a> {
 }
 
 /// Probes the primary once. Fails if its recorded addresses cannot be read.
-pub async fn probe_primary(config: &Config, pair: &Pair) -> Result<Liveness> {
+pub async fn probe_primary(config: &Config, pair: &Pair) -> Result<Option<Alive>> {
     let liveness = PrimaryProbe::new(config, pair).await?.once().await;
-    share_sighting(pair, liveness.clone().evidence(false).as_ref()).await;
+    share_sighting(pair, liveness.as_ref()).await;
     Ok(liveness)
 }
 
@@ -74,7 +72,7 @@ pub async fn silent_primary(config: &Config, pair: &Pair) -> Option<ClusterId> {
     let (role, probe) = tokio::join!(role(&pair.standby), PrimaryProbe::new(config, pair));
     let (Ok(Role::Standby), Ok(probe)) = (role, probe) else { return None };
     let primary = probe.recorded.as_ref()?.primary;
-    (probe.once().await == Liveness::Unreachable).then_some(primary)
+    probe.once().await.is_none().then_some(primary)
 }
 
 impl<'a> PrimaryProbe<'a> {
@@ -96,7 +94,7 @@ impl<'a> PrimaryProbe<'a> {
         let probes = async {
             let first = self.once().await;
             let consent = Consent { despite: tolerated, ..Consent::default() };
-            if Risks::of_primary(first.clone().evidence(false)).decide(consent).is_err() {
+            if Risks::of_primary(first.clone()).decide(consent).is_err() {
                 refused.notify_one();
                 return Ok((first, None));
             }
@@ -112,7 +110,7 @@ impl<'a> PrimaryProbe<'a> {
         let watched = Box::pin(async { tokio::try_join!(probes, position) });
         let ((liveness, observed), mut position) = self.with_observers(&credit, watched).await?;
         position.contacts.observed = observed.unwrap_or(position.contacts.observed);
-        Ok((liveness.evidence(position.receiving), position))
+        Ok((liveness.max(position.receiving.then_some(Alive::Receiving)), position))
     }
 
     /// Like [`Self::watch`], for a cluster that no synchronizer writes to. If a monitor has reported the primary since the
@@ -127,7 +125,7 @@ impl<'a> PrimaryProbe<'a> {
         let probes = async { self.repeat(self.once().await, name, time, &credit).await };
         let liveness = self.with_observers(&credit, Box::pin(probes)).await;
         let observed = credit.last_observation().unwrap_or(record.last_observation());
-        Ok((liveness.evidence(false), Contacts { observed, ..Contacts::of(&record) }))
+        Ok((liveness, Contacts { observed, ..Contacts::of(&record) }))
     }
 
     /// Collects the evidence of the other observers in `credit` during `work`.
@@ -148,7 +146,7 @@ impl<'a> PrimaryProbe<'a> {
         if record.last_observation() > known.observed {
             return Some(Alive::Observed);
         }
-        let alive = if is_brief { self.briefly().await } else { self.once().await }.evidence(false);
+        let alive = if is_brief { self.briefly().await } else { self.once().await };
         share_sighting(self.pair, alive.as_ref()).await;
         alive
     }
@@ -162,50 +160,52 @@ impl<'a> PrimaryProbe<'a> {
 
     /// Continues the probe `first` for `time`, so that an election or a load balancer's failover is not mistaken for an
     /// outage. Returns as soon as the primary serves.
-    async fn repeat(&self, first: Liveness, name: &str, time: Duration, credit: &Credit) -> Liveness {
-        if !time.is_zero() && !matches!(first, Liveness::Serving(_)) {
+    async fn repeat(&self, first: Option<Alive>, name: &str, time: Duration, credit: &Credit) -> Option<Alive> {
+        if !time.is_zero() && !first.as_ref().is_some_and(Alive::serves) {
             show(&format!("Checking for {} that the {name} is down.\n", humantime::format_duration(time)));
         }
         let liveness = await_silence(first, time, credit, || self.once()).await;
-        if liveness == Liveness::Unreachable && !credit.total().is_zero() {
+        if liveness.is_none() && !credit.total().is_zero() {
             show(&format!("The synchronizer has had no answer for {}. That time counts.\n", age(credit.total())));
         }
         liveness
     }
 
-    async fn once(&self) -> Liveness {
+    async fn once(&self) -> Option<Alive> {
         if !self.is_replaced {
             return self.run(Box::pin(self.probe_servers())).await;
         }
         let elsewhere = self.run(Box::pin(self.probe_recorded(PRIMARY_TIMEOUT))).await;
-        Liveness::Unknown("another cluster answers at its endpoints".to_owned()).max(elsewhere)
+        Some(Alive::Unknown("another cluster answers at its endpoints".to_owned())).max(elsewhere)
     }
 
-    async fn probe_recorded(&self, limit: Duration) -> Liveness {
-        let Some(recorded) = &self.recorded else { return Liveness::Unreachable };
-        probe_addresses(self.config, recorded, limit).await
+    async fn probe_recorded(&self, limit: Duration) -> Option<Alive> {
+        probe_addresses(self.config, self.recorded.as_ref()?, limit).await
     }
 
     /// Looks for a server that has returned since a probe a moment ago. It does not wait for those that drop packets.
-    async fn briefly(&self) -> Liveness {
+    async fn briefly(&self) -> Option<Alive> {
         self.run(Box::pin(self.probe_etcd_and_api_server(BRIEF_TIMEOUT))).await
     }
 
-    async fn run(&self, probe: impl Future<Output = Liveness>) -> Liveness {
+    async fn run(&self, probe: impl Future<Output = Option<Alive>>) -> Option<Alive> {
         // Failures are expected here, and logging them every second would bury the plan.
         let liveness = probe.with_subscriber(NoSubscriber::new()).await;
-        match self.config.primary.proxy() {
-            Some(proxy) => liveness.through_proxy(&proxy.url.to_string()),
-            None => liveness,
-        }
+        // A broken tunnel is as silent as a failed primary, so only the operator can confirm that the primary is down.
+        liveness.or_else(|| {
+            let url = &self.config.primary.proxy()?.url;
+            Some(Alive::Unknown(format!(
+                "it does not answer through the proxy {url}, but the proxy or its tunnel may have failed instead"
+            )))
+        })
     }
 
     /// Probes etcd and the API server. If neither responds, the other servers at their addresses count too.
-    async fn probe_servers(&self) -> Liveness {
+    async fn probe_servers(&self) -> Option<Alive> {
         let config = self.config;
         let others = async {
             let other = self.recorded.as_ref().and_then(|recorded| recorded::other_api_server(config, recorded));
-            responding_server(config, self.pair, other).await.map_or(Liveness::Unreachable, Liveness::Responding)
+            responding_server(config, self.pair, other).await.map(Alive::Responding)
         };
         let others = Box::pin(others).shared();
         // If packets are dropped, all probes wait for their time limits, so they must overlap.
@@ -218,15 +218,15 @@ impl<'a> PrimaryProbe<'a> {
             liveness = self.probe_etcd_and_api_server(PRIMARY_TIMEOUT) => liveness,
             never = start_others => never,
         };
-        if liveness == Liveness::Unreachable { others.await } else { liveness }
+        if liveness.is_none() { others.await } else { liveness }
     }
 
-    async fn probe_etcd_and_api_server(&self, limit: Duration) -> Liveness {
+    async fn probe_etcd_and_api_server(&self, limit: Duration) -> Option<Alive> {
         let config = self.config;
         let elsewhere = self.probe_recorded(limit);
         let api_server =
             async { probe_api_server(config.api_servers.primary_cluster().await.ok().flatten(), limit).await };
         let (etcd, api_server, elsewhere) = tokio::join!(probe_etcd(&config.primary, limit), api_server, elsewhere);
-        Liveness::strongest([etcd, api_server, elsewhere])
+        etcd.max(api_server).max(elsewhere)
     }
 }

@@ -11,10 +11,10 @@ use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_model::promotion::Alive;
 use etcd_sync_pair::pair::Pair;
 use futures_util::future::join_all;
 
-use super::evidence::{Liveness, Server};
 use super::servers::{probe_api_server, probe_member};
 
 /// Reads the addresses of the checkpoint's primary, or of a demoted cluster's successor. `None` if none are recorded.
@@ -31,7 +31,7 @@ pub async fn read_addresses(Pair { standby, keys, .. }: &Pair) -> Result<Option<
 }
 
 /// Probes the recorded addresses that are not configured, with the configured credentials.
-pub async fn probe_addresses(config: &Config, recorded: &PrimaryAddresses, limit: Duration) -> Liveness {
+pub async fn probe_addresses(config: &Config, recorded: &PrimaryAddresses, limit: Duration) -> Option<Alive> {
     let reached = probe_endpoints(config, &recorded.endpoints, recorded.primary, limit);
     let earlier = probe_endpoints(config, &recorded.earlier, recorded.primary, limit);
     let api_server = match (&config.api_servers.primary, &recorded.api_server) {
@@ -45,59 +45,50 @@ pub async fn probe_addresses(config: &Config, recorded: &PrimaryAddresses, limit
         probe_api_server(api_server.and_then(|server| Cluster::from_server("primary", &server).ok()), limit)
     );
     // Name the address that the operator has configured before, instead of a member behind it.
-    let reached = Liveness::strongest(reached);
-    if matches!(reached, Liveness::Serving(_)) {
+    let reached = reached.into_iter().max();
+    if reached.as_ref().is_some_and(Alive::serves) {
         return reached;
     }
     // An earlier address may belong to any server by now, so only the primary's cluster ID counts there.
-    let earlier = earlier.into_iter().filter(|liveness| matches!(liveness, Liveness::Serving(_)));
-    let liveness = Liveness::strongest(earlier.chain([reached, members, api_server]));
+    let liveness = earlier.into_iter().filter(Alive::serves).max().max(reached).max(members).max(api_server);
     match &recorded.proxy {
-        Some(proxy) if config.primary.proxy().is_none() => liveness
-            .max(Liveness::Unknown(format!("it was last reached through the proxy {proxy}, which is not configured"))),
+        Some(proxy) if config.primary.proxy().is_none() => liveness.max(Some(Alive::Unknown(format!(
+            "it was last reached through the proxy {proxy}, which is not configured"
+        )))),
         _ => liveness,
     }
 }
 
 /// Probes the members' own addresses that are neither configured nor among the recorded endpoints.
-pub async fn probe_members(config: &Config, recorded: &PrimaryAddresses, limit: Duration) -> Liveness {
+pub async fn probe_members(config: &Config, recorded: &PrimaryAddresses, limit: Duration) -> Option<Alive> {
     let mut members = recorded.members.clone();
     members.retain(|member| !recorded.endpoints.contains(member));
     let found = probe_endpoints(config, &members, recorded.primary, limit).await;
     // An address behind a load balancer may be private to the primary's site, and belong to another server here.
-    let counts = |liveness: &Liveness| !(recorded.is_balanced && matches!(liveness, Liveness::Unknown(_)));
-    Liveness::strongest(found.into_iter().filter(counts))
+    found.into_iter().filter(|alive| !(recorded.is_balanced && matches!(alive, Alive::Unknown(_)))).max()
 }
 
-async fn probe_endpoints(
-    config: &Config,
-    endpoints: &[String],
-    primary_id: ClusterId,
-    limit: Duration,
-) -> Vec<Liveness> {
+async fn probe_endpoints(config: &Config, endpoints: &[String], primary_id: ClusterId, limit: Duration) -> Vec<Alive> {
     // The standby's own endpoints are skipped too, because two clusters can have the same ID.
     let configured = [config.primary.endpoints(), config.standby.endpoints()].concat();
     let endpoints = endpoints.iter().filter(|endpoint| !configured.contains(endpoint));
-    join_all(endpoints.map(|endpoint| probe_endpoint(config, endpoint, primary_id, limit))).await
+    join_all(endpoints.map(|endpoint| probe_endpoint(config, endpoint, primary_id, limit)))
+        .await
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
-async fn probe_endpoint(config: &Config, endpoint: &str, primary_id: ClusterId, limit: Duration) -> Liveness {
+async fn probe_endpoint(config: &Config, endpoint: &str, primary_id: ClusterId, limit: Duration) -> Option<Alive> {
     let member = match config.primary.at(endpoint).etcd() {
         Ok(member) => member,
-        Err(error) => return Liveness::Unknown(format!("its recorded address {endpoint} cannot be probed: {error}")),
-    };
-    let recognize = |id| {
-        if id == primary_id {
-            Liveness::Serving(Server::RecordedEtcd(endpoint.to_owned()))
-        } else {
-            Liveness::Unreachable
+        Err(error) => {
+            return Some(Alive::Unknown(format!("its recorded address {endpoint} cannot be probed: {error}")));
         }
     };
-    match probe_member(endpoint, &member, limit, recognize).await {
-        // The synchronizer may have run on another host, so only the cluster ID tells whose server this is.
-        Liveness::Unknown(_) | Liveness::Responding(_) if is_loopback(endpoint) => Liveness::Unreachable,
-        liveness => liveness,
-    }
+    let recognize = |id| (id == primary_id).then(|| Alive::RecordedEtcd(endpoint.to_owned()));
+    // The synchronizer may have run on another host, so only the cluster ID tells whose server this is.
+    probe_member(endpoint, &member, limit, recognize).await.filter(|alive| alive.serves() || !is_loopback(endpoint))
 }
 
 /// The recorded API server, unless it is configured, or its address has another meaning on each host.

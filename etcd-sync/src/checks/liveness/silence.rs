@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use common_runtime::countdown::Countdown;
 use etcd_sync_core::link::sighting::SIGHTING_INTERVAL_MS;
+use etcd_sync_model::promotion::Alive;
 use tokio::time::{Instant, sleep};
 
 use super::credit::Credit;
-use super::evidence::{Liveness, Server};
 
 const WAITING: &str = "waiting for an answer for another";
 
@@ -20,16 +20,15 @@ const PAUSE: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Continues the probe `first` for `time`, less the `credit`. Returns the strongest evidence of any probe or observer.
-pub(super) async fn await_silence<F: Future<Output = Liveness>>(
-    first: Liveness,
+pub(super) async fn await_silence<F: Future<Output = Option<Alive>>>(
+    first: Option<Alive>,
     time: Duration,
     credit: &Credit,
     probe: impl Fn() -> F,
-) -> Liveness {
-    let is_settled = |liveness: &Liveness| match liveness {
-        Liveness::Serving(_) => true,
-        Liveness::Unreachable => credit.total() >= time,
-        Liveness::Responding(_) | Liveness::Unknown(_) => false,
+) -> Option<Alive> {
+    let is_settled = |liveness: &Option<Alive>| match liveness {
+        Some(alive) => alive.serves(),
+        None => credit.total() >= time,
     };
     let mut until = Instant::now() + time;
     let mut has_restarted = false;
@@ -37,12 +36,12 @@ pub(super) async fn await_silence<F: Future<Output = Liveness>>(
     let mut liveness = first;
     let countdown = Countdown::start(WAITING, time);
     while !is_settled(&liveness) {
-        if liveness == Liveness::Unreachable && !credit.total().is_zero() {
+        if liveness.is_none() && !credit.total().is_zero() {
             countdown.set(WAITING, time.saturating_sub(credit.total()));
         }
         // The sightings come before the deadline, because one can arrive during the last probe.
         if credit.sightings() > 1 {
-            liveness = Liveness::Serving(Server::Observed);
+            liveness = Some(Alive::Observed);
         } else if credit.sightings() == 1 && !has_restarted {
             // One contact may be from just before the outage. The silence begins after it.
             has_restarted = true;
@@ -69,13 +68,13 @@ mod tests {
     const SILENT_FOR: Duration = Duration::from_secs(30);
 
     /// Waits for a primary that drops the command's packets, while `others` record their evidence.
-    async fn wait(credit: &Credit, others: impl Future<Output = ()>) -> (Liveness, Duration) {
+    async fn wait(credit: &Credit, others: impl Future<Output = ()>) -> (Option<Alive>, Duration) {
         let began = Instant::now();
         let probe = || async {
             sleep(PRIMARY_TIMEOUT).await;
-            Liveness::Unreachable
+            None
         };
-        let waited = async { (await_silence(Liveness::Unreachable, SILENT_FOR, credit, probe).await, began.elapsed()) };
+        let waited = async { (await_silence(None, SILENT_FOR, credit, probe).await, began.elapsed()) };
         tokio::join!(waited, others).0
     }
 
@@ -94,7 +93,7 @@ mod tests {
                 sleep(Duration::from_millis(SIGHTING_INTERVAL_MS)).await;
                 credit.add_sighting();
             };
-            assert_eq!(wait(&credit, monitor).await.0, Liveness::Serving(Server::Observed), "at {moment:?}");
+            assert_eq!(wait(&credit, monitor).await.0, Some(Alive::Observed), "at {moment:?}");
         }
     }
 
@@ -108,7 +107,7 @@ mod tests {
                 credit.set_silence(Some(2 * SILENT_FOR));
             };
             let (liveness, waited) = wait(&credit, others).await;
-            assert_eq!(liveness, Liveness::Unreachable);
+            assert_eq!(liveness, None);
             assert!(waited + PAUSE >= moment + SILENT_FOR, "waited for {waited:?} after a contact at {moment:?}");
         }
     }
@@ -117,6 +116,6 @@ mod tests {
     async fn recorded_silence_ends_the_wait() {
         let credit = Credit::default();
         let (liveness, waited) = wait(&credit, async { credit.set_silence(Some(SILENT_FOR)) }).await;
-        assert_eq!((liveness, waited), (Liveness::Unreachable, POLL_INTERVAL));
+        assert_eq!((liveness, waited), (None, POLL_INTERVAL));
     }
 }

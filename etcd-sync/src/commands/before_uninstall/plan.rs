@@ -50,34 +50,31 @@ pub enum SkipReason {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UninstallRefusal {
     #[error(
-        "{} for the promotion of this standby, but {alive}. Nothing was changed. Choose one:\n  \
+        "{pending} for the promotion of this standby, but {alive}. Nothing was changed. Choose one:\n  \
          - To make this cluster the primary, run `etcd-sync switchover`{}, then uninstall again.\n  \
          - To remove this pair, stop the synchronizer (`kubectl scale deployment etcd-sync --replicas=0`), delete the \
          waiting objects (`etcd-sync unlink {link}`), then uninstall again. The guards stay.\n  \
          - To install again later, {SKIP_HOOK_HINT}.",
-        pending.text(), failover_hint(alive)
+        failover_hint(alive)
     )]
-    Alive { link: String, pending: Pending, alive: Alive },
+    Alive { link: String, pending: String, alive: Alive },
     #[error(
-        "{} for the promotion of this standby. A promotion would also end the pair {other}, which is still receiving \
+        "{pending} for the promotion of this standby. A promotion would also end the pair {other}, which is still receiving \
          from its primary. Nothing was changed. Stop this pair's synchronizer and delete the waiting objects \
-         (`etcd-sync unlink {link}`), or {SKIP_HOOK_HINT}",
-        pending.text()
+         (`etcd-sync unlink {link}`), or {SKIP_HOOK_HINT}"
     )]
-    OtherLink { link: String, pending: Pending, other: String },
+    OtherLink { link: String, pending: String, other: String },
     #[error(
-        "{} for the promotion of this standby, but run {run} is not finished. Finish it, or abandon it with \
-         `etcd-sync journal --abandon`, then uninstall again",
-        pending.text()
+        "{pending} for the promotion of this standby, but run {run} is not finished. Finish it, or abandon it with \
+         `etcd-sync journal --abandon`, then uninstall again"
     )]
-    OpenRun { pending: Pending, run: String },
+    OpenRun { pending: String, run: String },
     #[error(
-        "{} for the promotion of this standby, which could lose data: {objection}. Nothing \
+        "{pending} for the promotion of this standby, which could lose data: {objection}. Nothing \
          was changed. Run `etcd-sync failover`, which repairs what it can and shows the loss, then uninstall again. \
-         Alternatively, {SKIP_HOOK_HINT}",
-        pending.text()
+         Alternatively, {SKIP_HOOK_HINT}"
     )]
-    Unfit { pending: Pending, objection: Objection },
+    Unfit { pending: String, objection: Objection },
     #[error(
         "this cluster is promoted, but no application starts until its webhooks have their backends. Fix the cause and \
          uninstall again, or first run `etcd-sync activate --start-without-webhooks`"
@@ -121,35 +118,6 @@ impl HelmRelease {
     }
 }
 
-/// The objects and controllers that wait for the promotion.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Pending {
-    objects: u64,
-    holds: Vec<String>,
-    blocks_pods: bool,
-}
-
-impl Pending {
-    fn text(&self) -> String {
-        let Pending { objects, holds, blocks_pods } = self;
-        let mut parts = Vec::new();
-        if *objects > 0 {
-            parts.push(format!("{} (such as volumes and Jobs)", count(*objects, "object")));
-        }
-        if !holds.is_empty() {
-            parts.push(format!("{} ({})", count(holds.len() as u64, "controller"), listed(holds)));
-        }
-        if *blocks_pods {
-            parts.push("the pods of copied workloads".to_owned());
-        }
-        if parts.is_empty() {
-            return "the guards wait".to_owned();
-        }
-        let verb = if objects + holds.len() as u64 == 1 && !blocks_pods { "waits" } else { "wait" };
-        format!("{} {verb}", parts.join(" and "))
-    }
-}
-
 /// Suggests a failover if the primary answers but may serve no users.
 fn failover_hint(alive: &Alive) -> String {
     if alive.serves() {
@@ -182,8 +150,24 @@ impl WaitingState {
         self.objects > 0 || !self.guards.holds.is_empty() || self.blocks_pods
     }
 
-    fn pending(&self) -> Pending {
-        Pending { objects: self.objects, holds: self.guards.holds.clone(), blocks_pods: self.blocks_pods }
+    /// Describes the objects and controllers that wait for the promotion.
+    fn pending(&self) -> String {
+        let WaitingState { objects, guards: GuardStatus { holds, .. }, blocks_pods, .. } = self;
+        let mut parts = Vec::new();
+        if *objects > 0 {
+            parts.push(format!("{} (such as volumes and Jobs)", count(*objects, "object")));
+        }
+        if !holds.is_empty() {
+            parts.push(format!("{} ({})", count(holds.len() as u64, "controller"), listed(holds)));
+        }
+        if *blocks_pods {
+            parts.push("the pods of copied workloads".to_owned());
+        }
+        if parts.is_empty() {
+            return "the guards wait".to_owned();
+        }
+        let verb = if objects + holds.len() as u64 == 1 && !blocks_pods { "waits" } else { "wait" };
+        format!("{} {verb}", parts.join(" and "))
     }
 
     /// Takes the failover's decision. Nobody can accept a risk during an uninstallation.

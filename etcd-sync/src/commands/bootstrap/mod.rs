@@ -18,6 +18,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::platform;
 use etcd_sync_model::findings::refusal;
+use etcd_sync_model::promotion::Alive;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::copy::start;
 use etcd_sync_pair::pair::Pair;
@@ -29,7 +30,6 @@ use etcd_sync_session::SessionRefusal;
 use self::flags::BootstrapArgs;
 use self::plan::{BootstrapRefusal, Link, PreflightDecision, evaluate_preflight};
 use crate::checks::before_copy;
-use crate::checks::liveness::evidence::{Liveness, Server};
 use crate::checks::liveness::{PRIMARY_TIMEOUT, probe_addresses, read_addresses};
 use crate::output::findings::text;
 use crate::output::{CommandOutcome, palette, print, refuse};
@@ -129,9 +129,7 @@ async fn check_address(config: &Config, pair: &Pair) -> Result<()> {
         return Ok(());
     };
     let configured = config.primary.endpoints().join(", ");
-    if let Liveness::Serving(Server::RecordedEtcd(recorded)) =
-        probe_addresses(config, &addresses, PRIMARY_TIMEOUT).await
-    {
+    if let Some(Alive::RecordedEtcd(recorded)) = probe_addresses(config, &addresses, PRIMARY_TIMEOUT).await {
         return refuse(BootstrapRefusal::WrongAddress { configured, recorded });
     }
     let recorded = addresses.endpoints.join(", ");

@@ -8,11 +8,11 @@ mod rewind;
 use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_model::journal::{Command, RewindTarget};
+use etcd_sync_model::journal::Command;
 
-use self::flags::{FailoverConfig, FailoverFlags, RewindFlags};
+use self::flags::FailoverConfig;
 use self::plan::{FailoverFacts, FailoverRules};
-use self::read::Reader;
+use self::read::Failover;
 use super::change::{self, Operation};
 use crate::output::text::paragraph;
 use crate::output::{Answers, CommandOutcome, Decision, Ending, OnRefusal};
@@ -28,20 +28,6 @@ pub async fn run(config: Config, FailoverConfig { procedure, flags, rewind }: Fa
     let ending = change::perform(&failover, procedure.confirm).await;
     context.record_refusal(&ending).await?;
     Ok(ending)
-}
-
-struct Failover<'a> {
-    context: &'a Context<'a>,
-    flags: &'a FailoverFlags,
-    rewind: &'a RewindFlags,
-    /// The target of the unfinished run, if that is a rewind.
-    resumed: Option<RewindTarget>,
-}
-
-impl Failover<'_> {
-    fn is_rewind(&self) -> bool {
-        self.rewind.to.is_some() || self.resumed.is_some()
-    }
 }
 
 impl<'a> Operation for Failover<'a> {
@@ -62,10 +48,9 @@ impl<'a> Operation for Failover<'a> {
     }
 
     async fn read(&self) -> Result<Self::Facts> {
-        let Failover { context, flags, .. } = *self;
-        let reader = Reader { context, flags };
+        let context = self.context;
         if self.is_rewind() {
-            return Box::pin(rewind::read(&reader, self.rewind, self.resumed.clone())).await;
+            return Box::pin(rewind::read(self)).await;
         }
         let planned = steps::plan(context, Command::Failover, None);
         let mut prepared = prepare_switch(context, Command::Failover, planned).await?;
@@ -73,7 +58,7 @@ impl<'a> Operation for Failover<'a> {
         let mut facts = FailoverFacts::default();
         if !steps::is_promoted(context, &prepared.run).await? {
             let effect = refusal_effect(&prepared.run);
-            facts = Box::pin(reader.read(&mut prepared.run, &mut scanner, None)).await.on_refusal(effect)?;
+            facts = Box::pin(self.read_facts(&mut prepared.run, &mut scanner, None)).await.on_refusal(effect)?;
         }
         if facts.standby.is_some() {
             facts.space = context.promotion_space(&prepared.run).await;

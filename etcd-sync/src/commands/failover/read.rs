@@ -9,15 +9,15 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_model::damage::Damaged;
 use etcd_sync_model::findings::Purpose;
 use etcd_sync_model::findings::comparison::{Compared, LastComparison};
-use etcd_sync_model::journal::Run;
 use etcd_sync_model::journal::account::{Account, Cause};
+use etcd_sync_model::journal::{RewindTarget, Run};
 use etcd_sync_model::promotion::{Alive, Consent, Despite, Risks, UncheckedReason};
 use etcd_sync_pair::damage::{DamageScan, Scanner};
 use etcd_sync_pair::record::links::links;
 use etcd_sync_undo_log::Moment;
 use futures_util::TryStreamExt;
 
-use super::flags::FailoverFlags;
+use super::flags::{FailoverFlags, RewindFlags};
 use super::plan::{FailoverFacts, StandbyFacts};
 use crate::checks::Readiness;
 use crate::checks::liveness::PrimaryProbe;
@@ -33,9 +33,12 @@ use crate::switch::{Context, facts};
 /// A preflight that began longer ago is repeated.
 const EARLY_PREFLIGHT_AGE_MAX: Duration = Duration::from_secs(15);
 
-pub(super) struct Reader<'a> {
+pub(super) struct Failover<'a> {
     pub context: &'a Context<'a>,
     pub flags: &'a FailoverFlags,
+    pub rewind: &'a RewindFlags,
+    /// The target of the unfinished run, if that is a rewind.
+    pub resumed: Option<RewindTarget>,
 }
 
 /// The ways in which a rewind changes the facts.
@@ -55,9 +58,13 @@ pub(super) struct Watched {
     workloads: Option<WorkloadReachability>,
 }
 
-impl Reader<'_> {
+impl Failover<'_> {
+    pub(super) fn is_rewind(&self) -> bool {
+        self.rewind.to.is_some() || self.resumed.is_some()
+    }
+
     /// Reads the facts, and notes the loss in the run. It does not read the standby if a refusal is already certain.
-    pub(super) async fn read(
+    pub(super) async fn read_facts(
         &self,
         run: &mut Run,
         scanner: &mut Scanner<'_>,

@@ -7,9 +7,8 @@ use etcd_sync_model::rewind::RewindPlan;
 use etcd_sync_pair::undo_log::LoadedLog;
 use tokio::time::timeout;
 
-use super::flags::RewindFlags;
 use super::plan::{FailoverFacts, RewindFacts};
-use super::read::{Reader, Rewound};
+use super::read::{Failover, Rewound};
 use crate::checks::liveness::{PRIMARY_TIMEOUT, position};
 use crate::output::{OnRefusal, is_refusal, refuse};
 use crate::switch::plan::{SwitchRefusal, rewind_text};
@@ -17,28 +16,20 @@ use crate::switch::steps::{self, Planned, RewindSteps, SwitchKind, SwitchSteps};
 use crate::switch::{CheckedSwitch, Context, PreparedRun, facts, prepare_switch, refusal_effect};
 use crate::write_back::undo_log;
 
-/// Reads the facts of a new rewind, or of the one with the target `resumed`.
-pub(super) async fn read<'a>(
-    reader: &Reader<'a>,
-    flags: &'a RewindFlags,
-    resumed: Option<RewindTarget>,
-) -> Result<(CheckedSwitch<'a>, FailoverFacts)> {
-    let (mut prepared, steps, log) = prepare(reader, flags, resumed).await?;
+/// Reads the facts of a new rewind, or of the unfinished one.
+pub(super) async fn read<'a>(failover: &Failover<'a>) -> Result<(CheckedSwitch<'a>, FailoverFacts)> {
+    let (mut prepared, steps, log) = prepare(failover).await?;
     let effect = refusal_effect(&prepared.run);
-    let facts = read_facts(reader, &steps, log, &mut prepared.run).await.on_refusal(effect)?;
-    let steps = SwitchSteps::new(reader.context, facts.findings(), SwitchKind::Rewind(Box::new(steps)));
+    let facts = read_facts(failover, &steps, log, &mut prepared.run).await.on_refusal(effect)?;
+    let steps = SwitchSteps::new(failover.context, facts.findings(), SwitchKind::Rewind(Box::new(steps)));
     Ok((CheckedSwitch { prepared, steps }, facts))
 }
 
 /// Finds the target, and plans the run. Also returns the undo log if it had to be read.
-async fn prepare<'a>(
-    reader: &Reader<'_>,
-    flags: &'a RewindFlags,
-    resumed: Option<RewindTarget>,
-) -> Result<(PreparedRun, RewindSteps<'a>, Option<LoadedLog>)> {
-    let context = reader.context;
+async fn prepare<'a>(failover: &Failover<'a>) -> Result<(PreparedRun, RewindSteps<'a>, Option<LoadedLog>)> {
+    let Failover { context, rewind: flags, .. } = *failover;
     let destroyed_max = flags.accept_destroyed;
-    let (target, log) = match (&flags.to, resumed) {
+    let (target, log) = match (&flags.to, failover.resumed.clone()) {
         (to, Some(target)) if to.as_ref().is_none_or(|to| to.to_string() == target.given) => {
             (RewindTarget { destroyed_max: destroyed_max.unwrap_or(target.destroyed_max), ..target }, None)
         }
@@ -50,7 +41,7 @@ async fn prepare<'a>(
             (RewindTarget { given: to.to_string(), moment, destroyed_max: destroyed_max.unwrap_or(0) }, Some(log))
         }
     };
-    let stops_primary = reader.flags.despite_live_primary.is_none() && is_primary_up(context).await?;
+    let stops_primary = failover.flags.despite_live_primary.is_none() && is_primary_up(context).await?;
     let steps = RewindSteps::new(target, stops_primary.then_some(&flags.writers), flags.backup.clone(), flags.in_pod);
     let mut plan = steps::plan(context, Command::Failover, None);
     steps.add_to(context, &mut plan);
@@ -66,12 +57,12 @@ async fn is_primary_up(context: &Context<'_>) -> Result<bool> {
 
 /// Reads only the primary if an earlier attempt has already stopped replication.
 async fn read_facts(
-    reader: &Reader<'_>,
+    failover: &Failover<'_>,
     steps: &RewindSteps<'_>,
     log: Option<LoadedLog>,
     run: &mut Run,
 ) -> Result<FailoverFacts> {
-    let context = reader.context;
+    let context = failover.context;
     if steps::is_promoted(context, run).await? {
         return Ok(FailoverFacts::default());
     }
@@ -80,7 +71,7 @@ async fn read_facts(
         facts::check_api_server(context).await?;
     }
     if position::record_with_checkpoint(&context.pair).await?.1.is_rewinding() {
-        let alive = if stops_primary { None } else { reader.watch_primary().await?.alive };
+        let alive = if stops_primary { None } else { failover.watch_primary().await?.alive };
         return Ok(FailoverFacts { risks: Some(Risks::of_primary(alive)), ..FailoverFacts::default() });
     }
     if run.is_finished(Step::StopReplication) {
@@ -98,7 +89,7 @@ async fn read_facts(
     }
     let settled_keys = &RewindPlan::settled_keys(&earlier, &plan);
     let rewound = Rewound { target, stops_primary, settled_keys };
-    let facts = Box::pin(reader.read(run, &mut context.scanner(), Some(rewound))).await?;
+    let facts = Box::pin(failover.read_facts(run, &mut context.scanner(), Some(rewound))).await?;
     if facts.standby.is_none() {
         return Ok(facts);
     }

@@ -10,13 +10,13 @@ use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::site_names::SiteNames;
 use etcd_sync_dns::Dns;
 use etcd_sync_model::findings::{Level, worst};
+use etcd_sync_model::promotion::Alive;
 use etcd_sync_model::situation::{AdviceReport, Situation, advise};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::situation::Observer;
 use serde_json::Value;
 
 use self::flags::PreflightConfig;
-use crate::checks::liveness::evidence::{Alive, Liveness, Server};
 use crate::checks::liveness::position::await_final_position;
 use crate::checks::liveness::probe_primary;
 use crate::checks::outage::Outage;
@@ -111,9 +111,8 @@ async fn observe(config: &Config) -> Result<(AdviceReport, Option<SilentPrimary>
     let pair = Pair::new(config)?;
     let primary = match tokio::try_join!(probe_primary(config, &pair), await_final_position(&pair, Duration::default)) {
         Ok((liveness, position)) => {
-            let observed = position.is_observed.then_some(Liveness::Serving(Server::Observed));
-            let liveness = Liveness::strongest(observed.into_iter().chain([liveness]));
-            Some(SilentPrimary { alive: liveness.evidence(position.receiving) })
+            let alive = liveness.max(position.is_observed.then_some(Alive::Observed));
+            Some(SilentPrimary { alive: alive.max(position.receiving.then_some(Alive::Receiving)) })
         }
         // No failover can be predicted. The full report shows what is wrong with the standby.
         Err(_) => None,

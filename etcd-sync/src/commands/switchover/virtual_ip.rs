@@ -4,7 +4,6 @@ use anyhow::{Context as _, Result};
 use axum::http::Uri;
 use bytes::Bytes;
 
-use crate::checks::liveness::evidence::Liveness;
 use crate::checks::liveness::{PRIMARY_TIMEOUT, probe_members, read_addresses};
 use crate::switch::Context;
 
@@ -25,7 +24,8 @@ pub async fn members_behind_kube_vip(context: &Context<'_>) -> Result<Option<Vec
     }
     let leases = scope.kubernetes_prefixes().map(|prefix| Bytes::from(format!("{prefix}{KUBE_VIP_LEASE}")));
     let found = pair.primary.exist(leases.collect()).await.context("the primary cannot be read")?;
-    if !found.contains(&true) || matches!(probe_members(config, &recorded, PRIMARY_TIMEOUT).await, Liveness::Serving(_))
+    if !found.contains(&true)
+        || probe_members(config, &recorded, PRIMARY_TIMEOUT).await.is_some_and(|alive| alive.serves())
     {
         return Ok(None);
     }

@@ -37,8 +37,7 @@ pub fn check_findings(findings: &[Finding], accepted: &[String]) -> Result<(), S
     // `--accept` cannot override the check `role`, which reports a wrong role or history.
     failed.retain(|name| *name == Check::Role.name() || !accepted.iter().any(|accepted| accepted == name));
     failed.dedup();
-    let acceptable = !failed.contains(&Check::Role.name());
-    if failed.is_empty() { Ok(()) } else { Err(SwitchRefusal::Preflight { failed, acceptable }) }
+    if failed.is_empty() { Ok(()) } else { Err(SwitchRefusal::Preflight { failed }) }
 }
 
 /// Whether `accepted`, the number given with `--accept-mismatched`, is the number of values that differ.
@@ -51,7 +50,7 @@ pub fn accepts_mismatched(compared: &Compared, accepted: Option<u64>) -> bool {
 pub fn check_failover_findings(findings: &[Finding], accepted: &[String]) -> Result<(), SwitchRefusal> {
     let values = findings.iter().find(|finding| finding.check == Check::Values && finding.level == Level::Fail);
     match (check_findings(findings, accepted), values) {
-        (Err(SwitchRefusal::Preflight { failed, .. }), Some(finding)) if failed.contains(&Check::Values.name()) => {
+        (Err(SwitchRefusal::Preflight { failed }), Some(finding)) if failed.contains(&Check::Values.name()) => {
             Err(SwitchRefusal::Comparison { finding: finding.text() })
         }
         (decision, _) => decision,

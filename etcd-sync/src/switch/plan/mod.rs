@@ -3,7 +3,6 @@
 pub mod decide;
 mod manual_tasks;
 mod missing;
-mod orphans;
 mod partition;
 pub mod promotion;
 mod refusal;
@@ -18,7 +17,6 @@ pub use manual_tasks::{
     enable_api_servers_task, has_urgent_tasks, leased_keys_warning, manual_tasks, manual_tasks_text, urgent_tasks_text,
 };
 pub use missing::MissingKeys;
-pub use orphans::Orphans;
 pub use partition::WorkloadReachability;
 pub use refusal::SwitchRefusal;
 pub use restarting::RestartNote;

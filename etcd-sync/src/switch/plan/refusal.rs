@@ -2,6 +2,7 @@
 
 use common_text::{count, first};
 use etcd_sync_core::link::state::BadRecord;
+use etcd_sync_model::findings::Check;
 use etcd_sync_model::journal::{Command, Step};
 use etcd_sync_model::promotion::Objection;
 
@@ -70,13 +71,11 @@ pub enum SwitchRefusal {
     #[error(
         "the preflight failed ({}). Fix the cause first{}",
         failed.join(", "),
-        accept(failed, *acceptable)
+        accept(failed)
     )]
     Preflight {
         /// The names of the checks.
         failed: Vec<&'static str>,
-        /// Whether `--accept` can override all failed checks.
-        acceptable: bool,
     },
     /// The comparison found missing keys or differing values.
     #[error("the preflight failed (check): {finding}")]
@@ -138,7 +137,8 @@ fn by_run(run: &Option<String>) -> String {
     run.as_ref().map(|run| format!(" (run {run})")).unwrap_or_default()
 }
 
-fn accept(failed: &[&str], acceptable: bool) -> String {
+fn accept(failed: &[&str]) -> String {
+    let acceptable = !failed.contains(&Check::Role.name());
     if acceptable { format!(". To accept the risk, pass --accept {}", failed.join(",")) } else { String::new() }
 }
 

@@ -3,9 +3,9 @@
 use anyhow::{Context as _, Result};
 use common_runtime::countdown::Countdown;
 use etcd_sync_model::journal::{Details, StepOutcome};
+use etcd_sync_model::promotion::Alive;
 use etcd_sync_pair::cluster::api_servers::{RENEWAL_TIMEOUT, await_renewal, is_running};
 
-use crate::checks::liveness::evidence::Liveness;
 use crate::checks::liveness::{PRIMARY_TIMEOUT, probe_api_server};
 use crate::switch::Context;
 
@@ -23,12 +23,9 @@ async fn has_api_server(context: &Context<'_>) -> Result<bool> {
     if !record.needs_api_server() {
         return Ok(true);
     }
-    if let Ok(cluster) = &context.standby {
-        match probe_api_server(Some(cluster.clone()), PRIMARY_TIMEOUT).await {
-            Liveness::Serving(_) => return Ok(true),
-            Liveness::Responding(_) => return Ok(false),
-            Liveness::Unknown(_) | Liveness::Unreachable => {}
-        }
+    match probe_api_server(context.standby.clone().ok(), PRIMARY_TIMEOUT).await {
+        Some(Alive::Unknown(_)) | None => {}
+        Some(alive) => return Ok(alive.serves()),
     }
     if !is_running(&pair.standby, scope, encryption, 0).await? {
         return Ok(false);

@@ -11,32 +11,33 @@ pub const SERVES_NOTHING: &str = "it serves nothing";
 /// A result is stale if it precedes the last contact with the primary by more than this.
 const AGE_MAX_MS: u64 = 15 * 60 * 1_000;
 
-/// Evidence that the primary is up, or may be.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+/// Evidence that the primary is up, or may be, from the weakest to the strongest. A probe that gets no response has none.
+/// A connection that is accepted and closed is no response, because load balancers do that for dead backends.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum Alive {
-    #[error("the primary is up: its etcd accepts reads and writes")]
-    Etcd,
+    #[error("the primary responds ({0}), but no etcd member has a quorum and no API server is ready")]
+    Responding(String),
+    #[error("the primary may still be up ({0})")]
+    Unknown(String),
+    #[error("the primary is up: the monitor still reaches it, although this command cannot")]
+    Observed,
+    #[error("the primary is up: the synchronizer still receives from it, although this command cannot reach it")]
+    Receiving,
+    #[error("the primary is up: its API server {0} is ready, although its etcd is not reachable from here")]
+    Api(String),
     #[error(
         "the primary is up at its recorded address {0}, but not at the configured address (--primary-endpoints, or \
          active_cluster_vip in the chart)"
     )]
     RecordedEtcd(String),
-    #[error("the primary is up: its API server {0} is ready, although its etcd is not reachable from here")]
-    Api(String),
-    #[error("the primary is up: the synchronizer still receives from it, although this command cannot reach it")]
-    Receiving,
-    #[error("the primary is up: the monitor still reaches it, although this command cannot")]
-    Observed,
-    #[error("the primary may still be up ({0})")]
-    Unknown(String),
-    #[error("the primary responds ({0}), but no etcd member has a quorum and no API server is ready")]
-    Responding(String),
+    #[error("the primary is up: its etcd accepts reads and writes")]
+    Etcd,
 }
 
 impl Alive {
     /// Whether the primary probably accepts writes.
     pub fn serves(&self) -> bool {
-        matches!(self, Alive::Etcd | Alive::RecordedEtcd(_) | Alive::Api(_) | Alive::Receiving | Alive::Observed)
+        !matches!(self, Alive::Responding(_) | Alive::Unknown(_))
     }
 }
 

@@ -78,3 +78,17 @@ fn only_an_unfinished_first_sync_is_a_dead_end() {
 fn repairable_keys_need_no_consent() {
     assert_eq!(Risks { repairable: 2, ..Risks::of_primary(None) }.decide(Consent::default()), Ok(()));
 }
+
+#[test]
+fn strongest_evidence_that_the_primary_is_up_wins() {
+    let text = || "x".to_owned();
+    let ranked = [
+        Alive::Responding(text()),
+        Alive::Unknown(text()),
+        Alive::Observed,
+        Alive::Receiving,
+        Alive::Api(text()),
+        Alive::Etcd,
+    ];
+    assert!(ranked.is_sorted());
+}

@@ -62,6 +62,12 @@ impl Ownership {
         }
     }
 
+    /// The objects that are deleted because their owners are not among the `present` UIDs, at any depth, in key order.
+    pub fn orphans(self, present: &HashSet<String>) -> Vec<ObjectId> {
+        let absent = self.by_owner.keys().filter(|uid| !present.contains(*uid)).cloned().collect();
+        self.collected(&absent)
+    }
+
     /// The other objects that are deleted after those with the UIDs `removed`, at any depth, in key order.
     pub fn collected(mut self, removed: &HashSet<String>) -> Vec<ObjectId> {
         let mut collected = Vec::new();

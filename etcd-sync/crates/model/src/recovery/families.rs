@@ -87,9 +87,7 @@ fn group_owners_with_dependents(
         for &owner in item_at(n).owners.iter().filter_map(|owner| by_uid.get(&owner[..])) {
             let a = find_root(&family, n);
             let b = find_root(&family, owner);
-            let low = a.min(b);
-            let high = a.max(b);
-            family[high] = low;
+            family[a.max(b)] = a.min(b);
         }
     }
     let mut grouped: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
@@ -97,18 +95,7 @@ fn group_owners_with_dependents(
     let mut all = Vec::new();
     for mut group in grouped.into_values() {
         group.sort_by_key(|&n| generation[n]);
-        let mut batch = ItemBatch::new();
-        let mut bytes = 0;
-        for n in group {
-            let size = item_at(n).bytes;
-            if !batch.is_empty() && (batch.len() >= BATCH_KEYS_MAX || bytes + size > BATCH_BYTES_MAX) {
-                all.push(std::mem::take(&mut batch));
-                bytes = 0;
-            }
-            bytes += size;
-            batch.push(absent[n]);
-        }
-        all.push(batch);
+        all.extend(pack(items, group.into_iter().map(|n| vec![absent[n]]), BATCH_KEYS_MAX));
     }
     all
 }

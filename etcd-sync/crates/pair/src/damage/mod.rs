@@ -2,13 +2,14 @@
 
 mod error;
 mod leader;
+mod past;
 mod recorded;
 
 use std::collections::HashSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use common_etcd::{Error, Etcd, Watch, WatchError, WatchMessage};
+use common_etcd::{Etcd, Watch, WatchError, WatchMessage};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
@@ -24,6 +25,7 @@ use futures_util::stream::{StreamExt, TryStreamExt, iter};
 use tokio::time::{Instant, timeout};
 
 use self::leader::{examined_revision, is_compacted};
+use self::past::{Past, get_current, read_past};
 use self::recorded::RecordedDamage;
 use crate::cluster::history_size;
 use crate::record::ledgers::{damaged_keys, is_link_write};
@@ -441,22 +443,4 @@ impl<'a> History<'a> {
         self.encryption.unwrap_keys(&values).await;
         Ok(Damaged::classify(self.scope, &self.encryption.keyring, before, now.as_ref()))
     }
-}
-
-/// A result that depends on a past revision.
-enum Past<T> {
-    Read(Option<T>),
-    /// The revision is compacted, or its checkpoint is unreadable.
-    Unknown,
-}
-
-async fn read_past(standby: &Etcd, key: Bytes, revision: Revision) -> Result<Past<KeyValue>, HistoryError> {
-    match standby.read(ReadRange::single(key, false, revision)).await {
-        Err(Error::Compacted { .. }) => Ok(Past::Unknown),
-        page => Ok(Past::Read(page?.kvs.into_iter().next())),
-    }
-}
-
-async fn get_current(standby: &Etcd, key: Bytes) -> Result<Option<KeyValue>, HistoryError> {
-    Ok(standby.get(&key).await?.0)
 }

@@ -25,7 +25,6 @@ use self::cert_manager::is_served;
 use super::manifests::{CredentialsError, SIGNER_NAMESPACE, SecretNames, needs_renewal};
 use super::plan::Link;
 use super::secrets::{self, StoredSecret, TlsPair, WriteOutcome};
-use crate::checks::liveness::evidence::Liveness;
 use crate::checks::liveness::{PRIMARY_TIMEOUT, probe_etcd};
 use crate::commands::bootstrap::flags::BootstrapArgs;
 use crate::commands::bootstrap::print_warning;
@@ -89,7 +88,7 @@ pub async fn prepare(config: &mut Config, options: &BootstrapArgs, link: Option<
         Err(error) => {
             let can_wait = if options.renew {
                 // A primary that is down has not rejected the certificate.
-                !is_due && probe_etcd(&config.primary, PRIMARY_TIMEOUT).await == Liveness::Unreachable
+                !is_due && probe_etcd(&config.primary, PRIMARY_TIMEOUT).await.is_none()
             } else {
                 expiry_s.is_some_and(|expiry_s| expiry_s > now_s || link.is_some_and(Link::needs_no_copy))
             };

@@ -3,6 +3,8 @@ mod account;
 #[cfg(test)]
 mod site_names;
 
+use std::collections::HashSet;
+
 use common_text::style::{Palette, Tone};
 use common_text::{UnixMs, WIDTH};
 use etcd_sync_core::link::fixture::checkpoint;
@@ -14,6 +16,7 @@ use etcd_sync_model::journal::redact::redacted_command;
 use etcd_sync_model::journal::{
     Action, Command, Details, Loss, PlannedStep, Run, SkipReason, State, Step, StepOutcome, loss_report,
 };
+use etcd_sync_model::recovery::dependents::Ownership;
 use proptest::prelude::*;
 
 use super::*;
@@ -384,7 +387,8 @@ fn header(uid: &str, owners: &[&str]) -> Header {
 
 #[test]
 fn orphans_include_transitive_dependents_of_missing_owners() {
-    let mut orphans = Orphans::default();
+    let mut ownership = Ownership::default();
+    let mut present = HashSet::new();
     for (uid, owners) in [
         ("deployment", &[][..]),
         ("set", &["deployment"]),
@@ -394,9 +398,11 @@ fn orphans_include_transitive_dependents_of_missing_owners() {
         ("of-both", &["lost-set", "pod"]),
         ("half", &["lost-set", "set"]),
     ] {
-        orphans.add(uid, &header(uid, owners));
+        ownership.add(uid.as_bytes(), &header(uid, owners));
+        present.insert(uid.to_owned());
     }
-    assert_eq!(orphans.into_keys(), ["lost-set".into(), "of-both".into(), "pod".into()] as [Box<str>; 3]);
+    let orphans = Vec::from_iter(ownership.orphans(&present).into_iter().map(|orphan| orphan.uid));
+    assert_eq!(orphans, ["lost-set", "of-both", "pod"]);
 }
 
 #[test]
