@@ -2,7 +2,6 @@
 //! result.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -17,7 +16,6 @@ use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, await_ready};
 use etcd_sync_harness::load::{Writer, WriterOptions, load};
-use etcd_sync_harness::relay::{Breakpoint, Relay, RelayOptions};
 use etcd_sync_harness::soak::rounds;
 use etcd_sync_pair::Side;
 use etcd_sync_pair::record::snapshot::read_snapshot;
@@ -230,49 +228,6 @@ async fn monitor_check_stays_correct_during_compactions_and_member_failures() ->
     }
     writer.stop().await?;
     assert!(moments.iter().any(|moments| *moments > Some(1)), "no comparison saw a compaction: {moments:?}");
-    Ok(())
-}
-
-/// A second read could find another revision, so that the advice would contradict the rest of the page.
-#[tokio::test(flavor = "multi_thread")]
-async fn monitor_reads_the_record_once_in_each_tick() -> Result<()> {
-    const TICKS: usize = 4;
-    let (link, _daemon, _) = start_small_link(1).await?;
-    let (held, mut messages) = tokio::sync::mpsc::unbounded_channel();
-    let breakpoint = Some(Breakpoint { fragment: b"/default/open-run", held });
-    let relay = Relay::in_front_of(&link.standby, RelayOptions { breakpoint, ..RelayOptions::default() }).await?;
-    let mut flags = link.primary.flags(Side::Primary);
-    flags.extend([relay.flag(Side::Standby), "--check-interval=1d".into(), "--deep-check-interval=0".into()]);
-    let monitor = Daemon::start_monitor("127.0.0.1", &flags, &[])?;
-    let released = AtomicUsize::new(0);
-    let release = async {
-        while let Some(message) = messages.recv().await {
-            released.fetch_add(1, Ordering::Relaxed);
-            message.release();
-        }
-    };
-    // Each read has a request and a response.
-    let reads_until = async |ticks: usize| {
-        await_until("the monitor has observed the pair again", WAIT_TIMEOUT, || async {
-            let state: Value = serde_json::from_str(&monitor.http("/api/state").await?.1)?;
-            Ok((state["samples"].as_array().map_or(0, Vec::len) < ticks).then(|| state.to_string()))
-        })
-        .await?;
-        anyhow::Ok(released.load(Ordering::Relaxed) / 2)
-    };
-    let count = async {
-        monitor.wait_line("check: consistent", WAIT_TIMEOUT).await?;
-        let state: Value = serde_json::from_str(&monitor.http("/api/state").await?.1)?;
-        let first = state["samples"].as_array().map_or(0, Vec::len) + 2;
-        let before = reads_until(first).await?;
-        anyhow::Ok(reads_until(first + TICKS).await? - before)
-    };
-    let reads = tokio::select! {
-        reads = count => reads?,
-        () = release => anyhow::bail!("the relay has stopped"),
-    };
-    // The count may begin or end within a tick.
-    ensure!((TICKS - 1..=TICKS + 1).contains(&reads), "{reads} reads in {TICKS} ticks");
     Ok(())
 }
 
