@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use clap::Args;
 use common_runtime::flags::{duration, non_empty_text};
-use etcd_sync_config::args::or_none;
 
 use super::lookup::plan::PodRef;
 use super::restart::plan::{SERVICES, WORKLOAD_SERVICES};
+
+/// The value that empties a list.
+const NONE: &str = "none";
 
 /// The platform's pod that has nslookup.
 const LOOKUP_POD: &str = "cpaas-system/deployments/sentry";
@@ -57,42 +59,28 @@ pub struct RestartArgs {
     pub lookup_pod: PodRef,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RestartConfig {
-    /// Label selectors of the pods to restart on the standby.
-    pub labels: Vec<String>,
-    /// Label selectors of the pods to restart in workload clusters.
-    pub workload_labels: Vec<String>,
-    /// The namespace of these pods. `None` means all namespaces.
-    pub namespace: Option<String>,
-    pub workload_kubeconfigs: Vec<PathBuf>,
-    /// How long to wait until everything is ready again.
-    pub timeout: Duration,
-    /// The pod in which nslookup runs.
-    pub lookup_pod: PodRef,
-}
+impl RestartArgs {
+    /// The label selectors of the pods to restart on the standby.
+    pub fn labels(&self) -> &[String] {
+        if self.restart_labels == [NONE] { &[] } else { &self.restart_labels }
+    }
 
-impl RestartConfig {
+    pub fn workload_labels(&self) -> &[String] {
+        if self.workload_restart_labels == [NONE] { &[] } else { &self.workload_restart_labels }
+    }
+
+    /// The namespace of these pods. `None` means all namespaces.
+    pub fn namespace(&self) -> Option<&str> {
+        Some(self.restart_namespace.as_str()).filter(|namespace| *namespace != "all")
+    }
+
     /// Whether `--restart-labels` differs from its default.
     pub fn has_custom_labels(&self) -> bool {
-        self.labels != SERVICES
+        self.restart_labels != SERVICES
     }
 
     /// Whether `--lookup-pod` differs from its default.
     pub fn has_custom_lookup_pod(&self) -> bool {
         self.lookup_pod.to_string() != LOOKUP_POD
-    }
-}
-
-impl From<RestartArgs> for RestartConfig {
-    fn from(args: RestartArgs) -> RestartConfig {
-        RestartConfig {
-            labels: or_none(args.restart_labels),
-            workload_labels: or_none(args.workload_restart_labels),
-            namespace: (args.restart_namespace != "all").then_some(args.restart_namespace),
-            workload_kubeconfigs: args.workload_kubeconfig,
-            timeout: args.restart_timeout,
-            lookup_pod: args.lookup_pod,
-        }
     }
 }

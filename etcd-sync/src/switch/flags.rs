@@ -13,7 +13,7 @@ use super::start::flags::StartArgs;
 use crate::checks::ReadinessConfig;
 use crate::checks::flags::ReadinessArgs;
 use crate::flags::confirm::ConfirmArgs;
-use crate::kubernetes::flags::{RestartArgs, RestartConfig};
+use crate::kubernetes::flags::RestartArgs;
 use crate::kubernetes::restart::plan::ELASTICSEARCH;
 
 const HEADING: &str = "Switchover and failover";
@@ -132,7 +132,7 @@ pub struct ProcedureConfig {
     pub start: StartArgs,
     pub readiness: ReadinessConfig,
     pub dns: DnsConfig,
-    pub restart: RestartConfig,
+    pub restart: RestartArgs,
     pub before_elasticsearch_command: Option<String>,
     /// The user and host that run the command.
     pub by: String,
@@ -140,9 +140,9 @@ pub struct ProcedureConfig {
 
 impl ProcedureConfig {
     pub fn new(args: ProcedureArgs, environment: &Environment) -> Result<ProcedureConfig, ConfigError> {
-        let restart = RestartConfig::from(args.restart);
+        let restart = args.restart;
         // The command runs only before Elasticsearch restarts, so without its label it would be silently ignored.
-        if args.before_elasticsearch_command.is_some() && !restart.labels.iter().any(|label| label == ELASTICSEARCH) {
+        if args.before_elasticsearch_command.is_some() && !restart.labels().iter().any(|label| label == ELASTICSEARCH) {
             let hook_flag = "before-elasticsearch-command".to_owned();
             return Err(ConfigError::Requires { given: hook_flag, missing: format!("restart-labels {ELASTICSEARCH}") });
         }

@@ -64,12 +64,6 @@ impl Stop {
     }
 }
 
-pub enum IdleResult {
-    /// The cluster is idle at this revision.
-    Idle(Revision),
-    TimedOut(IdleTimeout),
-}
-
 /// The reason why a cluster was not found to be idle.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IdleTimeout {
@@ -80,7 +74,7 @@ pub struct IdleTimeout {
 }
 
 /// Waits until no key in `ranges`, synchronized or not, has been written for the required idle time. `prefixes` are
-/// the API servers' etcd prefixes.
+/// the API servers' etcd prefixes. Returns the revision at which the cluster is idle.
 pub async fn await_idle(
     etcd: &Etcd,
     ranges: &[KeyRange],
@@ -89,7 +83,7 @@ pub async fn await_idle(
     stop: Stop,
     limit: Duration,
     writes: impl Fn(&str),
-) -> Result<IdleResult> {
+) -> Result<Result<Revision, IdleTimeout>> {
     let deadline = Instant::now() + limit;
     let was_running = is_running_below(etcd, prefixes, encryption, GRACE_SECONDS).await?;
     let mut first_revision = None;
@@ -131,7 +125,7 @@ pub async fn await_idle(
                 head = Some(etcd.identity().await?.revision);
             }
             if let Some(head) = head.filter(|head| seen >= *head) {
-                return Ok(IdleResult::Idle(head));
+                return Ok(Ok(head));
             }
             match timeout_at(if head.is_some() { deadline } else { idle_at.min(deadline) }, watch.next()).await {
                 Ok(Ok(WatchMessage::Events { events, previous, complete })) => {
@@ -161,7 +155,7 @@ pub async fn await_idle(
         }
         tokio::time::sleep(PAUSE).await;
     }
-    Ok(IdleResult::TimedOut(timed_out))
+    Ok(Err(timed_out))
 }
 
 impl IdleTimeout {

@@ -150,7 +150,7 @@ impl<'a> Context<'a> {
     /// The label selectors of the pods to restart on the standby.
     pub fn restart_labels(&self) -> &[String] {
         let restart = &self.procedure.restart;
-        if self.has_platform || restart.has_custom_labels() { &restart.labels } else { &[] }
+        if self.has_platform || restart.has_custom_labels() { restart.labels() } else { &[] }
     }
 
     pub fn executor(&self, command: Command) -> Executor<'_> {

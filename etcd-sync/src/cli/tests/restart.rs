@@ -1,11 +1,11 @@
 use super::parse_command;
 use crate::cli::invocation::CommandConfig;
 use crate::flags::confirm::ConfirmArgs;
-use crate::kubernetes::flags::RestartConfig;
+use crate::kubernetes::flags::RestartArgs;
 
-fn restart(args: &[&str]) -> (RestartConfig, ConfirmArgs) {
+fn restart(args: &[&str]) -> (RestartArgs, ConfirmArgs) {
     match parse_command(&["restart-services"], args, &[]) {
-        Ok(CommandConfig::RestartServices(args)) => (args.restart.into(), args.confirm),
+        Ok(CommandConfig::RestartServices(args)) => (args.restart, args.confirm),
         other => panic!("{other:?}"),
     }
 }
@@ -13,12 +13,12 @@ fn restart(args: &[&str]) -> (RestartConfig, ConfirmArgs) {
 #[test]
 fn restart_defaults_to_the_platform_services_and_needs_no_etcd() {
     let (parsed, confirm) = restart(&[]);
-    assert_eq!(parsed.labels.len(), 4);
-    assert_eq!(parsed.workload_labels, ["service_name=warlock"]);
-    assert_eq!(parsed.namespace.as_deref(), Some("cpaas-system"));
-    assert_eq!(restart(&["--restart-namespace=all"]).0.namespace, None);
+    assert_eq!(parsed.labels().len(), 4);
+    assert_eq!(parsed.workload_labels(), ["service_name=warlock"]);
+    assert_eq!(parsed.namespace(), Some("cpaas-system"));
+    assert_eq!(restart(&["--restart-namespace=all"]).0.namespace(), None);
     assert_eq!(parsed.lookup_pod.to_string(), "cpaas-system/deployments/sentry");
-    assert_eq!((confirm.dry_run, confirm.yes, parsed.timeout.as_secs()), (false, false, 600));
+    assert_eq!((confirm.dry_run, confirm.yes, parsed.restart_timeout.as_secs()), (false, false, 600));
 }
 
 #[test]
@@ -30,8 +30,8 @@ fn selectors_keep_their_commas_and_none_clears_the_list() {
         "--workload-kubeconfig=x,y",
         "--standby-kubeconfig=/etc/kubernetes/admin.conf",
     ]);
-    assert_eq!(parsed.labels, ["a in (b,c),d", "e=f"]);
-    assert_eq!((parsed.workload_labels.len(), parsed.workload_kubeconfigs.len()), (0, 2));
+    assert_eq!(parsed.labels(), ["a in (b,c),d", "e=f"]);
+    assert_eq!((parsed.workload_labels().len(), parsed.workload_kubeconfig.len()), (0, 2));
     for (bad, expected) in [
         ("--restart-labels=", "not empty"),
         ("--lookup-pod=sentry", "NAMESPACE/KIND/NAME"),

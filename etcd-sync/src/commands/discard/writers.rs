@@ -13,7 +13,7 @@ use crate::output::site::Site;
 use crate::output::task::command_text;
 use crate::output::text::paragraph;
 use crate::output::{Confirmation, instruct};
-use crate::switch::idle::{IDLE_TIME, IdleResult, Stop, await_idle};
+use crate::switch::idle::{IDLE_TIME, Stop, await_idle};
 use crate::switch::rejoin::Rejoin;
 
 /// Shows how to stop the writers and asks whether that is done, unless a command stops them.
@@ -61,11 +61,11 @@ pub async fn stop_writers(shared: &Rejoin<'_>, options: &DiscardArgs, run: &str)
     let quiet =
         await_idle(&shared.pair.standby, scope.ranges(), api, (&prefixes, &shared.encryption), stop, limit, report);
     Ok(match quiet.await? {
-        IdleResult::Idle(revision) => {
+        Ok(revision) => {
             let message = format!("writes stopped at revision {revision}");
             StepOutcome::done(Details::WritesStopped { revision }, message)
         }
-        IdleResult::TimedOut(timed_out) => {
+        Err(timed_out) => {
             StepOutcome::failed(Details::NotIdle, timed_out.text(site.or("the discarded cluster"), limit))
         }
     })

@@ -19,14 +19,14 @@ pub async fn restart(context: &Context<'_>) -> Part {
     let began = Instant::now();
     let config = &context.procedure.restart;
     let labels = context.restart_labels();
-    if labels.is_empty() && config.workload_kubeconfigs.is_empty() {
+    if labels.is_empty() && config.workload_kubeconfig.is_empty() {
         return Part::skipped(PartName::Restart, "--restart-labels is not set");
     }
-    let mut search = Search::new(config.namespace.as_deref());
+    let mut search = Search::new(config.namespace());
     if !labels.is_empty() {
         search.add(standby, labels);
     }
-    search.add_workloads(&config.workload_kubeconfigs, &config.workload_labels).await;
+    search.add_workloads(&config.workload_kubeconfig, config.workload_labels()).await;
     part(PartName::Restart, began, search.plan().await.clusters.iter().map(trial_of).collect())
 }
 

@@ -112,7 +112,7 @@ impl Failover<'_> {
         let probe = PrimaryProbe::new(config, pair).await?;
         // A primary that only responds may still turn out to serve.
         let tolerated = self.flags.consent().despite.max(Despite::Responding);
-        let workloads = async { Ok(probe_workloads(&procedure.restart.workload_kubeconfigs).await) };
+        let workloads = async { Ok(probe_workloads(&procedure.restart.workload_kubeconfig).await) };
         let ((alive, position), workloads) =
             tokio::try_join!(probe.watch(self.flags.outage.silent_for, tolerated), workloads)?;
         self.context.known_contacts.replace(position.contacts.clone());

@@ -5,7 +5,7 @@ use common_runtime::config::ConfigError;
 use etcd_sync_config::{ApiServers, SOURCES};
 
 use crate::flags::confirm::ConfirmArgs;
-use crate::kubernetes::flags::{RestartArgs, RestartConfig};
+use crate::kubernetes::flags::RestartArgs;
 
 /// `etcd-sync restart-services`.
 #[derive(Clone, Debug, Args)]
@@ -22,8 +22,7 @@ pub struct RestartServicesArgs {
 impl RestartServicesArgs {
     /// Fails if pods are to be restarted on the standby, and no API server is configured at all.
     pub fn require_api_server(&self, servers: &ApiServers) -> Result<(), ConfigError> {
-        let restarts_on_standby = !RestartConfig::from(self.restart.clone()).labels.is_empty();
-        if restarts_on_standby && *servers == ApiServers::default() {
+        if !self.restart.labels().is_empty() && *servers == ApiServers::default() {
             let remedy = "pass --standby-kubeconfig FILE, or --standby-api-server and --standby-api-token-file, or run \
                           this command in a pod on the standby";
             return Err(SOURCES.missing("standby-kubeconfig", remedy));

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use self::flags::RestartServicesArgs;
 use crate::commands::change::{Operation, perform};
-use crate::kubernetes::flags::RestartConfig;
+use crate::kubernetes::flags::RestartArgs;
 use crate::kubernetes::restart::plan::{RestartPlan, RestartReport};
 use crate::kubernetes::restart::{self, Search};
 use crate::output::{Answers, CommandOutcome, CommandReport, Decision, Ending, Next, Question, SetOnFailure, to_json};
@@ -19,12 +19,12 @@ use crate::output::{Answers, CommandOutcome, CommandReport, Decision, Ending, Ne
 /// Restarts the pods. Exits with code 1 if refused, or if pods are not ready in time. An unreachable cluster is an
 /// error, but the others are still restarted.
 pub async fn run(config: Config, options: RestartServicesArgs) -> Result<Ending> {
-    Ok(perform(&RestartServices { config: &config, restart: &options.restart.into() }, options.confirm).await)
+    Ok(perform(&RestartServices { config: &config, restart: &options.restart }, options.confirm).await)
 }
 
 struct RestartServices<'a> {
     config: &'a Config,
-    restart: &'a RestartConfig,
+    restart: &'a RestartArgs,
 }
 
 impl Operation for RestartServices<'_> {
@@ -32,8 +32,8 @@ impl Operation for RestartServices<'_> {
     type Plan = ServicesReport;
 
     async fn read(&self) -> Result<Self::Facts> {
-        let RestartConfig { labels, workload_labels, workload_kubeconfigs, namespace, .. } = self.restart;
-        let mut search = Search::new(namespace.as_deref());
+        let labels = self.restart.labels();
+        let mut search = Search::new(self.restart.namespace());
         if !labels.is_empty() {
             let standby = self.config.api_servers.standby_cluster().await?.with_context(|| {
                 let flags = address_flags(self.config.direction, Side::Standby);
@@ -41,7 +41,7 @@ impl Operation for RestartServices<'_> {
             })?;
             search.add(&standby, labels);
         }
-        search.add_workloads(workload_kubeconfigs, workload_labels).await;
+        search.add_workloads(&self.restart.workload_kubeconfig, self.restart.workload_labels()).await;
         let plan = search.plan().await;
         Ok((search, plan))
     }
@@ -56,7 +56,7 @@ impl Operation for RestartServices<'_> {
     }
 
     async fn execute(&self, (search, plan): Self::Facts, report: &mut ServicesReport) -> Result<CommandOutcome> {
-        report.result = Some(restart::execute(&search.clusters(), &plan, self.restart.timeout).await?);
+        report.result = Some(restart::execute(&search.clusters(), &plan, self.restart.restart_timeout).await?);
         self.outcome_of_plan(report)
     }
 

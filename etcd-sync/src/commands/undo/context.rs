@@ -19,7 +19,6 @@ use etcd_sync_pair::record::links::others;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 
 use super::flags::UndoConfig;
-use super::history::HistorySincePromotion;
 use super::old_primary::{check_data, is_superseded, read_old_primary};
 use super::plan::{ChangedKey, Promoted, UndoRefusal, undone_run};
 use crate::output::{dependents, refuse};
@@ -78,10 +77,6 @@ impl<'a> Undo<'a> {
         }
     }
 
-    pub fn history_since(&self, promoted: StandbyRevision) -> HistorySincePromotion<'_> {
-        HistorySincePromotion { config: self.config, pair: &self.pair, encryption: &self.encryption, promoted }
-    }
-
     /// Reads the record of the promoted cluster. If that fails and the old primary is demoted, refuses, because a reclaim
     /// is then the way back.
     pub async fn read_record(&self) -> Result<ClusterSnapshot> {
@@ -130,12 +125,11 @@ impl<'a> Undo<'a> {
     async fn read_effects(&self, promoted: StandbyRevision, rules: &PodRules) -> Result<Effects> {
         let Undo { config, pair, encryption, .. } = self;
         Box::pin(check_data(config)).await?;
-        let history = self.history_since(promoted);
-        let written = history.written().await?;
+        let written = self.written(promoted).await?;
         let readers = BecomeStandby { config, pair, encryption, rules }.readers().await?;
         Ok(Effects {
-            dependents: dependents::keys(&history.dependents(&written).await?),
-            space: history.estimate_space(&written).await?,
+            dependents: dependents::keys(&self.dependents(promoted, &written).await?),
+            space: self.estimate_space(&written).await?,
             ending: ending_pods(&config.scope, pair, encryption, rules).await?,
             readers: (!readers.0.is_empty()).then_some(readers),
             written,

@@ -7,9 +7,7 @@ use std::time::SystemTime;
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use common_etcd::Error;
-use common_kms::Encryption;
 use common_text::count;
-use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::fence::is_primary;
 use etcd_sync_core::link::saved::Reason;
@@ -17,29 +15,21 @@ use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_pair::cluster::changes::changes_since;
 use etcd_sync_pair::cluster::space::{SpaceEstimate, growth_by};
 use etcd_sync_pair::dependents::{Dependents, Removal};
-use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::waiting::waiting;
 use etcd_sync_pair::saved::write::{SaveError, exceeds_limits, save_for_run, space_for_saving};
 use futures_util::TryStreamExt;
 
+use super::context::Undo;
 use super::plan::{ChangeKind, ChangedKey, UndoRefusal, classify_key};
 use crate::output::refuse;
 use crate::output::site::Site;
 use crate::switch::space;
 
-/// This cluster's history since its promotion.
-pub struct HistorySincePromotion<'a> {
-    pub config: &'a Config,
-    pub pair: &'a Pair,
-    pub encryption: &'a Encryption,
-    pub promoted: StandbyRevision,
-}
-
-impl HistorySincePromotion<'_> {
+impl Undo<'_> {
     /// The keys in scope that changed after the promotion.
-    pub async fn written(&self) -> Result<Vec<ChangedKey>> {
+    pub async fn written(&self, promoted: StandbyRevision) -> Result<Vec<ChangedKey>> {
         let mut keys = BTreeSet::new();
-        let scan = changes_since(&self.pair.standby, &self.config.scope, self.promoted.get(), |change| {
+        let scan = changes_since(&self.pair.standby, &self.config.scope, promoted.get(), |change| {
             keys.insert(Bytes::copy_from_slice(change.key));
             ControlFlow::Continue(())
         });
@@ -47,9 +37,9 @@ impl HistorySincePromotion<'_> {
             .or_else(|error| if error.is_compacted() { refuse(UndoRefusal::Compacted) } else { Err(error.into()) })?;
         let mut written = Vec::new();
         let standby = &self.pair.standby;
-        let mut live = standby.get_many(keys.iter().cloned(), self.promoted.get());
+        let mut live = standby.get_many(keys.iter().cloned(), promoted.get());
         let mut waiting_value =
-            standby.get_many(keys.iter().map(|key| self.pair.keys.waiting_entry(key)), self.promoted.get());
+            standby.get_many(keys.iter().map(|key| self.pair.keys.waiting_entry(key)), promoted.get());
         let mut now = standby.get_many(keys.iter().cloned(), 0);
         for key in keys {
             let (live, waiting_value, now) =
@@ -73,12 +63,12 @@ impl HistorySincePromotion<'_> {
     /// Estimates the space that [`Self::save`] needs. Returns `None` if that is negligible.
     pub async fn estimate_space(&self, written: &[ChangedKey]) -> Result<Option<SpaceEstimate>> {
         let saved = written.iter().filter(|one| one.kind != ChangeKind::Deleted).map(|one| &one.kv);
-        Ok(space_for_saving(self.pair).await?.keeping_history().estimate_unless_negligible(growth_by(saved)).await)
+        Ok(space_for_saving(&self.pair).await?.keeping_history().estimate_unless_negligible(growth_by(saved)).await)
     }
 
     /// The objects without a copy that lose their owners, because those wait again or are replaced.
-    pub async fn dependents(&self, written: &[ChangedKey]) -> Result<Vec<KeyValue>> {
-        let HistorySincePromotion { config, pair, encryption, promoted } = *self;
+    pub async fn dependents(&self, promoted: StandbyRevision, written: &[ChangedKey]) -> Result<Vec<KeyValue>> {
+        let Undo { config, pair, encryption, .. } = self;
         let waited = match waiting(&pair.standby, &pair.keys, promoted.get()).await {
             Err(Error::Compacted { .. }) => return refuse(UndoRefusal::Compacted),
             waited => waited.context("this cluster cannot be read")?,
@@ -107,9 +97,13 @@ impl HistorySincePromotion<'_> {
     }
 
     /// The values that the undo removes. Refuses if they are too many to be saved.
-    pub async fn values_to_save(&self, written: &[ChangedKey]) -> Result<Vec<(KeyValue, Reason)>> {
+    pub async fn values_to_save(
+        &self,
+        promoted: StandbyRevision,
+        written: &[ChangedKey],
+    ) -> Result<Vec<(KeyValue, Reason)>> {
         let replaced = self.replaced(written).await?.into_iter().map(|kv| (kv.clone(), Reason::Discarded));
-        let dependents = self.dependents(written).await?.into_iter().map(|kv| (kv, Reason::Dependent));
+        let dependents = self.dependents(promoted, written).await?.into_iter().map(|kv| (kv, Reason::Dependent));
         let values = Vec::from_iter(replaced.chain(dependents));
         space::check(self.estimate_space(written).await?.as_ref(), &Site::standby(self.config))?;
         if exceeds_limits(values.iter().map(|(kv, _)| kv)) {
@@ -123,7 +117,7 @@ impl HistorySincePromotion<'_> {
         let replaced = Vec::from_iter(values.iter().map(|(kv, reason)| (kv, *reason)));
         let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
         let run = format!("undo-{}-{}", self.config.link, now.replace([':', '-'], ""));
-        match save_for_run(self.pair, &is_primary(&self.pair.keys), &run, &replaced).await {
+        match save_for_run(&self.pair, &is_primary(&self.pair.keys), &run, &replaced).await {
             Ok(()) => Ok(replaced.len()),
             Err(SaveError::RoleChanged) => refuse(UndoRefusal::Changed),
             Err(error) => Err(error.into()),

@@ -84,9 +84,9 @@ impl<'a> UndoSteps<'a> {
         tasks
     }
 
-    async fn save(&mut self, promoted: &Promoted) -> Result<StepOutcome> {
+    async fn save(&mut self) -> Result<StepOutcome> {
         self.decided = Some(self.operation.prepare(&self.facts.record).await?);
-        Ok(match self.undo.history_since(promoted.revision).save(&self.to_save).await? as u64 {
+        Ok(match self.undo.save(&self.to_save).await? as u64 {
             0 => SkipReason::NothingToSave.into(),
             values => {
                 let message = format!("{} saved in etcd", count(values, "value"));
@@ -176,12 +176,12 @@ impl Steps for UndoSteps<'_> {
         if !options.confirm.yes {
             Box::pin(check_data(config)).await?;
         }
-        let written = self.undo.history_since(promoted.revision).written().await?;
+        let written = self.undo.written(promoted.revision).await?;
         let is_by_user = |one: &&ChangedKey| !one.is_by_controller();
         if !written.iter().filter(is_by_user).eq(self.facts.effects.written.iter().filter(is_by_user)) {
             return refuse(UndoRefusal::WrittenMeanwhile);
         }
-        self.to_save = self.undo.history_since(promoted.revision).values_to_save(&written).await?;
+        self.to_save = self.undo.values_to_save(promoted.revision, &written).await?;
         // Keep an unfinished run of another command from changing the roles later.
         match Journal::open(&pair.standby, &pair.keys, None).await? {
             Some(mut journal) if journal.run().command != Command::Undo => journal.abandon().await,
@@ -197,7 +197,7 @@ impl Steps for UndoSteps<'_> {
 
     async fn execute(&mut self, step: Step, journal: &mut Journal) -> Result<StepOutcome> {
         match (step, &self.facts.promoted) {
-            (Step::Save, Some(promoted)) => self.save(promoted).await,
+            (Step::Save, Some(_)) => self.save().await,
             (Step::ClearDemotion, Some(promoted)) => self.clear_demotion(promoted).await,
             (Step::TakeRole, Some(promoted)) => self.take_role(promoted, journal).await,
             (Step::RestoreDns, _) => self.restore_dns(journal.run()).await,

@@ -25,7 +25,15 @@ pub struct Activated {
     pub(super) lifted: GuardStatus,
     /// The namespaces that have pods before the others, because the webhooks need them.
     pub(super) first_namespaces: BTreeSet<String>,
-    kept: BTreeMap<Blocker, (u64, Vec<String>)>,
+    kept: BTreeMap<Blocker, Waiting>,
+}
+
+/// The objects that stay waiting for one reason.
+#[derive(Debug, Default, Serialize)]
+struct Waiting {
+    reason: String,
+    count: u64,
+    keys: Vec<String>,
 }
 
 impl Activated {
@@ -41,7 +49,7 @@ impl Activated {
     }
 
     pub fn details(&self, other_links: Vec<String>) -> Details {
-        let waiting = self.kept.values().map(|(count, _)| count).sum();
+        let waiting = self.kept.values().map(|waiting| waiting.count).sum();
         Details::Activated {
             activated: self.activated,
             discarded: self.dropped,
@@ -52,13 +60,10 @@ impl Activated {
     }
 
     pub fn json(&self) -> ActivatedJson<'_> {
-        let waiting = self.kept.iter();
-        let waiting =
-            waiting.map(|(blocker, (count, keys))| WaitingJson { reason: blocker.to_string(), count: *count, keys });
         ActivatedJson {
             activated: self.activated,
             discarded: self.dropped,
-            waiting: waiting.collect::<Vec<_>>(),
+            waiting: self.kept.values().collect(),
             released_holds: self.lifted.holds.len() as u64,
             removed_gate: self.lifted.has_gate,
             lifted_pod_block: self.lifted.has_pod_block,
@@ -79,7 +84,8 @@ impl Activated {
                 self.omitted += 1;
             }
             ActivationDecision::KeepWaiting(blocker) => {
-                let (count, keys) = self.kept.entry(blocker).or_default();
+                let new = || Waiting { reason: blocker.to_string(), ..Waiting::default() };
+                let Waiting { count, keys, .. } = self.kept.entry(blocker).or_insert_with(new);
                 *count += 1;
                 if keys.len() < NAMED_MAX {
                     keys.push(printable(&kv.key));
@@ -112,9 +118,9 @@ impl fmt::Display for Activated {
             let names = first(&Vec::from_iter(&self.first_namespaces), self.first_namespaces.len() as u64, NAMED_MAX);
             write!(f, "; pods start first in {names}, for the webhooks")?;
         }
-        for (blocker, (number, keys)) in &self.kept {
+        for Waiting { reason, count: number, keys } in self.kept.values() {
             let more = if *number > keys.len() as u64 { ", …" } else { "" };
-            write!(f, "; {} still waiting ({blocker}): {}{more}", count(*number, "object"), keys.join(", "))?;
+            write!(f, "; {} still waiting ({reason}): {}{more}", count(*number, "object"), keys.join(", "))?;
         }
         Ok(())
     }
@@ -126,15 +132,8 @@ impl fmt::Display for Activated {
 pub struct ActivatedJson<'a> {
     activated: u64,
     discarded: u64,
-    waiting: Vec<WaitingJson<'a>>,
+    waiting: Vec<&'a Waiting>,
     released_holds: u64,
     removed_gate: bool,
     lifted_pod_block: bool,
-}
-
-#[derive(Serialize)]
-struct WaitingJson<'a> {
-    reason: String,
-    count: u64,
-    keys: &'a [String],
 }

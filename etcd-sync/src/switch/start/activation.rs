@@ -1,31 +1,32 @@
 //! Activates the waiting objects of a promoted cluster. An interrupted activation can safely
 //! be repeated.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
 
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
-use common_etcd::{Error, Etcd, WriteError};
-use common_kms::Encryption;
+use common_etcd::{Error, WriteError};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
-use etcd_sync_core::etcd::request::{ReadRange, Txn, TxnReply};
+use etcd_sync_core::etcd::request::{Txn, TxnReply};
 use etcd_sync_core::link::fence::is_primary;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::saved::Reason;
-use etcd_sync_core::link::state::{ROLE_PRIMARY, StateKeys};
+use etcd_sync_core::link::state::ROLE_PRIMARY;
 use etcd_sync_core::link::waiting::{CLAIMS, WaitUntil, bound_claim, is_webhook_configuration, kind_of, volume_of};
 use etcd_sync_core::migrate::autoscalers::is_in_place;
-use etcd_sync_core::object::Header;
+use etcd_sync_core::scope;
 use etcd_sync_core::scope::content::{self, Kinds};
-use etcd_sync_core::scope::{self, Scope};
 use etcd_sync_model::recovery::families::{GENERATION_DELAY, Item, order};
-use etcd_sync_pair::cluster::read::Scan;
+use etcd_sync_pair::cluster::read::{Scan, get_existing};
 use etcd_sync_pair::cluster::space::{SpaceBudget, growth_by};
 use etcd_sync_pair::record::ledgers::{filtered_owners, values};
+use futures_util::TryFutureExt;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use tokio::time::sleep;
 
+use super::PromotedPair;
 use super::activated::Activated;
+use super::backends::Backend;
 use etcd_sync_model::recovery::activation::{
     AbsentOwners, ActivationDecision, Blocker, activation_txn, decide, is_bound_elsewhere, required_claim, save_op,
 };
@@ -38,21 +39,10 @@ const TRIES: usize = 5;
 
 const NOT_ACTIVATED: &str = "cannot activate the waiting objects (none are lost; run the command again)";
 
-pub(super) struct Activation<'a> {
-    pub etcd: &'a Etcd,
-    pub keys: &'a StateKeys,
-    pub scope: &'a Scope,
-    pub encryption: &'a Encryption,
-    pub space: SpaceBudget<'a>,
-    /// Whether `scope` has the pair's settings. Otherwise no object is discarded for its kind.
-    pub has_settings: bool,
-    /// The keys of the webhook configurations that wait for their backends.
-    pub held: &'a BTreeSet<Bytes>,
-}
-
 /// The state of one activation.
 struct Progress<'a> {
     done: &'a mut Activated,
+    space: SpaceBudget<'a>,
     absent: AbsentOwners,
     recorded: Recorded,
 }
@@ -64,21 +54,23 @@ struct Recorded {
     kinds: Kinds,
 }
 
-impl Activation<'_> {
+impl PromotedPair<'_> {
     /// Activates claims, then volumes, then deferred objects, dependents and finished Jobs. CRDs come last, so that no
-    /// program lists a part of their objects. Fails unless the cluster is a primary.
-    pub async fn run(&self, done: &mut Activated) -> Result<()> {
+    /// program lists a part of their objects. Fails unless the cluster is a primary. The webhook configurations that could
+    /// keep the `unserved` backends from starting stay waiting.
+    pub(super) async fn activate_except(&self, unserved: &[Backend], done: &mut Activated) -> Result<()> {
+        let is_held =
+            |kv: &KeyValue| unserved.iter().any(|one| one.configuration == kv.key && one.webhook.may_refuse_backends());
         let (absent, recorded) = tokio::try_join!(self.omitted(), self.recorded())?;
-        let progress = &mut Progress { done, absent, recorded };
+        let progress = &mut Progress { done, space: SpaceBudget::for_promotion(self.etcd), absent, recorded };
         let mut remaining = Vec::new();
         for volumes in [false, true] {
-            let range = KeyRange::prefix(&self.keys.waiting_prefix);
-            let mut pages = self.etcd.pages(ReadRange { range, limit: PAGE, keys_only: false, revision: 0 });
+            let mut pages = Scan::values(self.etcd, [KeyRange::prefix(&self.keys.waiting_prefix)], PAGE);
             while let Some(page) = pages.next().await.context("cannot read the waiting objects")? {
                 let mut page = self.with_live_keys(page.kvs).await;
-                page.retain(|kv| !self.held.contains(&kv.key));
+                page.retain(|kv| !is_held(kv));
                 let of_storage = |kv: &KeyValue| {
-                    kind_of(self.scope, &kv.key)
+                    kind_of(&self.scope, &kv.key)
                         .is_some_and(|kind| matches!(kind.until, WaitUntil::Promotion | WaitUntil::Bound))
                 };
                 let (kinds, others): (Vec<_>, Vec<_>) = page.into_iter().partition(of_storage);
@@ -89,7 +81,7 @@ impl Activation<'_> {
                 }
             }
         }
-        let definitions = remaining.extract_if(.., |kv| content::crd_name(self.scope, &kv.key).is_some()).collect();
+        let definitions = remaining.extract_if(.., |kv| content::crd_name(&self.scope, &kv.key).is_some()).collect();
         self.move_by_generation(remaining, progress).await?;
         self.move_all(definitions, progress).await
     }
@@ -97,25 +89,16 @@ impl Activation<'_> {
     /// Activates objects one ownership level at a time, because the garbage collector must see owners before their
     /// dependents.
     async fn move_by_generation(&self, waiting: Vec<KeyValue>, progress: &mut Progress<'_>) -> Result<()> {
-        let items: Vec<Item> = waiting.iter().map(|kv| Item::new(self.scope, &self.encryption.keyring, kv)).collect();
+        let items: Vec<Item> = waiting.iter().map(|kv| Item::new(&self.scope, &self.encryption.keyring, kv)).collect();
         let all: Vec<usize> = (0..waiting.len()).collect();
         let paused = self.live(&self.keys.paused_kinds).await?.and_then(|kv| serde_json::from_slice(&kv.value).ok());
         let paused: Paused = paused.unwrap_or_default();
         for generation in order(&items, &all).into_iter().filter(|generation| !generation.is_empty()) {
             sleep(GENERATION_DELAY).await;
             let mut now = Vec::new();
-            let paused = &paused;
-            let checks = stream::iter(generation.into_iter().flatten()).map(|index| {
-                let kv = &waiting[index];
-                async move {
-                    let header = paused
-                        .has_unreadable_resource()
-                        .then(|| content::header(&self.encryption.keyring, kv))
-                        .flatten();
-                    let Some(header) = header else { return Ok((kv, false)) };
-                    anyhow::Ok((kv, self.lacks_owners(paused, kv, &header).await?))
-                }
-            });
+            let objects = generation.into_iter().flatten().map(|index| &waiting[index]);
+            let checks =
+                stream::iter(objects).map(|kv| self.lacks_owners(&paused, kv).map_ok(move |lacks| (kv, lacks)));
             for (kv, lacks_owners) in checks.buffered(READS_AT_ONCE).try_collect::<Vec<_>>().await? {
                 if lacks_owners {
                     progress.done.count(kv, ActivationDecision::KeepWaiting(Blocker::OwnerWithheld))
@@ -129,16 +112,17 @@ impl Activation<'_> {
     }
 
     /// Whether an object has owners, and each was withheld or is still waiting.
-    async fn lacks_owners(&self, paused: &Paused, kv: &KeyValue, header: &Header) -> Result<bool> {
-        let owners = content::owners(header);
+    async fn lacks_owners(&self, paused: &Paused, kv: &KeyValue) -> Result<bool> {
+        let header = paused.has_unreadable_resource().then(|| content::header(&self.encryption.keyring, kv)).flatten();
+        let owners = header.as_ref().map(content::owners).unwrap_or_default();
         for owner in &owners {
             let mut is_lacking = false;
-            for key in Kinds::default().keys_of(self.scope, owner, &kv.key) {
+            for key in Kinds::default().keys_of(&self.scope, owner, &kv.key) {
                 let live = self.live(&key).await?.and_then(|live| content::header(&self.encryption.keyring, &live));
                 if live.is_some_and(|live| live.uid == owner.uid) {
                     return Ok(false);
                 }
-                is_lacking |= paused.withholds_key(self.scope, &key)
+                is_lacking |= paused.withholds_key(&self.scope, &key)
                     || self.live(&self.keys.waiting_entry(&key)).await?.is_some();
             }
             if !is_lacking {
@@ -149,13 +133,13 @@ impl Activation<'_> {
     }
 
     fn is_volume(&self, kv: &KeyValue) -> bool {
-        kind_of(self.scope, &kv.key).is_some_and(|kind| kind.until == WaitUntil::Promotion)
+        kind_of(&self.scope, &kv.key).is_some_and(|kind| kind.until == WaitUntil::Promotion)
     }
 
     /// The reason to keep an object waiting if its key has a different live value. `None` drops the object.
     fn conflict_reason(&self, kv: &KeyValue) -> Option<Blocker> {
-        let Some(kind) = kind_of(self.scope, &kv.key) else {
-            let is_definition = content::crd_name(self.scope, &kv.key).is_some();
+        let Some(kind) = kind_of(&self.scope, &kv.key) else {
+            let is_definition = content::crd_name(&self.scope, &kv.key).is_some();
             return (is_definition || !self.has_settings).then_some(Blocker::ObjectNameTaken);
         };
         match kind.until {
@@ -165,16 +149,8 @@ impl Activation<'_> {
         }
     }
 
-    /// Converts waiting entries to their live keys, and unwraps their data keys.
-    async fn with_live_keys(&self, entries: Vec<KeyValue>) -> Vec<KeyValue> {
-        let with_live_key = |kv: KeyValue| KeyValue { key: kv.key.slice(self.keys.waiting_prefix.len()..), ..kv };
-        let entries: Vec<KeyValue> = entries.into_iter().map(with_live_key).collect();
-        self.encryption.unwrap_keys(&entries).await;
-        entries
-    }
-
     async fn move_all(&self, mut waiting: Vec<KeyValue>, progress: &mut Progress<'_>) -> Result<()> {
-        let Progress { done, absent, recorded } = progress;
+        let Progress { done, space, absent, recorded } = progress;
         for _ in 0..TRIES {
             let decided = stream::iter(waiting).map(|kv| self.decide(kv, recorded)).buffered(READS_AT_ONCE);
             let mut decided: Vec<(KeyValue, ActivationDecision)> = decided.try_collect().await?;
@@ -184,10 +160,10 @@ impl Activation<'_> {
             kept.iter().for_each(|(kv, decision)| done.count(kv, *decision));
             waiting = Vec::new();
             let growth = growth_by(moved.iter().map(|(kv, _)| kv));
-            self.space.admit(growth).await.context(NOT_ACTIVATED)?;
+            space.admit(growth).await.context(NOT_ACTIVATED)?;
             let mut rest = &moved[..];
             while !rest.is_empty() {
-                let (some, outcome) = self.etcd.txn_batch(&mut rest, |some| activation_txn(self.keys, some)).await;
+                let (some, outcome) = self.etcd.txn_batch(&mut rest, |some| activation_txn(&self.keys, some)).await;
                 let is_unknown = matches!(outcome, Err(WriteError::Unknown(_)));
                 let is_confirmed = is_committed(outcome)?;
                 let left = if is_confirmed { Vec::new() } else { self.still_waiting(some).await? };
@@ -216,9 +192,9 @@ impl Activation<'_> {
         {
             return Ok((kv, ActivationDecision::Omit));
         }
-        let decision = match required_claim(self.scope, keyring, &kv) {
+        let decision = match required_claim(&self.scope, keyring, &kv) {
             Err(blocker) => ActivationDecision::KeepWaiting(blocker),
-            Ok(None) if live.as_ref().is_some_and(|live| is_in_place(self.scope, keyring, &kv, live)) => {
+            Ok(None) if live.as_ref().is_some_and(|live| is_in_place(&self.scope, keyring, &kv, live)) => {
                 ActivationDecision::Discard
             }
             Ok(None) if self.is_installed_by_backend(live.as_ref()).await? => ActivationDecision::Discard,
@@ -250,15 +226,15 @@ impl Activation<'_> {
         if !self.scope.is_removable(&kv.key) || uid(kv) == uid(live) || self.is_since_promotion(live).await? {
             return Ok(ActivationDecision::KeepWaiting(Blocker::ObjectNameTaken));
         }
-        let success = vec![save_op(self.keys, live, Reason::Own)];
-        let saving = Txn { compares: vec![is_primary(self.keys)], success, failure: Vec::new() };
+        let success = vec![save_op(&self.keys, live, Reason::Own)];
+        let saving = Txn { compares: vec![is_primary(&self.keys)], success, failure: Vec::new() };
         self.etcd.txn(saving).await.context(NOT_ACTIVATED)?;
         Ok(ActivationDecision::Replace(live.mod_revision))
     }
 
     /// Reads the objects that were omitted since the promotion.
     async fn omitted(&self) -> Result<AbsentOwners> {
-        let saved = values(self.etcd, &AbsentOwners::saved_prefix(self.keys)).await;
+        let saved = values(self.etcd, &AbsentOwners::saved_prefix(&self.keys)).await;
         let mut saved = saved.context("cannot read the saved values")?;
         if !saved.is_empty() {
             let promoted_at = self.live(&self.keys.role).await?.map_or(0, |role| role.mod_revision);
@@ -274,8 +250,8 @@ impl Activation<'_> {
         let claims = Scan::keys(self.etcd, entries, PAGE).filter_map(|entry| self.keys.local_key(&entry.key));
         let mut kinds = Kinds::default();
         let local_claims;
-        (local_claims, kinds.filtered_owners) =
-            tokio::try_join!(claims, filtered_owners(self.etcd, self.keys)).context("cannot read the pair's record")?;
+        (local_claims, kinds.filtered_owners) = tokio::try_join!(claims, filtered_owners(self.etcd, &self.keys))
+            .context("cannot read the pair's record")?;
         Ok(Recorded { local_claims, kinds })
     }
 
@@ -283,7 +259,7 @@ impl Activation<'_> {
     fn has_filtered_owners(&self, kv: &KeyValue, kinds: &Kinds) -> bool {
         let may_have = self.has_settings && !kinds.filtered_owners.is_empty();
         let header = may_have.then(|| content::header(&self.encryption.keyring, kv)).flatten();
-        let reason = header.and_then(|header| content::owner_reason(self.scope, kinds, &kv.key, &header.owners));
+        let reason = header.and_then(|header| content::owner_reason(&self.scope, kinds, &kv.key, &header.owners));
         reason == Some(scope::Reason::OwnerIsLocal)
     }
 
@@ -297,16 +273,16 @@ impl Activation<'_> {
         let header = |kv: &KeyValue| content::header(&self.encryption.keyring, kv);
         let may_yield = !local_claims.is_empty() && live.is_none_or(|live| live.value != kv.value);
         let Some(object) = may_yield.then(|| header(kv)).flatten() else { return Ok(false) };
-        let key = bound_claim(self.scope, &kv.key, &object);
+        let key = bound_claim(&self.scope, &kv.key, &object);
         let Some(key) = key.filter(|key| local_claims.contains(key)) else { return Ok(false) };
         let Some(own) = self.live(&key).await?.and_then(|own| header(&own)) else { return Ok(false) };
-        let is_own_volume = live.is_none() && volume_of(self.scope, &key, &own).is_some_and(|volume| volume == kv.key);
+        let is_own_volume = live.is_none() && volume_of(&self.scope, &key, &own).is_some_and(|volume| volume == kv.key);
         Ok(own.is_claim_bound() && !is_own_volume)
     }
 
     /// Whether this is a webhook configuration from after the promotion. Some backends create theirs when they start.
     async fn is_installed_by_backend(&self, live: Option<&KeyValue>) -> Result<bool> {
-        let Some(live) = live.filter(|live| is_webhook_configuration(self.scope, &live.key)) else { return Ok(false) };
+        let Some(live) = live.filter(|live| is_webhook_configuration(&self.scope, &live.key)) else { return Ok(false) };
         self.is_since_promotion(live).await
     }
 
@@ -317,24 +293,22 @@ impl Activation<'_> {
     async fn has_volume_conflict(&self, claim: &KeyValue) -> Result<bool> {
         let keyring = &self.encryption.keyring;
         let header = content::header(keyring, claim);
-        let Some(volume) = header.and_then(|header| volume_of(self.scope, &claim.key, &header)) else {
+        let Some(volume) = header.and_then(|header| volume_of(&self.scope, &claim.key, &header)) else {
             return Ok(false);
         };
         let live = self.live(&volume).await?;
-        Ok(live.is_some_and(|volume| is_bound_elsewhere(self.scope, keyring, &volume, &claim.key)))
+        Ok(live.is_some_and(|volume| is_bound_elsewhere(&self.scope, keyring, &volume, &claim.key)))
     }
 
     async fn live(&self, key: &Bytes) -> Result<Option<KeyValue>> {
-        let (found, _) = self.etcd.get(key).await.context("cannot read the live objects")?;
-        Ok(found)
+        Ok(self.etcd.get(key).await.context("cannot read the live objects")?.0)
     }
 
     /// Reads the current waiting entries after a failed transaction.
     async fn still_waiting(&self, some: &[(KeyValue, ActivationDecision)]) -> Result<Vec<KeyValue>> {
         let entries: Vec<Bytes> = some.iter().map(|(kv, _)| self.keys.waiting_entry(&kv.key)).collect();
-        let found: Vec<_> =
-            self.etcd.get_many(entries, 0).try_collect().await.context("cannot read the waiting objects")?;
-        Ok(self.with_live_keys(found.into_iter().flatten().collect()).await)
+        let found = get_existing(self.etcd, entries, 0).await.context("cannot read the waiting objects")?;
+        Ok(self.with_live_keys(found).await)
     }
 }
 
@@ -346,9 +320,7 @@ fn is_committed(outcome: Result<TxnReply, WriteError>) -> Result<bool> {
         Err(WriteError::Unknown(error)) if error.is_transient() && !matches!(error, Error::NoSpace { .. }) => {
             return Ok(false);
         }
-        Err(failure) => {
-            return Err(anyhow::Error::new(failure)).context(NOT_ACTIVATED);
-        }
+        Err(failure) => return Err(failure).context(NOT_ACTIVATED),
     };
     let role = reply.gets.first().and_then(Option::as_ref).map(|kv| &kv.value[..]);
     if !reply.succeeded && role != Some(ROLE_PRIMARY) {

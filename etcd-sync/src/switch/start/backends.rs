@@ -119,7 +119,7 @@ impl PromotedPair<'_> {
     }
 
     /// Gives waiting values their live keys, without which they cannot be decrypted.
-    async fn with_live_keys(&self, mut values: Vec<KeyValue>) -> Vec<KeyValue> {
+    pub(super) async fn with_live_keys(&self, mut values: Vec<KeyValue>) -> Vec<KeyValue> {
         for value in values.iter_mut().filter(|value| value.key.starts_with(&self.keys.waiting_prefix)) {
             value.key = value.key.slice(self.keys.waiting_prefix.len()..);
         }

@@ -16,7 +16,6 @@ mod waits;
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, bail};
-use bytes::Bytes;
 use common_etcd::Etcd;
 use common_kms::Encryption;
 use common_kube::Cluster;
@@ -28,7 +27,6 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::status::GuardStatus;
 use etcd_sync_pair::cluster::api_servers::is_running;
-use etcd_sync_pair::cluster::space::SpaceBudget;
 use etcd_sync_pair::guards::holds::{Holds, RENEWAL_INTERVAL};
 use etcd_sync_pair::guards::{GuardError, Guards};
 use etcd_sync_pair::record::role::role;
@@ -38,8 +36,6 @@ use etcd_sync_pair::workloads::{WorkloadReader, unready_on_primary};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use self::activation::Activation;
-use self::backends::Backend;
 use self::flags::StartArgs;
 use self::readmission::Readmission;
 use self::waits::Waits;
@@ -109,7 +105,7 @@ impl PromotedPair<'_> {
         if has_block {
             self.make_quotas_wait().await?;
         }
-        self.activate_except(&unserved, done).await?;
+        Box::pin(self.activate_except(&unserved, done)).await?;
         if !has_block || unserved.is_empty() && !was_staged {
             return Ok(None);
         }
@@ -165,15 +161,6 @@ impl PromotedPair<'_> {
 
     async fn is_staged(&self) -> Result<bool> {
         Ok(self.etcd.get(&self.keys.staged_start).await?.0.is_some())
-    }
-
-    /// Activates the waiting objects, except the webhook configurations that could keep these backends from starting.
-    async fn activate_except(&self, unserved: &[Backend], done: &mut Activated) -> Result<()> {
-        let PromotedPair { etcd, encryption, keys, scope, has_settings } = self;
-        let held = unserved.iter().filter(|backend| backend.webhook.may_refuse_backends());
-        let held: &BTreeSet<Bytes> = &held.map(|backend| backend.configuration.clone()).collect();
-        let space = SpaceBudget::for_promotion(etcd);
-        Box::pin(Activation { etcd, keys, scope, encryption, space, has_settings: *has_settings, held }.run(done)).await
     }
 
     /// Lifts the guards. If there are `first_namespaces`, only those are added to the ones that have pods.

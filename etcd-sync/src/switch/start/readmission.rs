@@ -18,6 +18,7 @@ use super::PromotedPair;
 use super::backends::Backend;
 use super::dry_run::{Admission, admit_again, title};
 use crate::kubernetes::list::list_all;
+use crate::kubernetes::restart::pods::is_ready;
 
 /// Keys in one page.
 const PAGE: i64 = 5_000;
@@ -252,11 +253,6 @@ async fn pod_names(pair: &PromotedPair<'_>) -> Result<HashSet<String>, common_et
 
 fn controller(pod: &Pod) -> Option<&OwnerReference> {
     pod.owner_references().iter().find(|owner| owner.controller == Some(true))
-}
-
-fn is_ready(pod: &Pod) -> bool {
-    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    pod.metadata.deletion_timestamp.is_none() && conditions.any(|one| one.type_ == "Ready" && one.status == "True")
 }
 
 /// Whether a pod runs, and is neither a static pod nor one of ours, which may be running this command.

@@ -70,7 +70,7 @@ impl Waits<'_> {
             let workloads = self.read().await?;
             let unserved = pair.unserved(backends).await?;
             if unserved_before.replace(unserved.len()) != Some(unserved.len()) {
-                pair.activate_except(&unserved, &mut Activated::default()).await?;
+                Box::pin(pair.activate_except(&unserved, &mut Activated::default())).await?;
                 let injectors = |all: &[Backend]| all.iter().filter(|backend| backend.webhook.changes_pods()).count();
                 stuck_at = (injectors(backends) > injectors(&unserved)).then(|| Instant::now() + STUCK);
             }

@@ -16,6 +16,7 @@ use etcd_sync_pair::record::links::{from_same_primary, is_streaming};
 
 use crate::output::site::Site;
 use crate::switch::Context;
+use crate::switch::plan::decide::check_drained;
 
 /// The longest tolerated time without a leader, which is normal during a leader change.
 const NO_LEADER_MAX: Duration = Duration::from_secs(30);
@@ -29,33 +30,27 @@ const OTHER_LINKS_PAUSE: Duration = Duration::from_millis(100);
 pub async fn drain(context: &Context<'_>, drain_timeout: Duration) -> Result<StepOutcome> {
     let pair = &context.pair;
     let began = Instant::now();
-    let deadline = Instant::now() + drain_timeout;
-    let head = pair.primary.identity().await.context("the primary cannot be read")?.revision;
+    let deadline = began + drain_timeout;
+    let head = PrimaryRevision(pair.primary.identity().await.context("the primary cannot be read")?.revision);
     let mut leader_seen_at = Instant::now();
     let _countdown = Countdown::start("waiting for the standby to catch up, at most", drain_timeout);
     loop {
         let record = context.record().await?;
         let checkpoint = record.checkpoint.get()?.context("this standby was never synchronized")?;
-        if checkpoint.phase == Phase::Streaming
-            && checkpoint.offset == 0
-            && checkpoint.revision >= PrimaryRevision(head)
-        {
+        if check_drained(&checkpoint, head).is_ok() {
             let accepts_stopped = Check::Filtered.is_in(&context.procedure.accept);
-            let behind = await_other_links(pair, accepts_stopped, PrimaryRevision(head), deadline).await?;
+            let behind = await_other_links(pair, accepts_stopped, head, deadline).await?;
             if let Some(link) = behind.awaited {
                 let message = format!(
                     "the pair {link} has not reached revision {head}, and the promotion would end it. Check \
                      `etcd-sync status --link {link}`, or increase --drain-timeout"
                 );
-                return Ok(StepOutcome::failed(Details::LinkBehind { link, target: PrimaryRevision(head) }, message));
+                return Ok(StepOutcome::failed(Details::LinkBehind { link, target: head }, message));
             }
             let took = span(began.elapsed());
             let stopped = behind.stopped.iter().map(|link| format!("; the pair {link} is not streaming and is behind"));
             let message = format!("caught up to revision {head} in {took}{}", String::from_iter(stopped));
-            return Ok(StepOutcome::done(
-                Details::Drained { revision: PrimaryRevision(head), links_behind: behind.stopped },
-                message,
-            ));
+            return Ok(StepOutcome::done(Details::Drained { revision: head, links_behind: behind.stopped }, message));
         }
         if let Some(condition) = &record.condition {
             return Ok(StepOutcome::failed(Details::Paused, format!("replication is paused: {}", condition.paused)));
@@ -80,7 +75,7 @@ pub async fn drain(context: &Context<'_>, drain_timeout: Duration) -> Result<Ste
                 span(drain_timeout)
             );
             return Ok(StepOutcome::failed(
-                Details::Behind { revision, target: PrimaryRevision(head), phase: checkpoint.phase },
+                Details::Behind { revision, target: head, phase: checkpoint.phase },
                 message,
             ));
         }

@@ -25,13 +25,13 @@ pub fn plan(context: &Context<'_>, step: Step) -> Result<Action, SkipReason> {
             command,
         });
     }
-    let workload_clusters = Some(config.workload_kubeconfigs.len() as u64).filter(|clusters| *clusters > 0);
+    let workload_clusters = Some(config.workload_kubeconfig.len() as u64).filter(|clusters| *clusters > 0);
     match workload_clusters {
         None if selectors.is_empty() => return Err(SkipReason::NothingToRestart),
         None => {}
         // Add an empty placeholder, because the last selector is always read as that of the workload clusters.
-        Some(_) if config.workload_labels.is_empty() => selectors.push(String::new()),
-        Some(_) => selectors.extend_from_slice(&config.workload_labels),
+        Some(_) if config.workload_labels().is_empty() => selectors.push(String::new()),
+        Some(_) => selectors.extend_from_slice(config.workload_labels()),
     }
     Ok(Action::Restart { selectors, workload_clusters, command })
 }
@@ -47,10 +47,10 @@ pub async fn restart_services(context: &Context<'_>, step: Step, journal: &mut J
     };
     let elasticsearch = [ELASTICSEARCH.to_owned()];
     let labels = if step == Step::RestartFirst { &elasticsearch[..] } else { context.restart_labels() };
-    let mut search = Search::new(config.namespace.as_deref());
+    let mut search = Search::new(config.namespace());
     search.add(standby, labels);
     if step != Step::RestartFirst {
-        search.add_workloads(&config.workload_kubeconfigs, &config.workload_labels).await;
+        search.add_workloads(&config.workload_kubeconfig, config.workload_labels()).await;
     }
     let mut restart_note: RestartNote = match journal.run().note(step) {
         Some(note) => serde_json::from_value(note.clone()).context("the journal's list of pods cannot be read")?,
@@ -66,7 +66,7 @@ pub async fn restart_services(context: &Context<'_>, step: Step, journal: &mut J
     }
     let hook_error = before_elasticsearch(context, &mut restart_note, journal).await?;
     let plan = restart_note.plan;
-    let report = restart::execute(&search.clusters(), &plan, config.timeout).await?;
+    let report = restart::execute(&search.clusters(), &plan, config.restart_timeout).await?;
     let mut problems: Vec<String> = Vec::new();
     for part in &plan.clusters {
         problems.extend(part.error.as_ref().map(|error| format!("{}: {error}", part.cluster)));
@@ -110,7 +110,7 @@ async fn before_elasticsearch(
     }
     let name = "before-elasticsearch-command";
     let variables = [("ETCD_SYNC_RUN", journal.run().id.clone())];
-    let ended = shell::run(command, name, &[], &variables, context.procedure.restart.timeout).await;
+    let ended = shell::run(command, name, &[], &variables, context.procedure.restart.restart_timeout).await;
     noted.prepared = Some(ended.is_ok());
     journal.note(serde_json::to_value(&noted)?).await?;
     Ok(ended

@@ -35,7 +35,8 @@ impl<'a> StartStep<'a> {
     pub fn begin(&mut self, context: &'a Context<'a>) {
         if self.running.is_none() && self.ended.is_none() {
             let progress = Rc::clone(&self.progress);
-            self.running = Some(async move { start(context, context.procedure.start, &progress).await }.boxed_local());
+            let work = async move { start(context, context.procedure.start, &progress, None).await };
+            self.running = Some(work.boxed_local());
         }
     }
 
@@ -64,19 +65,17 @@ impl<'a> StartStep<'a> {
         let mut started = self.ended.take().transpose()?.flatten();
         // The API server, a backend or a workload may have started during the earlier steps.
         if has_ended_earlier && started.as_ref().is_none_or(|started| started.ready_ms.is_none()) {
-            started = progress.follow(start_again(context, args, &progress, started), &tasks).await?;
+            started = progress.follow(start(context, args, &progress, started), &tasks).await?;
         }
         if let Some(blocked) = started.as_ref().filter(|started| started.pods_blocked)
             && accepts_missing_webhooks(context, blocked)?
         {
             args.start_without_webhooks = true;
-            started = progress.follow(start_again(context, args, &progress, started), "").await?;
+            started = progress.follow(start(context, args, &progress, started), "").await?;
         }
+        let outcome = started.as_ref().map(Started::outcome);
         self.started = started;
-        Ok(self
-            .started
-            .as_ref()
-            .map_or_else(|| StepOutcome::skipped(Details::NoPod, "no API server runs"), Started::outcome))
+        Ok(outcome.unwrap_or_else(|| StepOutcome::skipped(Details::NoPod, "no API server runs")))
     }
 
     /// Lets the work go on until the pods exist, after a run has stopped at another step. The operator may do that step
@@ -107,19 +106,10 @@ impl<'a> StartStep<'a> {
     }
 }
 
-async fn start(context: &Context<'_>, args: StartArgs, progress: &Progress) -> StartResult {
+/// Starts the workloads, and keeps the restarts of an `earlier` start.
+async fn start(context: &Context<'_>, args: StartArgs, progress: &Progress, earlier: Option<Started>) -> StartResult {
     let request = StartRequest { args, api_server: context.standby.as_ref().ok(), awaits_readiness: true };
-    Box::pin(context.become_primary().start(request, progress)).await
-}
-
-/// Repeats the start, and keeps the restarts of the `earlier` one.
-async fn start_again(
-    context: &Context<'_>,
-    args: StartArgs,
-    progress: &Progress,
-    earlier: Option<Started>,
-) -> StartResult {
-    let mut started = start(context, args, progress).await?;
+    let mut started = Box::pin(context.become_primary().start(request, progress)).await?;
     if let Some((started, earlier)) = started.as_mut().zip(earlier) {
         started.restarts.add_earlier(earlier.restarts);
     }

@@ -24,7 +24,7 @@ use crate::output::task::command_text;
 use crate::output::{Confirmation, instruct};
 use crate::switch::Context;
 use crate::switch::flags::WriterFlags;
-use crate::switch::idle::{IDLE_TIME, IdleResult, Stop, await_idle};
+use crate::switch::idle::{IDLE_TIME, Stop, await_idle};
 use crate::switch::journal::Journal;
 use crate::switch::running_writers::{Clearance, RunningWriters, WritersRefusal};
 
@@ -113,8 +113,8 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
     })
     .await?;
     let revision = match quiet {
-        IdleResult::Idle(revision) => revision,
-        IdleResult::TimedOut(timed_out) => {
+        Ok(revision) => revision,
+        Err(timed_out) => {
             let message = timed_out.text(site.or("the primary"), *writers_timeout);
             let stopped_etcd = Box::pin(await_etcd(context, distribution, Duration::ZERO)).await;
             return Ok(stopped_etcd.unwrap_or_else(|| StepOutcome::failed(Details::NotIdle, message)));
